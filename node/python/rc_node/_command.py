@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Callable, Union
 from urllib.parse import parse_qs
 
-from . import _calls, _inputs
+from . import _calls, _here, _inputs
 from ._errors import CommandFailed, Error, NoDevice, RequestRefused, TaskFailed
 from ._fields import Argv, Files, Input
 from ._files import SeenFile, SentFile, database_log, list_files, log
@@ -51,6 +51,15 @@ class CommandInputs:
     here: bool = False
 
 
+@dataclass(frozen=True)
+class SentInputs:
+    """Tells how to write the results of a command."""
+
+    #: The files here that the command gets a copy of.
+    seen: dict[str, SeenFile]
+    is_saved_by_program: bool
+
+
 async def _inline_room(api: AsyncClient) -> int:
     """The bytes of files that may travel inside a task."""
     # An older node lacks the route.
@@ -69,16 +78,16 @@ def _small(source: bytes | Path, room: int) -> bytes | None:
 
 
 async def _send(
-    api: AsyncClient, payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: bool
-) -> dict[str, SeenFile]:
-    """Stores the inputs and adds them to the payload. Returns the files here that the command gets a copy of."""
+    api: AsyncClient, payload: Json, inputs: CommandInputs, is_keyed: bool, keeps_files: bool, out_dir: Path
+) -> SentInputs:
+    """Stores the inputs and adds them to the payload."""
     input, options = inputs.input, replace(inputs.options, is_keyed=is_keyed)
     text = text_input(input) if isinstance(input, (str, bytes)) else None
     if text is not None:
         payload["stdin"] = text
     elif input is not None:
         payload["stdin_blob"] = await api.put_blob(bytes_input(input))
-    if any(entry.startswith("@") for entry in payload.get("with", [])):
+    if any(map(_inputs.is_local, payload.get("with", []))):
         payload["with"] = await api._wire.work(_inputs.with_files, payload["with"], options)
     if inputs.project:
         found = await api._wire.work(_inputs._ask_program, Path(), options, "--as-project")
@@ -92,6 +101,7 @@ async def _send(
         inputs = replace(inputs, files={".": Path(), **_in_place(inputs.files)}, data=_in_place(inputs.data))
     naming = InputNaming(" ".join(str(word) for word in words if word), payload.get("out", []), is_keyed)
     sent, directories = [], []
+    hints = None
     data = _placed(inputs.data, naming, sees_scripts=not inputs.files and not inputs.project)
     trees: list[tuple[str, dict[str, SeenFile]]] = []
     files = _placed(inputs.files, naming, sees_scripts=not inputs.project)
@@ -116,6 +126,10 @@ async def _send(
             entry, inside = await _inputs.store(api, path, name, own)
             if own.is_folder:
                 payload["here"] = entry.pop("here")
+                hints = entry.pop("hints")
+                # The program would take another directory for the folder, and remove files there.
+                if options.node is None or out_dir.resolve() != path.resolve():
+                    hints = None
             directories.append(entry)
             trees.append((name, inside))
             continue
@@ -124,7 +138,7 @@ async def _send(
         room -= len(content or b"")
         blob = await api.put_blob(source) if content is None else ""
         sent.append(SentFile(name, blob, path, about, content))
-    list_files(payload, sent, is_keyed, naming.command)
+    list_files(payload, sent, is_keyed, naming.command, hints)
     if directories:
         payload["in"] = [*payload.get("in", []), *directories]
     for name, source in data:
@@ -137,7 +151,7 @@ async def _send(
         else:
             entry = {"path": name, "blob": await api.put_blob(source)}
         payload.setdefault("data", []).append(entry)
-    return _seen(trees, sent)
+    return SentInputs(_seen(trees, sent), is_saved_by_program=hints is not None)
 
 
 def _shorten_outs(payload: Json, naming: InputNaming) -> list[tuple[Path, str]]:
@@ -246,7 +260,7 @@ async def run(
     """Runs a command. If it is interrupted, it cancels the command."""
     keeps_files = fields.get("keep_files", False) is not False
     began_ns = time.time_ns()
-    seen = await _send(api, payload, inputs, bool(fields.get("idempotency_key")), keeps_files)
+    sent = await _send(api, payload, inputs, bool(fields.get("idempotency_key")), keeps_files, out_dir)
     fields = awaited(payload, fields)
     accepted = await api._submit(_calls.task("command", payload, **fields), prefer="follow")
     task_id = str(accepted["task_id"])
@@ -268,7 +282,11 @@ async def run(
         raise
     inline = result.value.pop("files_inline", {}) if isinstance(result.value, dict) else {}
     completed = gathered.completed(result)
-    completed.files.extend(await _fetch(api, result, inline, out_dir, seen, backup, inputs.here, began_ns))
+    if sent.is_saved_by_program:
+        completed.files.extend(await _here.save(api, result, inline, out_dir, backup, began_ns))
+        return completed
+
+    completed.files.extend(await _fetch(api, result, inline, out_dir, sent.seen, backup, inputs.here, began_ns))
     if fields.get("keep_files") is False:
         await release(api, result, inline)
     return completed

@@ -43,6 +43,11 @@ def cannot_embed(message: str) -> bool:
     return "unrecognized subcommand" in message
 
 
+def folder_hints(stored: Json) -> Json | None:
+    """The hints in an answer of ``store-input``. A program that prints none lacks ``save-results``, too."""
+    return stored.get("hints")
+
+
 def all_take_data(devices: Iterable[Json]) -> bool:
     """Whether these devices accept read-only data and directories."""
     return not any((device.get("version") or "0.1.0").startswith("0.1.0") for device in devices)

@@ -77,8 +77,10 @@ def _named_directories(command: str, sent: Sequence[SentFile]) -> list[Json]:
     return [{"path": path.as_posix()} for path in sorted(free)]
 
 
-def list_files(payload: Json, sent: Sequence[SentFile], is_keyed: bool, command: str) -> None:
-    """Adds files to a payload. With an idempotency key, the payload must not depend on dates."""
+def list_files(
+    payload: Json, sent: Sequence[SentFile], is_keyed: bool, command: str, hints: Json | None = None
+) -> None:
+    """Adds files and a folder's hints to a payload. With an idempotency key, the payload must not depend on dates."""
     files: list[Json] = []
     for file in sent:
         can_run = file.source is not None and os.access(file.source, os.X_OK)
@@ -89,10 +91,12 @@ def list_files(payload: Json, sent: Sequence[SentFile], is_keyed: bool, command:
             files[-1]["mode"] = file.about.st_mode & 0o777
         if file.about is not None and not is_keyed:
             files[-1]["modified_ns"] = file.about.st_mtime_ns
-    if any(files) or (payload.get("out") and not is_keyed):
+    if hints or any(files) or (payload.get("out") and not is_keyed):
         details: Json = {"files": files} if is_keyed else {"files": files, "umask": umask()}
         if payload.get("out") and not is_keyed and not payload.get("cwd"):
             details["directories"] = _named_directories(command, sent)
+        if hints:
+            details["folder"] = hints
         payload.setdefault("env", {})[_DETAILS] = json.dumps(details)
 
 

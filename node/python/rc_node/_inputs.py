@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING
 from urllib.parse import unquote, urlsplit
 
-from . import _paths
+from . import _compat, _paths
 from ._errors import Error, NoNode
 from ._files import SeenFile, decoded_name, log
 from ._results import Json
@@ -37,7 +37,7 @@ class StoreOptions:
     left_out: tuple[Path, ...] = ()
     #: It is data, so ``.gitignore`` does not apply.
     is_data: bool = False
-    #: It is the folder of ``here``. Its entry then has that field of the payload.
+    #: It is the folder of ``here``. Its entry then has that field of the payload, and ``hints``.
     is_folder: bool = False
 
 
@@ -53,15 +53,39 @@ def name_of(source: str | os.PathLike[str]) -> str:
     return "." if path == Path() else Path(os.path.abspath(path)).name
 
 
+def is_local(entry: str) -> bool:
+    """Whether only this device can read an entry of ``software``."""
+    return entry.startswith(("@", "local:"))
+
+
 def with_files(software: list[str], options: StoreOptions) -> list[str]:
-    """The entries of ``software``, with the packages of each ``@FILE`` in its place."""
+    """The entries of ``software``, with the packages of each ``@FILE`` and ``local:PROGRAM`` in its place."""
     listed = []
     for entry in software:
         if entry.startswith("@"):
             listed += _ask_program(Path(entry[1:]).expanduser(), options, "--as-software")["with"]
+        elif entry.startswith("local:"):
+            listed += _ask_program(Path(), options, f"--as-entry={entry}")["with"]
         else:
             listed.append(entry)
     return listed
+
+
+def run_program(words: list[str]) -> tuple[Json | None, str]:
+    """The answer of ``rc-node`` and its notices; or ``None`` and its error."""
+    program = _paths.program()
+    try:
+        done = subprocess.run([program, *words], stdin=subprocess.DEVNULL, capture_output=True)
+    except OSError as error:
+        hint = f"install rc-node, or set {_paths.PROGRAM_VARIABLE}"
+        raise NoNode(f"cannot start {program}: {error.strerror}", hint=hint) from None
+    said = done.stderr.decode(errors="replace").strip()
+    return (None, said.removeprefix("error: ")) if done.returncode else (json.loads(done.stdout), said)
+
+
+def log_notices(said: str) -> None:
+    for notice in said.splitlines():
+        log.warning("%s", notice.removeprefix("rc-node: "))
 
 
 def _ask_program(path: Path, options: StoreOptions, *more: str) -> Json:
@@ -69,22 +93,15 @@ def _ask_program(path: Path, options: StoreOptions, *more: str) -> Json:
     # Raises the exception that Python programs expect for a missing file.
     path.stat()
     flags = {"--yes": options.is_confirmed, "--keyed": options.is_keyed, "--list-only": options.node is None}
-    words = [_paths.program(), "store-input", *(flag for flag, is_set in flags.items() if is_set)]
+    words = ["store-input", *(flag for flag, is_set in flags.items() if is_set)]
     words += [f"--without={below}" for below in options.left_out]
     words += ["--as-data"] if options.is_data else []
     words += ["--as-folder"] if options.is_folder else []
     words += ["--data-dir", str(options.node)] if options.node else []
-    try:
-        done = subprocess.run([*words, *more, "--", path], stdin=subprocess.DEVNULL, capture_output=True)
-    except OSError as error:
-        hint = f"install rc-node, or set {_paths.PROGRAM_VARIABLE}"
-        raise NoNode(f"cannot start {words[0]}: {error.strerror}", hint=hint) from None
-    said = done.stderr.decode(errors="replace").strip()
-    if done.returncode != 0:
-        raise Error(f"cannot send {path}: {said.removeprefix('error: ')}", code="input_failed")
-    for notice in said.splitlines():
-        log.warning("%s", notice.removeprefix("rc-node: "))
-    answer: Json = json.loads(done.stdout)
+    answer, said = run_program([*words, *more, "--", str(path)])
+    if answer is None:
+        raise Error(f"cannot send {path}: {said}", code="input_failed")
+    log_notices(said)
     if answer.get("question"):
         raise Error(answer["question"], code="confirmation_needed", hint="if you mean it, pass yes=True")
     return answer
@@ -129,5 +146,5 @@ async def store(api: AsyncClient, path: Path, name: str, options: StoreOptions) 
             await api._wire.work(_pack, path, listed, options.is_keyed, archive)
             answer["entry"] = await api._upload("/v1/directories", archive)
     seen = {Path(name, below).as_posix(): SeenFile(path / below, *about) for below, about in listed.items()}
-    origin = {"here": answer["here"]} if options.is_folder else {}
+    origin = {"here": answer["here"], "hints": _compat.folder_hints(answer)} if options.is_folder else {}
     return {**answer["entry"], **origin, "path": name}, seen

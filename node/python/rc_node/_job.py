@@ -122,7 +122,7 @@ class JobPacker:
 
     def __init__(self, client: Client, options: JobOptions) -> None:
         self.client, self._options = client, options
-        self._software, self._archives = _packages.chosen(listed(options.software), listed(options.packages))
+        self._software, self._archives = _packages.chosen(client, listed(options.software), listed(options.packages))
         self._named = [os.path.abspath(path) for path in listed(options.data)]
         for path in self._named:
             os.stat(path)

@@ -8,16 +8,19 @@ import os
 import re
 import sys
 import zipfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
 from types import CodeType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from . import _modules
+from . import _inputs, _modules
 from ._worker.rebuild import PACKAGES
+
+if TYPE_CHECKING:
+    from ._client import Client
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 _REQUIREMENT = re.compile(r"\s*([\w.-]+)\s*(?:\[([^]]*)\])?")
@@ -64,10 +67,11 @@ def remedy(module: str) -> str | None:
     return distribution and f'Executor(software=["{distribution.metadata["Name"]}"])'
 
 
-def pinned(software: Iterable[str]) -> tuple[list[str], list[str]]:
+def pinned(software: Iterable[str], verbatim: Iterable[str] = ()) -> tuple[list[str], list[str]]:
     """The ``with`` of a command that has the caller's versions of Python and of the named packages; and the packages
-    that must travel as an archive, because they were not installed from an index."""
-    words, named = [], []
+    that must travel as an archive, because they were not installed from an index. The entries of ``verbatim`` are not
+    looked up among the caller's packages."""
+    words, named = list(verbatim), []
     for word in software:
         match = _REQUIREMENT.fullmatch(word.removeprefix("pip:"))
         distribution = _distribution(match[1]) if match and word != "python" else None
@@ -93,9 +97,12 @@ def pinned(software: Iterable[str]) -> tuple[list[str], list[str]]:
     return words, local
 
 
-def chosen(software: Iterable[str], packages: Iterable[str]) -> tuple[list[str], list[bytes]]:
+def chosen(client: Client, software: Sequence[str], packages: Iterable[str]) -> tuple[list[str], list[bytes]]:
     """The ``with`` and the archives for these arguments of an executor."""
-    words, local = pinned(software)
+    own = list(filter(_inputs.is_local, software))
+    expanded = _inputs.with_files(own, _inputs.StoreOptions(client._wire.address.data, is_confirmed=False))
+
+    words, local = pinned([entry for entry in software if entry not in own], expanded)
     both = [(tuple(packages), True), (tuple(local), False)]
     return words, [archive(*which) for which in both if which[0]]
 

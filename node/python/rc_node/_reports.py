@@ -78,7 +78,7 @@ def unfit_error(devices: Mapping[str, tuple[str, str]], described: Any = None) -
         hint = f'Executor(software=["python"]) brings {rebuild.BYTECODE} to devices that allow software'
         error = RemoteError(text, code=code, hint=hint)
     else:
-        remedy = _packages.remedy(module) or f'Executor(software=["pip:{module.partition(".")[0]}"])'
+        remedy = _packages.remedy(module) or 'Executor(software=["pip:NAME"]), with the name of its package,'
         error = MissingModule(text, code=code, hint=f"{remedy} installs it on devices that allow software")
         error.name = module
     error.__cause__ = described and RemoteTraceback(described[2])

@@ -62,6 +62,19 @@ class FetchedFile:
     blob: str | None
 
 
+def check_name(name: str, names: dict[str, str], is_folder: bool) -> None:
+    """The device must not choose a place outside the directory. ``names`` collects the names of one result."""
+    parts = PurePosixPath(name).parts
+    if not parts or name.startswith("/") or ".." in parts:
+        raise Error(f"the device returned {name!r}, which is not below the directory", code="bad_file_name")
+    if is_folder and ".git" in map(str.lower, parts):
+        raise Error(f"the device returned {name!r}, which belongs to a repository", code="bad_file_name")
+    is_odd = os.name == "nt" and any(map(_NOT_ON_WINDOWS.fullmatch, parts))
+    if is_odd or names.setdefault(os.path.normcase(name), name) != name:
+        why = "Windows does not allow the name, or takes it for that of another result"
+        raise Error(f"cannot write {name!r}: {why}", code="bad_file_name")
+
+
 def _leads_into_system(path: Path) -> bool:
     is_link = path.is_symlink() and os.path.realpath(path).startswith(_SYSTEM)
     return is_link and not os.path.abspath(path).startswith(_SYSTEM)
@@ -141,17 +154,8 @@ class FileSaver:
         self._new_directories = [(self._target(decoded_name(entry["path"])), entry) for entry in listed]
 
     def _target(self, name: str) -> Path:
-        """Where a file goes; the device must not choose a place outside the directory."""
-        parts = PurePosixPath(name).parts
-        if not parts or name.startswith("/") or ".." in parts:
-            raise Error(f"the device returned {name!r}, which is not below the directory", code="bad_file_name")
-        if self._is_folder and ".git" in map(str.lower, parts):
-            raise Error(f"the device returned {name!r}, which belongs to a repository", code="bad_file_name")
-        is_odd = os.name == "nt" and any(map(_NOT_ON_WINDOWS.fullmatch, parts))
-        if is_odd or self._names.setdefault(os.path.normcase(name), name) != name:
-            why = "Windows does not allow the name, or takes it for that of another result"
-            raise Error(f"cannot write {name!r}: {why}", code="bad_file_name")
-        return self._directory.joinpath(*parts)
+        check_name(name, self._names, self._is_folder)
+        return self._directory.joinpath(*PurePosixPath(name).parts)
 
     def remove(self) -> None:
         """Keeps aside what a command with ``here`` has removed. Call it first: results may need those names."""

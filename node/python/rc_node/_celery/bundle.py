@@ -109,7 +109,7 @@ class WorkerBundle:
                 self._uploads.forget()
             wanted = tuple(tuple(listed(fields.pop(name, None))) for name in ("software", "packages"))
             if wanted not in self._software:
-                self._software[wanted] = _packages.chosen(*wanted)
+                self._software[wanted] = _packages.chosen(self._client, *wanted)
             software, archives = self._software[wanted]
             archives = [_packages.runtime(True), _packages.archive(self._celery, False), *archives]
             project = self._project(fields)
