@@ -37,13 +37,21 @@ fn caches_cause_no_conflict() {
 }
 
 #[test]
-#[ignore = "needs sandbox level 2"]
+#[ignore = "needs Python"]
 fn a_link_stays_a_link_and_its_target_can_be_used() {
-    in_folder(|place| {
-        rc_rig::needs!(SandboxLevel(2, place.node.sandbox_level()));
+    rc_rig::needs!(Python);
+    for level in 0..=2 {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let mut node = crate::trio::device(&dir, "attic", &["--allow", "command"]);
+        node.prefix = rc_rig::sandbox_level::at_level(level);
+        node.start();
+        let place = rc_rig::shell::Workplace::new(&node);
         place.ok("mkdir ../shared; echo d > ../shared/a; echo f > ../file; echo i > own
             ln -s ../shared dir; ln -s ${PWD%/*}/file far; ln -s $PWD/own near; ln -s own plain
-            echo 'readlink dir far near plain; cat dir/a far near plain' > job");
+            echo 'find dir far near plain -type l; cat dir/a far near plain' > job");
+        if node.sandbox_level() == 2 {
+            place.ok("echo readlink dir far near plain >> job");
+        }
         for line in ["exec --here -- sh job", "map --here 'sh job' plain", "map --here 'sh job' far"] {
             assert_eq!(place.ok(&format!("rc-node {line}")), place.ok("sh job"), "{line}");
         }
@@ -58,7 +66,7 @@ fn a_link_stays_a_link_and_its_target_can_be_used() {
         place.ok("rc-node exec --here -- sh -c 'rm copy; mkdir copy; touch copy/b'; ln -s ../shared dir");
         assert_eq!(place.ok("echo copy/* dir/*"), "copy/b dir/a\n");
         place.fails("rc-node exec --here -- sh -c 'touch dir/new; rm dir'", "the changes behind the link dir");
-    });
+    }
 }
 
 #[test]

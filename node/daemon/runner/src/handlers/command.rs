@@ -441,7 +441,7 @@ impl CommandHandler {
         let mut checkpoints = self.restore(ctx, &payload, &inputs).await?;
         layout_hints::warn_of_line_ends(ctx, &payload.argv, &inputs);
         if checkpoints.is_none() {
-            inputs.restore_links();
+            inputs.restore_links(&self.dirs_seen(&inputs.dirs));
         }
         let kills = memory::SystemKills::now();
         let (ended, killed) = loop {

@@ -1,6 +1,6 @@
 //! Shows a command the links that lead out of its folder as links. Each travels as a copy of its target, which all versions
-//! and sandbox levels can use. With namespaces, the copy moves aside while the command runs, and the sandbox lets the
-//! target's path lead to it.
+//! can use. The copy moves aside while the command runs. With namespaces, the sandbox lets the target's path lead to it.
+//! Otherwise the link names the copy's path.
 
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
@@ -10,14 +10,18 @@ use rc_node_sandbox::directory::{FileStatus, OpenDirectory};
 use rc_node_sandbox::{NESTED_WORK, TASK_DIRS, can_alias};
 
 use super::super::files::WorkDirSnapshot;
+use super::super::home::TaskDirs;
 use super::super::search::open_parent;
 use super::super::system;
+use super::FolderAlias;
 
 /// A link in place of the copy of its target.
 pub(in super::super) struct RestoredLink {
     /// Below the work directory.
     path: PathBuf,
+    /// As the command reads it, and as the user does.
     target: PathBuf,
+    original: PathBuf,
     /// The copy, below the top of the command's directories, and its status there.
     aside: PathBuf,
     status: FileStatus,
@@ -72,44 +76,45 @@ impl RestoredLink {
 }
 
 impl WorkDirSnapshot {
-    /// Makes the links. One whose target would hide something stays a copy.
-    pub(in super::super) fn restore_links(&mut self) {
-        let Some((folder, alias)) = self.folder.clone().zip(self.alias.clone()) else { return };
+    /// Makes the links, for a command that sees its directories at `seen`.
+    pub(in super::super) fn restore_links(&mut self, seen: &TaskDirs) {
+        let Some(folder) = self.folder.clone().filter(|_| cfg!(unix) && self.dirs.is_nested()) else { return };
         for (number, link) in folder.hints.links.iter().enumerate() {
-            let Some(path) = path_below(&link.path.0).map(|path| folder.dir().join(path)) else { continue };
-            let Some(seen) = alias.seen(&path) else { continue };
-            let target = link.target.to_path();
-            let reached = without_dots(&seen.with_file_name("").join(&target));
-
-            let overlaps = |other: &Path| other.starts_with(&reached) || reached.starts_with(other);
-            let inside = reached.strip_prefix(&alias.path).map(|below| alias.below.join(below));
-            let is_shared = self.links.iter().flat_map(|it| &it.outside).any(|other| reached.starts_with(other));
-            let is_reachable = is_shared
-                || match &inside {
-                    Ok(below) => self.has_entry(below),
-                    Err(_) => {
-                        let mut taken =
-                            self.links.iter().flat_map(|it| &it.outside).chain([&alias.path]).chain(&alias.granted);
-                        can_alias(&reached, &[]) && !taken.any(|other| overlaps(other))
-                    }
-                };
-            let is_free = |other: &PathBuf| !other.starts_with(&path);
+            let Some(below) = path_below(&link.path.0) else { continue };
+            let (path, original) = (folder.dir().join(&below), link.target.to_path());
+            let reached = without_dots(&folder.origin.path.join(below).with_file_name("").join(&original));
             let mut others = self.data_paths.iter().chain(&self.cache_dirs);
-            if !is_reachable || !self.has_entry(&path) || !others.all(is_free) {
+            if !self.has_entry(&path) || others.any(|other| other.starts_with(&path)) {
                 continue;
             }
 
-            let aside = Path::new(TASK_DIRS[1]).join(format!(".rc-node-link-{number}"));
-            if let Ok(status) = self.swap(&path, &aside, &link.target.0) {
-                self.links.push(RestoredLink {
-                    path,
-                    target,
-                    aside,
-                    status,
-                    outside: (inside.is_err() && !is_shared).then_some(reached),
-                });
+            // Node looks for modules by the real name of their directory.
+            let name = reached.file_name().unwrap_or("top".as_ref());
+            let aside = Path::new(TASK_DIRS[1]).join(format!(".rc-node-link-{number}")).join(name);
+            let inside = reached.strip_prefix(&folder.origin.path).map(|below| folder.dir().join(below));
+            let (target, outside) = match (self.alias.as_ref().and_then(|alias| self.way_to(&reached, alias)), inside) {
+                (Some(outside), _) => (original.clone(), outside),
+                (None, Ok(inside)) if self.has_entry(&inside) => (seen.work.join(inside), None),
+                (None, _) => (seen.top.join(&aside), None),
+            };
+            if let Ok(status) = self.swap(&path, &aside, target.as_os_str().as_encoded_bytes()) {
+                self.links.push(RestoredLink { path, target, original, aside, status, outside });
             }
         }
+    }
+
+    /// `Some` if the command can find a target at its own path, with that path if the sandbox has to make it.
+    fn way_to(&self, reached: &Path, alias: &FolderAlias) -> Option<Option<PathBuf>> {
+        let made = self.links.iter().flat_map(|link| &link.outside);
+        if made.clone().any(|other| reached.starts_with(other)) {
+            return Some(None);
+        }
+        if let Ok(below) = reached.strip_prefix(&alias.path) {
+            return self.has_entry(&alias.below.join(below)).then_some(None);
+        }
+        let overlaps = |other: &PathBuf| other.starts_with(reached) || reached.starts_with(other);
+        let is_free = can_alias(reached, &[]) && !made.chain([&alias.path]).chain(&alias.granted).any(overlaps);
+        is_free.then(|| Some(reached.to_owned()))
     }
 
     fn has_entry(&self, path: &Path) -> bool {
@@ -119,6 +124,7 @@ impl WorkDirSnapshot {
     fn swap(&self, path: &Path, aside: &Path, target: &[u8]) -> io::Result<FileStatus> {
         open_parent(&OpenDirectory::open(&self.dirs.work)?, path)?;
         let (path, aside) = (self.dirs.work.join(path), self.dirs.top.join(aside));
+        fs::create_dir(aside.with_file_name("")).and_then(|()| system::set_mode(&aside.with_file_name(""), 0o755))?;
         fs::rename(&path, &aside)?;
         system::symlink(target, &path).inspect_err(|_| drop(fs::rename(&aside, &path)))?;
         FileStatus::at(&aside)
@@ -126,14 +132,21 @@ impl WorkDirSnapshot {
 
     /// Undoes [`Self::restore_links`] after the command's end. A link that is gone counts as removed.
     pub(in super::super) fn replace_links(&mut self) {
-        for link in std::mem::take(&mut self.links) {
+        let links = std::mem::take(&mut self.links);
+        for link in &links {
             if let Err(why) = link.put_back(self) {
                 self.stranded.push(format!(
                     "the changes behind the link {} stay in ~/{}: {why}",
                     link.path.display(),
-                    link.aside.file_name().unwrap_or_default().display()
+                    link.aside.strip_prefix(TASK_DIRS[1]).unwrap_or(&link.aside).display()
                 ));
             }
         }
+        self.links = links;
+    }
+
+    /// The target on the user's device, if a link with this target is a moved or copied one of the folder's.
+    pub(in super::super) fn original_target(&self, target: &Path) -> Option<&Path> {
+        self.links.iter().find(|link| link.target == target && link.original != target).map(|link| &*link.original)
     }
 }
