@@ -94,7 +94,7 @@ pub struct KeptDirs(Arc<OnceLock<KeptDirsInner>>, Arc<KeptOriginals>);
 /// The originals for `rc-node undo`, which expire and give way with the directories.
 #[derive(Debug, Default)]
 struct KeptOriginals {
-    stores: OnceLock<Vec<UndoStore>>,
+    data_dirs: OnceLock<Vec<PathBuf>>,
     bytes: AtomicU64,
 }
 
@@ -133,16 +133,23 @@ impl KeptDirs {
 
     /// Also looks after the originals in these data directories.
     pub fn add_originals(&self, data_dirs: &[PathBuf]) {
-        self.1.stores.get_or_init(|| data_dirs.iter().map(|dir| UndoStore::new(dir)).collect());
+        self.1.data_dirs.get_or_init(|| data_dirs.to_vec());
     }
 
-    fn undo_stores(&self) -> impl Iterator<Item = &UndoStore> {
-        self.1.stores.get().into_iter().flatten()
+    fn writer_dirs(&self) -> impl Iterator<Item = &PathBuf> {
+        self.1.data_dirs.get().into_iter().flatten()
+    }
+
+    fn in_undo_stores<T: Send>(&self, work: impl Fn(&UndoStore) -> T + Sync) -> Vec<T> {
+        let used = self.writer_dirs().filter(|dir| dir.exists());
+        used.flat_map(|dir| rc_node_sandbox::work_roots::as_writer_of(dir, || work(&UndoStore::new(dir)))).collect()
     }
 
     /// Removes the originals that have expired.
     pub fn expire_originals(&self) {
-        self.1.bytes.store(self.undo_stores().map(UndoStore::expire).sum(), Ordering::Relaxed);
+        self.1
+            .bytes
+            .store(self.in_undo_stores(UndoStore::expire).into_iter().fold(0, u64::saturating_add), Ordering::Relaxed);
     }
 
     /// About how many bytes the remaining ones take.
@@ -224,7 +231,7 @@ impl KeptDirs {
     /// because nothing can make them again.
     pub fn make_room(&self, needed: u64) {
         self.remove_oldest(needed);
-        self.undo_stores().for_each(|store| store.give_way(None, needed));
+        self.in_undo_stores(|store| store.give_way(None, needed));
     }
 
     fn remove_oldest(&self, needed: u64) {
@@ -257,7 +264,7 @@ impl KeptDirs {
         #[cfg(unix)]
         let is_empty = is_empty && self.inner().caches.is_empty();
         let needed = bytes.saturating_add(BLOB_SPARE_BYTES);
-        if !is_empty || self.undo_stores().any(|store| store.is_short_of(needed)) {
+        if !is_empty || self.writer_dirs().any(|dir| UndoStore::new(dir).is_short_of(needed)) {
             let dirs = self.clone();
             // An error means that the runtime is shutting down.
             let _ = tokio::task::spawn_blocking(move || dirs.make_room(needed)).await;

@@ -140,6 +140,18 @@ pub(super) fn drop_root(user: TaskUser) -> io::Result<()> {
     Ok(())
 }
 
+/// Leaves this thread of root with only a user's rights to files.
+#[cfg(target_os = "linux")]
+pub(super) fn use_files_as(user: TaskUser) -> io::Result<()> {
+    // SAFETY: plain integers, and an empty list. The C library's `setgroups` would change all threads. The other calls
+    // report no error, only the earlier id.
+    let ids = unsafe {
+        check(libc::syscall(libc::SYS_setgroups, 0, std::ptr::null::<libc::gid_t>()))?;
+        [(); 2].map(|()| (libc::setfsgid(user.gid).cast_unsigned(), libc::setfsuid(user.uid).cast_unsigned()))
+    };
+    if ids[1] == (user.gid, user.uid) { Ok(()) } else { Err(io::Error::from_raw_os_error(libc::EPERM)) }
+}
+
 /// Drops all capabilities. With `no_new_privs`, programs that root starts do not get them back.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 pub(super) fn give_up_capabilities() -> io::Result<()> {

@@ -77,14 +77,31 @@ pub fn all(data_dir: &Path) -> Vec<PathBuf> {
 /// The directory in the work root in which agents keep their journals.
 pub const AGENTS_DIR: &str = "agents";
 
-/// The data directories of all that write results on this device: the user's programs, and agents. The agents of root
-/// are another user, whose journals must not steer root.
+/// The data directories of all that write results on this device: the user's programs, and agents. Use each only
+/// [as its writer](as_writer_of).
 #[must_use]
 pub fn writer_dirs(data_dir: &Path) -> Vec<PathBuf> {
     let of_agents = existing(data_dir)
-        .filter(|_| !rustix::process::geteuid().is_root())
+        .filter(|_| cfg!(target_os = "linux") || !rustix::process::geteuid().is_root())
         .map(|root| root.join(AGENTS_DIR).join("data"));
     [data_dir.to_owned()].into_iter().chain(of_agents).collect()
+}
+
+/// Does `work` with the rights of those who write to one of the [`writer_dirs`]. The agents of root are another user, whose
+/// journals must not steer root.
+///
+/// # Errors
+/// The system refuses to change the rights.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux has rights for one thread"))]
+pub fn as_writer_of<T: Send>(dir: &Path, work: impl FnOnce() -> T + Send) -> std::io::Result<T> {
+    #[cfg(target_os = "linux")]
+    if dir.ends_with(Path::new(AGENTS_DIR).join("data")) && rustix::process::geteuid().is_root() {
+        let as_user = || super::user::use_files_as(super::task_user()).map(|()| work());
+        return std::thread::scope(|threads| {
+            threads.spawn(as_user).join().unwrap_or_else(|it| std::panic::resume_unwind(it))
+        });
+    }
+    Ok(work())
 }
 
 /// The places for root's directory, the best first. `/tmp` may be small and is cleaned, so it is the last resort.

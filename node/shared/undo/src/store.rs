@@ -57,6 +57,11 @@ fn disk_of(dir: &Path) -> Option<(Option<u64>, u64)> {
 }
 
 impl StoredRun {
+    /// The data directory that has it.
+    pub fn data_dir(&self) -> PathBuf {
+        self.store.dir.with_file_name("")
+    }
+
     pub(crate) fn lines(&self) -> io::Result<impl Iterator<Item = JournalLine> + use<>> {
         File::open(self.store.journal(&self.id)).map(BufReader::new).map(lines)
     }

@@ -9,6 +9,7 @@ use crate::width::shown_lines;
 use clap::Args;
 use rc_node_base::units::show_duration;
 use rc_node_client::jobs::JobIntent;
+use rc_node_sandbox::work_roots::{as_writer_of, writer_dirs};
 use rc_node_tree::{LocalTree, WalkOptions};
 use rc_node_undo::{RunHeader, StoredRun, UndoPlan, UndoStep, UndoStore};
 use rc_scheduler::shell_word;
@@ -82,8 +83,9 @@ async fn job_id(place: &NodePaths, runs: &[StoredRun], typed: &str) -> Result<St
 pub(super) async fn undo(place: &NodePaths, args: UndoArgs) -> Result<u8, CliError> {
     let here =
         Path::new(".").canonicalize().map_err(|error| CliError::file("read", "the current directory", &error))?;
-    let dirs = rc_node_sandbox::work_roots::writer_dirs(&place.data_dir);
-    let mut runs: Vec<_> = dirs.iter().flat_map(|dir| UndoStore::new(dir).runs()).collect();
+    let dirs = writer_dirs(&place.data_dir);
+    let mut runs: Vec<_> =
+        dirs.iter().flat_map(|dir| as_writer_of(dir, || UndoStore::new(dir).runs())).flatten().collect();
     runs.sort_by_key(|run| std::cmp::Reverse(run.changed_at));
     if args.list {
         let line = |run: &StoredRun| format!("{}  {}  {}\n", run.header.job, run.header.folder, described(run));
@@ -112,7 +114,10 @@ pub(super) async fn undo(place: &NodePaths, args: UndoArgs) -> Result<u8, CliErr
             if args.dry_run { "would undo" } else { "undoing" },
             described(run)
         )));
-        let plan = if args.dry_run { UndoPlan::new(run) } else { carry_out(place, run) };
+        let node = &**place;
+        let plan =
+            as_writer_of(&run.data_dir(), || if args.dry_run { UndoPlan::new(run) } else { carry_out(node, run) })
+                .flatten();
         let plan = plan.map_err(|error| CliError::file("undo", "the run", &error))?;
         for (path, step) in plan.steps().filter(|(path, _)| !args.dry_run || planned.insert(path.to_path_buf())) {
             let fate = if path.symlink_metadata().is_ok() { "stays" } else { "is missing" };
@@ -132,7 +137,7 @@ pub(super) async fn undo(place: &NodePaths, args: UndoArgs) -> Result<u8, CliErr
     Err(CliError::new(ExitKind::Failed, "the run cannot be undone whole", spared.join("\n"), ""))
 }
 
-fn carry_out(place: &NodePaths, run: &StoredRun) -> std::io::Result<UndoPlan> {
+fn carry_out(place: &rc_node_client::LocalNode, run: &StoredRun) -> std::io::Result<UndoPlan> {
     // A killed run may have left drafts in any directory.
     let folder = run.header.folder.to_path();
     let mut options = WalkOptions::default();

@@ -36,3 +36,11 @@ pub const AGENTS_DIR: &str = "agents";
 pub fn writer_dirs(data_dir: &Path) -> Vec<PathBuf> {
     vec![data_dir.to_owned()]
 }
+
+/// Does `work`: all writers are this user.
+///
+/// # Errors
+/// None on this system.
+pub fn as_writer_of<T: Send>(_: &Path, work: impl FnOnce() -> T + Send) -> std::io::Result<T> {
+    Ok(work())
+}
