@@ -103,6 +103,7 @@ fn a_phone_offers_its_installed_packages_with_their_versions() {
     place.fails(&exec("hello"), "rc-node allow system_packages");
     Workplace::new(phone).ok("touch settings; rc-node --config settings allow system_packages");
     place.ok(&exec("'hello>=1'"));
+    place.fails("rc-node exec --only-device cellar --with hello -- hi", "the device uses its own hello 7.1.2, without");
     place.fails(&exec("'hello<7'"), "it has version 7.1.2");
     type_on(phone, "echo > $PREFIX/var/lib/dpkg/status");
     place.ok(&exec("'hello>=1' --detach"));
@@ -112,7 +113,7 @@ fn a_phone_offers_its_installed_packages_with_their_versions() {
 
     let mixed =
         "rc-node exec --only-device cellar --with pip:binary --with pip:pure -- python -c 'import binary, pure'";
-    place.fails(mixed, "run: pkg install python-binary");
+    place.fails(mixed, "run: pkg upgrade && pkg install python-binary");
     type_on(
         phone,
         r"cd $PREFIX/site-packages; touch binary.py; mkdir binary-1.0.dist-info

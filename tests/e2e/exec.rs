@@ -22,7 +22,7 @@ fn exec_exits_as_the_command_did() {
     let said = finish(node.command(&["exec", "-i", "--", "tr", "a-z", "A-Z"]), b"loud");
     assert_eq!((said.code, said.out.as_str()), (0, "LOUD"), "{said:?}");
     let said = node.say(&["exec", "--", "/no/such/program"]);
-    assert_snapshot!(said.masking(r"\(name its package.*", "([ADVICE FOR THIS SANDBOX])"), @"
+    assert_snapshot!(said.masking(r"\(if your device has it.*", "([ADVICE FOR THIS SANDBOX])"), @"
     exit code 127
     --- stderr
     rc-node: cannot start `/no/such/program`: No such file or directory ([ADVICE FOR THIS SANDBOX])

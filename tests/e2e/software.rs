@@ -39,12 +39,12 @@ fn programs_and_modules_of_the_owner_are_found_once_they_are_listed() {
     assert_snapshot!(exec(tool.as_str()).lines_with("cannot start"), @"
     exit code 127
     --- stderr
-    rc-node: cannot start `[TMP]/home/bin/own-tool`: [WHY] (name its package with --with, or send it with --in; if a device has it outside of /usr and /opt, its owner has to list the directory: --software DIR)
+    rc-node: cannot start `[TMP]/home/bin/own-tool`: [WHY] (if your device has it, add --with local:[TMP]/home/bin/own-tool, and call it without its directory)
     ");
     assert_snapshot!(exec("own-tool"), @"
     exit code 127
     --- stderr
-    rc-node: cannot start `own-tool`: [WHY] (try --with own-tool; if a device has it outside of /usr and /opt, its owner has to list the directory: --software DIR)
+    rc-node: cannot start `own-tool`: [WHY] (if your shell has it, add --with local:own-tool; if not, name its package with --with)
     ");
     let id = node.submit(&["answer", "--max-retries", "0"]);
     let failed = node.result(&id, PATIENCE);

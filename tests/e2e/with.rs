@@ -299,15 +299,15 @@ fn what_is_not_found_leads_to_with() {
     let desk = SoftwareDesk::started(None);
     desk.write("a", "");
     // The machine may have any program and module, so the commands look in no directory, and in none of packages.
-    desk.fails("exec --env PATH=/none -- convert", 127, "try --with imagemagick");
-    desk.fails("exec -- sh -c 'PATH=/none; ffprobe a'", 127, "try --with ffmpeg");
-    desk.fails("exec -- env PATH=/none node", 127, "try --with nodejs");
-    desk.fails("map 'PATH=/none; java {}' a", 1, "try --with openjdk");
+    desk.fails("exec --env PATH=/none -- convert", 127, "add --with local:convert");
+    desk.fails("exec -- sh -c 'PATH=/none; ffprobe a'", 127, "add --with local:ffprobe");
+    desk.fails("exec -- env PATH=/none node", 127, "add --with local:node");
+    desk.fails("map 'PATH=/none; java {}' a", 1, "add --with local:java");
     desk.write("tools/s.py", "import sys\n__import__(sys.argv[1])\n");
     let python = "/usr/bin/python3 -S";
-    desk.fails(&format!("exec --in tools/s.py -- {python} s.py PIL"), 1, "try --with pip:pillow");
-    desk.fails(&format!("exec -- sh -c '{python} -m pytest'"), 1, "try --with pip:pytest");
-    desk.fails(&format!("map '{python} tools/s.py yaml {{}}' a"), 1, "try --with pip:pyyaml");
+    desk.fails(&format!("exec --in tools/s.py -- {python} s.py PIL"), 1, "add --with local:python3");
+    desk.fails(&format!("exec -- sh -c '{python} -m pytest'"), 1, "add --with local:python3");
+    desk.fails(&format!("map '{python} tools/s.py yaml {{}}' a"), 1, "add --with local:python3");
 
     desk.write("tools/helper.py", "");
     for line in [

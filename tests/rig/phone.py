@@ -30,6 +30,7 @@ TOOLS = {
     "termux-wake-unlock": ":",
     "termux-battery-status": """echo '{"percentage": 84, "plugged": "PLUGGED_AC", "temperature": 25.0}'""",
     "getprop": "case $1 in *timezone) echo Asia/Kathmandu ;; *model) echo Pixel ;; *release) echo 9 ;; esac",
+    "apt-cache": r"printf '%s\n' ffmpeg hello imagemagick python python-binary python-numpy",
     "pkg": r"""shift; cd "$PREFIX/bin"
 for name; do
     case $name in

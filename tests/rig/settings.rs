@@ -9,8 +9,13 @@ pub const LOOPBACK: [(&str, &str); 3] =
     [("RC_NODE_LISTEN", "127.0.0.1:0"), ("RC_NODE_NO_MDNS", "true"), ("RC_NODE_INTERNET_PROBE", "off")];
 
 /// Public package sources cannot be reached, and requests to the test's servers bypass the machine's proxy.
-pub const NO_DOWNLOADS: [(&str, &str); 4] =
-    [("HTTPS_PROXY", NOWHERE), ("https_proxy", NOWHERE), ("NO_PROXY", OWN_HOSTS), ("no_proxy", OWN_HOSTS)];
+pub const NO_DOWNLOADS: [(&str, &str); 5] = [
+    ("HTTPS_PROXY", NOWHERE),
+    ("https_proxy", NOWHERE),
+    ("NO_PROXY", OWN_HOSTS),
+    ("no_proxy", OWN_HOSTS),
+    ("APT_CONFIG", concat!(env!("CARGO_MANIFEST_DIR"), "/apt-without-sources.conf")),
+];
 
 /// The files of an idle device on mains power, with 6 of 8 GB free. The Python tests use them, too.
 pub const SENSORS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/sensors");

@@ -36,8 +36,10 @@ pub use draft::{FileAttributes, TempDownload, is_stream, move_to_backup, name_dr
 pub use fetch::{ArrivedDirectory, FileDestination, OutputFiles, device_path, not_requested};
 pub use folder::{folder_links, folder_origin, folder_summary};
 pub use inline::read_inline;
+pub use last_visit::{add_folder_hints, preferred_platform};
 pub use links::write_link;
 pub use naming::{input_name, path_and_name};
+pub(crate) use native::NativePlatform;
 pub use native::{ForeignBuilder, fuzz_native_header};
 pub use preview::describe_input;
 pub use rc_node_map::file_system::{database_log, hash_of};
@@ -50,7 +52,7 @@ pub use save::{FileSaver, backup_notice, why_none};
 pub use sent::{NO_HASH, SentFile, list_files, stand_in};
 pub use spec::{CommandSpec, DataSpec, StdinSpec, as_data, check_outs};
 pub use stager::{InlineShare, InputStager, STDIN};
-pub use stayed::{COMPARED_BYTES, GivenFlags};
+pub use stayed::{COMPARED_BYTES, GivenFlags, ignored_hint};
 pub use writer::{ResultTerms, ResultWriter, WriterTurn};
 
 use crate::client::ApiClient;

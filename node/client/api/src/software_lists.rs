@@ -1,6 +1,7 @@
 //! Reads the packages that a file lists: tells the kinds of files apart, and leaves their bulk for the node.
 
 mod environment;
+mod local;
 mod metadata;
 mod project;
 mod requirements;
@@ -8,6 +9,7 @@ mod requirements;
 mod tests;
 mod version;
 
+pub use local::{find_program, is_in_every_system};
 pub use project::ProjectChoice;
 pub use version::version_by_git;
 
@@ -35,6 +37,8 @@ pub struct ListedSoftware {
     /// Parts of the file that have no effect here, for the user.
     pub notices: Vec<String>,
     files: PipFiles,
+    /// The contents of the programs that travel as files.
+    programs: Vec<Vec<u8>>,
 }
 
 /// The files and variables of this device.
@@ -78,6 +82,30 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
         return Err(io::Error::other(format!("it is longer than {} MiB", FILE_BYTES_MAX >> 20)));
     }
     Ok(bytes)
+}
+
+/// Leaves a file for the node, and returns its hash.
+fn store(data_dir: &Path, content: &[u8]) -> io::Result<String> {
+    let (dir, hash) = (data_dir.join(PIP_FILES_DIR), blake3::hash(content).to_string());
+    let mut private = directory_builder(0o700);
+    private.recursive(true).create(&dir)?;
+    for old in names_in(&dir).iter().map(|name| dir.join(name)) {
+        if old
+            .metadata()
+            .and_then(|about| about.modified())
+            .is_ok_and(|date| date.elapsed().is_ok_and(|age| age > KEPT_TIME))
+        {
+            drop(std::fs::remove_file(old));
+        }
+    }
+
+    if !std::fs::read(dir.join(&hash)).is_ok_and(|stored| stored == content) {
+        // Another command may store the same files at this moment.
+        let turn = File::create(dir.join("lock"))?;
+        FileLock::lock(&turn)?;
+        durable::replace(&dir.join(&hash), content, PRIVATE, Survives::PowerCut)?;
+    }
+    Ok(hash)
 }
 
 impl FileAccess<'_> {
@@ -172,6 +200,7 @@ impl ListedSoftware {
             let wheels = self.entries.extract_if(.., |entry| entry.starts_with(PIP));
             self.files.requirements.extend(wheels.map(|entry| entry[PIP.len()..].to_owned()));
         }
+        self.programs.iter().try_for_each(|program| store(data_dir, program).map(drop))?;
         if self.files == PipFiles::default() {
             return Ok(self.entries);
         }
@@ -180,26 +209,7 @@ impl ListedSoftware {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
 
-        let (dir, hash) = (data_dir.join(PIP_FILES_DIR), blake3::hash(&json).to_string());
-        let mut private = directory_builder(0o700);
-        private.recursive(true).create(&dir)?;
-        for old in names_in(&dir).iter().map(|name| dir.join(name)) {
-            if old
-                .metadata()
-                .and_then(|about| about.modified())
-                .is_ok_and(|date| date.elapsed().is_ok_and(|age| age > KEPT_TIME))
-            {
-                drop(std::fs::remove_file(old));
-            }
-        }
-
-        if !std::fs::read(dir.join(&hash)).is_ok_and(|stored| stored == json) {
-            // Another command may store the same files at this moment.
-            let turn = File::create(dir.join("lock"))?;
-            FileLock::lock(&turn)?;
-            durable::replace(&dir.join(&hash), &json, PRIVATE, Survives::PowerCut)?;
-        }
-        self.entries.push([PIP_FILES, &hash].concat());
+        self.entries.push([PIP_FILES, &store(data_dir, &json)?].concat());
         Ok(self.entries)
     }
 
@@ -238,12 +248,13 @@ pub fn fuzz_requirements(bytes: &[u8]) {
         git_version: || None,
     };
     let listed = ListedSoftware::read(Path::new("requirements.txt"), &access).map(|listed| listed.entries);
+    local::fuzz_status(&String::from_utf8_lossy(bytes));
     let lines = String::from_utf8_lossy(bytes).lines().map(str::to_owned).collect();
     for request in [listed.unwrap_or_default(), lines].into_iter().flat_map(SoftwareRequest::parse) {
         let entries = request.entries();
         let is_plain =
             |entry: &String| !entry.starts_with('-') && !entry.contains(['\n', '\r', '/', '\\', '#', '@', '$']);
-        assert!(entries.iter().all(is_plain), "{entries:?}");
+        assert!(entries.iter().filter(|entry| !entry.starts_with("npm:")).all(is_plain), "{entries:?}");
         assert_eq!(SoftwareRequest::parse(entries), Ok(request));
     }
 }

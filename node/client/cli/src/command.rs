@@ -344,8 +344,12 @@ pub(super) fn dispatch(
     verb.iter().try_for_each(|verb| inside_task::check(verb, &global))?;
 
     let place = NodePaths::of(&global, launcher);
-    let needs_software =
-        verb.as_mut().map_or(Ok(false), |verb| flag_expansion::expand_flags(verb, place.as_ref().ok()))?;
+    let place = place.map(|place| place.with_software(true));
+    let mut needs_software = false;
+    if let Some(verb) = verb.as_mut().filter(|verb| !matches!(verb, CliVerb::Run(_))) {
+        let expanded = flag_expansion::expand_flags(verb, place.as_ref().ok(), false);
+        block(expanded.map(|needs| needs.map(|needs| needs_software = needs).map(|()| 0)))?;
+    }
     let place = place.map(|place| place.with_software(needs_software));
 
     let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
@@ -437,7 +441,7 @@ async fn read_scheduled_map(place: &NodePaths, args: &mut ScheduleArgs) -> Resul
     let parsed = CliArgs::try_parse_from(&args.argv)
         .map_err(|error| CliError::usage(error.to_string().trim_start_matches("error: ").trim_end(), ""))?;
     let Some(mut verb) = parsed.verb else { return Ok(()) };
-    flag_expansion::expand_flags(&mut verb, Some(place))?;
+    flag_expansion::expand_flags(&mut verb, Some(place), true).await?;
     name_lists::rejoin(place, name_lists::of(&mut verb)).await;
     if let CliVerb::Map(map) = verb {
         args.map = Some(map);

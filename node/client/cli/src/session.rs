@@ -260,7 +260,8 @@ fn embedded_settings(paths: &NodePaths, commands: CommandPermission) -> Result<D
     // The user may run commands on their own device. Other members may not, so the permission ends when one appears.
     if commands == CommandPermission::Needed {
         settings.node.allow_alone.insert("command".to_owned());
-        settings.node.allow_alone.extend(paths.needs_software.then(|| Capacity::SOFTWARE_PERMISSION.to_owned()));
+        let software = [Capacity::SOFTWARE_PERMISSION, rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION];
+        settings.node.allow_alone.extend(software.into_iter().filter(|_| paths.needs_software).map(str::to_owned));
     }
     Ok(settings)
 }

@@ -1,10 +1,12 @@
 //! The flags `--with`, `--project` and `--script`: reads the files that they name, and has the node choose the versions.
 
 mod missing;
+mod own_programs;
 mod progress;
 
 pub(super) use missing::{error_words, hint};
-pub(super) use progress::{SoftwareProgress, preparing, resolving, unavailable};
+pub(super) use own_programs::{NamedPrograms, warn_of_missing};
+pub(super) use progress::{SoftwareProgress, preparing, resolving, shown_entries, unavailable};
 
 use crate::args::CommandFlags;
 use crate::client::{ApiClient, ApiResponse};
@@ -12,6 +14,7 @@ use crate::error::{CliError, ExitKind, SOFTWARE_HELP};
 use crate::files::{input_name, is_below};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
+use rc_node_base::further_packages::LOCAL;
 use rc_node_base::pip_files::PROJECT_VERSION_VARIABLE;
 use rc_node_base::shell::programs::{programs_in, version_of};
 use rc_node_base::text::mentions;
@@ -20,9 +23,13 @@ use rc_node_model::api::{SoftwareResolveRequest, SoftwareView};
 use rc_node_model::conventions::NOTICE_HEADER;
 use rc_node_model::routes::{RESOLVE_SOFTWARE, ResolveQuery, SHELL_PROGRAMS, ShellPrograms};
 use rc_node_model::software_request::{InvalidSoftware, SoftwareRequest};
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Mutex;
+
+/// The commands of a longer request are not looked at.
+const REQUEST_BYTES_MAX: usize = 1 << 20;
 
 fn invalid(flag: &str, error: &InvalidSoftware) -> CliError {
     CliError::new(ExitKind::Usage, format!("{flag} is not valid"), error.to_string(), SOFTWARE_HELP)
@@ -64,19 +71,39 @@ fn normalised(entries: Vec<String>) -> Result<Vec<String>, CliError> {
 
 /// The entries that the values of `--with` stand for, in their normal form.
 pub(super) fn expanded(values: &[String], place: &NodePaths) -> Result<Vec<String>, CliError> {
-    normalised(with_files(values, Some(place), |file| ListedSoftware::of_file(&in_home(file)))?)
+    normalised(with_files(values, Some(place), listed)?)
 }
 
-/// The values with the entries of each `@FILE` in its place.
+/// A value of `--with` that only this device can read.
+#[derive(Clone, Copy)]
+pub(super) enum OwnValue<'a> {
+    File(&'a str),
+    Program(&'a str),
+}
+
+impl<'a> OwnValue<'a> {
+    pub(super) fn of(value: &'a str) -> Option<Self> {
+        value.strip_prefix('@').map(Self::File).or_else(|| value.trim().strip_prefix(LOCAL).map(Self::Program))
+    }
+}
+
+pub(super) fn listed(value: OwnValue<'_>) -> Result<ListedSoftware, InvalidSoftware> {
+    match value {
+        OwnValue::File(file) => ListedSoftware::of_file(&in_home(file)),
+        OwnValue::Program(name) => ListedSoftware::of_local_program(&in_home(name.trim()).to_string_lossy()),
+    }
+}
+
+/// The values with the entries of each [`OwnValue`] in its place.
 pub(super) fn with_files(
     values: &[String],
     place: Option<&NodePaths>,
-    mut read: impl FnMut(&str) -> Result<ListedSoftware, InvalidSoftware>,
+    mut read: impl FnMut(OwnValue<'_>) -> Result<ListedSoftware, InvalidSoftware>,
 ) -> Result<Vec<String>, CliError> {
     let mut all = Vec::new();
     for value in values {
-        match value.strip_prefix('@') {
-            Some(file) => all.extend(entries(read(file).map_err(|error| invalid("--with", &error))?, place)?),
+        match OwnValue::of(value) {
+            Some(own) => all.extend(entries(read(own).map_err(|error| invalid("--with", &error))?, place)?),
             None => all.push(value.clone()),
         }
     }
@@ -92,9 +119,8 @@ pub(super) fn expand_projects(flags: &mut CommandFlags, place: Option<&NodePaths
         flags.with.extend(entries(listed, place)?);
         dirs.insert(String::new());
     }
-    let read = |file: &str| {
-        ListedSoftware::of_file(&in_home(file)).inspect(|listed| dirs.extend(listed.project_dirs().map(str::to_owned)))
-    };
+    let read =
+        |value: OwnValue<'_>| listed(value).inspect(|listed| dirs.extend(listed.project_dirs().map(str::to_owned)));
     flags.with = normalised(with_files(&flags.with, place, read)?)?;
 
     if !dirs.is_empty() {
@@ -159,7 +185,7 @@ pub(super) async fn resolve(
     let call = RESOLVE_SOFTWARE.call().query(&ResolveQuery { gpu: needs_gpu.then_some(true) }).body(body);
     let answer = async { Ok(client.another().call(call).await?) };
     // Catching signals here would keep them from ending the uploads that follow.
-    let view = progress::resolving_until(client.another(), answer, std::future::pending()).await?;
+    let view = progress::resolving_until(client.another(), &[with.to_vec()], answer, std::future::pending()).await?;
     tell(&view.notices);
     Ok(Some(view))
 }
@@ -172,4 +198,28 @@ pub(super) fn notices_in(answer: &ApiResponse) -> Vec<String> {
 /// A client for the progress of the software that a request names; `None` if it names none.
 pub(super) fn observer(client: &ApiClient, request: &[u8]) -> Option<ApiClient> {
     mentions(request, b"\"with\"").then(|| client.another())
+}
+
+/// The payloads of the commands in a request of any kind.
+fn commands_in(request: &[u8]) -> Vec<Value> {
+    let is_read = request.len() <= REQUEST_BYTES_MAX && (mentions(request, b"argv") || mentions(request, b"command"));
+    let (mut open, mut found) =
+        (Vec::from_iter(is_read.then(|| serde_json::from_slice(request).ok()).flatten()), vec![]);
+    while let Some(value) = open.pop() {
+        match value {
+            Value::Object(_) if value["task_type"].as_str().is_some_and(|kind| kind != "command") => {}
+            Value::Object(_) if value["argv"].is_array() || value["command"].is_string() => found.push(value),
+            Value::Object(fields) => open.extend(fields.into_values()),
+            Value::Array(items) => open.extend(items),
+            _ => {}
+        }
+    }
+    found
+}
+
+/// The entries of `with` of each command in a request.
+pub(super) fn named_in(request: &[u8]) -> Vec<Vec<String>> {
+    let commands = commands_in(if mentions(request, b"\"with\"") { request } else { b"" }).into_iter();
+    let named = commands.flat_map(|mut payload| serde_json::from_value::<SoftwareRequest>(payload["with"].take()));
+    named.map(|software| software.entries()).collect()
 }

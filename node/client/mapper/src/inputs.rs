@@ -2,11 +2,12 @@
 
 use super::journal::journal_path;
 use super::layout::PlacedInput;
+use crate::client::ApiClient;
 use crate::error::CliError;
-use crate::files::{folder_links, folder_origin, folder_summary};
+use crate::files::{folder_links, folder_origin, folder_summary, preferred_platform};
 use crate::stored::{LocalSource, NodeBlobs, SendOptions};
 use crate::system::{file_name, path_bytes};
-use rc_node_base::file_details::{BytePath, FileLink};
+use rc_node_base::file_details::{BytePath, FolderHints};
 use rc_node_client::LocalNode;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::task_types::folder::FolderOrigin;
@@ -37,7 +38,9 @@ pub(super) struct StoredInput {
     pub(super) version: Rc<InputVersion>,
     /// For the folder of `--here`, its field in the payload.
     pub(super) origin: FolderOrigin,
-    pub(super) links: Vec<FileLink>,
+    pub(super) hints: FolderHints,
+    /// The paths that a directory of `--in` has left out.
+    pub(super) ignored: Vec<PathBuf>,
     /// The round in which it was read.
     round: u64,
 }
@@ -148,7 +151,8 @@ impl InputCache {
             listed,
             version,
             origin: FolderOrigin::default(),
-            links: Vec::new(),
+            hints: FolderHints::default(),
+            ignored: Vec::new(),
             round: 0,
         });
         restored.push_back(Rc::clone(&stored));
@@ -226,12 +230,15 @@ impl InputCache {
             .filter(|older| older.round == round)
             .map_or_else(|| Rc::new(first()), |older| Rc::clone(&older.version));
         let listed = by_path(entries);
-        let (origin, links) = match opened {
+        let (mut origin, mut hints, mut ignored) = (FolderOrigin::default(), FolderHints::default(), Vec::new());
+        match opened {
             LocalSource::Directory(tree) if selection.is_folder() => {
-                (folder_origin(source, Some(tree)), folder_links(tree))
+                (origin, hints.links) = (folder_origin(source, Some(tree)), folder_links(tree));
+                hints.prefers = preferred_platform(&mut ApiClient::new(&place.socket), source, tree, None).await;
             }
-            _ => Default::default(),
-        };
+            LocalSource::Directory(tree) => ignored.clone_from(&tree.ignored),
+            LocalSource::File(..) => {}
+        }
         Ok(Rc::new(StoredInput {
             source: source.clone(),
             selection: selection.clone(),
@@ -239,7 +246,8 @@ impl InputCache {
             listed,
             version,
             origin,
-            links,
+            hints,
+            ignored,
             round,
         }))
     }

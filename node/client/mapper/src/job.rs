@@ -428,7 +428,7 @@ impl MapJob<'_> {
         };
         let mut terms = ResultTerms {
             are_named: !self.layout.outs.is_empty(),
-            links: self.inputs.links(),
+            links: self.inputs.folder_hints().links,
             ..ResultTerms::default()
         };
         if self.layout.has_folder() {

@@ -8,7 +8,7 @@ use super::template::FileAccess;
 use super::work::MapContext;
 use crate::files::{FetchedFile, NO_HASH, SentFile};
 use crate::system::path_bytes;
-use rc_node_base::file_details::{BytePath, FileDetails, FileLink, from_nanoseconds};
+use rc_node_base::file_details::{BytePath, FileDetails, FolderHints, from_nanoseconds};
 use rc_node_tree::{EntryKind, TreeEntry};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -30,9 +30,9 @@ impl JobInputs {
         self.trees.iter().map(|(_, stored)| stored).chain(&self.data).map(Rc::as_ref)
     }
 
-    /// The links that lead out of the folder of `--here`.
-    pub(super) fn links(&self) -> Vec<FileLink> {
-        self.trees.first().map(|(_, folder)| folder.links.clone()).unwrap_or_default()
+    /// The links and the preference of the folder of `--here`.
+    pub(super) fn folder_hints(&self) -> FolderHints {
+        self.trees.first().map(|(_, folder)| folder.hints.clone()).unwrap_or_default()
     }
 
     /// The entry that the command finds at a path, and the path of its directory, if that is the one here.

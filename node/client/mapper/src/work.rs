@@ -19,7 +19,7 @@ use crate::files::{CommandSpec, InputStager, NO_HASH, ResultWriter, SentFile, St
 use crate::notices::PendingNotice;
 use crate::replacement::ReplacementString;
 use crate::stored::SendOptions;
-use rc_node_base::file_details::{BytePath, FileDetails, FileLink};
+use rc_node_base::file_details::{BytePath, FileDetails, FolderHints};
 use rc_node_client::LocalNode;
 use rc_node_map::disks::KnownDisks;
 use rc_node_map::grant::FileGrant;
@@ -117,8 +117,7 @@ pub(super) struct JobFiles {
     pub(super) sent: Vec<SentFile>,
     pub(super) data: Vec<DataEntry>,
     pub(super) folder: Option<FolderOrigin>,
-    /// The links that lead out of the folder.
-    pub(super) links: Vec<FileLink>,
+    pub(super) hints: FolderHints,
     /// The hash of its block.
     pub(super) block: Option<String>,
     /// The content of small ones among `sent`.
@@ -394,9 +393,9 @@ impl FileCommand {
         payload.here = files.folder.clone().into();
         payload.out.set(layout.patterns(files.are_packed));
         list_files(&mut payload, sent, layout.directories(), false);
-        if !files.links.is_empty() && !self.watches {
+        if files.hints != FolderHints::default() && !self.watches {
             let mut details = payload.details();
-            details.folder.links.clone_from(&files.links);
+            details.folder.clone_from(&files.hints);
             payload.set_details(&details);
         }
         let is_attended = !self.watches && !files.is_detached;

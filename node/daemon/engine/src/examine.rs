@@ -7,12 +7,12 @@ use async_trait::async_trait;
 use rc_node_base::boxed;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::StreamKind;
-use rc_node_model::api::{DeviceNames, InvalidRequest, OpenAttempt, WorkDirView};
+use rc_node_model::api::{DeviceNames, DeviceState, InvalidRequest, OpenAttempt, WorkDirView};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::compat;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::removal::files_removed;
-use rc_node_model::reports::{AttemptReport, DriverError, TaskReport};
+use rc_node_model::reports::{AttemptReport, DriverError, PeerReport, TaskReport};
 use rc_node_model::routes::WorkDirQuery;
 use rc_node_terminal::{TaskLocator, TaskPlace, TerminalHub};
 use rc_node_workdirs::{KeptDirs, WorkDirContent, WorkDirPart, WorkDirRefusal, WorkDirRequest};
@@ -104,6 +104,18 @@ impl<N: NodeApi> ClusterOperations<N> {
     #[doc(hidden)]
     pub fn set_shell_programs(&self, programs: rc_node_model::routes::ShellPrograms) -> Result<bool, ApiProblem> {
         Ok(self.real_node()?.commands().programs.set_shell_programs(programs.version, programs.names))
+    }
+
+    /// The programs among these that no online device can start.
+    #[doc(hidden)]
+    pub async fn missing_programs(&self, names: Vec<String>) -> Result<Vec<String>, ApiProblem> {
+        let node = self.real_node()?;
+        let runs_commands = |peer: &PeerReport| {
+            let has = peer.record.as_ref().map(|record| &record.capacity.task_types);
+            (peer.me || DeviceState::answers(peer.state)) && has.is_none_or(|it| it.contains(CommandPayload::TASK_TYPE))
+        };
+        let devices = Vec::from_iter(node.peers().await?.into_iter().filter(runs_commands).map(|peer| peer.id));
+        Ok(node.commands().programs.missing_on(&devices, names).await)
     }
 
     /// Lets kept work directories give way to new data of so many bytes.

@@ -157,7 +157,7 @@ impl SoftwareProvisioner {
             *locked(&local.sources) = sources;
             if let Some(environments) = environments {
                 let is_offered = config.allow.contains(rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION);
-                environments.offer_system_packages(is_offered && !local.platform().has_packages());
+                environments.offer_system_packages(is_offered, &local.platform());
                 local.installer.get_or_init(|| installer::SoftwareInstaller::new(environments)).forget_failures();
             }
         }

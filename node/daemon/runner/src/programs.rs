@@ -187,6 +187,25 @@ impl ProgramSurvey {
         names.iter().copied().filter(|name| known(name).is_some_and(|(has, _)| has)).collect()
     }
 
+    /// The names that each of these devices is known to lack; none without devices.
+    pub async fn missing_on(&self, devices: &[DeviceId], mut names: Vec<String>) -> Vec<String> {
+        let is_own = |device: &DeviceId| self.device() == Some(*device);
+        names.truncate(if devices.is_empty() { 0 } else { NAMES_MAX });
+        names.retain(|name| !(devices.iter().any(is_own) && self.has(name)));
+        let asked = &names.clone();
+        let ask = |device: DeviceId| async move {
+            let answer = PROTOCOL.ask::<_, Vec<String>>(self.network_to(device)?, device, asked);
+            tokio::time::timeout(RECHECK_TIME_MAX, answer).await.ok()?.ok()
+        };
+        let mut open = FuturesUnordered::from_iter(devices.iter().copied().filter(|it| !is_own(it)).map(ask));
+        while !names.is_empty()
+            && let Some(found) = open.next().await
+        {
+            names.retain(|name| found.as_ref().is_some_and(|found| !found.contains(name)));
+        }
+        names
+    }
+
     /// Answers which of some names this device has. The kind of the request was already read.
     pub async fn serve(self: Arc<Self>, peer: DeviceId, stream: Box<dyn PeerStream>) {
         let answer = |names: Vec<String>| async move {

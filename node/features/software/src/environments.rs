@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Instant, SystemTime};
 
-use rc_node_sandbox::Sandbox;
+use rc_node_sandbox::{Sandbox, SandboxTier};
 use tokio::sync::watch;
 
 use crate::{SoftwareLock, SoftwarePlatform};
@@ -133,12 +133,13 @@ impl EnvironmentStore {
     pub async fn open(settings: EnvironmentSettings, sandbox: Arc<Sandbox>) -> io::Result<Arc<Self>> {
         let (data_dir, seen_by) = (settings.data_dir, Arc::clone(&sandbox));
         let root = blocking(move || SoftwareRoot::choose(&data_dir, &seen_by)).await?;
+        let own = OwnSoftware::new(&settings.provides, sandbox.tier() == SandboxTier::Namespaces);
         let this = Arc::new(Self {
             root,
             sandbox,
             bytes_max: settings.bytes_max,
             comparing: tokio::sync::Mutex::default(),
-            own: Mutex::new(OwnSoftware::new(&settings.provides)),
+            own: Mutex::new(own),
             programs: OnceLock::new(),
             table: Mutex::default(),
             loading: Arc::default(),
@@ -265,7 +266,7 @@ impl EnvironmentStore {
     /// This device cannot have the software, so the pack need not be fetched.
     pub async fn prepare(&self, lock: &SoftwareLock, device: &SoftwarePlatform) -> Result<bool, InstallError> {
         self.loaded().await;
-        match self.own_software().await.need(lock, device).map_err(InstallError::Lacks)? {
+        match self.need(lock, device).await? {
             DeviceNeed::Nothing => {
                 if self.table().provided.insert(lock.id.clone()) {
                     self.changes.send_replace(());

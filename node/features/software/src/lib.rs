@@ -7,6 +7,7 @@
 mod environments;
 mod error;
 mod lock;
+mod npm_lock;
 mod platform;
 mod progress;
 mod python_version;
@@ -20,4 +21,4 @@ pub use error::SoftwareError;
 pub use lock::{LockSection, LockedPackage, PACK_MICROMAMBA, SoftwareLock, provided_name};
 pub use platform::{MinorVersion, SoftwarePlatform};
 pub use progress::{ProgressSink, SoftwareProgress, SoftwareStep};
-pub use sources::{PackageSources, fuzz_sources};
+pub use sources::{PackageSources, absent_from_conda, fuzz_sources};

@@ -6,14 +6,19 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
+use rc_node_base::further_packages::{FurtherPackages, is_npm_name, is_word};
 use rc_node_base::pip_files::{PipFiles, ProjectBuild};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
+use sha2::{Digest, Sha256, Sha512};
 
 use crate::{MinorVersion, SoftwareError, SoftwarePlatform};
 
 /// The path of the program micromamba in a pack that has conda packages.
 pub const PACK_MICROMAMBA: &str = "micromamba";
+/// The directory in a pack with the programs that unpack Debian's packages.
+pub(crate) const PACK_TOOLS: &str = "bin";
+/// The directories of Debian's packages: those of these programs, the others that every system has, and the rest.
+pub(crate) const DEBIAN_STAGES: [&str; 3] = ["tools", "base", "rest"];
 
 const LOCK_BYTES_MAX: usize = 8 << 20;
 
@@ -44,6 +49,9 @@ pub struct SoftwareLock {
     /// The ways in which the versions differ from those that pip would choose.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub notices: BTreeSet<String>,
+    /// The other entries of the request.
+    #[serde(default, skip_serializing_if = "FurtherPackages::is_empty")]
+    pub further: FurtherPackages,
 }
 
 /// The solution for one platform, or the reason why there is none.
@@ -76,9 +84,31 @@ pub struct LockSection {
     /// The wheels that build them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) backends: Vec<LockedPackage>,
+    /// The packages of a whole Debian system, in the order of unpacking.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub debian: Vec<LockedPackage>,
+    /// The files that `npm_lock` names for this platform.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub npm: Vec<LockedPackage>,
+    /// The text of `package-lock.json`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) npm_lock: String,
+    /// The programs that travel as files. Their names have their hashes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub programs: Vec<LockedPackage>,
 }
 
-/// One conda package or wheel.
+/// The source of a [`LockedPackage`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum PackageKind {
+    Conda,
+    Wheel,
+    Debian,
+    Npm,
+    Program,
+}
+
+/// One file of a pack.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LockedPackage {
@@ -88,11 +118,14 @@ pub struct LockedPackage {
     pub version: String,
     /// The file's name, without a directory.
     pub file: String,
-    /// The directory in the channel, such as `noarch`. Empty for a wheel.
+    /// The directory in the channel, such as `noarch`, or the stage of a Debian package. Empty for others.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub subdir: String,
     /// In lower-case hex.
     pub sha256: String,
+    /// The sum that npm has instead.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub sha512: String,
     /// The file's size; 0 if the index does not tell it.
     pub bytes: u64,
 }
@@ -102,6 +135,20 @@ impl SoftwareLock {
     pub fn new(conda: &[String], pip: &[String], constraints: &[String], sections: Vec<LockSection>) -> Self {
         let (conda, pip, constraints) = (conda.to_vec(), pip.to_vec(), constraints.to_vec());
         Self { conda, pip, constraints, sections, ..Self::default() }.with_new_id()
+    }
+
+    /// The same with further entries, and so with another id.
+    #[must_use]
+    pub fn with_further(mut self, further: FurtherPackages) -> Self {
+        if !further.npm.is_empty() && self.conda.iter().all(|spec| !spec.starts_with("nodejs")) {
+            self.conda.push("nodejs".to_owned());
+        }
+        Self { further, ..self }.with_new_id()
+    }
+
+    /// Whether the section for a platform has a Debian system.
+    pub(crate) fn has_system_for(&self, platform: &SoftwarePlatform) -> bool {
+        !self.further.apt.is_empty() && platform.debian_arch().is_some()
     }
 
     pub(crate) fn with_new_id(mut self) -> Self {
@@ -143,8 +190,22 @@ impl SoftwareLock {
 impl LockSection {
     /// A section without packages.
     pub fn new(platform: SoftwarePlatform) -> Self {
-        let (conda, wheels, provided, projects, backends) = Default::default();
-        Self { platform, unsolved: None, conda, wheels, micromamba: None, pip: None, provided, projects, backends }
+        let (conda, wheels, provided, projects, backends, debian, npm, npm_lock, programs) = Default::default();
+        Self {
+            platform,
+            unsolved: None,
+            conda,
+            wheels,
+            micromamba: None,
+            pip: None,
+            provided,
+            projects,
+            backends,
+            debian,
+            npm,
+            npm_lock,
+            programs,
+        }
     }
 
     /// 16 hex digits that name the section and its pack.
@@ -157,59 +218,105 @@ impl LockSection {
         self.packages().fold(0, |sum, package| sum.saturating_add(package.bytes))
     }
 
-    /// The packages in a pack, with their paths there. [`PACK_MICROMAMBA`] is the only other file.
+    /// The packages in a pack, with their paths there. Its only other files are the tools that install them.
     pub fn files(&self) -> impl Iterator<Item = (PathBuf, &LockedPackage)> {
         let conda = self.conda.iter().map(|package| (Path::new("conda").join(&package.subdir), package));
         let wheels = self.wheels.iter().map(|wheel| (PathBuf::from("wheels"), wheel));
         let pip = self.pip.iter().map(|wheel| (PathBuf::from("pip"), wheel));
         let backends = self.backends.iter().map(|wheel| (PathBuf::from("backends"), wheel));
-        conda.chain(wheels).chain(pip).chain(backends).map(|(dir, package)| (dir.join(&package.file), package))
+        let debian = self.debian.iter().map(|package| (Path::new("debian").join(&package.subdir), package));
+        let npm = self.npm.iter().map(|package| (PathBuf::from("npm"), package));
+        let programs = self.programs.iter().map(|program| (Path::new("programs").join(&program.name), program));
+        let all = conda.chain(wheels).chain(pip).chain(backends).chain(debian).chain(npm).chain(programs);
+        all.map(|(dir, package)| (dir.join(&package.file), package))
     }
 
     pub(crate) fn packages(&self) -> impl Iterator<Item = &LockedPackage> {
-        self.conda.iter().chain(&self.micromamba).chain(&self.wheels).chain(&self.pip).chain(&self.backends)
+        self.files().map(|(_, package)| package).chain(&self.micromamba)
     }
 
     /// The version of Python that the wheels are for.
     pub(crate) fn python(&self) -> Option<MinorVersion> {
         let own = self.conda.iter().find(|package| package.name == "python");
-        own.map_or(self.platform.python(), |python| MinorVersion::at_start_of(&python.version))
+        own.map_or(self.platform.inside(&self.debian).python(), |python| MinorVersion::at_start_of(&python.version))
     }
 
     pub(crate) fn check(&self) -> Result<(), String> {
-        self.conda.iter().chain(&self.micromamba).try_for_each(|package| package.check(false))?;
-        self.wheels.iter().chain(&self.pip).chain(&self.backends).try_for_each(|wheel| wheel.check(true))
+        self.conda.iter().chain(&self.micromamba).try_for_each(|package| package.check(PackageKind::Conda))?;
+        self.debian.iter().try_for_each(|package| package.check(PackageKind::Debian))?;
+        self.npm.iter().try_for_each(|package| package.check(PackageKind::Npm))?;
+        self.programs.iter().try_for_each(|program| program.check(PackageKind::Program))?;
+        self.wheels.iter().chain(&self.pip).chain(&self.backends).try_for_each(|wheel| wheel.check(PackageKind::Wheel))
     }
 }
 
 impl LockedPackage {
-    pub(crate) fn is_wheel(&self) -> bool {
-        self.subdir.is_empty()
-    }
-
-    pub(crate) fn check(&self, is_wheel: bool) -> Result<(), String> {
-        let (is_placed, endings): (bool, &[&str]) =
-            if is_wheel { (self.is_wheel(), &[".whl"]) } else { (is_plain(&self.subdir), &[".conda", ".tar.bz2"]) };
-        let is_named = [&self.name, &self.version, &self.file].iter().all(|word| is_plain(word));
-        if !is_placed || !is_named || !endings.iter().any(|ending| self.file.ends_with(ending)) {
-            return Err(format!("{:?} is not a valid name of a package", self.file));
+    pub(crate) fn kind(&self) -> PackageKind {
+        match self.file.rsplit('.').next() {
+            Some("whl") => PackageKind::Wheel,
+            Some("deb") => PackageKind::Debian,
+            Some("tgz") => PackageKind::Npm,
+            Some("program") => PackageKind::Program,
+            _ => PackageKind::Conda,
         }
-        if is_hex(&self.sha256, 64) { Ok(()) } else { Err(format!("{} has no SHA-256 sum", self.file)) }
     }
 
-    /// Whether the file at `path` has the package's SHA-256 sum. Blocks.
+    /// See [`release_of`].
+    pub(crate) fn release(&self) -> &str {
+        release_of(&self.version)
+    }
+
+    /// The sum that a download must have.
+    pub(crate) fn sum(&self) -> &str {
+        if self.kind() == PackageKind::Npm { &self.sha512 } else { &self.sha256 }
+    }
+
+    pub(crate) fn check(&self, kind: PackageKind) -> Result<(), String> {
+        let Self { name, version, file, subdir, .. } = self;
+        let words = [name, version, file];
+        let are_plain = |words: &[&String]| words.iter().all(|word| is_plain(word));
+        let is_named = match kind {
+            PackageKind::Conda => {
+                are_plain(&words) && is_plain(subdir) && [".conda", ".tar.bz2"].iter().any(|end| file.ends_with(end))
+            }
+            PackageKind::Debian => DEBIAN_STAGES.contains(&&**subdir) && words.iter().all(|it| is_word(it, "._+-:~%")),
+            PackageKind::Npm => is_npm_name(name) && are_plain(&words[1..]) && subdir.is_empty(),
+            PackageKind::Wheel | PackageKind::Program => are_plain(&words) && subdir.is_empty(),
+        };
+        if !is_named || self.kind() != kind {
+            return Err(format!("{file:?} is not a valid name of a package"));
+        }
+        let bits = match kind {
+            PackageKind::Program => 0,
+            PackageKind::Npm => 512,
+            _ => 256,
+        };
+        if is_hex(self.sum(), bits / 4) { Ok(()) } else { Err(format!("{file} has no SHA-{bits} sum")) }
+    }
+
+    /// Whether the file at `path` has the package's sum. Blocks.
     ///
     /// # Errors
     /// If the file cannot be read.
     pub fn verify(&self, path: &Path) -> io::Result<bool> {
-        let (mut file, mut hash, mut buffer) = (std::fs::File::open(path)?, Sha256::new(), vec![0; 1 << 16]);
-        loop {
-            match file.read(&mut buffer)? {
-                0 => return Ok(HEXLOWER.encode(&hash.finalize()) == self.sha256),
-                read => hash.update(&buffer[..read]),
-            }
+        let sum = if self.kind() == PackageKind::Npm { sum_of::<Sha512>(path) } else { sum_of::<Sha256>(path) };
+        Ok(sum? == self.sum())
+    }
+}
+
+fn sum_of<D: Digest>(path: &Path) -> io::Result<String> {
+    let (mut file, mut hash, mut buffer) = (std::fs::File::open(path)?, D::new(), vec![0; 1 << 16]);
+    loop {
+        match file.read(&mut buffer)? {
+            0 => return Ok(HEXLOWER.encode(&hash.finalize())),
+            read => hash.update(&buffer[..read]),
         }
     }
+}
+
+/// The maker's part of a version such as `7:5.1.6+dfsg-2`, without a distribution's epoch and revision.
+pub(crate) fn release_of(version: &str) -> &str {
+    version.rsplit(':').next().and_then(|rest| rest.split(['-', '+']).next()).unwrap_or(version)
 }
 
 /// Whether a word can be neither a path nor an option.

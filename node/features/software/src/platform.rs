@@ -8,7 +8,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::SoftwareLock;
+use crate::{LockedPackage, SoftwareLock};
 
 /// Most installed projects that a platform names, and the longest name or version.
 const PROJECTS_MAX: usize = 512;
@@ -145,6 +145,30 @@ impl SoftwarePlatform {
             && self.cuda == device.cuda
             && self.projects == device.projects
             && self.version <= device.version
+    }
+
+    /// The name that Debian has for this platform.
+    pub(crate) fn debian_arch(&self) -> Option<&'static str> {
+        let arch = match self.arch.as_str() {
+            "x86_64" => "amd64",
+            "aarch64" => "arm64",
+            "armv7" => "armhf",
+            "i686" => "i386",
+            "riscv64" => "riscv64",
+            _ => return None,
+        };
+        ["linux", "musl"].contains(&self.system.as_str()).then_some(arch)
+    }
+
+    /// The platform that commands see in a system with these packages of Debian, if there are any.
+    pub(crate) fn inside(&self, debian: &[LockedPackage]) -> Self {
+        let version_of = |name: &str| MinorVersion::at_start_of(debian.iter().find(|it| it.name == name)?.release());
+        match version_of("libc6") {
+            None => self.clone(),
+            // Below sandbox level 2, the same packages run without that system.
+            libc if self.has_packages() => Self { version: self.version.min(libc), ..self.clone() },
+            libc => Self { python: version_of("python3"), is_bare: true, ..Self::new("linux", &self.arch, libc) },
+        }
     }
 
     /// The name that conda channels have for this platform.

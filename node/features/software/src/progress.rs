@@ -13,7 +13,7 @@ pub type ProgressSink<'a> = dyn Fn(SoftwareProgress) + Send + Sync + 'a;
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum SoftwareStep {
-    /// Installing uv and pip, before the first request with wheels.
+    /// Installing uv and pip, or npm, before the first request that needs them.
     Tools,
     /// Choosing versions.
     Resolving,
@@ -47,7 +47,7 @@ impl SoftwareProgress {
 impl fmt::Display for SoftwareProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.step {
-            SoftwareStep::Tools => "getting uv",
+            SoftwareStep::Tools => "getting the resolver",
             SoftwareStep::Resolving => "resolving",
             SoftwareStep::Building => "building a source package",
             SoftwareStep::Downloading => "downloading",

@@ -12,7 +12,6 @@ pub(crate) fn admits(versions: &str, MinorVersion(major, minor): MinorVersion) -
 }
 
 /// The same for one release. A version with more than numbers meets only a requirement that names none.
-#[cfg(unix)]
 pub(crate) fn admits_release(versions: &str, own: &str) -> bool {
     release(own).map_or(versions.is_empty(), |(own, _)| admits_all(versions, [own; 2]))
 }

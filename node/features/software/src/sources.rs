@@ -1,12 +1,15 @@
-//! Resolves and packs on a device that reaches the package sources. micromamba, uv and pip are called, with nothing of
-//! the owner's settings but mirrors, proxies and certificates. Code of a requested package runs only in the sandbox.
+//! Resolves and packs on a device that reaches the package sources. micromamba, uv, pip, apt and npm are called,
+//! with the owner's mirrors, proxies and certificates. Code of a requested package runs only in the sandbox.
 
 mod builds;
 mod cache;
 mod conda;
+mod debian;
 mod download;
 mod dynamic_versions;
 mod failure;
+mod layers;
+mod npm;
 mod projects;
 mod pylock;
 mod python_tools;
@@ -19,7 +22,10 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use rc_node_base::further_packages::FurtherPackages;
+
 use self::cache::CacheLane;
+pub use self::failure::absent_from_conda;
 use self::settings::OwnerVariables;
 use self::tool::ToolSession;
 #[cfg(unix)]
@@ -42,6 +48,7 @@ pub struct PackageSources {
     builder: Option<Arc<EnvironmentStore>>,
     attachments: Option<PathBuf>,
     is_for_gpu: bool,
+    further: FurtherPackages,
 }
 
 /// The packaged micromamba needs one of these, which a system with the static rc-node may lack.
@@ -70,6 +77,7 @@ impl PackageSources {
             builder: None,
             attachments: None,
             is_for_gpu: false,
+            further: FurtherPackages::default(),
         }
     }
 
@@ -98,6 +106,12 @@ impl PackageSources {
         Self { is_for_gpu, ..self }
     }
 
+    /// Makes new locks with these entries, too.
+    #[must_use]
+    pub fn with_further(self, further: FurtherPackages) -> Self {
+        Self { further, ..self }
+    }
+
     /// Uses these variables instead of the environment of the process.
     #[must_use]
     pub fn with_variables(self, variables: Vec<(impl Into<OsString>, impl Into<OsString>)>) -> Self {
@@ -119,6 +133,15 @@ impl PackageSources {
             static ADVICE: OnceLock<String> = OnceLock::new();
             SoftwareError::NoMicromamba(format!("{problem}; {}", ADVICE.get_or_init(micromamba_advice)))
         })
+    }
+
+    /// The path of `apt-get`. That of Termux has no packages for Linux.
+    ///
+    /// # Errors
+    /// The device has none.
+    pub fn apt(&self) -> Result<PathBuf, SoftwareError> {
+        let lack = || SoftwareError::Failed("apt: needs a device with Debian, Ubuntu or Raspberry Pi OS".to_owned());
+        self.program("apt-get").filter(|_| !rc_node_base::android::is_android()).ok_or_else(lack)
     }
 
     fn program(&self, name: &str) -> Option<PathBuf> {
@@ -146,9 +169,13 @@ impl PackageSources {
         platforms: &[SoftwarePlatform],
         progress: &ProgressSink<'_>,
     ) -> Result<SoftwareLock, SoftwareError> {
-        let mut request = SoftwareLock::new(conda, pip, constraints, Vec::new());
+        let mut request = SoftwareLock::new(conda, pip, constraints, Vec::new()).with_further(self.further.clone());
+        let conda = &request.conda.clone();
         request.is_for_gpu = self.is_for_gpu;
-        if let Err(lack) = self.micromamba() {
+        let files = self.attachments.as_deref().map_or(Ok(Vec::new()), projects::pip_files_in)?;
+        if let Err(lack) = self.micromamba()
+            && !(conda.is_empty() && pip.is_empty() && files.is_empty())
+        {
             request.uses_own_python = true;
             let has_python = |device: &SoftwarePlatform| {
                 let own = device.for_lock(&request).python();
@@ -161,7 +188,6 @@ impl PackageSources {
             }
         }
 
-        let files = self.attachments.as_deref().map_or(Ok(Vec::new()), projects::pip_files_in)?;
         if !files.is_empty() {
             progress(SoftwareProgress::new(SoftwareStep::Resolving));
             let session = ToolSession::open(self, CacheLane::RESOLVING, progress).await?;
@@ -172,6 +198,9 @@ impl PackageSources {
         let lock = self.extend(&request, platforms, progress).await?;
         let needs_packages = !conda.is_empty() && lock.sections.iter().any(|section| section.platform.has_packages());
         let counted = lock.sections.iter().filter(|section| !needs_packages || section.platform.has_packages());
+        let has_system = |section: &&LockSection| lock.has_system_for(&section.platform);
+        let needs_system = counted.clone().any(|section| has_system(&section));
+        let counted = counted.filter(|section| !needs_system || has_system(section));
         let reasons: Option<Vec<_>> = counted.map(|section| section.unsolved.clone()).collect();
         match reasons.and_then(|reasons| reasons.into_iter().next()) {
             Some(why) => Err(SoftwareError::Unsolvable(why)),
@@ -204,14 +233,25 @@ impl PackageSources {
         progress(SoftwareProgress::new(SoftwareStep::Resolving));
         let session = ToolSession::open(self, CacheLane::RESOLVING, progress).await?;
         let added = async {
+            let (mut unserved, mut has_system) = (None, false);
             for platform in &platforms {
-                if lock.section(platform).is_none() {
-                    let (section, notices) = solver::section(&session, &lock, platform).await?;
-                    lock.notices.extend(notices);
-                    lock.sections.push(section);
+                if lock.section(platform).is_some() {
+                    continue;
+                }
+                match layers::section(&session, &lock, platform).await {
+                    // apt's sources may serve only some architectures. The other devices then ask for themselves.
+                    Err(error @ SoftwareError::Unreachable(_)) if lock.has_system_for(platform) => {
+                        unserved = Some(error)
+                    }
+                    solved => {
+                        let (section, notices) = solved?;
+                        has_system |= lock.has_system_for(platform);
+                        lock.notices.extend(notices);
+                        lock.sections.push(section);
+                    }
                 }
             }
-            Ok(())
+            unserved.filter(|_| !has_system).map_or(Ok(()), Err)
         };
         let added = added.await;
         session.lane.finish(added).await.map(|()| lock)
@@ -243,6 +283,11 @@ impl PackageSources {
             let installed = python_tools::install(&session).await;
             session.lane.finish(installed).await?;
         }
+        if !section.npm.is_empty() && !npm::is_installed(&self.cache_dir) {
+            let session = ToolSession::open(self, CacheLane::RESOLVING, progress).await?;
+            let installed = npm::install(&session).await;
+            session.lane.finish(installed).await?;
+        }
         let session = ToolSession::open(self, CacheLane::DOWNLOADING, progress).await?;
         let packed = fill_pack(&session, section, dir).await;
         session.lane.finish(packed).await
@@ -269,7 +314,8 @@ async fn fill_pack(session: &ToolSession<'_>, section: &LockSection, dir: &Path)
     for (path, wheel) in Vec::from_iter(files.extract_if(.., |(_, package)| built(package).exists())) {
         cache::link_or_copy(built(wheel), path).await?;
     }
-    download::fetch(session, &files, section.python(), SoftwareStep::Downloading).await?;
+    download::fetch(session, &files, Some(section), SoftwareStep::Downloading).await?;
+    debian::add_tools(session, section, dir).await?;
     if let Some(package) = &section.micromamba {
         let unpacked = scratch.join("unpacked");
         conda::extract(session, &scratch.join(&package.file), &unpacked).await?;
@@ -294,6 +340,7 @@ pub fn fuzz_sources(bytes: &[u8]) {
     settings::fuzz(&text);
     drop((conda::read_solution(&text), conda::messages(&text), failure::unbuilt_release(&text)));
     wheels::fuzz(&text);
+    drop((debian::read_solution(&text), crate::npm_lock::NpmLock::read(&text).packages(&platform)));
     drop((failure::of_conda_solver(&text, &platform), failure::of_uv(&text)));
     drop(failure::of_tool("uv", &text, "here", Path::new("")));
 }

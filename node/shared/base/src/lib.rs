@@ -14,6 +14,7 @@ pub mod durable;
 pub mod file_details;
 pub mod file_lock;
 pub mod file_system;
+pub mod further_packages;
 pub mod isolation;
 pub mod local;
 pub mod names;

@@ -39,19 +39,41 @@ impl PackageManager {
         }
     }
 
-    /// The shell line that installs packages with these names of `--with`.
+    /// The shell line that installs these of its packages, or `python`. With old lists or libraries, that would fail.
     #[must_use]
-    pub fn install_line(self, names: &[&str]) -> String {
-        let (install, python, project_prefix) = match self {
-            Self::Termux => ("pkg install", "python", "python-"),
-            Self::Apt => ("sudo apt install", "python3", "python3-"),
-            Self::Apk => ("sudo apk add", "python3", "py3-"),
+    pub fn install_line(self, packages: &[&str]) -> String {
+        let (install, python) = match self {
+            Self::Termux => ("pkg upgrade && pkg install", "python"),
+            Self::Apt => ("sudo apt update && sudo apt install", "python3"),
+            Self::Apk => ("sudo apk add", "python3"),
         };
-        let package = |name: &&str| match (*name, self) {
-            ("python", _) => python.to_owned(),
-            (_, Self::Termux) => name.replace("pip:", project_prefix).replace('.', "-"),
-            _ => name.replace("pip:", project_prefix),
+        let packages = packages.iter().map(|name| if *name == "python" { python } else { name });
+        format!("{install} {}", Vec::from_iter(packages).join(" "))
+    }
+
+    /// The shell line that searches its packages for a name of `--with`.
+    #[must_use]
+    pub fn search_line(self, name: &str) -> String {
+        let program = match self {
+            Self::Termux => "pkg",
+            Self::Apt => "apt",
+            Self::Apk => "apk",
         };
-        format!("{install} {}", Vec::from_iter(names.iter().map(package)).join(" "))
+        format!("{program} search {}", name.rsplit(':').next().unwrap_or(name))
+    }
+
+    /// The package in its lists that would meet a name of `--with`. Blocks.
+    #[must_use]
+    pub fn package_for(self, name: &str) -> Option<String> {
+        let (list, project_prefix): (&[&str], _) = match self {
+            Self::Termux => (&["apt-cache", "pkgnames"], "python-"),
+            Self::Apt => (&["apt-cache", "pkgnames"], "python3-"),
+            Self::Apk => (&["apk", "search", "--quiet"], "py3-"),
+        };
+        let listed = std::process::Command::new(list[0]).args(&list[1..]).output().ok()?.stdout;
+        let plain = name.trim_start_matches(crate::further_packages::APT);
+        let project = [project_prefix, name.trim_start_matches("pip:")].concat();
+        let is_listed = |name: &String| listed.split(|byte| *byte == b'\n').any(|line| line == name.as_bytes());
+        [plain.to_owned(), plain.replace('.', "-"), project].into_iter().find(is_listed)
     }
 }

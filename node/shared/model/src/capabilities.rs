@@ -5,6 +5,7 @@
 use crate::command_payload::CommandPayload;
 use crate::compat::NodeRelease;
 use crate::request::TaskRequest;
+use crate::software_request::SoftwareRequest;
 use crate::task_types::checkpoint;
 use rc_node_base::shell::is_shell_or_script;
 use rc_node_base::text::mentions;
@@ -57,6 +58,9 @@ pub const STOP_TIMEOUT_CAPABILITY: &str = "stop_timeout";
 /// The capability of a device that sends and takes compressed blobs. No task requires it.
 pub const COMPRESSION_CAPABILITY: &str = "compression";
 
+/// The capability of a device that installs packages of Debian and npm, and single programs.
+pub const PACKAGES_CAPABILITY: &str = "packages";
+
 /// The permission that keeps a task away from the devices without a capability.
 #[derive(Clone, Copy)]
 enum CapabilityGuard {
@@ -85,7 +89,7 @@ struct Capability {
 /// A new field needs a new row: the rows of a released version never change.
 const CAPABILITIES: &[Capability] = {
     use CapabilityGuard::{Field, Rule, Unguarded};
-    use NodeRelease::{V0_2, V0_3, V0_4};
+    use NodeRelease::{V0_2, V0_3, V0_4, V0_5};
     use SupportedSystems::{All, Unix};
     macro_rules! table {
         ($($since:ident $systems:ident $guard:expr => $($field:literal)*;)+) => {
@@ -115,6 +119,7 @@ const CAPABILITIES: &[Capability] = {
         V0_4 Unix Rule(RESTORE_CAPABILITY)         => ;
         V0_4 Unix Rule(STOP_TIMEOUT_CAPABILITY)    => ;
         V0_4 All  Rule(COMPRESSION_CAPABILITY)     => ;
+        V0_5 Unix Rule(PACKAGES_CAPABILITY)        => ;
     }
 };
 
@@ -203,6 +208,12 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
         let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(payload).unwrap_or_default();
         let is_set = |field: &str| fields.get(field).is_some_and(|value| value.get() != "null");
         required.extend(guarded_fields().filter(|field| is_set(field)));
+    }
+    if task_type == CommandPayload::TASK_TYPE
+        && mentions(payload, b"\"with\"")
+        && SoftwareRequest::of_payload(payload).is_ok_and(|software| !software.further().is_empty())
+    {
+        required.push(PACKAGES_CAPABILITY);
     }
     if required.contains(&CHECKPOINT_CAPABILITY) && checkpoint::names_file(&CommandPayload::decode(payload)) {
         required.push(VOLUME_CAPABILITY);

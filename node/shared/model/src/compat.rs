@@ -47,6 +47,8 @@ pub enum NodeRelease {
     V0_3,
     /// 0.4.0.
     V0_4,
+    /// 0.5.0.
+    V0_5,
 }
 
 impl NodeRelease {
@@ -58,6 +60,7 @@ impl NodeRelease {
             Self::V0_2 => " (with data)",
             Self::V0_3 => " (needs 0.3.0)",
             Self::V0_4 => " (needs 0.4.0)",
+            Self::V0_5 => " (needs 0.5.0)",
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The software that a command names in `with`: packages of conda-forge, and wheels. Checks the entries and gives them one
-//! spelling. Does not know whether the packages exist.
+//! The software that a command names in `with`: packages of conda-forge, wheels, and [`FurtherPackages`]. Checks the
+//! entries and gives them one spelling. Does not know whether the packages exist.
 //!
 //! Entries become arguments of package tools, so none can name a host, a path, another channel or an option.
 
@@ -11,6 +11,7 @@ mod tests;
 
 pub use advice::{MissingModule, VIRTUAL_ENVIRONMENT_ADVICE};
 
+use rc_node_base::further_packages::FurtherPackages;
 use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -40,6 +41,7 @@ pub struct SoftwareRequest {
     pip: Vec<String>,
     constraints: Vec<String>,
     files: Vec<String>,
+    further: FurtherPackages,
     is_for_gpu: bool,
 }
 
@@ -114,6 +116,7 @@ impl SoftwareRequest {
         match (entry.strip_prefix(PIP), entry.strip_prefix(CONSTRAINT)) {
             (Some(requirement), _) => self.pip.push(pip::normalised(requirement)?),
             (_, Some(constraint)) => self.constraints.push(pip::constraint(constraint)?),
+            _ if self.further.add(entry)? => {}
             _ if entry == GPU_BUILD => self.is_for_gpu = true,
             _ if let Some(Ok(hash)) = entry.strip_prefix(PIP_FILES).map(str::parse::<BlobHash>) => {
                 self.files.push(hash.to_string())
@@ -124,8 +127,8 @@ impl SoftwareRequest {
     }
 
     /// Whether it names no package.
-    pub const fn is_empty(&self) -> bool {
-        self.conda.is_empty() && self.pip.is_empty() && self.files.is_empty()
+    pub fn is_empty(&self) -> bool {
+        self.conda.is_empty() && self.pip.is_empty() && self.files.is_empty() && self.further.installs_nothing()
     }
 
     /// The packages of conda-forge, such as `python=3.13`.
@@ -146,6 +149,16 @@ impl SoftwareRequest {
     /// The hashes of its [`PipFiles`](rc_node_base::pip_files::PipFiles).
     pub fn files(&self) -> impl Iterator<Item = BlobHash> {
         self.files.iter().flat_map(|hash| hash.parse())
+    }
+
+    /// The entries that only devices with [`PACKAGES_CAPABILITY`](crate::capabilities::PACKAGES_CAPABILITY) can read.
+    pub const fn further(&self) -> &FurtherPackages {
+        &self.further
+    }
+
+    /// Whether its commands see Debian's system, and not the programs of their device.
+    pub fn has_system(&self) -> bool {
+        !self.further.apt.is_empty()
     }
 
     /// Whether it asks for builds with CUDA.
@@ -169,7 +182,7 @@ impl SoftwareRequest {
         let lists = [("", &self.conda), (PIP, &self.pip), (CONSTRAINT, &self.constraints), (PIP_FILES, &self.files)];
         let entries =
             lists.into_iter().flat_map(|(start, list)| list.iter().map(move |entry| format!("{start}{entry}")));
-        entries.chain(self.is_for_gpu.then(|| GPU_BUILD.to_owned())).collect()
+        entries.chain(self.further.entries()).chain(self.is_for_gpu.then(|| GPU_BUILD.to_owned())).collect()
     }
 }
 

@@ -243,6 +243,9 @@ impl Sandbox {
         umask: u32,
         channels: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
+        if channels.system.is_some() && self.tier < SandboxTier::Namespaces {
+            return Err(LaunchError::Hold("a system of its own needs sandbox level 2".to_owned()));
+        }
         if self.tier == SandboxTier::Limits {
             let program = ProgramSpec { cwd: hold.work.join(&program.cwd), ..program };
             if !program.cwd.is_dir() {

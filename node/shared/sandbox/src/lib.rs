@@ -333,6 +333,34 @@ pub struct ProgramChannels {
     pub guards: Vec<(PathBuf, own_paths::PathGuard)>,
     /// A locked file that its processes inherit, at [`SandboxTier::Limits`] on Unix.
     pub lock: Option<std::sync::Arc<std::fs::File>>,
+    /// The system that it sees in place of the device's. Needs [`SandboxTier::Namespaces`].
+    pub system: Option<SystemRoot>,
+}
+
+/// A directory with the `usr`, `etc`, `var` and `opt` of a Linux system.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct SystemRoot {
+    /// The directory.
+    pub path: PathBuf,
+    /// The program may change it, and seems to be root: it has no capabilities, and changes of owner do nothing.
+    pub is_installing: bool,
+}
+
+impl SystemRoot {
+    /// The file in which a program with network access finds the certificates that the device trusts.
+    pub const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
+
+    /// The read-only system in this directory.
+    pub const fn new(path: PathBuf) -> Self {
+        Self { path, is_installing: false }
+    }
+
+    /// The same for its package manager.
+    #[must_use]
+    pub fn for_installing(self) -> Self {
+        Self { is_installing: true, ..self }
+    }
 }
 
 /// A process could not be started. Nothing of it is left running.

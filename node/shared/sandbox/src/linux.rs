@@ -11,6 +11,7 @@ mod child;
 mod client;
 mod landlock;
 mod loopback;
+mod own_system;
 mod pool;
 mod privilege;
 mod refusals;

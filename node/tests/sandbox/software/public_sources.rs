@@ -9,9 +9,11 @@ use rc_node_software::{PackageSources, SoftwareLock, SoftwarePlatform};
 use super::rig::{DeviceHome, TIERS, TestDirectory};
 
 /// Resolves and packs into `dir/pack`.
-async fn pack(dir: &Path, conda: &[&str], pip: &[&str], platform: &SoftwarePlatform) -> SoftwareLock {
-    let [conda, pip] = [conda, pip].map(|words| words.iter().map(ToString::to_string).collect::<Vec<_>>());
+async fn pack(dir: &Path, [conda, pip, further]: [&[&str]; 3], platform: &SoftwarePlatform) -> SoftwareLock {
+    let [conda, pip, further] =
+        [conda, pip, further].map(|words| words.iter().map(ToString::to_string).collect::<Vec<_>>());
     let (sources, platforms) = (PackageSources::new(dir.join("sources"), None), [platform.clone()]);
+    let sources = sources.with_further(further.try_into().expect("valid entries"));
     let lock = sources.resolve(&conda, &pip, &[], &platforms, &|_| ()).await.expect("the sources have it");
     sources.pack(&lock, platform, &dir.join("pack"), &|_| ()).await.expect("the sources have it");
     lock
@@ -21,7 +23,7 @@ async fn pack(dir: &Path, conda: &[&str], pip: &[&str], platform: &SoftwarePlatf
 #[ignore = "downloads from conda-forge and PyPI"]
 async fn python_its_certificates_and_console_scripts_work_at_every_level() {
     let (dir, platform) = (TestDirectory::new(), SoftwarePlatform::detect());
-    let lock = pack(&dir.0, &["python=3.12"], &["pytest"], &platform).await;
+    let lock = pack(&dir.0, [&["python=3.12"], &["pytest"], &[]], &platform).await;
     let line = r#"cat >test_a.py <<END
 import os, pytest, ssl, sys, tomllib
 def test_a():
@@ -42,7 +44,7 @@ pytest -q | grep -c '^1 passed'"#;
 #[ignore = "downloads from conda-forge"]
 async fn ffmpeg_works_with_the_scripts_of_its_packages() {
     let (dir, platform) = (TestDirectory::new(), SoftwarePlatform::detect());
-    let lock = pack(&dir.0, &["ffmpeg"], &[], &platform).await;
+    let lock = pack(&dir.0, [&["ffmpeg"], &[], &[]], &platform).await;
     let mut home = DeviceHome::new(&dir.0, "data", SandboxTier::Namespaces);
     let device = home.start().await;
     device.environments.install(&lock, &platform, &dir.0.join("pack"), &|_| ()).await.unwrap();
@@ -52,7 +54,7 @@ async fn ffmpeg_works_with_the_scripts_of_its_packages() {
 
 /// Names the directory with the lock and the pack, for the emulated device.
 const EMULATED: &str = "RC_TEST_EMULATED";
-/// Has the kernel run aarch64 programs with QEMU, in this user namespace only (Linux 6.7), and gives them their C
+/// Has the kernel run ARM programs with QEMU, in this user namespace only (Linux 6.7), and gives aarch64 its C
 /// library at its usual place. Debian has both in `qemu-user-static` and `libc6-arm64-cross`.
 const EMULATE: &str = r#"cd "$RC_TEST_EMULATED"; mkdir formats more
 mount -t binfmt_misc formats formats
@@ -61,16 +63,38 @@ mask='\xff\xff\xff\xff\xff\xff\xff\x00\xff\xff\xff\xff\xff\xff\xff\xff\xfe\xff\x
 printf '%s' ":arm:M::$magic:$mask:$(command -v qemu-aarch64-static):F" >formats/register
 ln -s /usr/aarch64-linux-gnu/lib more/aarch64-linux-gnu
 ln -s aarch64-linux-gnu/ld-linux-aarch64.so.1 more
+magic='\x7fELF\x01\x01\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\x28\x00'
+printf '%s' ":arm32:M::$magic:$mask:$(command -v qemu-arm-static):F" >formats/register
 mount -t overlay -o lowerdir=more:/usr/lib more /usr/lib
 exec "$@""#;
 
 #[tokio::test]
 #[ignore = "downloads from conda-forge and PyPI, and needs an emulator"]
 async fn a_pack_for_aarch64_installs_there_without_network() {
-    let platform: SoftwarePlatform = "linux-aarch64 2.36".parse().unwrap();
+    let code = "import numpy, platform, PIL.Image; print(platform.machine(), numpy.array(PIL.Image.new('L', (2, 3), 7)).sum())";
+    check_emulated(
+        "linux-aarch64 2.36",
+        [&["numpy"], &["pillow"], &[]],
+        &format!("python -c \"{code}\""),
+        "aarch64 42",
+    )
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "downloads from Debian and PyPI, and needs an emulator"]
+async fn a_32_bit_board_gets_debian_and_its_python() {
+    let line = "echo $(hello; jq -n 1; python -c 'import six, sys; print(sys.maxsize.bit_length())')";
+    check_emulated("linux-armv7 2.31", [&["jq"], &["six"], &["apt:hello"]], line, "Hello, world! 1 31").await;
+}
+
+/// Packs here, and runs the calling test again as the emulated device.
+#[expect(clippy::unwrap_used, reason = "it is the body of two tests")]
+async fn check_emulated(platform: &str, request: [&[&str]; 3], line: &str, expected: &str) {
+    let platform: SoftwarePlatform = platform.parse().unwrap();
     let Some(dir) = std::env::var_os(EMULATED) else {
         let dir = TestDirectory::new();
-        let lock = pack(&dir.0, &["numpy"], &["pillow"], &platform).await;
+        let lock = pack(&dir.0, request, &platform).await;
         std::fs::write(dir.0.join("lock"), lock.encode()).unwrap();
         let mut device = Command::new("unshare");
         device.args(["--map-root-user", "--mount", "--net", "sh", "-ec", EMULATE, "sh"]).env(EMULATED, &dir.0);
@@ -85,6 +109,5 @@ async fn a_pack_for_aarch64_installs_there_without_network() {
     let mut home = DeviceHome::new(dir, "data", SandboxTier::Namespaces);
     let device = home.start().await;
     device.environments.install(&lock, &platform, &dir.join("pack"), &|_| ()).await.unwrap();
-    let code = "import numpy, platform, PIL.Image; print(platform.machine(), numpy.array(PIL.Image.new('L', (2, 3), 7)).sum())";
-    assert_eq!(device.run(&lock, &format!("python -c \"{code}\"")).await, "aarch64 42");
+    assert_eq!(device.run(&lock, line).await, expected);
 }

@@ -21,7 +21,7 @@ fn is_private(entry: &TreeEntry) -> bool {
     !parts().any(is_usual) && (entry.mode & 0o044 == 0 || parts().any(|part| part.starts_with(b".")))
 }
 
-fn first_of(label: &str, paths: &[impl AsRef<[u8]>]) -> String {
+pub(super) fn first_of(label: &str, paths: &[impl AsRef<[u8]>]) -> String {
     let names: Vec<_> = paths.iter().take(NAMED_MAX).map(|path| String::from_utf8_lossy(path.as_ref())).collect();
     match paths.len() {
         0 => String::new(),

@@ -60,8 +60,24 @@ fn native_platforms(dir: &Path, tree: &LocalTree) -> Vec<NativePlatform> {
         .collect()
 }
 
+/// The preference of a folder with machine code, unless the device `instead` has its platform and is available.
+pub async fn preferred_platform(
+    client: &mut ApiClient,
+    dir: &Path,
+    tree: &LocalTree,
+    instead: Option<&str>,
+) -> Option<u32> {
+    let built = Some(native_platforms(dir, tree)).filter(|built| !built.is_empty())?;
+    let peers = client.call(PEERS.call()).await.ok()?;
+    let suits = |peer: &&PeerView| built.iter().any(|platform| platform.suits(peer));
+    let (system, arch) = platform_of(peers.iter().filter(suits).max_by_key(|peer| peer.me)?);
+    let is_available = |peer: &&PeerView| Some(&*peer.id) == instead && peer.answers() && peer.blocked.is_empty();
+    let is_needed = peers.iter().find(is_available).is_none_or(|peer| platform_of(peer) != (system, arch));
+    is_needed.then(|| PreferredDevices::Platform(system, arch).key())
+}
+
 /// Adds the hints for a command that is one of a series in the folder at the absolute path `dir`.
-pub(super) async fn add_hints(
+pub async fn add_folder_hints(
     hints: &mut FolderHints,
     node: &LocalNode,
     client: &mut ApiClient,
@@ -70,18 +86,8 @@ pub(super) async fn add_hints(
 ) {
     let name = blake3::hash(format!("{:?}", (host_name(), &node.data_dir, dir)).as_bytes()).to_hex()[..32].to_owned();
     let last = LastVisit::read(node, &name);
-    hints.prefers = last.device.parse().ok().map(|device| PreferredDevices::Device(device).key());
-
-    let built = native_platforms(dir, tree);
-    let peers = if built.is_empty() { Vec::new() } else { client.call(PEERS.call()).await.unwrap_or_default() };
-    let suits = |peer: &&PeerView| built.iter().any(|platform| platform.suits(peer));
-    if let Some((system, arch)) = peers.iter().filter(suits).max_by_key(|peer| peer.me).map(platform_of) {
-        let is_available = |peer: &&PeerView| peer.id == last.device && peer.answers() && peer.blocked.is_empty();
-        if peers.iter().find(is_available).is_none_or(|peer| platform_of(peer) != (system, arch)) {
-            hints.prefers = Some(PreferredDevices::Platform(system, arch).key());
-        }
-    }
-
+    let of_last = last.device.parse().ok().map(|device| PreferredDevices::Device(device).key());
+    hints.prefers = preferred_platform(client, dir, tree, Some(&last.device)).await.or(of_last);
     hints.returns_as = Some(name);
     hints.lag = last.lag;
 }

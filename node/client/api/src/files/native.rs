@@ -14,15 +14,15 @@ const HEAD_BYTES: u64 = 2_048;
 
 /// The platform of machine code, in the words of `rc-node peers`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct NativePlatform {
-    system: &'static str,
+pub(crate) struct NativePlatform {
+    pub(crate) system: &'static str,
     /// The beginning of the architecture's name; empty for code that suits several.
-    arch: &'static str,
+    pub(crate) arch: &'static str,
 }
 
 impl NativePlatform {
     /// The numbers are `e_machine` of ELF, `cputype` of Mach-O, and `Machine` of PE and COFF.
-    fn of_head(head: &[u8]) -> Option<Self> {
+    pub(crate) fn of_head(head: &[u8]) -> Option<Self> {
         let number = |at: usize| head.get(at..)?.first_chunk().map(|bytes| u16::from_le_bytes(*bytes));
         let has = |text: &[u8]| head.windows(text.len()).any(|part| part == text);
         let (system, machine) = match head {

@@ -242,7 +242,7 @@ impl InputStager {
         if let Some((_, StagedInput { listed: Some(listed), origin, hints, .. })) = folder
             && let LocalSource::Directory(tree) = &**listed
         {
-            super::last_visit::add_hints(hints, node, client, &origin.path, tree).await;
+            super::add_folder_hints(hints, node, client, &origin.path, tree).await;
         }
     }
 
@@ -305,7 +305,15 @@ impl InputStager {
         self.list(node)?;
 
         let mut uploads = stream::FuturesUnordered::new();
-        for ((source, _), staged) in &mut self.inputs {
+        for ((source, selection), staged) in &mut self.inputs {
+            if let Some(LocalSource::Directory(tree)) = staged.listed.as_deref()
+                && selection.is_folder()
+                && staged.hints.returns_as.is_none()
+                && !self.options.is_keyed
+            {
+                let client = &mut ApiClient::new(&node.socket);
+                staged.hints.prefers = super::preferred_platform(client, &staged.origin.path, tree, None).await;
+            }
             if uploads.len() == UPLOADS {
                 uploads.next().await.transpose()?;
             }

@@ -1,6 +1,8 @@
 //! Compares the names in a failed command's output with the files that have stayed on this device.
 
 use super::InputStager;
+use crate::stored::LocalSource;
+use crate::system::path_bytes;
 use rc_node_base::file_details::is_system_path;
 use rc_node_map::input::resolved;
 use rc_node_model::software_request::VIRTUAL_ENVIRONMENT_ADVICE;
@@ -72,7 +74,26 @@ impl GivenFlags {
     }
 }
 
+/// The hint about these paths that `--in` has left out, for a command that has failed.
+pub fn ignored_hint<'a>(ignored: impl Iterator<Item = &'a PathBuf>) -> Option<String> {
+    let current = std::env::current_dir().ok()?;
+    let ignored = ignored.filter(|path| !path.ends_with(".git") && !path.ends_with("__pycache__"));
+    let name = |path: &PathBuf| path_bytes(path.strip_prefix(".").or(path.strip_prefix(&current)).unwrap_or(path));
+    let list = super::folder::first_of("--in has left out ignored files", &Vec::from_iter(ignored.map(name)));
+    Some(format!("rc-node: {}; to send one, name it with another --in", list.strip_prefix("; ")?))
+}
+
 impl InputStager {
+    /// The hint about the files that the directories of `--in` have left out. Those of `--here` were named at the start.
+    pub fn ignored_hint(&self) -> Option<String> {
+        let dirs = self.inputs.values().filter(|staged| staged.origin.path.as_os_str().is_empty());
+        let ignored = dirs.flat_map(|staged| match staged.listed.as_deref() {
+            Some(LocalSource::Directory(tree)) => &tree.ignored[..],
+            _ => &[],
+        });
+        ignored_hint(ignored.filter(|path| !self.sends(path)))
+    }
+
     /// Whether a path here goes along, under any name; a directory does if some file of it does.
     pub fn sends(&self, path: &Path) -> bool {
         let current = std::env::current_dir().unwrap_or_default();

@@ -29,8 +29,8 @@ fn percent(text: &str) -> Result<f64, units::UnitError> {
 #[command(group = clap::ArgGroup::new("lasting").args(["volume", "here"]).multiple(true))]
 #[command(group = clap::ArgGroup::new("copied").args(["checkpoint", "volume", "here"]).multiple(true))]
 pub(crate) struct CommandFlags {
-    /// Install this for the command: a conda-forge package such as ffmpeg or python=3.13, pip: and a wheel such as pip:pillow, or @ and a file: requirements.txt, pyproject.toml, uv.lock, pylock.toml, environment.yml; may be repeated
-    #[arg(long, value_name = "PACKAGE|pip:PACKAGE|@FILE", help_heading = "Software")]
+    /// Install this for the command: local: and a program of this shell such as local:hugo, a conda-forge package such as ffmpeg or python=3.13, a Debian package such as apt:latexmk, a wheel such as pip:pillow, an npm package such as npm:prettier, or @ and a file: requirements.txt, pyproject.toml, uv.lock, pylock.toml, environment.yml; may be repeated
+    #[arg(long, value_name = "PACKAGE|local:PROGRAM|@FILE", help_heading = "Software")]
     pub(crate) with: Vec<String>,
     /// Send the current directory, and install its Python project with the locked packages, as `uv run` does
     #[arg(long, conflicts_with = "script", help_heading = "Software")]

@@ -71,7 +71,8 @@ pub(super) async fn hint(client: &mut ApiClient, ids: &[impl AsRef<str>], flags:
     if let Some(id) = ids.first()
         && let Ok(view) = client.call(RESULT.of(id.as_ref())).await
         && let Some(output) = command_output(&view).filter(|_| view.status() != Some(Status::Completed))
-        && let Some(hint) = flags.hint(stager, &[output.stdout(), output.stderr()].join(&b'\n'))
+        && let Some(hint) =
+            flags.hint(stager, &[output.stdout(), output.stderr()].join(&b'\n')).or_else(|| stager.ignored_hint())
     {
         ProgressReporter::stderr().notice(&hint);
     }

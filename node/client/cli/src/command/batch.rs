@@ -131,6 +131,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     let (call, key) = (SUBMIT_BATCH.call().query(&args.submission.query()), key.as_deref());
     let accepted = match body {
         Some(body) => {
+            software::warn_of_missing(&session.client, &body).await;
             send_batch(&mut session, call.body(body), key, args.task.traceparent, args.submission.wait.wait).await
         }
         None => {

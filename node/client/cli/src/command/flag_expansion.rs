@@ -2,27 +2,39 @@
 
 use super::CliVerb;
 use crate::args::{BatchVerb, CommandFlags, ScheduleVerb};
+use crate::client::ApiClient;
 use crate::error::CliError;
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
-use crate::software::expand_script;
+use crate::software::{NamedPrograms, expand_script};
 use rc_node_model::data_entry::url_secret;
 use rc_node_model::secrets::looks_secret;
 use std::path::Path;
 
 /// Replaces `--script` and the files of `--with` in a verb's flags with what they stand for. Returns whether the verb may
 /// need software.
-pub(super) fn expand_flags(verb: &mut CliVerb, place: Option<&NodePaths>) -> Result<bool, CliError> {
+pub(super) async fn expand_flags(
+    verb: &mut CliVerb,
+    place: Option<&NodePaths>,
+    is_scheduled: bool,
+) -> Result<bool, CliError> {
     let needs_gpu = super::name_lists::task_flags(verb).is_some_and(|task| task.requirements.has_gpu_flag());
     let has_only_flags = matches!(verb, CliVerb::Exec(_) | CliVerb::Map(_));
-    let flags = match verb {
+    // The other verbs that store work look at their whole requests.
+    let runs_later = match verb {
+        CliVerb::Exec(args) => args.detach,
+        CliVerb::Map(args) => args.detach || is_scheduled,
+        CliVerb::Watch(_) => true,
+        _ => false,
+    };
+    let (flags, argv) = match verb {
         CliVerb::Submit(args) | CliVerb::Plan(args) if args.files.script.is_some() => {
             return Err(CliError::usage(
                 "--script makes a command, and no task of any type",
                 "rc-node exec --detach --script FILE",
             ));
         }
-        CliVerb::Submit(args) | CliVerb::Plan(args) => &mut args.files,
+        CliVerb::Submit(args) | CliVerb::Plan(args) => (&mut args.files, Vec::new()),
         CliVerb::Exec(args) => with_script(&mut args.files, &mut args.argv, place)?,
         CliVerb::Map(args) => {
             // As in `map --script resize.py *.jpg`, which has no command.
@@ -53,7 +65,16 @@ pub(super) fn expand_flags(verb: &mut CliVerb, place: Option<&NodePaths>) -> Res
     warn_of_variables(&flags.env);
     flags.secrets.extend(flags.data.iter().filter_map(|word| url_secret(word.to_str()?)).map(str::to_owned));
     flags.needs_gpu = needs_gpu;
-    crate::software::expand_projects(flags, place)?;
+
+    let programs = NamedPrograms::of(&argv, &flags.env);
+    programs.expand(flags, place)?;
+    if let Some(place) = place {
+        programs.add_missing(flags, place).await;
+        if runs_later && flags.with.is_empty() {
+            programs.warn_of_missing(&ApiClient::new(&place.socket)).await;
+        }
+    }
+    programs.mention_environment(flags);
     Ok(!(has_only_flags && flags.with.is_empty()))
 }
 
@@ -61,19 +82,19 @@ fn with_script<'a>(
     flags: &'a mut CommandFlags,
     argv: &mut Vec<String>,
     place: Option<&NodePaths>,
-) -> Result<&'a mut CommandFlags, CliError> {
-    expand_script(flags, argv, place).map(|()| flags)
+) -> Result<(&'a mut CommandFlags, Vec<String>), CliError> {
+    expand_script(flags, argv, place).map(|()| (flags, argv.clone()))
 }
 
 fn with_script_in_line<'a>(
     flags: &'a mut CommandFlags,
     line: &mut String,
     place: Option<&NodePaths>,
-) -> Result<&'a mut CommandFlags, CliError> {
+) -> Result<(&'a mut CommandFlags, Vec<String>), CliError> {
     let mut words = Vec::new();
     expand_script(flags, &mut words, place)?;
     line.insert_str(0, &words.iter().map(|word| format!("{} ", rc_scheduler::shell_word(word))).collect::<String>());
-    Ok(flags)
+    Ok((flags, ["sh", "-c", line].map(String::from).into()))
 }
 
 /// Points to `--secret` for the values of `--env` that seem to be secrets.

@@ -192,6 +192,7 @@ pub(super) async fn submit(
     let key = flags.idempotency_key.as_deref();
     let label = crate::watched::label().filter(|_| flags.submission.wait.wait.is_some() && key.is_none());
     let body = body(label.into_iter().fold(flow, with_label), set, flags.submitter.as_ref())?;
+    crate::software::warn_of_missing(&session.client, &body).await;
     let call = RUN_FLOW.call().query(&flags.submission.query()).body(body);
     let accepted = send_batch(session, call, key, flags.traceparent, flags.submission.wait.wait).await?;
     let mut output = FormatPrinter::stdout(flags.submission.output.output);

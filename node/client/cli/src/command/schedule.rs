@@ -123,6 +123,7 @@ async fn add(place: &NodePaths, mut args: ScheduleAddArgs) -> Result<u8, CliErro
         NewSchedule::from(ScheduleRequest { name, when, zone, missed, overlap, task: task.clone(), flow });
     request.late = args.late.map(|late| late.as_secs_f64());
     let body = request::to_json(&request);
+    crate::software::warn_of_missing(&session.client, &body).await;
     let stored = session.client.call(ADD_SCHEDULE.call().body(body)).await?;
     ProgressReporter::stderr().notice(&format!("stored {} on {}", stored.name, stored.ack_devices.join(", ")));
     if stored.paused {

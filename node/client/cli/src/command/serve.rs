@@ -199,7 +199,11 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
 
     let is_added = matches!(args.verb, ServeVerb::Add(_));
     let (call, wait) = match args.verb {
-        ServeVerb::Add(args) => (ADD_SERVICE.call().body(request_of(place, &session, &args).await?), args.wait),
+        ServeVerb::Add(args) => {
+            let body = request_of(place, &session, &args).await?;
+            crate::software::warn_of_missing(&session.client, &body).await;
+            (ADD_SERVICE.call().body(body), args.wait)
+        }
         ServeVerb::Scale { service, replicas, wait } => {
             (SCALE_SERVICE.of(&service).body(serde_json::json!({ "replicas": replicas }).to_string().into()), wait)
         }

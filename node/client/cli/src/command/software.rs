@@ -6,7 +6,7 @@ use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
 use crate::progress::ProgressReporter;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
-use crate::software::{expanded, resolving};
+use crate::software::{expanded, resolving, shown_entries};
 use clap::{Args, Subcommand};
 use rc_node_base::units::show_size;
 use rc_node_model::api::{SoftwareList, SoftwarePackageView, SoftwareUpdated, SoftwareView};
@@ -70,7 +70,7 @@ pub(super) async fn software(place: &NodePaths, args: SoftwareArgs) -> Result<u8
             SoftwareVerb::Update(_) => {
                 let other = session.client.another();
                 let answer = async { Ok(session.client.call(UPDATE_SOFTWARE.of(&entry.id)).await?) };
-                let updated = resolving(Some(other), answer).await?;
+                let updated = resolving(Some(other), std::slice::from_ref(&entry.with), answer).await?;
                 print_done(&mut out, &updated, &updated.now.id, &changes(&updated))
             }
             SoftwareVerb::Rm(_) => {
@@ -149,7 +149,8 @@ fn print_entry(out: &mut FormatPrinter<Stdout>, entry: &SoftwareView) -> Result<
 
 /// A package as `--with` names it.
 fn name(package: &SoftwarePackageView) -> String {
-    format!("{}{}", if package.pip { "pip:" } else { "" }, package.name)
+    let source = package.source.as_deref().or(package.pip.then_some("pip"));
+    source.map_or_else(|| package.name.clone(), |source| format!("{source}:{}", package.name))
 }
 
 /// The versions of each package, which may differ between platforms.
@@ -183,15 +184,22 @@ impl TableRow for SoftwareView {
     fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
         let is_named = |name: &str| {
             let is_end = |rest: &str| !rest.starts_with(|c: char| c.is_alphanumeric() || "-_.:".contains(c));
-            name == "python" || self.with.iter().any(|entry| entry.strip_prefix(name).is_some_and(is_end))
+            name == "python"
+                || shown_entries(&self.with).iter().any(|entry| {
+                    entry.strip_prefix(name).is_some_and(is_end) || name.strip_prefix("apt:") == Some(entry)
+                })
         };
         let named = versions(self).into_iter().filter(|(name, _)| is_named(name));
-        let named = named.map(|(name, version)| format!("{} {version}", name.trim_start_matches("pip:")));
+        let named = named.map(|(name, version)| format!("{} {version}", name.rsplit(':').next().unwrap_or(&name)));
         let solved = || self.platforms.iter().filter(|section| section.unsolved.is_none());
         let list = |words: Vec<String>| StyledCell::some(Some(words.join(", ")).filter(|text| !text.is_empty()));
         vec![
             StyledCell::new(&self.id),
-            StyledCell::new(format!("{}{}", if self.current { "" } else { "(replaced) " }, self.with.join(" "))),
+            StyledCell::new(format!(
+                "{}{}",
+                if self.current { "" } else { "(replaced) " },
+                shown_entries(&self.with).join(" ")
+            )),
             list(named.collect()),
             StyledCell::some(self.installed.iter().map(|there| there.bytes).max().map(show_size)),
             list(self.installed.iter().map(|there| there.device.clone()).collect()),

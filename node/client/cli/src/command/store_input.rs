@@ -37,6 +37,9 @@ pub(crate) struct StoreInputArgs {
     /// Print the packages that this file lists, as --with @FILE reads them
     #[arg(long)]
     as_software: bool,
+    /// Print the packages for this value of --with
+    #[arg(long)]
+    as_entry: Option<String>,
     /// Print the packages and the variables of --project, for the current directory
     #[arg(long)]
     as_project: bool,
@@ -56,8 +59,8 @@ fn described(entry: &TreeEntry) -> (BytePath, u64, Option<i64>) {
 
 pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Result<u8, CliError> {
     let mut output = FormatPrinter::stdout(OutputFormat::Json);
-    if args.as_software {
-        let with = crate::software::expanded(&[format!("@{}", args.path.display())], place)?;
+    if let Some(value) = args.as_entry.or_else(|| args.as_software.then(|| format!("@{}", args.path.display()))) {
+        let with = crate::software::expanded(&[value], place)?;
         return output.json(&json!({ "with": with })).map(|()| ExitKind::Ok.code());
     } else if args.as_project {
         let mut flags = CommandFlags { project: true, ..CommandFlags::default() };

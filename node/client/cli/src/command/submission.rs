@@ -34,9 +34,10 @@ pub(super) async fn send(
     let blobs = transfers::blobs_of(progress, &body.bytes, None);
     let other = session.client.another();
     let observer = software::observer(&session.client, &body.bytes);
+    let named = software::named_in(&body.bytes);
     let call = SUBMIT.call().query(&SubmitQuery { disks: ack.map(usize::from), wait: None }).body(body.bytes);
     let answer = async { Ok(session.client.request(call.method, &call.uri, call.body).await?) };
-    let answer = software::resolving(observer, transfers::copying(progress, other, blobs, answer)).await?;
+    let answer = software::resolving(observer, &named, transfers::copying(progress, other, blobs, answer)).await?;
 
     software::tell(&software::notices_in(&answer));
     Ok(if body.many { answer.json()? } else { vec![answer.json()?] })
@@ -117,11 +118,12 @@ pub(super) async fn send_batch(
     let id = new_batch_id(None, rc_node_base::clock::now().wall_ms);
     session.client.set_early_batch(wait.map(|_| id));
 
+    let named = software::named_in(call.body.as_deref().unwrap_or_default());
     loop {
         let (method, body) = (call.method.clone(), call.body.clone());
         let observer = software::observer(&session.client, body.as_deref().unwrap_or_default());
         let answer = async { Ok(session.client.request_once(method, &call.uri, body, key).await?) };
-        let error = match software::resolving(observer, answer).await {
+        let error = match software::resolving(observer, &named, answer).await {
             Ok(answer) => {
                 software::tell(&software::notices_in(&answer));
                 return Ok(answer.json()?);

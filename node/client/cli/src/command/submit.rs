@@ -92,6 +92,9 @@ async fn send_and_report(
     let mut interrupt = stays.then(InterruptListener::arm).transpose()?;
     let mut progress = reporter(args);
 
+    if !stays {
+        crate::software::warn_of_missing(&session.client, &body.bytes).await;
+    }
     let accepted = send(session, body, args.ack, &progress).await?;
     notices(session, args, &accepted, &mut progress);
 

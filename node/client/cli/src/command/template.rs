@@ -94,6 +94,7 @@ async fn add(place: &NodePaths, name: &str, file: &str) -> Result<u8, CliError> 
         return Err(flow_file::not_valid(&format!("it has {bytes} bytes; the limit is {TEMPLATE_BYTES_MAX}")));
     }
     let mut session = NodeSession::daemon(place).await?;
+    crate::software::warn_of_missing(&session.client, flow.get().as_bytes()).await;
     let entry = NewEntry::<TemplateKind> { name, metadata: &(), payload: &flow, blobs: &[] };
     let kept = catalog::put(&mut session, &entry).await?;
     ProgressReporter::stderr().notice(&format!("stored {name} on {}", kept.ack_devices.join(", ")));

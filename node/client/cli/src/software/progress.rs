@@ -5,6 +5,7 @@ use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
 use crate::progress::{ProgressReporter, TransferBar};
+use rc_node_base::further_packages::{PREFER, PROGRAM};
 use rc_node_model::api::{SoftwareActivityView, TaskDetail};
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::routes::{NOT_LIVE, SOFTWARE, TASK};
@@ -51,12 +52,7 @@ impl SoftwareProgress {
         };
         let payload = task.payload.as_ref().map_or("", |payload| payload.get());
         let with = SoftwareRequest::of_payload(payload.as_bytes()).unwrap_or_default().entries();
-        self.show(client, |activity| {
-            with.is_empty()
-                || activity.with.is_empty()
-                || activity.with.strip_prefix(&with[..]).is_some_and(|rest| rest.iter().all(|it| it == GPU_BUILD))
-        })
-        .await;
+        self.show(client, |activity| is_about(activity, &with)).await;
         true
     }
 
@@ -110,13 +106,24 @@ impl SoftwareProgress {
     }
 }
 
+fn is_about(activity: &SoftwareActivityView, with: &[String]) -> bool {
+    activity.with.strip_prefix(with).is_some_and(|rest| rest.iter().all(|it| it == GPU_BUILD))
+}
+
 /// Why no device can get the software of a task, if that is why it waits.
 pub(crate) fn unavailable(task: &TaskDetail) -> Option<&str> {
     let ReasonKind::SoftwareUnavailable { message, .. } = task.cause.as_ref()?.kind() else { return None };
     Some(message)
 }
 
+/// The entries that tell people what a request is for.
+pub(crate) fn shown_entries(with: &[String]) -> Vec<&str> {
+    let named = with.iter().filter(|entry| !entry.starts_with(PREFER));
+    named.map(|entry| entry.rsplitn(3, ':').nth(2).filter(|_| entry.starts_with(PROGRAM)).unwrap_or(entry)).collect()
+}
+
 fn line(SoftwareActivityView { device, with, text, .. }: &SoftwareActivityView) -> String {
+    let with = shown_entries(with);
     let mut names = with
         .iter()
         .take(ENTRIES_SHOWN)
@@ -129,21 +136,23 @@ fn line(SoftwareActivityView { device, with, text, .. }: &SoftwareActivityView) 
     format!("{} on {device}: {text}", if names.is_empty() { "software" } else { &names })
 }
 
-/// Awaits the answer to a request whose software the node may have to resolve first; without `client`, it names none.
+/// Awaits the answer to a request whose `named` software the node may have to resolve; without `client`, it has none.
 /// Catches signals from then on. One ends the wait, and with the connection the request.
 pub(crate) async fn resolving<T>(
     client: Option<ApiClient>,
+    named: &[Vec<String>],
     answer: impl Future<Output = Result<T, CliError>>,
 ) -> Result<T, CliError> {
     let answer = Box::pin(answer);
     match client {
-        Some(client) => resolving_until(client, answer, InterruptListener::arm()?.hit()).await,
+        Some(client) => resolving_until(client, named, answer, InterruptListener::arm()?.hit()).await,
         None => answer.await,
     }
 }
 
 pub(super) async fn resolving_until<T>(
     mut client: ApiClient,
+    named: &[Vec<String>],
     answer: impl Future<Output = Result<T, CliError>>,
     signal: impl Future<Output = ()>,
 ) -> Result<T, CliError> {
@@ -152,7 +161,11 @@ pub(super) async fn resolving_until<T>(
     loop {
         let look = async {
             tokio::time::sleep(PERIOD).await;
-            progress.show(&mut client, |activity| activity.id.is_none() && !activity.failed).await
+            progress
+                .show(&mut client, |activity| {
+                    activity.id.is_none() && !activity.failed && named.iter().any(|with| is_about(activity, with))
+                })
+                .await
         };
         tokio::select! {
             biased;

@@ -1,7 +1,7 @@
 //! Names a file here that a failed command has missed.
 
 use super::MapJob;
-use crate::files::GivenFlags;
+use crate::files::{GivenFlags, ignored_hint};
 use rc_node_map::input::resolved;
 use rc_node_outcome::command_output::CommandOutput;
 use std::path::Path;
@@ -21,6 +21,7 @@ impl MapJob<'_> {
 
         let flags = GivenFlags { has_folder: self.layout.has_folder(), has_software: !command.spec.with.is_empty() };
         let hint = [output.stderr(), output.stdout()].into_iter().find_map(|text| flags.hint(text, is_known));
-        hint.map(|hint| format!("rc-node: {hint}"))
+        let ignored = self.inputs.all().flat_map(|input| &input.ignored).filter(|path| !is_known(path));
+        hint.map(|hint| format!("rc-node: {hint}")).or_else(|| ignored_hint(ignored))
     }
 }

@@ -87,7 +87,7 @@ impl MapJob<'_> {
         };
         if self.layout.has_folder() {
             files.folder = self.inputs.trees.first().map(|(_, folder)| folder.origin.clone());
-            files.links = self.inputs.links();
+            files.hints = self.inputs.folder_hints();
             self.layout.forget_logs(|path| self.inputs.has_file(path));
         }
         files.inline = InlineInputs::new(self.admit_inline(is_detached));

@@ -48,7 +48,11 @@ pub(crate) struct RequestedLock {
 #[derive(Serialize, Deserialize)]
 struct LockBlob {
     with: SoftwareRequest,
-    lock: Box<RawValue>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lock: Option<Box<RawValue>>,
+    /// Has the lock instead if older devices must not read it, because they would skip some of its packages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    further_lock: Option<Box<RawValue>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     attachments: LockAttachments,
 }
@@ -61,7 +65,9 @@ impl RequestedLock {
         };
         let blob = blobs.ensure_for_task(from.blob, None).await.map_err(|failed| unread(&failed.error))?;
         let bytes = blobs.load(blob, LOCK_BYTES_MAX).await.map_err(|error| unread(&error))?;
-        let LockBlob { with, lock, attachments } = serde_json::from_slice(&bytes).map_err(|error| unread(&error))?;
+        let LockBlob { with, lock, further_lock, attachments } =
+            serde_json::from_slice(&bytes).map_err(|error| unread(&error))?;
+        let lock = lock.or(further_lock).ok_or_else(|| unread(&"it needs a newer rc-node"))?;
         let lock = SoftwareLock::decode(lock.get().as_bytes())?;
         if lock.id == from.id { Ok(Self { with, lock, attachments }) } else { Err(unread(&"it has another id")) }
     }
@@ -73,8 +79,13 @@ impl RequestedLock {
 
     pub(super) async fn put(&self, blobs: &BlobRepository) -> Result<BlobHash, SoftwareFailure> {
         let lock = serde_json::from_slice(&self.lock.encode()).map_err(SoftwareFailure::of_device)?;
-        let bytes =
-            serde_json::to_vec(&LockBlob { with: self.with.clone(), lock, attachments: self.attachments.clone() });
+        let (lock, further_lock) = if self.lock.further.is_empty() { (Some(lock), None) } else { (None, Some(lock)) };
+        let bytes = serde_json::to_vec(&LockBlob {
+            with: self.with.clone(),
+            lock,
+            further_lock,
+            attachments: self.attachments.clone(),
+        });
         let bytes = bytes.map_err(SoftwareFailure::of_device)?;
         let blob = blobs.put(&bytes[..], Some(bytes.len() as u64), LOCK_BYTES_MAX).await;
         Ok(blob.map_err(SoftwareFailure::of_device)?.hash)

@@ -123,20 +123,17 @@ pub(crate) async fn require_software<N: NodeApi>(
     chosen.0.extend(found.into_iter().flatten());
     for (group, LockGroup { request, tasks: places, .. }) in groups {
         let capability = request.needs_capability().then(|| PROJECTS_CAPABILITY.to_owned());
-        let has_wheels = !request.pip().is_empty() || request.files().next().is_some();
         let found = known.entry(group.0.clone()).or_default();
         let id = match chosen.0.get(&group).or(found.current.as_ref()).cloned() {
             Some(id) => id,
             None => {
                 let id = resolve(node, request, None).await;
                 let id = id.map_err(|error| error.problem(FIELD, |error| at(error, places[0])))?;
-                if has_wheels {
-                    *found = locks::known(node, &group.0).await?;
-                }
+                *found = locks::known(node, &group.0).await?;
                 found.current.insert(id).clone()
             }
         };
-        if has_wheels && found.current.as_ref() == Some(&id) {
+        if found.current.as_ref() == Some(&id) {
             let notices = found.notices(node.blobs()).await;
             // Nobody waits for the run of a schedule.
             _ = NOTICES.try_with(|all| all.borrow_mut().extend(notices));
@@ -189,12 +186,24 @@ async fn resolve(node: &NodeHandle, with: SoftwareRequest, replaces: Option<Stri
         return Err(DriverError::Refused(CommandRefusal::MayNotSubmit).into());
     }
     super::attachments::publish(node, &with).await?;
-    let (name, call) = (locks::name_of(&with), SoftwareCall::Resolve { with, replaces });
+    let name = locks::name_of(&with);
+    let call = |from_debian| SoftwareCall::Resolve { with: with.clone(), replaces: replaces.clone(), from_debian };
     let id = |answer| match answer {
         SoftwareAnswer::Lock(lock) => Ok(lock.id),
         _ => Err(SoftwareFailure::wrong_answer()),
     };
-    match ask_sources(node, &name, &call, &|_| {}).await.and_then(id) {
+    let mut outcome = ask_sources(node, &name, &call(Vec::new()), &|_| {}).await;
+    if let Err(failure) = &mut outcome
+        && let absent = rc_node_software::absent_from_conda(&failure.message)
+        && !absent.is_empty()
+    {
+        match ask_sources(node, &name, &call(absent), &|_| {}).await {
+            Err(second) if second.kind == FailureKind::Mistake => failure.message.extend(["; ", &second.message]),
+            Err(second) => tracing::info!(why = second.message, "cannot look for a package in Debian"),
+            found => outcome = found,
+        }
+    }
+    match outcome.and_then(id) {
         Ok(id) => Ok(id),
         Err(failure) if failure.kind == FailureKind::Mistake => Err(ResolveError::Mistake(failure.message)),
         Err(failure) => Err(ApiProblem::software_unavailable(failure.message)

@@ -8,6 +8,7 @@ use super::{LocalSoftware, peers};
 use crate::driver::NodeHandle;
 use futures_util::future::BoxFuture;
 use rc_node_base::clock;
+use rc_node_base::further_packages::APT;
 use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
 use rc_node_model::catalog::LockRecord;
@@ -42,10 +43,11 @@ pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> Bo
                 let lock = if is_trusted { lock } else { stored(&node, &lock.id).await?.reference() };
                 pack(&node, lock, platform).await
             }
-            SoftwareCall::Resolve { with, replaces } if peers::may_submit(&node, from) => {
+            SoftwareCall::Resolve { with, replaces, from_debian } if peers::may_submit(&node, from) => {
                 may_download(&node, from == software.me).await?;
                 let name = locks::name_of(&with);
-                let end = software.jobs.start(name, |progress| resolve(node.clone(), with, replaces, progress));
+                let end =
+                    software.jobs.start(name, |progress| resolve(node.clone(), with, replaces, from_debian, progress));
                 end.wait().await
             }
             SoftwareCall::Resolve { .. } => Err(wrong_role()),
@@ -85,6 +87,7 @@ async fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
         platform: Some(local.platform()),
         cannot_download: local.sources().micromamba().err().map(|error| error.to_string()),
         builds: Some(local.sources().can_build()),
+        has_apt: Some(local.sources().apt().is_ok()),
         has_reached: *locked(&local.has_reached),
         provides: local.provides.clone(),
         offers_system_packages: false,
@@ -137,6 +140,7 @@ async fn resolve(
     node: NodeHandle,
     with: SoftwareRequest,
     replaces: Option<String>,
+    from_debian: Vec<String>,
     progress: JobProgress,
 ) -> CallOutcome {
     let name = locks::name_of(&with);
@@ -148,7 +152,13 @@ async fn resolve(
     }
     progress.name(with.entries(), None);
     let attached = AttachedSources::fetch(local(&node)?, node.blobs(), attachments::of_request(&with)).await?;
-    let lock = solve(&node, attached.sources.clone().for_gpu(with.is_for_gpu()), &with, &progress).await?;
+    let in_debian = |entry: String| if from_debian.contains(&entry) { format!("{APT}{entry}") } else { entry };
+    let meant =
+        SoftwareRequest::parse(with.entries().into_iter().map(in_debian)).map_err(SoftwareFailure::of_device)?;
+    let sources = attached.sources.clone().for_gpu(with.is_for_gpu()).with_further(meant.further().clone());
+    let mut lock = solve(&node, sources, &meant, &progress).await?;
+    let replaced = with.conda().iter().filter(|name| from_debian.contains(name));
+    lock.notices.extend(replaced.map(|name| format!("conda-forge has no {name}, so Debian's {APT}{name} is used")));
     let attachments = attached.store(node.blobs(), &lock).await?;
 
     let catalog = LockCatalog::list(&node).await?;
@@ -206,7 +216,8 @@ async fn solve(
     // Another source may do better than one that reaches nothing.
     if is_provided && matches!(error, SoftwareError::Unsolvable(_) | SoftwareError::NoMicromamba(_)) {
         // Other devices add their platforms when they need them.
-        return Ok(SoftwareLock::new(with.conda(), with.pip(), with.constraints(), Vec::new()));
+        return Ok(SoftwareLock::new(with.conda(), with.pip(), with.constraints(), Vec::new())
+            .with_further(with.further().clone()));
     }
     Err(error.into())
 }
@@ -249,7 +260,7 @@ async fn pack(node: &NodeHandle, from: LockRef, platform: SoftwarePlatform) -> C
         if let Some(root) = local.shelf.root_of(&digest) {
             return Ok(SoftwareAnswer::Pack(root));
         }
-        attachments.retain(|name, _| name.ends_with(".whl"));
+        attachments.retain(|name, _| !name.ends_with(".json"));
         let attached = AttachedSources::fetch(local, own.blobs(), attachments).await?;
         progress.name(with.entries(), Some(&from.id));
         let (dir, report) = (local.shelf.scratch().await?, |step| progress.report(step));

@@ -25,18 +25,30 @@ pub(crate) async fn ask_sources(
 ) -> CallOutcome {
     let (mut failures, mut lost_at) = (BTreeMap::new(), None);
     let is_lost = |(_, failure): &(String, SoftwareFailure)| failure.kind == FailureKind::Lost;
+    let (is_further, needs_apt) = match call {
+        SoftwareCall::Resolve { with, from_debian, .. } => {
+            (!with.further().is_empty(), with.has_system() || !from_debian.is_empty())
+        }
+        _ => (false, false),
+    };
     loop {
         let members = peers::members(node).await?;
         let mut devices = peers::survey(node, &members).await;
         let is_trusted = peers::trust(node);
         devices.retain(|(peer, _)| is_trusted(peer.id) && failures.get(&peer.id).is_none_or(is_lost));
         devices.sort_by_cached_key(|(peer, status)| {
-            (Reverse(status.as_ref().map(|status| promise(status, key))), place(peer, key))
+            // The user's own sources of apt have the packages and versions that the user knows.
+            let may_serve = |status: &DeviceSoftware| status.has_apt == Some(true) && status.has_reached != Some(false);
+            let is_first = needs_apt && peer.id == node.software().me() && status.as_ref().is_some_and(may_serve);
+            (!is_first, Reverse(status.as_ref().map(|status| promise(status, key))), place(peer, key))
         });
         for (peer, status) in devices {
             let outcome = match status {
                 Some(DeviceSoftware { builds: None, .. }) if matches!(call, SoftwareCall::Resolve { with, .. } if with.needs_capability()) => {
                     Err(SoftwareFailure::of_device("its rc-node is too old for lock files, hashes and projects"))
+                }
+                Some(DeviceSoftware { has_apt: None, .. }) if is_further || needs_apt => {
+                    Err(SoftwareFailure::of_device("its rc-node is too old for apt:, npm: and local:"))
                 }
                 Some(status) => {
                     if !has_pack(&status, key) && status.cannot_download.is_none() {

@@ -34,7 +34,13 @@ pub(crate) enum SoftwareCall {
     /// Tell what you have and do.
     Status,
     /// Store a lock for a request, unless the catalog has a current one other than `replaces`.
-    Resolve { with: SoftwareRequest, replaces: Option<String> },
+    Resolve {
+        with: SoftwareRequest,
+        replaces: Option<String>,
+        /// The plain names that conda-forge has turned out to lack.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        from_debian: Vec<String>,
+    },
     /// Add a platform to a lock, unless it has that.
     Extend { id: String, platform: SoftwarePlatform },
     /// Name the pack for a platform; download it if you lack it.
@@ -64,6 +70,8 @@ pub(crate) struct DeviceSoftware {
     pub(crate) cannot_download: Option<String>,
     /// Whether it builds source packages; `None` for version 0.2.0, which silently takes older releases.
     pub(crate) builds: Option<bool>,
+    /// `None` before version 0.5.0, which knows only conda packages and wheels.
+    pub(crate) has_apt: Option<bool>,
     /// Whether its last try reached the package sources.
     pub(crate) has_reached: Option<bool>,
     pub(crate) provides: Vec<String>,

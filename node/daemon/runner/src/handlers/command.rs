@@ -431,10 +431,13 @@ impl CommandHandler {
         data: &TaskData,
         environment: &EnvironmentGuard,
     ) -> Result<Value, TaskError> {
-        let placeholders = Box::pin(self.placeholders(ctx, &payload, &inputs.dirs));
-        inputs.placeholders =
-            ctx.cancel_token().run_until_cancelled(placeholders).await.ok_or_else(TaskError::stopped)?;
-        self.check_named_programs(ctx, &payload, &inputs, environment).await?;
+        // A system of its own has the same programs on all devices.
+        if environment.system().is_none() {
+            let placeholders = Box::pin(self.placeholders(ctx, &payload, &inputs.dirs));
+            inputs.placeholders =
+                ctx.cancel_token().run_until_cancelled(placeholders).await.ok_or_else(TaskError::stopped)?;
+            self.check_named_programs(ctx, &payload, &inputs, environment).await?;
+        }
         #[cfg(unix)]
         let _tunnel = self.prepare_agent(ctx, &mut payload, &inputs.dirs.work).await?;
         let mut session = self.accept_terminal(ctx, &payload).await?;

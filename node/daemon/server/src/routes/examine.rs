@@ -26,6 +26,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::WORK_DIR_ARCHIVE, archive::<N>);
     table.add(routes::TERMINAL, terminal::<N>);
     table.add(routes::SHELL_PROGRAMS, shell_programs::<N>);
+    table.add(routes::MISSING_PROGRAMS, missing_programs::<N>);
 }
 
 async fn shell_programs<N: NodeApi>(
@@ -34,6 +35,14 @@ async fn shell_programs<N: NodeApi>(
     body: Body,
 ) -> Result<Json<bool>, ApiProblem> {
     Ok(Json(app.set_shell_programs(parse_json(&crate::body::read(&headers, body, REQUEST_BYTES_MAX).await?)?)?))
+}
+
+async fn missing_programs<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<Vec<String>>, ApiProblem> {
+    Ok(Json(app.missing_programs(parse_json(&crate::body::read(&headers, body, REQUEST_BYTES_MAX).await?)?).await?))
 }
 
 async fn list<N: NodeApi>(

@@ -34,6 +34,10 @@ impl ActivationVariables {
         Self { set, ..Self::of_prefix(prefix) }
     }
 
+    pub(super) fn set(&mut self, name: &str, path: &Path) {
+        self.set.insert(name.to_owned(), vec![path.display().to_string()]);
+    }
+
     /// Reads the output of [`SCRIPT`], which ran with this `PATH` and `HOME`.
     pub(super) fn read(printed: &[u8], prefix: &Path, path: &OsStr, home: &Path) -> Result<Self, String> {
         let (mut variables, home_text) = (Self::of_prefix(prefix), home.to_string_lossy());

@@ -3,6 +3,7 @@
 //! | entry | holds |
 //! |---|---|
 //! | `NAME/env` | the packages; `NAME` has 32 random hex digits |
+//! | `NAME/system` | Debian's system, if they have one |
 //! | `NAME.json` | the record, which says that they are complete; its date is that of their last use |
 //! | `LOCK` | a symbolic link to `NAME`, for each lock that uses them |
 //!
@@ -28,7 +29,10 @@ use super::files::{self, FileSummary};
 
 /// The name of the directory into which packages are installed.
 pub(super) const PREFIX: &str = "env";
-/// The directory below it with all that installs local projects.
+/// The directory beside it with Debian's system, and the `PATH` in that.
+pub(super) const SYSTEM: &str = "system";
+pub(super) const SYSTEM_PATH: &str = "/usr/local/bin:/usr/bin:/usr/sbin:/usr/games";
+/// The directory below [`PREFIX`] with all that installs local projects.
 pub(super) const PROJECTS_DIR: &str = "lib/rc-node";
 /// Tries to remove a directory, and the pause between them. A process that was just killed may still add a file.
 const REMOVAL_TRIES: usize = 3;
@@ -122,6 +126,8 @@ pub(super) struct EnvironmentRecord {
     /// Commands start through `project.py`.
     #[serde(default)]
     pub(super) has_projects: bool,
+    #[serde(default)]
+    pub(super) has_system: bool,
 }
 
 /// A complete environment.

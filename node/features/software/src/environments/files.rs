@@ -9,7 +9,7 @@ use std::path::Path;
 use rc_node_sandbox::{Sandbox, SandboxTier};
 use serde::{Deserialize, Serialize};
 
-use super::directory::PREFIX;
+use super::directory::{PREFIX, SYSTEM};
 
 /// The unit in which most file systems store a file.
 const BLOCK_BYTES: u64 = 4096;
@@ -103,6 +103,8 @@ pub(super) fn seal(dir: &Path, sandbox: &Sandbox) -> io::Result<()> {
     let installer = other_user.unwrap_or_else(|| rustix::process::geteuid().as_raw());
     // Read-only directories hinder an owner who deletes the data directory, so they are the last resort.
     let dir_mode = if other_user.is_some() || sandbox.tier() > SandboxTier::Limits { 0o755 } else { 0o555 };
+    // A system is mounted read-only, and copies of its templates must be writable.
+    let system = dir.join(SYSTEM);
     walk(dir, |path, about| {
         if about.uid() != installer {
             // This is a second name of a file that is taken already, or that was never the installer's.
@@ -117,7 +119,7 @@ pub(super) fn seal(dir: &Path, sandbox: &Sandbox) -> io::Result<()> {
             0 => 0o444,
             _ => 0o555,
         };
-        set_mode(path, mode)
+        set_mode(path, if path.starts_with(&system) { mode | 0o200 } else { mode })
     })
 }
 

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use super::directory::{PREFIX, PROJECTS_DIR, StoredEnvironment};
+use rc_node_sandbox::SystemRoot;
+
+use super::directory::{PREFIX, PROJECTS_DIR, SYSTEM, SYSTEM_PATH, StoredEnvironment};
 use super::{EnvironmentStore, blocking};
 
 /// The time of use is saved at most this often, to spare the flash memory.
@@ -21,6 +23,12 @@ impl EnvironmentGuard {
     /// The directory that the sandbox must let the command read; none if the owner provides everything.
     pub fn granted(&self) -> Option<PathBuf> {
         self.0.as_ref().map(|stored| stored.dir.path().to_owned())
+    }
+
+    /// The system that the command sees in place of the device's, if any.
+    pub fn system(&self) -> Option<SystemRoot> {
+        let stored = self.0.as_ref().filter(|stored| stored.record.has_system)?;
+        Some(SystemRoot::new(stored.dir.path().join(SYSTEM)))
     }
 
     /// Whether the software has a program of this name.
@@ -43,7 +51,8 @@ impl EnvironmentGuard {
         let Some(stored) = &self.0 else { return Vec::new() };
         // No activation adds `sbin`, although servers such as mosquitto are there.
         let sbin = stored.dir.path().join(PREFIX).join("sbin").is_dir().then(|| stored.record.prefix.join("sbin"));
-        let dirs: Vec<_> = sbin.iter().map(|dir| dir.as_os_str()).chain([path]).collect();
+        let of_system = stored.record.has_system.then_some(OsStr::new(SYSTEM_PATH));
+        let dirs: Vec<_> = sbin.iter().map(|dir| dir.as_os_str()).chain(of_system).chain([path]).collect();
         stored.record.variables.for_command(&dirs.join(OsStr::new(":")), home)
     }
 }

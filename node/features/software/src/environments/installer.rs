@@ -13,11 +13,12 @@ use rc_node_sandbox::CURRENT_SOFTWARE_SUFFIX;
 use tokio::sync::watch;
 
 use super::activation::ActivationVariables;
-use super::directory::{EnvironmentRecord, OwnedDirectory, PREFIX, StoredEnvironment};
+use super::directory::{EnvironmentRecord, OwnedDirectory, PREFIX, SYSTEM, StoredEnvironment};
 use super::error::{InstallError, InstallStop};
 use super::plan::{DeviceNeed, InstallPlan};
 use super::steps::InstallSteps;
 use super::{EnvironmentStore, blocking, files};
+use crate::lock::PACK_TOOLS;
 use crate::{PACK_MICROMAMBA, ProgressSink, SoftwareLock, SoftwarePlatform, SoftwareProgress, SoftwareStep};
 
 /// The directories of an installation. Scripts can replace none of them: each is granted by itself.
@@ -46,7 +47,7 @@ impl EnvironmentStore {
         if self.prepare(lock, device).await? {
             return Ok(());
         }
-        match self.own_software().await.need(lock, device).map_err(InstallError::Lacks)? {
+        match self.need(lock, device).await? {
             DeviceNeed::Environment(plan) => self.install_plan(&lock.id, &plan, pack, progress).await,
             _ => Err(InstallError::Failed(format!("the software has not been resolved for {}", device.name()))),
         }
@@ -136,19 +137,25 @@ impl EnvironmentStore {
         let section = &plan.section;
         let mut names: Vec<_> = section.files().map(|(name, _)| name).collect();
         names.extend((!section.conda.is_empty()).then(|| PathBuf::from(PACK_MICROMAMBA)));
+        let tools = fs::read_dir(pack.join(PACK_TOOLS)).into_iter().flatten().flatten();
+        names.extend(tools.map(|tool| Path::new(PACK_TOOLS).join(tool.file_name())));
         let (from, to) = (pack.to_owned(), dirs.pack.path().to_owned());
         let has_other_user = self.sandbox.other_user().is_some();
         let (abort, aborted) = watch::channel(false);
         let steps = async {
             blocking(move || names.iter().try_for_each(|name| stage(&from, &to, name, has_other_user))).await?;
-            InstallSteps::new(self, dirs, plan.uses_own_python(), aborted).run(section).await
+            InstallSteps::new(self, dirs, plan.uses_own_python(), aborted).run(plan).await
         };
-        let packages_total = (section.conda.len() + section.wheels.len()) as u64;
+        let packages_total =
+            (section.conda.len() + section.wheels.len() + section.debian.len() + section.npm.len()) as u64;
         let (records, mut reported) = (dirs.target.path().join(PREFIX).join("conda-meta"), None);
         let tick = || {
             // The directory has a record for each linked package, and a history.
             let listed = fs::read_dir(&records).map_or(0, |entries| entries.take(section.conda.len() + 1).count());
-            let packages_done = listed.saturating_sub(1) as u64;
+            // Each package of Debian has its licence there.
+            let unpacked =
+                fs::read_dir(dirs.target.path().join(SYSTEM).join("usr/share/doc")).map_or(0, Iterator::count);
+            let packages_done = (listed.saturating_sub(1) + unpacked.min(section.debian.len())) as u64;
             if reported.replace(packages_done) != Some(packages_done) {
                 progress(SoftwareProgress {
                     packages_done,
@@ -191,9 +198,10 @@ impl EnvironmentStore {
         let record = EnvironmentRecord {
             digest: plan.digest.clone(),
             prefix: self.sandbox.read_seen(dir.path()).join(PREFIX),
-            provides: plan.uses_own_python().then(|| rc_node_base::locks::locked(&self.own).recorded()),
+            provides: plan.builds_on_device.then(|| rc_node_base::locks::locked(&self.own).recorded()),
             files,
             variables,
+            has_system: !plan.section.debian.is_empty(),
             has_projects: !plan.section.projects.is_empty(),
         };
         let stored = StoredEnvironment { dir, record, inodes };
@@ -211,7 +219,7 @@ pub(super) fn stage(pack: &Path, staged: &Path, name: &Path, has_other_user: boo
     for dir in to.ancestors().skip(1).take_while(|dir| *dir != staged) {
         set_mode(dir, 0o755)?;
     }
-    let mode = if name == Path::new(PACK_MICROMAMBA) || name.starts_with("bin") { 0o555 } else { 0o444 };
+    let mode = if name == Path::new(PACK_MICROMAMBA) || name.starts_with(PACK_TOOLS) { 0o555 } else { 0o444 };
     let needed = mode & if has_other_user { 0o007 } else { 0o700 };
     if about.permissions().mode() & needed == needed && fs::hard_link(&from, &to).is_ok() {
         return Ok(());

@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use rc_node_base::locks::locked;
 
-use super::plan::OwnSoftware;
+use super::plan::{DeviceNeed, OwnSoftware};
 use super::system_packages::SystemPackages;
-use super::{EnvironmentStore, blocking};
-use crate::SoftwarePlatform;
+use super::{EnvironmentStore, InstallError, blocking};
+use crate::{SoftwareLock, SoftwarePlatform};
 
 impl EnvironmentStore {
-    /// Says whether the packages of the system may stand in for those of a request.
-    pub fn offer_system_packages(&self, is_offered: bool) {
+    /// Says whether the packages of the system may stand in for those of a request that this device cannot install.
+    pub fn offer_system_packages(&self, is_allowed: bool, device: &SoftwarePlatform) {
+        let is_offered = is_allowed && !(device.has_packages() && locked(&self.own).mounts_systems);
+        locked(&self.own).has_conda = device.has_packages();
         if std::mem::replace(&mut locked(&self.own).is_system_offered, is_offered) != is_offered {
             self.forget_system_packages();
         }
@@ -24,14 +26,31 @@ impl EnvironmentStore {
 
     /// The platform together with the projects of the device's Python, if it offers any.
     pub async fn with_own_projects(&self, device: &SoftwarePlatform) -> Option<SoftwarePlatform> {
-        let system = self.own_software().await.system?;
+        let system = self.own_software().await.system.filter(|_| !device.has_packages())?;
         let projects =
             system.versions.iter().filter_map(|(name, version)| Some((name.strip_prefix("pip:")?, &**version)));
         Some(device.clone().with_projects(projects)).filter(|with| with != device)
     }
 
+    /// The names and versions of the system's packages that stand in for these entries of a request.
+    pub fn stand_ins(&self, entries: &[String]) -> Vec<String> {
+        let own = locked(&self.own);
+        entries.iter().filter_map(|entry| own.stand_in(entry)).collect()
+    }
+
+    /// See [`OwnSoftware::need`].
+    pub(super) async fn need(
+        &self,
+        lock: &SoftwareLock,
+        device: &SoftwarePlatform,
+    ) -> Result<DeviceNeed, InstallError> {
+        let (own, lock, device) = (self.own_software().await, lock.clone(), device.clone());
+        let need = blocking(move || Ok(own.need(&lock, &device))).await;
+        need.map_err(|error| InstallError::Failed(error.to_string()))?.map_err(InstallError::Lacks)
+    }
+
     /// The software as it is now.
-    pub(super) async fn own_software(&self) -> OwnSoftware {
+    async fn own_software(&self) -> OwnSoftware {
         self.check_system_packages();
         let known = locked(&self.own).clone();
         if !known.is_system_offered || known.system.is_some() {

@@ -1,8 +1,9 @@
-//! Decides what a device must install for a lock, given the software that its owner provides. Reads no file.
+//! Decides what a device must install for a lock, given the software that its owner provides.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use rc_node_base::further_packages::APT;
 use rc_node_base::package_manager::{PackageManager, SYSTEM_PACKAGES_PERMISSION};
 
 use super::system_packages::{SystemPackages, comparable};
@@ -18,8 +19,11 @@ const REASON_BYTES_MAX: usize = 256;
 pub(super) struct InstallPlan {
     /// Equal for plans that can share an environment.
     pub(super) digest: String,
-    /// Without conda packages, the environment is a virtual one of the device's own Python.
     pub(super) section: LockSection,
+    /// The environment is a virtual one of the system's Python.
+    pub(super) is_virtual: bool,
+    /// It needs software that the owner may change.
+    pub(super) builds_on_device: bool,
 }
 
 impl InstallPlan {
@@ -28,7 +32,7 @@ impl InstallPlan {
     }
 
     pub(super) fn uses_own_python(&self) -> bool {
-        self.section.conda.is_empty()
+        self.is_virtual && self.section.debian.is_empty()
     }
 }
 
@@ -49,13 +53,26 @@ pub(super) struct OwnSoftware {
     pub(super) is_system_offered: bool,
     /// `None` unless they are offered, and until they are needed.
     pub(super) system: Option<Arc<SystemPackages>>,
+    /// The device gets conda's packages, so the system's do not stand in for those.
+    pub(super) has_conda: bool,
+    /// The same for Debian's: its sandbox can give commands a system of their own.
+    pub(super) mounts_systems: bool,
     manager: Option<PackageManager>,
+    package_for: fn(PackageManager, &str) -> Option<String>,
 }
 
 impl OwnSoftware {
-    pub(super) fn new(provides: &[String]) -> Self {
+    pub(super) fn new(provides: &[String], mounts_systems: bool) -> Self {
         let names = provides.iter().map(|entry| crate::provided_name(entry)).collect();
-        Self { names, is_system_offered: false, system: None, manager: PackageManager::detect() }
+        Self {
+            names,
+            is_system_offered: false,
+            system: None,
+            has_conda: false,
+            mounts_systems,
+            manager: PackageManager::detect(),
+            package_for: PackageManager::package_for,
+        }
     }
 
     /// For the record of an environment, which outlasts a restart only if this equals `names`. The system's packages may
@@ -69,7 +86,13 @@ impl OwnSoftware {
     }
 
     fn installed(&self, name: &str) -> Option<&String> {
-        self.system.as_ref()?.versions.get(&comparable(name))
+        let can_install = if name.starts_with(APT) { self.mounts_systems } else { self.has_conda };
+        self.system.as_ref().filter(|_| !can_install)?.versions.get(&comparable(name.trim_start_matches(APT)))
+    }
+
+    /// The name and the version of the system's package for a requirement.
+    pub(super) fn stand_in(&self, requirement: &str) -> Option<String> {
+        Some(format!("{} {}", name_of(requirement), self.version_of(name_of(requirement))?))
     }
 
     /// A Python project stands in for the conda package of its name.
@@ -89,6 +112,8 @@ impl OwnSoftware {
         is_installed || (versions.is_empty() && self.names.contains(name))
     }
 
+    /// Blocks while the package manager is asked for advice.
+    ///
     /// # Errors
     /// The device cannot have the software: the text says what it lacks, and how to get it.
     pub(super) fn need(&self, lock: &SoftwareLock, device: &SoftwarePlatform) -> Result<DeviceNeed, String> {
@@ -97,7 +122,24 @@ impl OwnSoftware {
         let wheels: Vec<_> = lock.pip.iter().map(|requirement| format!("pip:{requirement}")).collect();
         let is_of_python = |name: &str| name == PYTHON || self.installed(&format!("pip:{name}")).is_some();
         let needs_python = !wheels.is_empty() || lock.conda.iter().any(|asked| is_of_python(name_of(asked)));
-        let plan = |digest, section| DeviceNeed::Environment(Box::new(InstallPlan { digest, section }));
+        let debian = Vec::from_iter(lock.further.apt.iter().map(|package| format!("{APT}{package}")));
+        let plan = |digest, section: LockSection| {
+            let is_virtual = section.conda.is_empty() && (needs_python || lock.files.is_some());
+            let has_own_parts = is_virtual || !debian.is_empty() || !section.provided.is_empty();
+            let builds_on_device = has_own_parts && section.debian.is_empty();
+            DeviceNeed::Environment(Box::new(InstallPlan { digest, section, is_virtual, builds_on_device }))
+        };
+        let unmet = Vec::from_iter(debian.iter().filter(|package| !has(package)).map(String::as_str));
+        if let Some(first) = unmet.first() {
+            return match lock.section(device) {
+                _ if !self.mounts_systems || !lock.has_system_for(device) => {
+                    Err(shortened(&format!("{first} needs Linux with sandbox level 2"), &self.remedy(&unmet, device)))
+                }
+                None => Ok(DeviceNeed::Section),
+                Some(LockSection { unsolved: Some(why), .. }) => Err(shortened(why, "")),
+                Some(section) => Ok(plan(section.digest(), section.clone())),
+            };
+        }
         // The virtual environment adds the name `python`, which many systems lack.
         let without_pack =
             || if needs_python { plan(String::new(), LockSection::new(device.clone())) } else { DeviceNeed::Nothing };
@@ -108,6 +150,8 @@ impl OwnSoftware {
         }
         if lock.conda.iter().chain(&wheels).all(has)
             && lock.files.is_none()
+            && lock.further.npm.is_empty()
+            && lock.further.programs.is_empty()
             && (wheels.is_empty() || lock.constraints.is_empty())
         {
             return Ok(without_pack());
@@ -132,12 +176,18 @@ impl OwnSoftware {
             Some(why) if why.starts_with("pip:") && self.manager.is_some() && !device.has_packages() => {
                 Err(shortened(why, &self.remedy(&[name_of(why)], device)))
             }
+            Some(why) if lock.conda.iter().chain(&wheels).all(has) && !lock.further.is_empty() => {
+                Err(shortened(why, ""))
+            }
             Some(why) => {
                 let missing = lock.conda.iter().chain(&wheels).filter(|asked| !has(asked)).map(String::as_str);
                 Err(shortened(why, &self.remedy(&Vec::from_iter(missing), device)))
             }
             None if section.files().next().is_none() => Ok(without_pack()),
-            None => Ok(plan(section.digest(), section.clone())),
+            None => {
+                let section = LockSection { debian: Vec::new(), ..section.clone() };
+                Ok(plan(section.digest(), section))
+            }
         }
     }
 
@@ -151,9 +201,17 @@ impl OwnSoftware {
             return format!("; it has version {version:.32}");
         }
 
-        match self.manager.filter(|_| list.is_some() && !device.has_packages()).map(|it| it.install_line(&names)) {
-            Some(line) if self.is_system_offered => format!("; on that device, run: {line:.128}"),
-            Some(line) => format!("; on that device, run: {line:.128}; rc-node allow {SYSTEM_PACKAGES_PERMISSION}"),
+        let line = |manager: PackageManager| {
+            let packages = names.iter().map(|name| (self.package_for)(manager, name).ok_or(name));
+            match packages.collect::<Result<Vec<_>, _>>() {
+                Ok(packages) => manager.install_line(&Vec::from_iter(packages.iter().map(String::as_str))),
+                Err(unknown) => format!("{} (and install what you find)", manager.search_line(unknown)),
+            }
+        };
+        let may_stand_in = names.first().is_some_and(|name| name.starts_with(APT) || !device.has_packages());
+        match self.manager.filter(|_| may_stand_in).map(line).filter(|line| line.len() <= 128) {
+            Some(line) if self.is_system_offered => format!("; on that device, run: {line}"),
+            Some(line) => format!("; on that device, run: {line}; rc-node allow {SYSTEM_PACKAGES_PERMISSION}"),
             None => {
                 let request = if names == missing { "" } else { ", then ask for it without a version" };
                 let list = list.as_deref().unwrap_or("the packages");
@@ -165,7 +223,7 @@ impl OwnSoftware {
 
 /// A requirement without its versions, extras and markers.
 fn name_of(requirement: &str) -> &str {
-    requirement.split(|c: char| !c.is_ascii_alphanumeric() && !":._-".contains(c)).next().unwrap_or_default()
+    requirement.split(|c: char| !c.is_ascii_alphanumeric() && !":._+-".contains(c)).next().unwrap_or_default()
 }
 
 /// Appends a remedy to a reason, and shortens the reason so that both fit into a device record.
@@ -192,6 +250,7 @@ mod tests {
         let words = |text: &str| text.split_whitespace().map(String::from).collect::<Vec<_>>();
         let device: SoftwarePlatform = device.parse().unwrap();
         let (pip, conda): (Vec<_>, Vec<_>) = words(request).into_iter().partition(|word| word.starts_with("pip:"));
+        let (apt, conda): (Vec<_>, Vec<_>) = conda.into_iter().partition(|word| word.starts_with(APT));
         let pip: Vec<_> = pip.iter().map(|word| word[4..].to_owned()).collect();
         let mut section = LockSection::new(device.clone());
         if device.has_packages() {
@@ -201,10 +260,11 @@ mod tests {
             section.wheels = pip.iter().map(|_| LockedPackage::default()).collect();
             section.unsolved = pip.iter().find(|name| *name != "six").map(|name| format!("{name} has\nno wheel"));
         }
-        let lock = SoftwareLock::new(&conda, &pip, &[], vec![section]);
+        let lock = SoftwareLock::new(&conda, &pip, &[], vec![section]).with_further(apt.try_into().unwrap());
         let mut own = OwnSoftware {
             manager: device.python().and(Some(PackageManager::Termux)),
-            ..OwnSoftware::new(&words(provides))
+            package_for: |_, name| (name != "pip:pyyaml").then(|| name.replace("pip:", "python-").replace(APT, "")),
+            ..OwnSoftware::new(&words(provides), false)
         };
         if let Some((name, version)) = provides.split_once('@') {
             let mut system = SystemPackages::default();
@@ -220,8 +280,7 @@ mod tests {
 
     #[test]
     fn a_device_takes_part_where_it_can_and_otherwise_says_what_it_lacks() {
-        let no_ffmpeg =
-            "no ffmpeg for android-aarch64; on that device, run: pkg install ffmpeg; rc-node allow system_packages";
+        let no_ffmpeg = "no ffmpeg for android-aarch64; on that device, run: pkg upgrade && pkg install ffmpeg; rc-node allow system_packages";
         let no_python =
             "no python=3.13 for android-aarch64, which has only its own Python 3.12; ask for `python` or `python=3.12`";
         let no_version = &no_ffmpeg.replace("no ffmpeg", "no ffmpeg=7");
@@ -244,7 +303,25 @@ mod tests {
             (PHONE, "ffmpeg@7.1.1", "ffmpeg<7", "no ffmpeg<7 for android-aarch64; it has version 7.1.1"),
             (PHONE, "llama-cpp@0.0.0", "llama.cpp", "Nothing"),
             (PHONE, "pip:numpy@2.2.5", "numpy pip:numpy>=2", "own Python"),
-            (PHONE, "sox@1", "pip:numpy", "numpy has no wheel; on that device, run: pkg install python-numpy"),
+            (
+                PHONE,
+                "sox@1",
+                "pip:numpy",
+                "numpy has no wheel; on that device, run: pkg upgrade && pkg install python-numpy",
+            ),
+            (
+                PHONE,
+                "sox@1",
+                "pip:pyyaml",
+                "pyyaml has no wheel; on that device, run: pkg search pyyaml (and install what you find)",
+            ),
+            (PHONE, "g++@12", "apt:g++", "Nothing"),
+            (
+                PHONE,
+                "sox@1",
+                "apt:jq",
+                "apt:jq needs Linux with sandbox level 2; on that device, run: pkg upgrade && pkg install jq",
+            ),
             ("musl-armv7 1.2", "", "sox", "no sox for musl-armv7; install it on the device and add sox to `provides`"),
             (
                 "musl-armv7 1.2",

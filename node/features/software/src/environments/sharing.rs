@@ -57,11 +57,13 @@ fn has_content(path: &Path, mut content: impl Read) -> io::Result<bool> {
 
 fn replace(path: &Path, twin: &Path) -> io::Result<()> {
     let parent = path.parent().unwrap_or(path);
-    let (mode, link) = (parent.metadata()?.permissions(), parent.join(".rc-node-link"));
+    let (before, link) = (parent.metadata()?, parent.join(".rc-node-link"));
     set_mode(parent, 0o755)?;
     // Android has no hard links.
     if fs::hard_link(twin, &link).is_ok() {
         fs::rename(link, path)?;
     }
-    fs::set_permissions(parent, mode)
+    // The cache of fontconfig has the dates of directories.
+    File::open(parent)?.set_modified(before.modified()?)?;
+    fs::set_permissions(parent, before.permissions())
 }

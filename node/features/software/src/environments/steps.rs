@@ -1,5 +1,7 @@
 //! Runs micromamba, pip and the scripts of packages, each in the sandbox and without network.
 
+mod further;
+
 use rc_node_base::file_system::set_mode;
 use rc_node_base::pip_files::UNKNOWN_VERSION;
 use std::ffi::OsString;
@@ -10,7 +12,10 @@ use std::time::Duration;
 
 use rc_node_base::units::show_duration;
 use rc_node_sandbox::removal::remove_path;
-use rc_node_sandbox::{AccessPolicy, LaunchError, PIPE_GRACE, ProcessLimits, ProgramSpec, Sandbox, SandboxTier};
+use rc_node_sandbox::{
+    AccessPolicy, LaunchError, PIPE_GRACE, ProcessLimits, ProgramChannels, ProgramSpec, Sandbox, SandboxTier,
+    SystemRoot,
+};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::watch;
 
@@ -18,6 +23,7 @@ use super::activation::{self, ActivationVariables};
 use super::directory::{PREFIX, PROJECTS_DIR};
 use super::error::InstallStop;
 use super::installer::InstallDirectories;
+use super::plan::InstallPlan;
 use super::{EnvironmentStore, blocking};
 use crate::{LockSection, LockedPackage, PACK_MICROMAMBA};
 
@@ -71,6 +77,7 @@ pub(super) struct InstallSteps<'a> {
     pack: PathBuf,
     home: PathBuf,
     path: OsString,
+    system: Option<SystemRoot>,
     /// Becomes true when the running program must be killed.
     aborted: watch::Receiver<bool>,
 }
@@ -93,6 +100,7 @@ impl<'a> InstallSteps<'a> {
             sandbox,
             dirs,
             aborted,
+            system: None,
             prefix: sandbox.read_seen(dirs.target.path()).join(PREFIX),
             pack: sandbox.read_seen(dirs.pack.path()),
             home: sandbox.work_seen(&work),
@@ -109,12 +117,16 @@ impl<'a> InstallSteps<'a> {
     }
 
     /// Installs everything, and returns the variables for commands.
-    pub(super) async fn run(&self, section: &LockSection) -> Result<ActivationVariables, InstallStop> {
+    pub(super) async fn run(mut self, plan: &InstallPlan) -> Result<ActivationVariables, InstallStop> {
+        let section = &plan.section;
+        if !section.debian.is_empty() {
+            self.install_system(section).await?;
+        }
         let has_conda = !section.conda.is_empty();
         if has_conda {
             self.link_conda_packages(section).await?;
             self.run_link_scripts(section).await?;
-        } else {
+        } else if plan.is_virtual {
             let argv = ["python3", "-m", "venv", "--without-pip", "--system-site-packages"];
             self.start(arguments(&argv, [&self.prefix]), Vec::new()).await?.checked("the device's python3")?;
         }
@@ -124,7 +136,21 @@ impl<'a> InstallSteps<'a> {
             self.prepare_projects(section).await?;
         }
         self.compile().await?;
-        if has_conda { self.activate().await } else { Ok(ActivationVariables::of_virtual_environment(&self.prefix)) }
+        let mut variables = match (has_conda, plan.is_virtual) {
+            (true, _) => self.activate().await?,
+            (_, true) => ActivationVariables::of_virtual_environment(&self.prefix),
+            _ => ActivationVariables::of_prefix(&self.prefix),
+        };
+        if self.system.is_some() {
+            variables.set("SSL_CERT_FILE", SystemRoot::CERTIFICATES.as_ref());
+        }
+        self.install_programs(section, &mut variables).await?;
+        Ok(variables)
+    }
+
+    async fn add_to_pack(&self, name: &str, text: String) -> io::Result<()> {
+        let file = self.dirs.pack.path().join(name);
+        blocking(move || std::fs::write(&file, text).and_then(|()| set_mode(&file, 0o444))).await
     }
 
     async fn link_conda_packages(&self, section: &LockSection) -> Result<(), InstallStop> {
@@ -133,12 +159,8 @@ impl<'a> InstallSteps<'a> {
             // Writing to a string cannot fail.
             let _ = writeln!(list, "file://{}#{}", self.pack.join(name).display(), package.sha256);
         }
-        let file = self.dirs.pack.path().join("explicit.txt");
-        blocking(move || {
-            std::fs::write(&file, list)?;
-            set_mode(&file, 0o444)
-        })
-        .await?;
+        self.add_to_pack("explicit.txt", list).await?;
+
         let mut argv = vec![self.pack.join(PACK_MICROMAMBA).into_os_string()];
         let options = ["create", "--yes", "--quiet", "--no-rc", "--offline", "--no-pyc", "--root-prefix"];
         argv.extend(arguments(&options, [self.prefix.with_file_name(CACHE)]));
@@ -279,7 +301,8 @@ impl<'a> InstallSteps<'a> {
         let (program, limits) = (argv.remove(0), ProcessLimits::default());
         let name = Path::new(&program).file_name().unwrap_or_default().to_string_lossy().into_owned();
         let program = ProgramSpec { program, args: argv, env, cwd: PathBuf::new(), stdin: false, limits };
-        let launched = self.sandbox.launch_with_umask(program, &self.policy, 0o022).await;
+        let channels = ProgramChannels { system: self.system.clone(), ..ProgramChannels::default() };
+        let launched = self.sandbox.launch_with_channels(program, &self.policy, 0o022, channels).await;
         let mut process = launched.map_err(|error: LaunchError| InstallStop::Failed(error.to_string()))?;
         let (pipes, mut stdout, mut stderr) = ((process.stdout.take(), process.stderr.take()), Vec::new(), Vec::new());
         let ended = async {

@@ -36,8 +36,7 @@ pub(super) fn read_database(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.split("\n\n").filter_map(|entry| {
         let field = |name: &str| entry.lines().find_map(|line| line.strip_prefix(name));
         let name = field("Package: ").or_else(|| field("P:"))?;
-        // As in `7:5.1.6+dfsg-2`, with the distribution's epoch and revision.
-        let version = field("Version: ").or_else(|| field("V:"))?.rsplit(':').next()?.split(['-', '+']).next()?;
+        let version = crate::lock::release_of(field("Version: ").or_else(|| field("V:"))?);
         field("Status: ").is_none_or(|status| status.ends_with(" installed")).then_some((name, version))
     })
 }

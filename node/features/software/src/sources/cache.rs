@@ -4,10 +4,10 @@
 //! | path | holds |
 //! |---|---|
 //! | `packages/SHA256` | downloaded files; the least recently used go first |
-//! | `tools` | an environment with uv and pip |
+//! | `tools`, `npm` | an environment with uv and pip, and one with npm |
 //! | `LANE.lock` | the lock of a lane |
 //! | `LANE/work` | the files of the current call; if it exists at a start, a call was interrupted |
-//! | `LANE/lists` | the lists of packages that micromamba and uv have downloaded |
+//! | `LANE/lists` | the lists of packages that micromamba, uv and apt have downloaded |
 
 use rc_node_base::file_lock::{FileLock, TryLockError};
 use rc_node_base::file_system::directory_builder;
@@ -38,6 +38,8 @@ pub(super) struct CacheLane {
 impl CacheLane {
     pub const RESOLVING: &str = "resolving";
     pub const DOWNLOADING: &str = "downloading";
+    /// Holders of the other two wait for this one, because they share apt's lists.
+    pub const APT: &str = "apt";
 
     pub async fn enter(cache_dir: &Path, name: &str) -> Result<Self, SoftwareError> {
         let dir = cache_dir.join(name);

@@ -13,6 +13,7 @@ use tokio::process::Command;
 use super::settings::host_of;
 use super::tool::{ToolOutput, ToolSession, write};
 use super::{cache, failure};
+use crate::lock::PackageKind;
 use crate::{LockedPackage, MinorVersion, SoftwareError, SoftwarePlatform};
 
 /// The time in which a mirror must begin to answer. Where packets vanish, micromamba would try twelve times, whatever
@@ -42,7 +43,7 @@ pub(super) struct CondaRecord {
 impl CondaRecord {
     pub fn locked(&self) -> LockedPackage {
         let Self { name, version, file, subdir, sha256, size, .. } = self.clone();
-        LockedPackage { name, version, file, subdir, sha256, bytes: size }
+        LockedPackage { name, version, file, subdir, sha256, bytes: size, sha512: String::new() }
     }
 
     pub fn needs_python(&self) -> bool {
@@ -193,7 +194,7 @@ pub(super) fn read_solution(stdout: &str) -> Result<Vec<CondaRecord>, SoftwareEr
         || serde_json::from_value(serde_json::from_str::<Value>(stdout)?.pointer("/actions/LINK").cloned().into());
     let unreadable = |why: String| SoftwareError::Failed(format!("cannot read the solution of micromamba: {why}"));
     let records: Vec<CondaRecord> = read().map_err(|error: serde_json::Error| unreadable(error.to_string()))?;
-    records.iter().try_for_each(|record| record.locked().check(false)).map_err(unreadable)?;
+    records.iter().try_for_each(|record| record.locked().check(PackageKind::Conda)).map_err(unreadable)?;
     Ok(records)
 }
 

@@ -9,8 +9,9 @@ use rc_node_base::units::show_size;
 
 use super::cache::{self, blocking};
 use super::tool::ToolSession;
-use super::{conda, wheels};
-use crate::{LockedPackage, MinorVersion, SoftwareError, SoftwareProgress, SoftwareStep};
+use super::{conda, debian, npm, wheels};
+use crate::lock::PackageKind;
+use crate::{LockSection, LockedPackage, SoftwareError, SoftwareProgress, SoftwareStep};
 
 /// The size of the packages for one run of a tool. It bounds the room that micromamba takes for unpacking, and the
 /// loss after an interruption.
@@ -19,12 +20,12 @@ const BATCH_BYTES: u64 = 64 << 20;
 const UNPACKED_FACTOR: u64 = 4;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Puts each package at its path. `python` is the version that the wheels are for. The session must be in the lane for
+/// Puts each package at its path. All but conda packages need their `section`. The session must be in the lane for
 /// downloading.
 pub(super) async fn fetch(
     session: &ToolSession<'_>,
     files: &[(PathBuf, &LockedPackage)],
-    python: Option<MinorVersion>,
+    section: Option<&LockSection>,
     step: SoftwareStep,
 ) -> Result<(), SoftwareError> {
     let mut progress = SoftwareProgress::new(step);
@@ -32,7 +33,7 @@ pub(super) async fn fetch(
     for &(_, package) in files {
         progress.packages_total += 1;
         progress.bytes_total = progress.bytes_total.saturating_add(package.bytes);
-        let cached = session.lane.package(&package.sha256);
+        let cached = session.lane.package(package.sum());
         if is_intact(package, &cached).await || missing.contains(&package) {
             drop(cache::mark_used(&cached));
             count(&mut progress, package);
@@ -46,7 +47,7 @@ pub(super) async fn fetch(
         let mut left = batch;
         while !left.is_empty() {
             let (before, dir) = (left.len(), session.lane.scratch()?);
-            let result = download(session, &left, python, &dir, progress).await;
+            let result = download(session, &left, section, &dir, progress).await;
             left = keep_intact(session, left, &dir, &mut progress).await?;
             let damaged = left.first().filter(|_| result.is_ok()).map(|package| {
                 SoftwareError::Failed(format!(
@@ -65,7 +66,7 @@ pub(super) async fn fetch(
         (session.progress)(progress);
     }
     for (path, package) in files {
-        cache::link_or_copy(session.lane.package(&package.sha256), path.clone()).await?;
+        cache::link_or_copy(session.lane.package(package.sum()), path.clone()).await?;
     }
     Ok(())
 }
@@ -93,18 +94,16 @@ fn check_room(dir: &Path, bytes: u64) -> Result<(), SoftwareError> {
     }
 }
 
-/// Each batch has conda packages or wheels, not both, and one version of a project.
-fn batches(packages: Vec<&LockedPackage>) -> Vec<Vec<&LockedPackage>> {
+/// Each batch has packages of one kind, and one version of a Python project.
+fn batches(mut packages: Vec<&LockedPackage>) -> Vec<Vec<&LockedPackage>> {
     let (mut batches, mut bytes) = (Vec::<Vec<&LockedPackage>>::new(), 0_u64);
-    let (wheels, conda): (Vec<_>, Vec<_>) = packages.into_iter().partition(|package| package.is_wheel());
-    for package in conda.into_iter().chain(wheels) {
+    packages.sort_by_key(|package| package.kind());
+    for package in packages {
+        let goes_with = |other: &&LockedPackage| {
+            other.kind() == package.kind() && (other.name != package.name || other.kind() == PackageKind::Npm)
+        };
         match batches.last_mut() {
-            Some(batch)
-                if bytes < BATCH_BYTES
-                    && batch.iter().all(|it| it.is_wheel() == package.is_wheel() && it.name != package.name) =>
-            {
-                batch.push(package)
-            }
+            Some(batch) if bytes < BATCH_BYTES && batch.iter().all(goes_with) => batch.push(package),
             _ => {
                 batches.push(vec![package]);
                 bytes = 0;
@@ -119,15 +118,16 @@ fn batches(packages: Vec<&LockedPackage>) -> Vec<Vec<&LockedPackage>> {
 async fn download(
     session: &ToolSession<'_>,
     batch: &[&LockedPackage],
-    python: Option<MinorVersion>,
+    section: Option<&LockSection>,
     dir: &Path,
     before: SoftwareProgress,
 ) -> Result<(), SoftwareError> {
     let mut tool = Box::pin(async {
-        if batch[0].is_wheel() {
-            wheels::download(session, batch, python, dir).await
-        } else {
-            conda::download(session, batch, dir).await
+        match (batch[0].kind(), section) {
+            (PackageKind::Wheel, Some(section)) => wheels::download(session, batch, section.python(), dir).await,
+            (PackageKind::Debian, Some(section)) => debian::download(session, &section.platform, batch, dir).await,
+            (PackageKind::Npm, _) => npm::download(session, batch, dir).await,
+            _ => conda::download(session, batch, dir).await,
         }
     });
     let mut shown = before;
@@ -173,7 +173,7 @@ async fn keep_intact<'a>(
     for package in batch {
         match found.get(&package.file) {
             Some((_, path)) if is_intact(package, path).await => {
-                let cached = session.lane.package(&package.sha256);
+                let cached = session.lane.package(package.sum());
                 cache::link_or_copy(path.clone(), cached.clone()).await?;
                 drop(cache::mark_used(&cached));
                 count(progress, package);

@@ -120,6 +120,12 @@ pub(super) fn of_conda_solver(said: &str, platform: &SoftwarePlatform) -> Option
     })
 }
 
+/// The names that conda-forge lacks in any version, if this reason of a source of any release says so.
+pub fn absent_from_conda(why: &str) -> Vec<String> {
+    let names = why.strip_prefix("conda-forge has no package ").and_then(|rest| rest.rsplit_once(" for "));
+    names.into_iter().flat_map(|(names, _)| names.split(" and ")).map(str::to_owned).collect()
+}
+
 /// The reason why uv found no wheels.
 #[derive(Clone, Debug)]
 pub(super) enum WheelProblem {

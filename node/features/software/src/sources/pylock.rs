@@ -59,6 +59,7 @@ impl PylockPackage {
             let path = wheel.url.as_ref().unwrap_or(&wheel.path).split(['?', '#']).next().unwrap_or_default();
             let last = percent_encoding::percent_decode_str(path.rsplit('/').next().unwrap_or_default());
             LockedPackage {
+                sha512: String::new(),
                 name: self.name.clone(),
                 version: self.version.clone(),
                 file: wheel.name.clone().unwrap_or_else(|| last.decode_utf8_lossy().into()),

@@ -17,39 +17,70 @@ use crate::{MinorVersion, SoftwareError, SoftwareProgress, SoftwareStep};
 const UV_VERSION_MIN: MinorVersion = MinorVersion(0, 12);
 const TOOLS_DIR: &str = "tools";
 /// This file is written last.
-const TOOLS_MARKER: &str = "tools/complete";
+const TOOLS_MARKER: &str = "complete";
 /// A `.pth` file that ends every Python but the one that tells uv about itself. So uv names the source package that it
 /// would build, and runs none of its code.
 const NO_BUILDS: &str = "import os, sys; end = 'get_interpreter_info import main; main()'; \
     sys.flags.isolated and getattr(sys, 'orig_argv', [end])[-1].endswith(end) or os._exit(1)\n";
 
 pub(super) fn are_installed(cache_dir: &Path) -> bool {
-    let installed = cache_dir.join(TOOLS_MARKER).metadata().and_then(|marker| marker.modified());
+    is_complete(&cache_dir.join(TOOLS_DIR))
+}
+
+/// Has the next call install the tools in `dir` again.
+pub(super) fn distrust(dir: &Path) {
+    drop(std::fs::remove_file(dir.join(TOOLS_MARKER)));
+}
+
+/// Whether the tools in `dir` are whole and recent.
+pub(super) fn is_complete(dir: &Path) -> bool {
+    let installed = dir.join(TOOLS_MARKER).metadata().and_then(|marker| marker.modified());
     installed.is_ok_and(|time| time.elapsed().unwrap_or_default() < AGE_MAX)
 }
 
 /// Installs uv and pip unless they are there. The session must be in the lane for resolving.
 pub(super) async fn install(session: &ToolSession<'_>) -> Result<(), SoftwareError> {
-    let cache_dir = &session.lane.cache_dir;
-    if are_installed(cache_dir) {
+    let dir = &directory(session);
+    if is_complete(dir) {
         return Ok(());
     }
-    (session.progress)(SoftwareProgress::new(SoftwareStep::Tools));
-    drop(std::fs::remove_file(cache_dir.join(TOOLS_MARKER)));
     if session.micromamba.is_ok() {
         let specs = [format!("uv>={UV_VERSION_MIN}"), "python".to_owned(), "pip".to_owned()];
-        let packages: Vec<_> =
-            conda::solve(session, None, &specs, &[]).await?.iter().map(CondaRecord::locked).collect();
+        return install_from_conda(session, &specs, dir).await;
+    }
+    let from_index = async {
+        let downloading = session.downloading().await?;
+        downloading.lane.finish(install_from_index(session).await).await
+    };
+    replace(session, dir, from_index).await
+}
+
+/// Installs conda packages as the tools in `dir`.
+pub(super) async fn install_from_conda(
+    session: &ToolSession<'_>,
+    specs: &[String],
+    dir: &Path,
+) -> Result<(), SoftwareError> {
+    let from_conda = async {
+        let packages: Vec<_> = conda::solve(session, None, specs, &[]).await?.iter().map(CondaRecord::locked).collect();
         // This also waits for a download that uses the old tools.
         let files = fetch_for_resolving(session, &packages, SoftwareStep::Tools).await?;
-        cache::remove(directory(session)).await;
-        conda::install(session, &files, &directory(session)).await?;
-    } else {
-        let downloading = session.downloading().await?;
-        downloading.lane.finish(install_from_index(session).await).await?;
-    }
+        cache::remove(dir.to_owned()).await;
+        conda::install(session, &files, dir).await
+    };
+    replace(session, dir, from_conda).await
+}
+
+async fn replace(
+    session: &ToolSession<'_>,
+    dir: &Path,
+    install: impl Future<Output = Result<(), SoftwareError>>,
+) -> Result<(), SoftwareError> {
+    (session.progress)(SoftwareProgress::new(SoftwareStep::Tools));
+    distrust(dir);
+    Box::pin(install).await?;
     (session.progress)(SoftwareProgress::new(SoftwareStep::Resolving));
-    write(&cache_dir.join(TOOLS_MARKER), "")
+    write(&dir.join(TOOLS_MARKER), "")
 }
 
 /// Installs them with the device's own Python, and its uv or pip.
@@ -145,7 +176,7 @@ pub(super) fn failed(session: &ToolSession<'_>, name: &str, said: &str) -> Softw
     let error = failure::of_tool(name, said, &source, &session.lane.cache_dir);
     if matches!(error, SoftwareError::Failed(_)) && !failure::is_wrong_sum(said) {
         // A power cut may have damaged the tools, so the next call installs them again.
-        drop(std::fs::remove_file(session.lane.cache_dir.join(TOOLS_MARKER)));
+        distrust(&directory(session));
     }
     error
 }

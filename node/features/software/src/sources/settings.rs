@@ -12,8 +12,9 @@ use serde_json::{Value, json};
 const CHANNEL: &str = "conda-forge";
 
 /// Variables that all tools get as they are, in upper or lower case.
-const PASSED_VARIABLES: [&str; 10] = [
+const PASSED_VARIABLES: [&str; 11] = [
     "PATH",
+    "APT_CONFIG",
     "HTTP_PROXY",
     "HTTPS_PROXY",
     "ALL_PROXY",
@@ -62,6 +63,12 @@ impl OwnerVariables {
         let netrc = netrc.map(|path| ("NETRC".to_owned(), path.display().to_string()));
         let passed = self.0.iter().filter(|(name, _)| PASSED_VARIABLES.contains(&name.to_uppercase().as_str()));
         netrc.into_iter().chain(passed.map(|(name, value)| (name.clone(), value.clone()))).collect()
+    }
+
+    /// The certificates that Node should trust besides its own, which lack those that the owner has added.
+    pub fn certificates_for_node(&self) -> Option<String> {
+        let of_system = || SYSTEM_CERTIFICATES.into_iter().find(|file| Path::new(file).exists()).map(str::to_owned);
+        self.first(&["NODE_EXTRA_CA_CERTS"]).or_else(|| self.first(&CERTIFICATE_VARIABLES)).or_else(of_system)
     }
 
     /// The variables that decide which files of settings micromamba reads.

@@ -57,11 +57,10 @@ pub(super) async fn section(
     let solved = || lock.sections.iter().filter(|section| section.unsolved.is_none());
     let guide = solved().find(|section| section.platform.has_packages()).or_else(|| solved().next());
     let empty = LockSection::new(platform.clone());
-    let solver = SectionSolver { session, lock, platform, guide: guide.unwrap_or(&empty) };
-    match solver.solve().await {
-        Err(SoftwareError::Unsolvable(why)) => Ok((LockSection { unsolved: Some(why), ..empty }, Vec::new())),
-        other => other,
+    if lock.conda.is_empty() && lock.pip.is_empty() && lock.files.is_none() {
+        return Ok((empty, Vec::new()));
     }
+    SectionSolver { session, lock, platform, guide: guide.unwrap_or(&empty) }.solve().await
 }
 
 struct SectionSolver<'a, 'b> {
@@ -191,7 +190,7 @@ impl SectionSolver<'_, '_> {
     }
 
     /// Solves the conda requirements with some more. Keeps all of the guide's versions, or else those of the requested
-    /// packages, or else its Python, or else none.
+    /// packages, or else as much of the preferred versions as possible, or else its Python, or else none.
     async fn conda(&self, more: &[String]) -> Result<Vec<CondaRecord>, SoftwareError> {
         let mut specs: Vec<String> = self.lock.conda.iter().chain(more).cloned().collect();
         let is_requested = |specs: &[String], name: &str| specs.iter().any(|spec| name_of(spec) == name);
@@ -203,7 +202,13 @@ impl SectionSolver<'_, '_> {
         let python: Vec<_> = python.iter().map(|version| format!("python {version}.*")).collect();
         let requested = self.guide.conda.iter().filter(|it| it.name != "python" && is_requested(&specs, &it.name));
         let requested: Vec<_> = requested.map(pin).chain(python.clone()).collect();
-        let mut choices = vec![self.guide.conda.iter().map(pin).collect(), requested, python];
+        let preferred = |numbers| {
+            let own = self.lock.further.preferred.iter().filter(|(name, _)| !name.contains(':'));
+            let start = |version: &str| Vec::from_iter(version.split('.').take(numbers)).join(".");
+            Vec::from_iter(own.map(|(name, version)| format!("{name} {}.*", start(version))))
+        };
+        let mut choices = vec![self.guide.conda.iter().map(pin).collect(), requested];
+        choices.extend([preferred(usize::MAX), preferred(2), preferred(1), python]);
         choices.dedup();
         choices.retain(|pins| !pins.is_empty());
         for pins in choices {

@@ -283,7 +283,7 @@ fn read_solution(stdout: &str, files: &PipFiles, built: &Path, pure_only: bool) 
             lacking.push((project.name, project.version));
         } else if let Some(mut best) = wheels.into_iter().rfind(|wheel| has_listed_hash(wheel, &project, files, built))
         {
-            best.check(true)?;
+            best.check(crate::lock::PackageKind::Wheel)?;
             best.bytes = built.join(&best.file).metadata().map_or(best.bytes, |about| about.len());
             solution.wheels.push(best);
         } else {

@@ -24,6 +24,8 @@ pub struct ShellNeeds {
     programs: BTreeSet<String>,
     /// Functions, and programs whose presence is tested.
     optional: BTreeSet<String>,
+    /// The programs and scripts that are started outside of any condition or function.
+    certain: BTreeSet<String>,
     /// The names of the files that a shell may run, without their directories.
     pub scripts: BTreeSet<String>,
     /// Error output is redirected somewhere, and with it the reports of the shell.
@@ -34,7 +36,7 @@ impl ShellNeeds {
     /// Reads a command.
     pub fn of(argv: &[String]) -> Self {
         let mut needs = Self::default();
-        needs.add_command(&Vec::from_iter(argv.iter().map(String::as_str)), 0);
+        needs.add_command(&Vec::from_iter(argv.iter().map(String::as_str)), 0, true);
         needs
     }
 
@@ -42,7 +44,7 @@ impl ShellNeeds {
     pub fn add_script(&mut self, text: &str) {
         let first_line = text.lines().next().and_then(|line| line.strip_prefix("#!"));
         if first_line.is_none_or(|line| line.split_whitespace().any(|word| takes_line(word, "-c"))) {
-            self.add_line(text, 0);
+            self.add_line(text, 0, true);
         }
     }
 
@@ -52,14 +54,26 @@ impl ShellNeeds {
         expected.filter(|name| !BUILT_IN.split(' ').any(|built_in| built_in == *name))
     }
 
-    fn add_line(&mut self, text: &str, depth: usize) {
+    /// The programs without which the command cannot work, and the paths of such scripts.
+    pub fn certain(&self) -> impl Iterator<Item = &str> {
+        let certain = self.certain.difference(&self.optional).map(String::as_str);
+        certain.filter(|name| name.contains('/') || self.programs().any(|program| program == *name))
+    }
+
+    fn add_line(&mut self, text: &str, depth: usize, is_certain: bool) {
         self.hides_errors |= ["2>", "&>", "|&"].iter().any(|operator| text.contains(operator));
         let functions = text.rsplit("()").skip(1).filter_map(|before| before.split_whitespace().next_back());
         self.optional.extend(functions.map(str::to_owned));
 
         let line = ShellLine::plain(text);
         let (mut commands, mut values) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let (mut open_blocks, mut conditional) = (0_usize, BTreeSet::new());
         for word in &line.words {
+            match word.text().filter(|_| word.role != WordRole::Argument) {
+                Some("if" | "case" | "{") => open_blocks += 1,
+                Some("fi" | "esac" | "}") => open_blocks = open_blocks.saturating_sub(1),
+                _ => conditional.extend((open_blocks > 0).then_some(word.command)),
+            }
             let start = if let [WordPiece::Text(text), ..] = &word.pieces[..] { text.as_str() } else { "" };
             let value = start.rsplit('=').next().unwrap_or_default();
             self.programs.extend(Path::new(value).starts_with(SHARED_TMP).then(|| SHARED_TMP.to_owned()));
@@ -73,10 +87,14 @@ impl ShellNeeds {
         if commands.values().any(|words| words[0].is_empty()) {
             values.into_iter().for_each(|value| self.add_program(value));
         }
-        commands.values().for_each(|words| self.add_command(words, depth));
+        let tested = Vec::from_iter(text.lines().filter(|line| line.contains("||") || line.contains("] &&")));
+        for (command, words) in &commands {
+            let is_tested = conditional.contains(command) || tested.iter().any(|line| line.contains(words[0]));
+            self.add_command(words, depth, is_certain && !is_tested);
+        }
     }
 
-    fn add_command(&mut self, words: &[&str], depth: usize) {
+    fn add_command(&mut self, words: &[&str], depth: usize, is_certain: bool) {
         let starts = match words {
             ["command", "-v" | "-V", names @ ..] | ["which" | "type" | "hash", names @ ..] => {
                 return self.optional.extend(names.iter().map(|name| (*name).to_owned()));
@@ -86,6 +104,11 @@ impl ShellNeeds {
             [first, ..] if STARTERS.contains(&file_name(first)) => words.len(),
             _ => 1,
         };
+        let is_started = |word: &&&str| {
+            let is_value = word.contains('=') || word.starts_with(|c: char| c == '-' || c.is_ascii_digit());
+            starts == 1 || **word == "find" || !is_value && !STARTERS.contains(&file_name(word))
+        };
+        self.certain.extend(words.iter().find(is_started).filter(|_| is_certain).map(|word| (*word).to_owned()));
         for (at, word) in words.iter().enumerate().take(starts) {
             self.add_program(word);
             if !takes_line(word, "-c") {
@@ -95,8 +118,13 @@ impl ShellNeeds {
             let is_option =
                 |pair: &&[&str]| pair[1].starts_with('-') || pair[0].starts_with('-') && pair[0].ends_with('o');
             match words[at..].windows(2).find(|pair| !is_option(pair)) {
-                Some([option, line]) if takes_line(word, option) && depth < DEPTH_MAX => self.add_line(line, depth + 1),
-                Some([_, script]) => self.scripts.extend([file_name(script).to_owned()]),
+                Some([option, line]) if takes_line(word, option) && depth < DEPTH_MAX => {
+                    self.add_line(line, depth + 1, is_certain)
+                }
+                Some([_, script]) => {
+                    self.scripts.insert(file_name(script).to_owned());
+                    self.certain.extend(is_certain.then(|| format!("./{script}")));
+                }
                 _ => {}
             }
         }
@@ -130,6 +158,19 @@ fn file_name(path: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_program_is_certain_only_outside_of_conditions() {
+        for (line, expected) in [
+            ("a x | b && timeout 5 env X=1 c d", "a b c sh"),
+            ("a || b\nif c; then d; fi; e\n[ -f x ] && g", "e sh"),
+            ("f() { a; }; case $1 in x) b;; esac; sh s.sh; find . -name code", "./s.sh find sh"),
+            ("command -v a && a; for x in 1; do b; done", "b sh"),
+        ] {
+            let needs = ShellNeeds::of(&["sh", "-c", line].map(String::from));
+            assert_eq!(Vec::from_iter(needs.certain()).join(" "), expected, "{line}");
+        }
+    }
 
     #[test]
     fn programs_and_scripts_are_found_wherever_a_shell_starts_them() {

@@ -68,8 +68,11 @@ pub struct SoftwarePackageView {
     pub name: String,
     /// Its version.
     pub version: String,
-    /// Whether it is a wheel, and not a conda package.
+    /// Whether it is a wheel.
     pub pip: bool,
+    /// `apt`, `npm` or `program`; absent for a conda package and a wheel.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
 }
 
 /// Software that is ready on a device.

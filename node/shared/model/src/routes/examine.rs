@@ -16,6 +16,8 @@ routes! {
     TERMINAL: Owner = POST "/v1/tasks/{id}/terminal" (TerminalQuery; Vec<u8>) -> Vec<u8>;
     /// Names the programs of the user's shell, so that devices notice a missing one. The answer is `false` if the node needs `names`.
     SHELL_PROGRAMS: Owner = PUT "/v1/shell-programs" (; ShellPrograms) -> bool;
+    /// The programs among these that no online device can start without `with`. A device that does not answer may have any.
+    MISSING_PROGRAMS: Owner = POST "/v1/missing-programs" (; Vec<String>) -> Vec<String>;
 }
 
 /// The programs on the `PATH` of the user's shell.

@@ -1,84 +1,13 @@
-//! Suggests the `--with` for a program or a Python module that a command did not find. Asks no source of packages.
+//! The advice for a Python module that a command did not find.
 
-use super::{SoftwareRequest, split_name};
+use super::split_name;
 
-/// Packages with the programs that are not called like them.
-const PROGRAMS: [(&str, &[&str]); 13] = [
-    ("ffmpeg", &["ffprobe"]),
-    ("imagemagick", &["composite", "convert", "identify", "magick", "mogrify", "montage"]),
-    ("nodejs", &["node", "npm", "npx"]),
-    ("openjdk", &["jar", "java", "javac"]),
-    ("poppler", &["pdfimages", "pdfinfo", "pdftoppm", "pdftotext", "pdfunite"]),
-    ("python", &["python3"]),
-    ("r-base", &["R", "Rscript"]),
-    ("ghostscript", &["gs", "ps2pdf"]),
-    ("graphviz", &["dot", "neato"]),
-    ("ripgrep", &["rg"]),
-    ("sqlite", &["sqlite3"]),
-    ("pip:pytest", &["pytest"]),
-    ("pip:yt-dlp", &["yt-dlp"]),
-];
-
-/// Modules with the packages that are not called like them.
-const MODULES: [(&str, &str); 28] = [
-    ("Bio", "pip:biopython"),
-    ("Crypto", "pip:pycryptodome"),
-    ("OpenSSL", "pip:pyopenssl"),
-    ("PIL", "pip:pillow"),
-    ("attr", "pip:attrs"),
-    ("bs4", "pip:beautifulsoup4"),
-    // A command has no display, and `opencv-python` needs the libraries of one.
-    ("cv2", "pip:opencv-python-headless"),
-    ("dateutil", "pip:python-dateutil"),
-    ("distutils", "pip:setuptools"),
-    ("dns", "pip:dnspython"),
-    ("docx", "pip:python-docx"),
-    ("dotenv", "pip:python-dotenv"),
-    ("faiss", "pip:faiss-cpu"),
-    ("fitz", "pip:pymupdf"),
-    ("git", "pip:gitpython"),
-    ("google", "pip:protobuf"),
-    ("google.protobuf", "pip:protobuf"),
-    ("grpc", "pip:grpcio"),
-    ("jwt", "pip:pyjwt"),
-    ("paho", "pip:paho-mqtt"),
-    ("pptx", "pip:python-pptx"),
-    ("psycopg2", "pip:psycopg2-binary"),
-    ("serial", "pip:pyserial"),
-    ("skimage", "pip:scikit-image"),
-    ("sklearn", "pip:scikit-learn"),
-    ("tkinter", "python"),
-    ("yaml", "pip:pyyaml"),
-    ("zmq", "pip:pyzmq"),
-];
-
-/// Longest name of a module or a program that gets advice, in bytes.
+/// Longest name of a module that gets advice, in bytes.
 const NAME_BYTES_MAX: usize = 64;
 
 /// The advice for a program of a virtual environment.
-pub const VIRTUAL_ENVIRONMENT_ADVICE: &str = "a virtual environment works only where it was made; list its packages with \
-    `pip freeze > requirements.txt`, add --with @requirements.txt, and call its programs by name";
-
-impl SoftwareRequest {
-    /// Whether an entry names the package of this one, in any version.
-    fn names(&self, entry: &str) -> bool {
-        let (list, entry) = entry.strip_prefix(super::PIP).map_or((&self.conda, entry), |name| (&self.pip, name));
-        list.iter().any(|own| split_name(own).0 == split_name(entry).0)
-    }
-
-    /// The entry that would probably add a program, which is called by its name.
-    pub fn entry_for_program(&self, program: &str) -> Option<String> {
-        let known = PROGRAMS.iter().find(|(_, programs)| programs.contains(&program));
-        let entry = match (known, program.strip_prefix("python3.")) {
-            (Some((package, _)), _) => (*package).to_owned(),
-            (None, Some(minor)) if minor.parse::<u8>().is_ok() => format!("python=3.{minor}"),
-            // A name with an ending is that of the user's own script.
-            _ if program.contains('.') || !split_name(program).1.is_empty() => return None,
-            _ => super::conda::normalised(program).ok()?,
-        };
-        (program.len() <= NAME_BYTES_MAX && !self.names(&entry)).then_some(entry)
-    }
-}
+pub const VIRTUAL_ENVIRONMENT_ADVICE: &str = "a virtual environment works only where it was made; activate it, add \
+    --with local:python, and call its programs by name";
 
 /// A Python module that a command did not find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,26 +34,16 @@ impl<'a> MissingModule<'a> {
         self.0
     }
 
-    /// The entry that would probably add it.
-    pub fn entry(self) -> Option<String> {
-        match MODULES.iter().find(|(module, _)| *module == self.0) {
-            Some((_, entry)) => Some((*entry).to_owned()),
-            // Python has found the package above it, so that is installed.
-            None if self.0.contains('.') => None,
-            None => Some([super::PIP, &super::pip::normalised(self.0).ok()?].concat()),
-        }
-    }
-
     /// Says that it is missing, with this advice.
     pub fn message_with(self, advice: &str) -> String {
         format!("Python cannot find the module `{}` ({advice})", self.0)
     }
 
-    /// The error of a command with this software. A device cannot know whether the module is the user's own.
-    pub fn message(self, software: &SoftwareRequest) -> String {
-        self.message_with(&match self.entry().filter(|entry| !software.names(entry)) {
-            Some(entry) => format!("if it is your own, send it with --in; if not, try --with {entry}"),
-            None => "if it is your own, send it with --in; if not, name its package with --with pip:NAME".to_owned(),
-        })
+    /// The error of the command. A device cannot know whether the module is the user's own.
+    pub fn message(self) -> String {
+        self.message_with(
+            "if it is your own, send it with --in; if your shell's Python has it, add --with local:python3; otherwise \
+             name its package with --with pip:NAME",
+        )
     }
 }

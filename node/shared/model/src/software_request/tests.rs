@@ -34,7 +34,7 @@ fn refusals_name_the_entry_and_the_cause() {
         ("dev/requirements.txt", "write --with @dev/requirements.txt"),
         ("@requirements.txt", "only the flag"),
         ("numpy[channel=x]", "write pip:"),
-        ("npm:left-pad", "the only prefix"),
+        ("gem:rake", "the prefixes are"),
         ("python 3.13", "follows `=`"),
         ("python@3.13", "follows `=`"),
         ("ffmpeg,numpy", "an entry of its own"),
@@ -74,29 +74,14 @@ fn a_payload_is_read_for_its_software_alone() {
 }
 
 #[test]
-fn missing_programs_and_modules_lead_to_their_packages() {
-    let software = SoftwareRequest::parse(["ffmpeg=7", "pip:pyyaml"]).unwrap();
-    for (program, entry) in [("convert", "imagemagick"), ("jq", "jq"), ("python3.13", "python=3.13")] {
-        assert_eq!(software.entry_for_program(program).as_deref(), Some(entry));
-    }
-    for program in ["ffprobe", "run.sh", "./tool", "a b", "a=1", "-x", ""] {
-        assert_eq!(software.entry_for_program(program), None, "{program}");
-    }
-    let message = |line| MissingModule::reported(line).map(|module| module.message(&software));
-    for (line, end) in [
-        ("ModuleNotFoundError: No module named 'PIL'", "try --with pip:pillow)"),
-        ("E   ModuleNotFoundError: No module named 'typing_extensions'", "try --with pip:typing-extensions)"),
-        ("/usr/bin/python3: No module named pytest", "try --with pip:pytest)"),
-        ("ModuleNotFoundError: No module named 'yaml'", "--with pip:NAME)"),
-        ("ModuleNotFoundError: No module named 'numpy.old'", "--with pip:NAME)"),
+fn a_missing_module_is_read_from_the_output_and_from_the_message() {
+    for (line, name) in [
+        ("ModuleNotFoundError: No module named 'PIL'", "PIL"),
+        ("E   ModuleNotFoundError: No module named 'numpy.old'", "numpy.old"),
+        ("/usr/bin/python3: No module named pytest", "pytest"),
     ] {
-        let message = message(line).unwrap();
-        assert!(message.ends_with(end), "{message}");
-        let named = MissingModule::reported(line).map(|module| module.name().to_owned());
-        assert_eq!(
-            crate::compat::missing_software(&message),
-            named.map(crate::command_result::MissingSoftware::Module)
-        );
+        let read = crate::compat::missing_software(&MissingModule::reported(line).unwrap().message());
+        assert_eq!(read, Some(crate::command_result::MissingSoftware::Module(name.to_owned())));
     }
-    assert_eq!(message("warning: No module named 'a'"), None);
+    assert_eq!(MissingModule::reported("warning: No module named 'a'"), None);
 }

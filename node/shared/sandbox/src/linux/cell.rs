@@ -107,7 +107,9 @@ impl<'a> SandboxCell<'a> {
         socket: UnixStream,
         device_mounts: Option<File>,
     ) -> Result<Self, LaunchFailure> {
-        die_with_parent().and_then(|()| root::map_user(site.user)).map_err(at(LaunchStep::Identity))?;
+        die_with_parent()
+            .and_then(|()| root::map_user(site.user, first.is_installing))
+            .map_err(at(LaunchStep::Identity))?;
         // Without a network namespace, the filter refuses sockets.
         let loopback = !first.network && loopback::enter().is_ok();
         if first.sockets {
@@ -128,6 +130,7 @@ impl<'a> SandboxCell<'a> {
         let is_lasting = built.hides_init
             && !first.sockets
             && !first.writes_proc
+            && !first.is_installing
             && root::granted(first).all(|(_, seen)| !seen.starts_with(WORK) && !seen.starts_with(first.mount_point()));
         let reuse = device_mounts.filter(|_| is_lasting).and_then(|device_mounts| {
             let (outer, inner) = (outer.ok()?, File::open("/proc/self/ns/mnt").ok()?);

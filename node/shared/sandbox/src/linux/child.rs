@@ -150,8 +150,8 @@ impl PreparedLaunch {
         }
         default_signals().map_err(at(LaunchStep::Limits))?;
         no_new_privileges().map_err(at(LaunchStep::Limits))?;
-        if site.user.uid == 0 {
-            // There is no other user here.
+        if site.user.uid == 0 || launch.is_installing {
+            // Id 0 would keep them.
             give_up_capabilities().map_err(at(LaunchStep::Limits))?;
         }
         let enforced = if launch.namespaces && forbids_moves() {
@@ -168,7 +168,7 @@ impl PreparedLaunch {
             return Err((LaunchStep::Landlock, io::Error::from_raw_os_error(libc::EOPNOTSUPP)));
         }
         let filter = if launch.namespaces {
-            SeccompProfile::InCell
+            SeccompProfile::InCell { fakes_owners: launch.is_installing }
         } else {
             SeccompProfile::Command {
                 internet: launch.network,
@@ -210,7 +210,7 @@ impl PreparedLaunch {
             // Its file system contains nothing else.
             read.push("/".into());
             write = write.iter().map(|path| mounted_at(path)).collect();
-            write.push("/dev".into());
+            write.push(if self.launch.is_installing { "/" } else { "/dev" }.into());
             write.extend(self.launch.directories().map(PathBuf::from));
             write.extend(self.launch.alias_path().map(PathBuf::from));
             write.extend(site.own_tmp.then(|| "/tmp".into()));

@@ -117,6 +117,7 @@ impl SpawnerClient {
             links,
             chosen,
             guards,
+            system,
             ..
         }: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
@@ -137,6 +138,8 @@ impl SpawnerClient {
             mounts,
             links: links.iter().map(|(path, target)| (bytes(path), bytes(target))).collect(),
             alias: alias.map(|(below, path)| (bytes(&below), bytes(&path))),
+            system: system.as_ref().map(|system| bytes(&system.path)),
+            is_installing: system.is_some_and(|system| system.is_installing),
             chosen: chosen.iter().map(bytes).collect(),
             guards: guards.iter().map(|(path, guard)| (bytes(path), *guard)).collect(),
             ..launch_message(id, program, hold, tier, processes_max, umask)
@@ -259,6 +262,8 @@ fn launch_message(
         mounts: Vec::new(),
         alias: None,
         links: Vec::new(),
+        system: None,
+        is_installing: false,
         chosen: Vec::new(),
         guards: Vec::new(),
         network: hold.network,

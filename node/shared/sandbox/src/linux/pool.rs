@@ -26,6 +26,7 @@ pub(super) struct CellHandle {
     pub(super) pid: Option<i32>,
     read: Vec<OsBytes>,
     write: Vec<OsBytes>,
+    system: Option<OsBytes>,
     is_nested: bool,
     alias: Option<(OsBytes, OsBytes)>,
     links: Vec<(OsBytes, OsBytes)>,
@@ -39,6 +40,7 @@ impl CellHandle {
             pid: None,
             read: first.read.clone(),
             write: first.write.clone(),
+            system: first.system.clone(),
             is_nested: first.is_nested,
             alias: first.alias.clone(),
             links: first.links.clone(),
@@ -68,11 +70,12 @@ impl CellPool {
     /// Takes the latest cell that was built for the grants of this program.
     pub(super) fn take(&self, launch: &LaunchMessage) -> Option<CellHandle> {
         let cells = &mut self.idle().cells;
-        let may_reuse = launch.namespaces && !launch.sockets && !launch.writes_proc;
+        let may_reuse = launch.namespaces && !launch.sockets && !launch.writes_proc && !launch.is_installing;
         let fits = |cell: &CellHandle| {
             may_reuse
                 && cell.read == launch.read
                 && cell.write == launch.write
+                && cell.system == launch.system
                 && cell.is_nested == launch.is_nested
                 && cell.alias == launch.alias
                 && cell.links == launch.links

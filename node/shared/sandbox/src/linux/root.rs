@@ -16,6 +16,7 @@ use super::super::sys::check;
 use super::super::user::TaskUser;
 use super::super::{WORK, mounted_at};
 use super::child::{LaunchFailure, LaunchSite, at};
+use super::own_system::{self, OpenSystem};
 use super::remount::remount;
 use super::shm::SHM_DIR;
 use super::stamp::{PathStamp, await_later_time};
@@ -40,8 +41,9 @@ pub(super) struct BuiltRoot {
 }
 
 /// Maps the user to itself in the new user namespace, in which no other user exists; root becomes somebody else.
-pub(super) fn map_user(user: TaskUser) -> io::Result<()> {
-    let inside = user.within_namespace();
+/// Only a package manager gets id 0.
+pub(super) fn map_user(user: TaskUser, is_installing: bool) -> io::Result<()> {
+    let inside = if is_installing { TaskUser { uid: 0, gid: 0 } } else { user.within_namespace() };
     // Unprivileged processes must write this before `gid_map`.
     fs::write("/proc/self/setgroups", "deny")?;
     fs::write("/proc/self/uid_map", format!("{} {} 1", inside.uid, user.uid))?;
@@ -70,7 +72,7 @@ pub(super) fn build(site: &LaunchSite, launch: &LaunchMessage) -> Result<BuiltRo
 /// read-only anyway, even if write access was granted.
 pub(super) fn granted(launch: &LaunchMessage) -> impl Iterator<Item = (&Path, PathBuf)> {
     let all = launch.read.iter().chain(&launch.write).map(path_of).map(|path| (path, mounted_at(path)));
-    all.filter(|(_, seen)| !is_system(seen))
+    all.filter(|(_, seen)| !is_system(seen) || launch.system.is_some() && seen.starts_with("/opt"))
 }
 
 /// The paths at which the program sees its grants, its alias and its links.
@@ -94,12 +96,13 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
     // Opens the granted paths first, because mounting on the staging directory may hide them.
     let open = |(path, seen): (&Path, PathBuf)| open_granted(launch, path).map(|file| (seen, file));
     let mut granted: Vec<_> = granted(launch).map(open).collect::<Result<_, _>>()?;
+    let system = launch.system.as_ref().map(|path| OpenSystem::open(path_of(path))).transpose()?;
     mount(c"tmpfs", Path::new(STAGING), Some(c"tmpfs"), libc::MS_NOSUID | libc::MS_NODEV, Some(c"mode=0755,size=4m"))?;
 
     let work = staged(launch.mount_point());
     make_dir(&work)?;
     bind(OsStr::new("."), &work, 0)?;
-    let [task, home, tmp] = launch.directories();
+    let [task, _, tmp] = launch.directories();
     if launch.is_nested {
         std::os::unix::fs::symlink(task, staged(WORK))?;
     }
@@ -115,15 +118,25 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
         std::os::unix::fs::symlink(&tmp, staged("/var/tmp"))?;
     }
 
-    make_dir(&staged("/etc"))?;
-    let mut settings = view::generated_settings(site.user.within_namespace(), &home, HOST_NAME, launch.network);
-    settings.extend(launch.network.then(|| (view::HOSTS, view::device_hosts_with(HOST_NAME))));
-    settings.extend(launch.hosts.iter().map(|(name, address)| (view::HOSTS, format!("{} {name}\n", address.ip()))));
-    for (path, text) in settings {
-        fs::File::options().create(true).append(true).open(staged(path))?.write_all(text.as_bytes())?;
-    }
-    for (path, piece) in site.view.pieces.iter().filter(|(path, _)| path != Path::new(view::HOSTS)) {
-        show(path, piece)?;
+    let generated = staged(if system.is_some() { "/dev/.etc" } else { "/etc" });
+    write_settings(site, launch, &generated)?;
+    match system {
+        Some(system) if launch.is_installing => system.mount(true)?,
+        Some(system) => {
+            system.mount(false)?;
+            own_system::cover_settings(&generated, launch.network)?;
+            // A mount point must not be made in the installed files, nor behind one of their links.
+            let dirs = granted.iter().filter_map(|(seen, _)| Some((seen.parent()?, seen.file_name()?)));
+            for (dir, name) in dirs.filter(|(dir, _)| ["/etc", "/opt", "/var"].iter().any(|top| dir.starts_with(top))) {
+                make_alias_point(dir, own_tmp)?;
+                rebuild_without(&staged_path(dir), name)?;
+            }
+        }
+        None => {
+            for (path, piece) in site.view.pieces.iter().filter(|(path, _)| path != Path::new(view::HOSTS)) {
+                show(path, piece)?;
+            }
+        }
     }
     make_devices()?;
 
@@ -131,13 +144,27 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
     for (path, guard) in &launch.guards {
         let path = path_of(path);
         granted.extract_if(.., |(seen, _)| path.starts_with(seen)).try_for_each(mount_granted)?;
-        unless_closed(mount_guard(&staged_path(path), *guard))?;
+        unless_closed(launch, mount_guard(&staged_path(path), *guard))?;
     }
     granted.into_iter().try_for_each(mount_granted)?;
     for (path, target) in &launch.links {
         make_link(path_of(path), path_of(target), own_tmp)?;
     }
     launch.alias_path().map_or(Ok(()), |path| make_alias_point(path, own_tmp))
+}
+
+/// Writes the files of `/etc` that describe the cell into `dir`.
+fn write_settings(site: &LaunchSite, launch: &LaunchMessage, dir: &Path) -> io::Result<()> {
+    make_dir(dir)?;
+    let [_, home, _] = launch.directories();
+    let mut settings = view::generated_settings(site.user.within_namespace(), &home, HOST_NAME, launch.network);
+    settings.extend(launch.network.then(|| (view::HOSTS, view::device_hosts_with(HOST_NAME))));
+    settings.extend(launch.hosts.iter().map(|(name, address)| (view::HOSTS, format!("{} {name}\n", address.ip()))));
+    for (path, text) in settings {
+        let path = dir.join(path.trim_start_matches("/etc/"));
+        fs::File::options().create(true).append(true).open(path)?.write_all(text.as_bytes())?;
+    }
+    Ok(())
 }
 
 /// Makes a symbolic link, unless the program sees something of the device at `path`.
@@ -210,8 +237,13 @@ fn mount_guard(target: &Path, guard: PathGuard) -> io::Result<()> {
 }
 
 /// A path that the cell cannot reach needs no guard: its programs have no more rights.
-fn unless_closed(guarded: io::Result<()>) -> io::Result<()> {
-    guarded.or_else(|error| if error.raw_os_error() == Some(libc::EACCES) { Ok(()) } else { Err(error) })
+/// A system of its own lacks the device's paths.
+fn unless_closed(launch: &LaunchMessage, guarded: io::Result<()>) -> io::Result<()> {
+    match guarded.as_ref().map_err(io::Error::raw_os_error) {
+        Err(Some(libc::EACCES)) => Ok(()),
+        Err(Some(libc::ENOENT)) if launch.system.is_some() => Ok(()),
+        _ => guarded,
+    }
 }
 
 fn make_devices() -> io::Result<()> {
@@ -249,6 +281,9 @@ fn enter(launch: &LaunchMessage) -> io::Result<()> {
     rustix::process::chdir("/")?;
     set_attributes(Path::new("/"), ATTR_RDONLY | ATTR_NOSUID, 0, true)?;
     set_attributes(Path::new(launch.mount_point()), ATTR_NODEV, ATTR_RDONLY, false)?;
+    if launch.is_installing {
+        own_system::installed_mounts().try_for_each(|path| set_attributes(&path, 0, ATTR_RDONLY, false))?;
+    }
     if launch.writes_proc {
         set_attributes(Path::new("/proc"), 0, ATTR_RDONLY, false)?;
     }
@@ -258,7 +293,7 @@ fn enter(launch: &LaunchMessage) -> io::Result<()> {
         }
     }
     for (path, guard) in launch.guards.iter().filter(|(_, guard)| *guard != PathGuard::Pinned) {
-        unless_closed(set_attributes(path_of(path), ATTR_RDONLY, 0, *guard == PathGuard::ReadOnly))?;
+        unless_closed(launch, set_attributes(path_of(path), ATTR_RDONLY, 0, *guard == PathGuard::ReadOnly))?;
     }
     mount_in_work(launch)?;
     // SAFETY: a text and its length.
@@ -325,7 +360,7 @@ pub(super) fn detach(mount_point: impl AsRef<Path>) -> io::Result<()> {
 }
 
 /// Mounts or links a part of the device at its own path.
-fn show(path: &Path, piece: &VisiblePath) -> io::Result<()> {
+pub(super) fn show(path: &Path, piece: &VisiblePath) -> io::Result<()> {
     let target = staged_path(path);
     match piece {
         VisiblePath::Link(to) => {
@@ -345,7 +380,7 @@ pub(super) fn path_of(text: &OsBytes) -> &Path {
     Path::new(OsStr::from_bytes(text))
 }
 
-fn staged(path: &str) -> PathBuf {
+pub(super) fn staged(path: &str) -> PathBuf {
     staged_path(Path::new(path))
 }
 
@@ -373,7 +408,7 @@ fn make_dir(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o755).create(path)
 }
 
-fn bind(source: &OsStr, target: &Path, flags: libc::c_ulong) -> io::Result<()> {
+pub(super) fn bind(source: &OsStr, target: &Path, flags: libc::c_ulong) -> io::Result<()> {
     let source = CString::new(source.as_bytes())?;
     mount(&source, target, None, libc::MS_BIND | flags, None)
 }

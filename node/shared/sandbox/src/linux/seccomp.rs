@@ -14,8 +14,8 @@ use libc::{c_long, sock_filter};
 use super::super::sys::check;
 use super::wire::LaunchMessage;
 use calls::{
-    ALWAYS_REFUSED, ALWAYS_REFUSED_ARCH, BY_KIND_AND_ID, BY_PID, FILES, FILES_ARCH, MOUNTS, NAMESPACES,
-    REFUSED_TO_WORKERS, SETRLIMIT, SHARED_MEMORY, SHARED_RESOURCES,
+    ALWAYS_REFUSED, ALWAYS_REFUSED_ARCH, BY_KIND_AND_ID, BY_PID, FILES, FILES_ARCH, MOUNTS, NAMESPACES, OWNERS,
+    OWNERS_ARCH, REFUSED_TO_WORKERS, SETRLIMIT, SHARED_MEMORY, SHARED_RESOURCES,
 };
 pub(super) use calls::{BROKERED, CallArguments, SCHEDULING};
 
@@ -46,7 +46,10 @@ pub(super) enum SeccompProfile {
         local: bool,
     },
     /// For the programs in a cell: refuses the calls that only its init process needs.
-    InCell,
+    InCell {
+        /// Changes of owner and identity succeed and do nothing, because the cell has only one user.
+        fakes_owners: bool,
+    },
     /// For the node's own interpreters, which compute and use their pipes.
     Worker {
         /// Allow opening files. Only safe if landlock restricts them.
@@ -171,9 +174,13 @@ fn build(filter: SeccompProfile) -> Vec<sock_filter> {
             out.clone_without(NAMESPACES & !libc::CLONE_NEWIPC, 0);
             out.no_terminal_input();
         }
-        SeccompProfile::InCell => {
+        SeccompProfile::InCell { fakes_owners } => {
             // The cell's filter has checked the architecture.
             out.load(NUMBER);
+            if fakes_owners {
+                out.refuse_all(OWNERS, 0);
+                out.refuse_all(OWNERS_ARCH, 0);
+            }
             out.refuse_all(MOUNTS, libc::EPERM);
             out.clone_without(NAMESPACES, 0);
         }

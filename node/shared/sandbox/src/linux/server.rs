@@ -145,7 +145,7 @@ fn set_up(user: TaskUser, network: bool) -> (SpawnerHello, TaskUser) {
 fn enter_empty_network(user: TaskUser) -> io::Result<()> {
     // SAFETY: this process has one thread.
     check(unsafe { libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET) })?;
-    map_user(user)
+    map_user(user, false)
 }
 
 /// Whether [`enter_empty_network`] works. Tested in a child process, because some systems allow the namespace and then

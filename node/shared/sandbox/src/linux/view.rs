@@ -50,8 +50,8 @@ const ETC: [&str; 31] = [
 /// Files below `/etc` that network clients need to resolve and trust servers.
 const ETC_NETWORK: [&str; 7] = ["resolv.conf", "hosts", "nsswitch.conf", "host.conf", "ssl", "pki", "ca-certificates"];
 /// Files that packages generate when they are installed, and the description of the CPUs.
-const GENERATED: [&str; 4] =
-    ["/var/cache/fontconfig", "/var/lib/texmf", "/var/lib/ghostscript", "/sys/devices/system/cpu"];
+const GENERATED: [&str; 4] = ["/var/cache/fontconfig", "/var/lib/texmf", "/var/lib/ghostscript", CPUS];
+pub(super) const CPUS: &str = "/sys/devices/system/cpu";
 /// Account names. Programs with their own file system or a broker see [`generated_settings`] instead.
 pub(super) const ACCOUNTS: [&str; 2] = ["/etc/passwd", "/etc/group"];
 

@@ -64,6 +64,9 @@ pub(super) struct LaunchMessage {
     /// A path below the work directory, and an absolute one to mount it on.
     pub(super) alias: Option<(OsBytes, OsBytes)>,
     pub(super) links: Vec<(OsBytes, OsBytes)>,
+    /// The fields of its [`SystemRoot`](crate::SystemRoot).
+    pub(super) system: Option<OsBytes>,
+    pub(super) is_installing: bool,
     /// Absolute, or relative to the work directory.
     pub(super) cwd: OsBytes,
     pub(super) stdin: bool,

@@ -166,7 +166,8 @@ fn print_hints(
         .or_else(|| hints::repository(args))
         .or_else(|| hints::missing_file(args, code, |path| args.files.knows(stager, path)))
         .or_else(|| args.files.hint(stager, &seen.tail))
-        .or_else(|| hints::of_device(view));
+        .or_else(|| hints::of_device(view))
+        .or_else(|| stager.ignored_hint());
     for hint in hint.into_iter().chain(crate::software::hint(view, args, stager)) {
         progress.notice(&hint);
     }

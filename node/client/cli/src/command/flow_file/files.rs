@@ -5,6 +5,7 @@ use crate::command_files::command_line;
 use crate::error::CliError;
 use crate::files::{InputStager, database_log, path_and_name, without_data};
 use crate::session::NodePaths;
+use crate::software::OwnValue;
 use crate::stored::SendOptions;
 use rc_node_client::software_lists::ListedSoftware;
 use rc_node_model::command_payload::CommandPayload;
@@ -57,7 +58,7 @@ fn directory_of(file: &str) -> &Path {
     Path::new(file).parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Replaces `@FILE` in the `with` of each command by the packages that the file lists.
+/// Replaces `@FILE` and `local:PROGRAM` in the `with` of each command by their packages.
 pub(super) fn expand_software(node: &mut DocumentNode, file: &str, place: Option<&NodePaths>) -> Result<(), CliError> {
     let is_command = node.get("argv").or(node.get("command")).is_some();
     match &mut node.kind {
@@ -67,8 +68,11 @@ pub(super) fn expand_software(node: &mut DocumentNode, file: &str, place: Option
                 return expand_software(value, file, place);
             }
             let entries: Vec<String> = serde_json::from_value(value.to_value()).unwrap_or_default();
-            if entries.iter().any(|entry| entry.starts_with('@')) {
-                let read = |name: &str| ListedSoftware::of_file(&directory_of(file).join(name));
+            if entries.iter().any(|entry| OwnValue::of(entry).is_some()) {
+                let read = |value: OwnValue<'_>| match value {
+                    OwnValue::File(name) => ListedSoftware::of_file(&directory_of(file).join(name)),
+                    program => crate::software::listed(program),
+                };
                 let all = crate::software::with_files(&entries, place, read)?;
                 *value = DocumentNode::at(value.place, json!(all));
             }

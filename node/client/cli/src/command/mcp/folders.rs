@@ -2,6 +2,7 @@
 //! user named, and nowhere without any.
 
 use crate::error::{CliError, ExitKind};
+use crate::software::OwnValue;
 use rc_node_client::software_lists::ListedSoftware;
 use rc_node_model::software_request::InvalidSoftware;
 use std::fs::{File, OpenOptions};
@@ -37,7 +38,12 @@ impl AllowedFolders {
     }
 
     /// Reads a list of packages. The files that it includes have to be below the directories, too.
-    pub(super) fn software_in(&self, file: &str) -> Result<ListedSoftware, InvalidSoftware> {
+    pub(super) fn software_in(&self, value: OwnValue<'_>) -> Result<ListedSoftware, InvalidSoftware> {
+        let OwnValue::File(file) = value else {
+            return Err(InvalidSoftware(
+                "local: reads files outside of the allowed directories; name a package".to_owned(),
+            ));
+        };
         ListedSoftware::of_allowed_file(Path::new(file), |path| {
             let found = self.find(&path.to_string_lossy()).map_err(|error| io::Error::other(error.in_one_line()))?;
             Ok(found.0)
@@ -109,8 +115,14 @@ mod tests {
 
         fs::write(at("open/sub/all.txt"), "-r ../a.txt").unwrap();
         fs::write(at("open/sub/out.txt"), "-r ../link").unwrap();
-        assert_eq!(folders.software_in("sub/all.txt").unwrap().entries, ["pip:a"]);
-        assert!(folders.software_in("sub/out.txt").unwrap_err().to_string().contains("not open to this server"));
+        assert_eq!(folders.software_in(OwnValue::File("sub/all.txt")).unwrap().entries, ["pip:a"]);
+        assert!(
+            folders
+                .software_in(OwnValue::File("sub/out.txt"))
+                .unwrap_err()
+                .to_string()
+                .contains("not open to this server")
+        );
 
         let none = AllowedFolders::open(&[]).unwrap();
         assert!(none.find("a.txt").is_err() && none.create("b").is_err());

@@ -227,7 +227,9 @@ fn files(cluster: &ToolContext, args: &CommandArgs) -> Result<CommandFiles, CliE
         env: args.env.clone(),
         secrets: args.secrets.clone(),
         checkpoint: args.checkpoint.clone(),
-        with: crate::software::with_files(&args.with, Some(&cluster.place), |file| cluster.folders.software_in(file))?,
+        with: crate::software::with_files(&args.with, Some(&cluster.place), |value| {
+            cluster.folders.software_in(value)
+        })?,
         cwd: args.cwd.clone(),
         ..CommandSpec::default()
     };

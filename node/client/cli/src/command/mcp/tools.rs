@@ -144,9 +144,9 @@ fn running() -> [Tool; 3] {
                                     If the user allows it, what the command changes there is changed here",
                 },
                 "with": texts(
-                    "Software to install for the command: conda-forge packages such as ffmpeg or python=3.13, and \
-                     wheels such as pip:pillow>=10, or @requirements.txt for a local file. Where a message suggests \
-                     --with X, add X here"
+                    "Software to install for the command: conda-forge packages such as ffmpeg or python=3.13, apt:NAME, \
+                     npm:NAME, wheels such as pip:pillow>=10, or @requirements.txt for a local file. Where a \
+                     message suggests --with local:X, name the package of X here"
                 ),
                 "secrets": texts("Secrets that the user has allowed: NAME for a variable, NAME:FILE for a file"),
                 "checkpoint": text("A directory in which a long command saves its state; it is there again after a restart"),

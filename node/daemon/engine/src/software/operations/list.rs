@@ -56,10 +56,13 @@ fn platform(section: &LockSection) -> SoftwarePlatformView {
     let mut view = SoftwarePlatformView::default();
     (view.platform, view.unsolved, view.bytes) =
         (section.platform.to_string(), section.unsolved.clone(), section.bytes());
-    for (packages, pip) in [(&section.conda, false), (&section.wheels, true)] {
+    let LockSection { conda, wheels, debian, npm, programs, .. } = section;
+    let further = [(debian, "apt"), (npm, "npm"), (programs, "program")].map(|(list, name)| (list, false, Some(name)));
+    for (packages, pip, source) in [(conda, false, None), (wheels, true, None)].into_iter().chain(further) {
         view.packages.extend(packages.iter().map(|package| {
             let mut view = SoftwarePackageView::default();
             (view.name, view.version, view.pip) = (package.name.clone(), package.version.clone(), pip);
+            view.source = source.map(str::to_owned);
             view
         }));
     }

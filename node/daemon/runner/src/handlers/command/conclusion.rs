@@ -103,6 +103,7 @@ impl CommandHandler {
         let diagnosis = diagnose(ExitFacts {
             argv: &payload.argv,
             software: &payload.software,
+            software_remark: &self.software_remark(ctx, &payload),
             code,
             signal: ended.exit.signal(),
             stdout,
@@ -160,6 +161,7 @@ impl CommandHandler {
         let devices = match (cause, program) {
             _ if payload.terminal.is_some() || payload.beside.is_some() => None,
             (RerunCause::SuspectedDevice, _) => (!others.is_empty() && payload.may_move()).then(Vec::new),
+            (RerunCause::MissingProgram | RerunCause::MissingInPipeline, _) if self.has_own_system(ctx) => None,
             (RerunCause::MissingProgram | RerunCause::MissingInPipeline, program) => {
                 // Any device may try if that is harmless. Otherwise, it has to have the program.
                 let guess = RerunCause::SuspectedDevice;
@@ -182,11 +184,11 @@ impl CommandHandler {
         let devices = self.devices_with(program, &reruns.permitted(RerunCause::Placeholder)).await;
         if devices.is_empty() && reruns.permits_here(RerunCause::Fallback) {
             ctx.set_rerun(RerunMark::new(RerunCause::Fallback, Vec::from_iter(self.programs.device())));
-            let hint = missing::hint(program, &payload.software);
+            let hint = missing::hint(program, &self.software_remark(ctx, payload));
             return TaskError::task(format!("no available device has `{program}`, so it runs without it ({hint})"));
         }
         ctx.set_rerun(RerunMark::new(RerunCause::Placeholder, devices));
-        TaskError::task(format!("the shell cannot find `{program}`, which another device has"))
+        TaskError::task(missing::elsewhere(program))
     }
 }
 

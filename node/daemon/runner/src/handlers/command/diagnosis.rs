@@ -19,6 +19,8 @@ const KILLED_CODE: i32 = 128 + 9;
 pub(super) struct ExitFacts<'a> {
     pub(super) argv: &'a [String],
     pub(super) software: &'a SoftwareRequest,
+    /// Begins the advice about a missing program.
+    pub(super) software_remark: &'a str,
     pub(super) code: i32,
     pub(super) signal: Option<i32>,
     pub(super) stdout: &'a str,
@@ -87,7 +89,7 @@ pub(super) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
         let Some(program) = program.map(|it| String::from_iter(it.chars().take(64))) else {
             return failure(cause, exited());
         };
-        let message = format!("the shell cannot find `{program}` ({})", missing::hint(&program, software));
+        let message = format!("the shell cannot find `{program}` ({})", missing::hint(&program, facts.software_remark));
         return Some(ExitDiagnosis { missing: Some(MissingSoftware::Program(program)), ..failure(cause, message)? });
     }
     // Android also kills programs that need little memory, when an app has too many.
@@ -107,7 +109,7 @@ pub(super) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
         return failure(None, exited());
     };
     let missing = Some(MissingSoftware::Module(module.name().to_owned()));
-    Some(ExitDiagnosis { missing, ..failure(cause, module.message(software))? })
+    Some(ExitDiagnosis { missing, ..failure(cause, module.message())? })
 }
 
 #[cfg(test)]
@@ -123,6 +125,7 @@ mod tests {
                 let facts = ExitFacts {
                     argv: &argv,
                     software: &software,
+                    software_remark: "",
                     code,
                     signal: None,
                     stdout: "",

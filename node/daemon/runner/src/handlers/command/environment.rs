@@ -43,6 +43,22 @@ impl CommandHandler {
         }
     }
 
+    /// Whether a command sees Debian's system, and not the device's.
+    pub(super) fn has_own_system(&self, ctx: &TaskContext) -> bool {
+        let lock = ctx.env().iter().find(|(name, _)| name == SOFTWARE_VARIABLE);
+        lock.and_then(|(_, lock)| self.environments.as_ref()?.acquire(lock)?.system()).is_some()
+    }
+
+    /// Begins the advice about a missing program, if the command's software may be the cause.
+    pub(super) fn software_remark(&self, ctx: &TaskContext, payload: &CheckedCommand) -> String {
+        let Some(environments) = &self.environments else { return String::new() };
+        if self.has_own_system(ctx) {
+            return "with Debian's packages, a command has none of the device's programs; ".to_owned();
+        }
+        let own = environments.stand_ins(&payload.software.entries()).join(", ");
+        if own.is_empty() { own } else { format!("the device uses its own {own}, without that program; ") }
+    }
+
     /// Passes on the end of a command, unless it has failed with damaged software.
     pub(super) async fn blame_environment(
         &self,

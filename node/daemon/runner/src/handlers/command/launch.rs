@@ -137,6 +137,7 @@ impl CommandHandler {
             chosen,
             guards: Vec::new(),
             lock,
+            system: environment.system(),
         };
         let mut process =
             self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;
@@ -149,7 +150,7 @@ impl CommandHandler {
         {
             ctx.set_device_fault(None);
         }
-        let mut process = process.map_err(|error| not_started(error, &payload.software))?;
+        let mut process = process.map_err(|error| not_started(error, &self.software_remark(ctx, payload)))?;
         let sockets = process.take_sockets();
         let routes = routes.serve(sockets.as_ref()).await?;
         ctx.set_device_fault(None);

@@ -3,9 +3,9 @@
 
 use super::files::WorkDirSnapshot;
 use super::search::open_parent;
-use rc_node_base::shell::needs::ShellNeeds;
+use rc_node_base::shell::needs::{ShellNeeds, is_program_name};
 use rc_node_base::shell::{ShellLine, ShellWord, WordRole, line_of};
-use rc_node_model::software_request::{SoftwareRequest, VIRTUAL_ENVIRONMENT_ADVICE};
+use rc_node_model::software_request::VIRTUAL_ENVIRONMENT_ADVICE;
 use rc_node_sandbox::directory::OpenDirectory;
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -21,9 +21,7 @@ const SCRIPT_BYTES_MAX: u64 = 256 * 1024;
 /// Most scripts that are read at once.
 const SCRIPTS_MAX: usize = 16;
 
-/// The advice about a program that the device may have in a place that commands do not see.
-const UNSEEN: &str = "if a device has it outside of /usr and /opt, its owner has to list the directory: --software DIR";
-/// The same for one in the work directory: most likely it is there, but not the program that would interpret it.
+/// The advice about a program in the work directory: most likely it is there, but not its interpreter.
 const MISSING_HERE: &str = "the file is missing, or the program that its first line names; in a script that was saved on \
                             Windows, that line ends with a CR: convert it with `dos2unix`";
 
@@ -33,18 +31,23 @@ const ON_WINDOWS: &str = "the device runs Windows: put `cmd /c` before `dir`, `e
 /// The exit code of `cmd` for a program that is not there, and of the placeholder that Windows has in place of Python.
 const NOT_FOUND_ON_WINDOWS: i32 = 9009;
 
-/// The advice about a program that a command with this software cannot find.
-pub(super) fn hint(program: &str, software: &SoftwareRequest) -> String {
+/// The advice about a program that a command cannot find, after a remark about its software.
+pub(super) fn hint(program: &str, remark: &str) -> String {
     let (dir, name) = program.rsplit_once('/').unwrap_or(("", program));
-    let entry = software.entry_for_program(name).filter(|_| ["", "/bin", "/usr/bin"].contains(&dir));
-    match entry {
+    match dir {
         _ if cfg!(windows) => ON_WINDOWS.to_owned(),
         _ if dir.ends_with("env/bin") => VIRTUAL_ENVIRONMENT_ADVICE.to_owned(),
         _ if program.starts_with('.') => MISSING_HERE.to_owned(),
-        Some(entry) if name == program => format!("try --with {entry}; {UNSEEN}"),
-        Some(entry) => format!("try --with {entry}, and call it without its directory"),
-        None => format!("name its package with --with, or send it with --in; {UNSEEN}"),
+        _ if !is_program_name(name) || !dir.is_empty() && !dir.starts_with('/') => "send it with --in".to_owned(),
+        "" => format!("{remark}if your shell has it, add --with local:{name}; if not, name its package with --with"),
+        _ => format!("{remark}if your device has it, add --with local:{program}, and call it without its directory"),
     }
+}
+
+/// The error of a command that goes on to a device with its program.
+pub(super) fn elsewhere(program: &str) -> String {
+    let advice = format!("to use all devices, name its package, or add --with local:{program} if your shell has it");
+    format!("the shell cannot find `{program}`, which another device has ({advice})")
 }
 
 /// The program that `env` has not found, most often for the first line of a script.

@@ -94,7 +94,7 @@ impl CommandHandler {
         ctx.set_rerun(RerunMark::new(cause, better.iter().map(|(device, _)| *device).collect()));
         Err(TaskError::task(match *lacked {
             SHARED_TMP => surroundings::NO_TMP.to_owned(),
-            program => format!("the shell cannot find `{program}`, which another device has"),
+            program => missing::elsewhere(program),
         }))
     }
 }

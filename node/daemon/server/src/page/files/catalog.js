@@ -124,8 +124,8 @@ export function services(body, _query, signal) {
 function versions({ with: wanted, platforms }) {
   const names = wanted.map((word) =>
     word
-      .replace(/^pip:/, "")
-      .split(/[^\w.-]/)[0]
+      .replace(/^(pip|apt|npm|program):/, "")
+      .split(/(?!^)[^\w.+/-]/)[0]
       .toLowerCase(),
   )
   const packages = platforms

@@ -68,6 +68,42 @@ pub(super) const MOUNTS: &[c_long] = &[
     libc::SYS_open_tree,
 ];
 
+/// Calls that change the owner of a file, or the identity of a process.
+pub(super) const OWNERS: &[c_long] = &[
+    libc::SYS_setuid,
+    libc::SYS_setgid,
+    libc::SYS_setreuid,
+    libc::SYS_setregid,
+    libc::SYS_setresuid,
+    libc::SYS_setresgid,
+    libc::SYS_setfsuid,
+    libc::SYS_setfsgid,
+    libc::SYS_setgroups,
+    libc::SYS_fchown,
+    libc::SYS_fchownat,
+    libc::SYS_capset,
+];
+
+#[cfg(target_arch = "x86_64")]
+pub(super) const OWNERS_ARCH: &[c_long] = &[libc::SYS_chown, libc::SYS_lchown];
+#[cfg(any(target_arch = "x86", target_arch = "arm"))]
+pub(super) const OWNERS_ARCH: &[c_long] = &[
+    libc::SYS_setuid32,
+    libc::SYS_setgid32,
+    libc::SYS_setreuid32,
+    libc::SYS_setregid32,
+    libc::SYS_setresuid32,
+    libc::SYS_setresgid32,
+    libc::SYS_setfsuid32,
+    libc::SYS_setfsgid32,
+    libc::SYS_setgroups32,
+    libc::SYS_fchown32,
+    libc::SYS_chown32,
+    libc::SYS_lchown32,
+];
+#[cfg(any(target_arch = "aarch64", target_arch = "riscv64"))]
+pub(super) const OWNERS_ARCH: &[c_long] = &[];
+
 /// The flags of `clone` that create namespaces.
 pub(super) const NAMESPACES: libc::c_int = libc::CLONE_NEWUSER
     | libc::CLONE_NEWPID

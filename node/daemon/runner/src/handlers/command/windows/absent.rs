@@ -111,6 +111,14 @@ impl WarmPool {
 
 #[doc(hidden)]
 impl CommandHandler {
+    pub(super) const fn has_own_system(&self, _: &TaskContext) -> bool {
+        false
+    }
+
+    pub(super) const fn software_remark(&self, _: &TaskContext, _: &CheckedCommand) -> String {
+        String::new()
+    }
+
     #[must_use]
     pub fn with_warm_pool(self, _: Arc<WarmPool>) -> Self {
         self
@@ -171,6 +179,10 @@ pub(super) struct EnvironmentGuard;
 impl EnvironmentGuard {
     pub(super) const fn has(&self, _: &str) -> bool {
         false
+    }
+
+    pub(super) const fn system(&self) -> Option<rc_node_sandbox::SystemRoot> {
+        None
     }
 
     pub(super) const fn granted(&self) -> [PathBuf; 0] {

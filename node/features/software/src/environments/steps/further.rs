@@ -1,0 +1,60 @@
+//! Installs Debian's system, npm's packages and single programs, by the steps of `further.sh`.
+
+use std::ffi::OsString;
+
+use rc_node_sandbox::SystemRoot;
+
+use super::super::activation::ActivationVariables;
+use super::super::directory::{SYSTEM, SYSTEM_PATH};
+use super::super::error::InstallStop;
+use super::{InstallSteps, VariableList, arguments};
+use crate::LockSection;
+use crate::lock::{DEBIAN_STAGES, PackageKind};
+use crate::npm_lock::NpmLock;
+
+impl InstallSteps<'_> {
+    /// `name` is for errors.
+    async fn step(&self, step: &str, more: Vec<OsString>, env: VariableList, name: &str) -> Result<(), InstallStop> {
+        let argv = arguments(&["sh", "-ec", include_str!("further.sh"), "sh", step], [&self.prefix, &self.pack]);
+        self.start([argv, more].concat(), env).await?.checked(name).map(drop)
+    }
+
+    /// All later steps run inside that system, as commands will.
+    pub(super) async fn install_system(&mut self, section: &LockSection) -> Result<(), InstallStop> {
+        self.step("unpack_system", vec![self.prefix.with_file_name(SYSTEM).into()], Vec::new(), "tar").await?;
+
+        let system = SystemRoot::new(self.dirs.target.path().join(SYSTEM));
+        (self.system, self.path) = (Some(system.clone().for_installing()), SYSTEM_PATH.into());
+        let rest = section.files().filter(|(_, package)| package.subdir == DEBIAN_STAGES[2]);
+        let rest = rest.map(|(path, _)| self.pack.join(path).into()).collect();
+        self.step("install_system", rest, Vec::new(), "dpkg").await?;
+        self.system = Some(system);
+        Ok(())
+    }
+
+    /// Adds npm's packages and single programs to an environment with these variables.
+    pub(super) async fn install_programs(
+        &self,
+        section: &LockSection,
+        variables: &mut ActivationVariables,
+    ) -> Result<(), InstallStop> {
+        let env = variables.for_command(&self.path, &self.home);
+        if !section.npm.is_empty() {
+            let lock = NpmLock::read(&section.npm_lock);
+            let programs = arguments(&[], lock.programs());
+            for (name, text) in lock.project(&self.pack.join("npm")) {
+                self.add_to_pack(name, text).await?;
+            }
+            self.step("install_npm", programs, env.clone(), "npm").await?;
+            variables.set("NODE_PATH", &self.prefix.join("npm/node_modules"));
+        }
+        let mut files = Vec::from_iter(section.files().filter(|(_, package)| package.kind() == PackageKind::Program));
+        // An interpreter comes before its scripts.
+        files.sort_by_key(|(_, program)| std::cmp::Reverse(program.bytes));
+        for (path, program) in files {
+            let words = vec![self.pack.join(path).into(), (&program.name).into()];
+            self.step("install_program", words, env.clone(), &format!("the check of {}", program.name)).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,248 @@
+//! The calls of apt. It uses the device's own sources and keys, with private lists and as if nothing were installed.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use percent_encoding::percent_decode_str;
+use rc_node_base::further_packages::APT;
+use tokio::process::Command;
+
+use super::cache::{self, CacheLane};
+use super::failure;
+use super::tool::{ToolOutput, ToolSession, write};
+use crate::lock::{DEBIAN_STAGES, PACK_TOOLS, PackageKind};
+use crate::{LockSection, LockedPackage, SoftwareError, SoftwareLock, SoftwarePlatform};
+
+/// The packages of every system. A pattern may match nothing, as the last one does since Debian 13.
+const BASE: [&str; 4] = ["?essential", "mawk", "netbase", "?exact-name(usr-is-merged)"];
+/// The owner's hooks would change the device, and these lists are not needed.
+const CLEARED: [&str; 10] = [
+    "APT::Update",
+    "APT::Install",
+    "AptCli::Hooks",
+    "APT::Architectures",
+    "Acquire::Languages",
+    "Acquire::IndexTargets::deb-src",
+    "Acquire::IndexTargets::deb::CNF",
+    "Acquire::IndexTargets::deb::Contents-deb",
+    "Acquire::IndexTargets::deb::DEP-11",
+    "Acquire::IndexTargets::deb::DEP-11-icons",
+];
+const SETTINGS: &str = r#"Dir::State::lists "lists"; Dir::Cache::archives "archives"; Dir::Cache::pkgcache "packages.bin";
+Dir::Cache::srcpkgcache ""; Dir::State::status "/dev/null"; APT::Install-Recommends false; APT::Install-Suggests false;
+APT::Cmd::Pattern-Only true; APT::Sandbox::User root; Acquire::ForceHash SHA256; Acquire::Languages none;
+Acquire::Retries 0; Acquire::http::Timeout 20; Debug::NoLocking true; APT::Get::AllowUnauthenticated false;
+Acquire::AllowReleaseInfoChange true; pkgCacheGen::ForceEssential ",";
+"#;
+
+/// apt with the lists of one architecture.
+struct AptLists<'a, 'b> {
+    session: &'a ToolSession<'b>,
+    lane: CacheLane,
+    arch: &'static str,
+}
+
+impl<'a, 'b> AptLists<'a, 'b> {
+    async fn open(session: &'a ToolSession<'b>, platform: &SoftwarePlatform) -> Result<Self, SoftwareError> {
+        let arch = platform.debian_arch().ok_or_else(|| SoftwareError::Failed(format!("{platform} runs no Debian")))?;
+        let lane = CacheLane::enter(&session.lane.cache_dir, CacheLane::APT).await?;
+        let dir = lane.lists().join(arch);
+        for partial in ["lists/partial", "archives/partial"] {
+            fs::create_dir_all(dir.join(partial)).map_err(SoftwareError::at(&dir))?;
+        }
+        let cleared = CLEARED.map(|name| format!("#clear {name};\n")).concat();
+        let own = format!("APT::Architecture {arch}; APT::Architectures {{ {arch}; }};\n");
+        write(&lane.work().join("apt.conf"), &[&cleared, SETTINGS, &own].concat())?;
+        Ok(Self { session, lane, arch })
+    }
+
+    fn command(&self) -> Result<Command, SoftwareError> {
+        let (mut apt, dir) = (self.session.command(&self.session.sources.apt()?), self.lane.lists().join(self.arch));
+        apt.args(["--quiet", "--yes", "-c"]).arg(self.lane.work().join("apt.conf"));
+        apt.args(["State", "Cache"].map(|name| format!("-oDir::{name}={}", dir.display())));
+        Ok(apt)
+    }
+
+    /// Returns apt's complaints. A source that fails does not keep the others from being used.
+    async fn update(&self) -> Result<String, SoftwareError> {
+        let mut apt = self.command()?;
+        apt.arg("update");
+        Ok(self.session.run(apt).await?.stderr)
+    }
+
+    /// The packages that these need, in the order in which apt would unpack them.
+    async fn needed(&self, base: &[&str], specs: &[String]) -> Result<Vec<LockedPackage>, SoftwareError> {
+        let mut apt = self.command()?;
+        apt.args(["--print-uris", "install"]).args(base).args(specs);
+        let output = self.session.run(apt).await?;
+        if output.succeeded {
+            return read_solution(&output.stdout);
+        }
+        Err(unsolvable(&output, self.arch).map_or_else(|| self.failed(&output.stderr), SoftwareError::Unsolvable))
+    }
+
+    fn failed(&self, said: &str) -> SoftwareError {
+        failure::of_tool("apt", said, &format!("apt's sources for {}", self.arch), &self.lane.cache_dir)
+    }
+
+    async fn solve(&self, lock: &SoftwareLock, specs: &[String]) -> Result<Vec<LockedPackage>, SoftwareError> {
+        let complaints = self.update().await?;
+        let tools = self.needed(&["dpkg"], &[]).await.map_err(|error| match (error, self.failed(&complaints)) {
+            (SoftwareError::Unsolvable(_), SoftwareError::Failed(_)) => {
+                SoftwareError::Unreachable(format!("apt's sources have no system for {}", self.arch))
+            }
+            (SoftwareError::Unsolvable(_), cause) | (cause, _) => cause,
+        })?;
+        let base = self.needed(&BASE, &[]).await?;
+
+        let preferred =
+            |spec: &String| Some(format!("{spec}={}", lock.further.preferred.get(&format!("{APT}{spec}"))?));
+        let mut chosen = Vec::from_iter(specs.iter().map(|spec| preferred(spec).unwrap_or_else(|| spec.clone())));
+        let mut all = match self.needed(&BASE, &chosen).await {
+            Err(SoftwareError::Unsolvable(_)) if chosen != specs => {
+                chosen = specs.to_vec();
+                self.needed(&BASE, &chosen).await?
+            }
+            other => other?,
+        };
+        // gcc only recommends the files without which it compiles no program.
+        let has = |name: &str| all.iter().any(|package| package.name == name);
+        if has("gcc") && !has("libc6-dev") {
+            chosen.push("libc6-dev".to_owned());
+            all = self.needed(&BASE, &chosen).await?;
+        }
+        for package in &mut all {
+            let stage = [&tools, &base].iter().take_while(|list| list.iter().all(|it| it.name != package.name)).count();
+            DEBIAN_STAGES[stage].clone_into(&mut package.subdir);
+        }
+        Ok(all)
+    }
+
+    async fn download(&self, packages: &[&LockedPackage], dir: &Path) -> Result<(), SoftwareError> {
+        let fetch = async || {
+            let (mut apt, specs) = (self.command()?, packages.iter().map(|it| format!("{}={}", it.name, it.version)));
+            apt.current_dir(dir).arg("download").args(specs);
+            self.session.run(apt).await
+        };
+        if fetch().await?.succeeded {
+            return Ok(());
+        }
+        // Another device may have chosen the versions.
+        let (complaints, output) = (self.update().await?, fetch().await?);
+        match unsolvable(&output, self.arch).filter(|_| output.stderr.contains("E: Version")) {
+            _ if output.succeeded => Ok(()),
+            Some(why) => Err(SoftwareError::Failed(format!("{why} any more; run `rc-node software update`"))),
+            None => Err(self.failed(&(output.stderr + &complaints))),
+        }
+    }
+}
+
+/// A whole system with these packages.
+///
+/// # Errors
+/// [`SoftwareError::Unreachable`] also if the sources lack the architecture, which those of another device may have.
+pub(super) async fn solve(
+    session: &ToolSession<'_>,
+    lock: &SoftwareLock,
+    platform: &SoftwarePlatform,
+    specs: &[String],
+) -> Result<Vec<LockedPackage>, SoftwareError> {
+    let apt = AptLists::open(session, platform).await?;
+    let solved = apt.solve(lock, specs).await;
+    apt.lane.finish(solved).await
+}
+
+pub(super) async fn download(
+    session: &ToolSession<'_>,
+    platform: &SoftwarePlatform,
+    packages: &[&LockedPackage],
+    dir: &Path,
+) -> Result<(), SoftwareError> {
+    let apt = AptLists::open(session, platform).await?;
+    let fetched = apt.download(packages, dir).await;
+    apt.lane.finish(fetched).await
+}
+
+/// Reads the lines `'URL' NAME_VERSION_ARCH.deb BYTES SHA256:SUM`.
+pub(super) fn read_solution(stdout: &str) -> Result<Vec<LockedPackage>, SoftwareError> {
+    let read = |line: &str| {
+        let mut words = line.rsplit(' ');
+        let (sha256, bytes, file) = (words.next()?.strip_prefix("SHA256:")?, words.next()?, words.next()?);
+        let mut parts = file.split('_').map(|part| percent_decode_str(part).decode_utf8_lossy().into_owned());
+        let package = LockedPackage {
+            name: parts.next()?,
+            version: parts.next()?,
+            file: file.to_owned(),
+            subdir: DEBIAN_STAGES[0].to_owned(),
+            sha256: sha256.to_owned(),
+            bytes: bytes.parse().ok()?,
+            ..LockedPackage::default()
+        };
+        package.check(PackageKind::Debian).is_ok().then_some(package)
+    };
+    let unread = |line| SoftwareError::Failed(format!("cannot read the solution of apt: {}", failure::detail(line)));
+    stdout.lines().filter(|line| line.starts_with('\'')).map(|line| read(line).ok_or_else(|| unread(line))).collect()
+}
+
+/// The reason why apt has no solution; `None` if it has failed otherwise.
+fn unsolvable(ToolOutput { stdout, stderr, .. }: &ToolOutput, arch: &str) -> Option<String> {
+    let listed = |title: &str| {
+        let after = stdout.lines().skip_while(|line| !line.ends_with(title)).skip(1);
+        Vec::from_iter(after.take_while(|line| line.starts_with(' ')).map(str::trim))
+    };
+    let error = stderr.lines().find_map(|line| line.strip_prefix("E: "))?;
+    let providers = Vec::from_iter(listed("provided by:").iter().filter_map(|line| line.split(' ').next()));
+    let conflicts = listed("unmet dependencies:").join("; ");
+    let why = match Vec::from_iter(error.split('\''))[..] {
+        ["Package ", name, _] if !providers.is_empty() => {
+            format!("several packages provide {APT}{name}; choose one of {}", providers.join(", "))
+        }
+        ["Package ", name, _] => format!("Debian has no package {name} for {arch}"),
+        ["Version ", version, _, name, _] => format!("Debian has no version {version} of {name} for {arch}"),
+        _ if !conflicts.is_empty() => format!("Debian's packages conflict: {conflicts}"),
+        _ => format!("Debian has no package {} for {arch}", error.strip_prefix("Unable to locate package ")?),
+    };
+    Some(failure::detail(&why))
+}
+
+/// Adds dpkg-deb and tar of the pack's own system with their libraries, because the device that installs may lack them.
+pub(super) async fn add_tools(
+    session: &ToolSession<'_>,
+    section: &LockSection,
+    pack: &Path,
+) -> Result<(), SoftwareError> {
+    let unpacked = session.lane.scratch()?;
+    for (path, _) in section.files().filter(|(_, package)| package.subdir == DEBIAN_STAGES[0]) {
+        let mut dpkg = session.command("dpkg-deb".as_ref());
+        dpkg.arg("--extract")
+            .arg(std::path::absolute(pack.join(path)).map_err(SoftwareError::at(pack))?)
+            .arg(&unpacked);
+        let output = session.run(dpkg).await?;
+        if !output.succeeded {
+            return Err(failure::of_tool("dpkg-deb", &output.stderr, "this device", &session.lane.cache_dir));
+        }
+    }
+    let mut files = Vec::new();
+    cache::visit_files(&unpacked, &|dir| !["gconv", "share"].contains(&dir), &mut |path, _| files.push(path));
+    for (name, file) in tools_among(&files) {
+        cache::link_or_copy(file, pack.join(PACK_TOOLS).join(name)).await?;
+    }
+    Ok(())
+}
+
+/// The tools, and each library under the names that the links beside it give it.
+fn tools_among(files: &[PathBuf]) -> Vec<(String, PathBuf)> {
+    let mut tools = Vec::new();
+    for file in files {
+        let name_of = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let name = name_of(file);
+        if name.starts_with("ld-") {
+            tools.push(("loader".to_owned(), file.clone()));
+        } else if name.contains(".so") || ["bin/dpkg-deb", "bin/tar"].iter().any(|tool| file.ends_with(tool)) {
+            let beside = super::builds::files_in(&file.with_file_name(""));
+            let links = beside.iter().filter(|link| link.read_link().is_ok_and(|target| target == Path::new(&name)));
+            tools.extend(links.chain([file]).map(|path| (name_of(path), file.clone())));
+        }
+    }
+    tools
+}

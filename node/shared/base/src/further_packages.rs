@@ -1,0 +1,177 @@
+//! The entries of a request for software beyond conda packages and wheels. Devices before 0.5.0 know none of them.
+//!
+//! Entries become arguments of apt and npm, so none can name a host, a path or an option.
+
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+/// The start of an entry that names a package of Debian.
+pub const APT: &str = "apt:";
+/// The start of an entry that names a package of npm.
+pub const NPM: &str = "npm:";
+/// The start of an entry with a [`ProgramFile`].
+pub const PROGRAM: &str = "program:";
+/// The start of an entry with the version that a conda or Debian package should have if that can be had.
+pub const PREFER: &str = "prefer:";
+/// The start of a value that a client replaces with entries.
+pub const LOCAL: &str = "local:";
+/// Longest program that travels as a file, in bytes.
+pub const PROGRAM_BYTES_MAX: u64 = 1 << 30;
+
+/// Checked entries.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(try_from = "Vec<String>", into = "Vec<String>")]
+#[non_exhaustive]
+pub struct FurtherPackages {
+    /// `NAME` or `NAME=VERSION`.
+    pub apt: BTreeSet<String>,
+    /// `NAME` or `NAME@RANGE`.
+    pub npm: BTreeSet<String>,
+    /// The programs that no package has.
+    pub programs: BTreeSet<ProgramFile>,
+    /// Versions by names such as `hugo` and `apt:hugo`.
+    pub preferred: BTreeMap<String, String>,
+}
+
+/// A program that travels as one file: `program:NAME:PLATFORM:HASH`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub struct ProgramFile {
+    /// The name by which commands start it.
+    pub name: String,
+    /// `script`, or the beginning of a platform's name such as `linux-x86_64`. The system `static` is any Linux kernel.
+    pub platform: String,
+    /// Its blob.
+    pub hash: String,
+}
+
+impl ProgramFile {
+    /// The name of its file among the attachments of a lock, and in a pack.
+    pub fn file(&self) -> String {
+        format!("{}.program", self.hash)
+    }
+}
+
+impl fmt::Display for ProgramFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{PROGRAM}{}:{}:{}", self.name, self.platform, self.hash)
+    }
+}
+
+/// Whether a word begins with a letter or a digit, and has only those and these signs.
+pub fn is_word(word: &str, signs: &str) -> bool {
+    word.len() <= 255
+        && word.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && word.chars().all(|c| c.is_ascii_alphanumeric() || signs.contains(c))
+}
+
+/// Whether npm takes a word for `NAME` or `@SCOPE/NAME` in its registry.
+pub fn is_npm_name(word: &str) -> bool {
+    match word.strip_prefix('@').and_then(|scoped| scoped.split_once('/')) {
+        Some((scope, name)) => is_word(scope, "._-") && is_word(name.trim_start_matches('_'), "._-"),
+        None => is_word(word, "._-") && !is_archive(word),
+    }
+}
+
+fn is_archive(word: &str) -> bool {
+    [".tgz", ".tar", ".tar.gz", ".deb"].iter().any(|ending| word.to_ascii_lowercase().ends_with(ending))
+}
+
+fn debian_package(text: &str) -> Result<String, String> {
+    let (name, version) = text.split_at(text.find('=').unwrap_or(text.len()));
+    // apt removes a package whose name is followed by a minus.
+    let is_name = is_word(name, ".+-") && !name.ends_with('-') && !is_archive(name);
+    if is_name && (version.is_empty() || is_word(&version[1..], ".+-:~*")) {
+        return Ok(name.to_ascii_lowercase() + version);
+    }
+    Err("write one package of Debian as apt:NAME or apt:NAME=VERSION".to_owned())
+}
+
+fn npm_package(text: &str) -> Result<String, String> {
+    let (name, range) = text.rsplit_once('@').filter(|(name, _)| !name.is_empty()).unwrap_or((text, "*"));
+    let is_range = range == "*" || is_word(range.trim_start_matches(['^', '~', '<', '>', '=']), ".+-*^~<>=| ");
+    if is_npm_name(name) && is_range && !is_archive(range) {
+        return Ok(text.to_owned());
+    }
+    Err("write one package of npm's registry as npm:NAME or npm:NAME@VERSION".to_owned())
+}
+
+fn program_file(text: &str) -> Option<ProgramFile> {
+    let [name, platform, hash] = Vec::from_iter(text.split(':').map(str::to_owned)).try_into().ok()?;
+    let is_hash = hash.len() == 64 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    (is_word(&name, "._+-") && is_word(&platform, "_-") && is_hash).then_some(ProgramFile { name, platform, hash })
+}
+
+impl FurtherPackages {
+    /// Adds an entry, or returns `false` if it is of another kind.
+    ///
+    /// # Errors
+    /// The entry is not valid.
+    pub fn add(&mut self, entry: &str) -> Result<bool, String> {
+        let (kind, text) = entry.split_at(entry.find(':').map_or(0, |colon| colon + 1));
+        let text = text.trim();
+        match kind {
+            APT => _ = self.apt.insert(debian_package(text)?),
+            NPM => _ = self.npm.insert(npm_package(text)?),
+            PROGRAM => _ = self.programs.insert(program_file(text).ok_or("for a program, write local:NAME")?),
+            PREFER => {
+                let is_valid = |(name, version): &(&str, &str)| {
+                    is_word(name.strip_prefix(APT).unwrap_or(name), "._+-") && is_word(version, "._+-:~!")
+                };
+                let (name, version) = text.split_once('=').filter(is_valid).ok_or("write prefer:NAME=VERSION")?;
+                self.preferred.insert(name.to_owned(), version.to_owned());
+            }
+            LOCAL => return Err("only --with, a flow's file and Python look for a program of this shell".to_owned()),
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Whether it has no entry.
+    pub fn is_empty(&self) -> bool {
+        self.installs_nothing() && self.preferred.is_empty()
+    }
+
+    /// Whether it has at most preferences.
+    pub fn installs_nothing(&self) -> bool {
+        self.apt.is_empty() && self.npm.is_empty() && self.programs.is_empty()
+    }
+
+    /// The entries for `with`.
+    pub fn entries(&self) -> impl Iterator<Item = String> {
+        let [apt, npm] = [(APT, &self.apt), (NPM, &self.npm)]
+            .map(|(kind, packages)| packages.iter().map(move |package| format!("{kind}{package}")));
+        let preferred = self.preferred.iter().map(|(name, version)| format!("{PREFER}{name}={version}"));
+        apt.chain(npm).chain(self.programs.iter().map(ToString::to_string)).chain(preferred)
+    }
+}
+
+impl TryFrom<Vec<String>> for FurtherPackages {
+    type Error = String;
+
+    fn try_from(entries: Vec<String>) -> Result<Self, String> {
+        let mut all = Self::default();
+        for entry in entries {
+            all.add(&entry)?.then_some(()).ok_or_else(|| format!("{entry:?} needs a newer rc-node"))?;
+        }
+        Ok(all)
+    }
+}
+
+impl From<FurtherPackages> for Vec<String> {
+    fn from(packages: FurtherPackages) -> Self {
+        packages.entries().collect()
+    }
+}
+
+#[test]
+fn entries_name_only_packages_of_the_registries() {
+    let read = |entry: &str| FurtherPackages::try_from(vec![entry.to_owned()]).map(Vec::from);
+    for good in ["apt:g++", "apt:jq=1:1.6-2~b", "npm:@a/b", "npm:@a/b@^1.2", "npm:a@>=1 <3", "prefer:apt:g++=4:12"] {
+        assert_eq!(read(good), Ok(vec![good.to_owned()]));
+    }
+    let bad = "apt: apt:-o apt:a- apt:./a apt:a.deb apt:?essential apt:a/sid apt:a* apt:a= npm: npm:a/b npm:a@ npm:a@.. \
+        npm:a@file:b npm:a@b/c npm:a@b.tgz npm:a.tgz npm:--x npm:@a/.. program:a:b:c prefer:a local:a jq";
+    bad.split(' ').for_each(|entry| assert!(read(entry).is_err(), "{entry}"));
+}

@@ -1,0 +1,98 @@
+//! `local:`, and the lines that get it by themselves. The user's own shell is the oracle.
+
+use crate::shared_software::assign_part;
+use crate::trio::Trio;
+use crate::with::SoftwareDesk;
+use rc_rig::channel::TestChannel;
+use rc_rig::shell::Workplace;
+
+/// `tool PATH LINE` makes a script. `same FLAGS LINE` compares a line here and in the cluster, and prints the notices.
+const SHELL: &str = r#"top=$(cd ..; pwd); PATH=$top/bin:$PATH; unset VIRTUAL_ENV CONDA_PREFIX
+tool() { mkdir -p "$(dirname "$top/$1")"; printf '#!/bin/sh\n%s\n' "$2" >"$top/$1"; chmod +x "$top/$1"; }
+same() { sh -c "$2" >../here.txt; rc-node exec $1 -- sh -c "$2" 2>&1 >../there.txt; diff ../here.txt ../there.txt; }
+"#;
+
+#[track_caller]
+fn says(place: &Workplace<'_>, script: &str, words: &str) -> String {
+    let said = place.ok(&format!("{SHELL}exec 2>&1; {script}"));
+    assert!(said.contains(words), "{script}\n{said}");
+    said
+}
+
+#[test]
+fn a_program_that_nothing_owns_travels_as_a_file() {
+    let trio = Trio::start_with(&["--allow", "command,software"], |_| {});
+    let place = &Workplace::new(&trio.nodes[0]);
+    says(place, "tool bin/sitegen 'echo 1'; same '--with local:sitegen --only-device barn' sitegen", "is the file");
+    says(place, "tool bin/sitegen 'echo 2'; same --here 'sitegen | cat'", "--with local:sitegen is added");
+    says(place, "echo 'seq 3 | upend' >job.sh; cp /usr/bin/tac ../bin/upend; same --here 'sh job.sh'", "local:upend");
+    // This line works without the program, so it keeps its software.
+    let said = says(place, "same --here 'if false; then sitegen; fi; echo done'", "");
+    assert!(!said.contains("local:"), "{said}");
+
+    let for_arm = r"printf '\050' | dd of=../bin/upend bs=1 seek=18 conv=notrunc";
+    says(place, &format!("{for_arm}; ! rc-node exec --with local:upend -- upend"), "is built for linux-arm, not");
+    let other_shell = "sed -i 's,/bin/sh,/usr/bin/env nosh,' ../bin/sitegen";
+    says(place, &format!("{other_shell}; ! rc-node exec --with local:sitegen -- sitegen"), "the device lacks nosh");
+    says(place, "! rc-node exec --with local:absent -- true", "this shell has no such program");
+}
+
+#[test]
+fn each_verb_that_stores_work_warns_of_a_program_that_no_device_has() {
+    let desk = SoftwareDesk::started(None);
+    let place = &Workplace::new(&desk.node);
+    let flow = r#"printf '[tasks.a]\ntask_type = "command"\npayload.argv = ["sitegen"]\n' >f.toml"#;
+    says(place, &format!("tool bin/sitegen true; touch a; mkdir inbox; {flow}"), "");
+    for line in [
+        "rc-node exec --detach -- sitegen",
+        "rc-node submit command -p command=sitegen",
+        "rc-node map --detach 'sitegen {}' a",
+        "rc-node schedule add s 'every day at 3:00' -- sitegen",
+        "rc-node serve add s --detach -- sitegen",
+        "rc-node flow run f.toml",
+        "rc-node template add t f.toml",
+        r#"echo '{"task_type": "command", "payload": {"command": "sitegen"}}' >b.jsonl; rc-node batch submit b.jsonl"#,
+        "rc-node watch inbox -- sitegen {} 2>log & until [ -s log ]; do sleep 0.1; done; kill $!; cat log",
+    ] {
+        says(place, line, "no device that is online can start `sitegen`; add --with local:sitegen");
+    }
+    assert!(!says(place, "rc-node exec --detach -- cat", "").contains("can start"));
+}
+
+#[test]
+fn a_failed_command_names_the_files_that_in_has_left_out() {
+    let desk = SoftwareDesk::started(None);
+    let place = &Workplace::new(&desk.node);
+    place.ok("mkdir app; echo .env >app/.rcignore; touch app/.env");
+    for line in ["exec --in app -- false", "map --in app 'false {}' ::: 1"] {
+        place.fails(&format!("rc-node {line}"), "--in has left out ignored files: app/.env");
+    }
+}
+
+#[test]
+#[ignore = "needs micromamba and uv"]
+fn a_program_brings_the_package_that_owns_it() {
+    rc_rig::needs!(PackageManagers);
+    let channel = TestChannel::start();
+    let trio = Trio::start_with(&[], |node| assign_part(node, &channel));
+    let place = &Workplace::new(&trio.nodes[0]);
+    let sources =
+        String::from_iter(channel.variables().iter().map(|(name, value)| format!("export {name}='{value}'; ")));
+
+    // The sources have newer versions of each.
+    let conda = "micromamba create -qy -r $top/mamba -p $top/conda -c conda-forge hello=1.0";
+    says(place, &format!("({sources}{conda}); PATH=$top/conda/bin:$PATH; same --here hello"), "hello 1.0, from conda");
+    let brew = "tool Cellar/hello/2.7_1/bin/hello true; mkdir ../bin; ln -s ../Cellar/hello/2.7_1/bin/hello ../bin";
+    says(place, &format!("{brew}; rc-node exec --with local:hello -- hello"), "gets hello 2.0 instead of 2.7");
+
+    let uv = "export UV_CACHE_DIR=$top/cache UV_TOOL_DIR=$top/tools UV_TOOL_BIN_DIR=$top/bin UV_PYTHON=/usr/bin/python3
+        uv tool install pure==1.0; uv venv $top/env; uv pip install --python $top/env science arrays==1.0 extra";
+    says(place, &format!("({sources}{uv}); same --here pure"), "local:pure is pip:pure==1.0");
+    let active = ". ../env/bin/activate; echo 'import science, arrays; print(arrays.VERSION)' >a.py";
+    says(place, &format!("{active}; ! rc-node exec --here -- python3 a.py"), "env is not used; for its packages, add");
+    // The index has a project of this name, which is not the user's.
+    let from_git = r#"echo '{"url": "git+x"}' >$(echo ../env/lib/*/*/extra-*)/direct_url.json"#;
+    let line = "same '--here --with local:python' 'python a.py'; ! rc-node exec --with local:python -- python -m extra";
+    says(place, &format!("{active}; {from_git}; {line}"), "not from an index: extra");
+    assert_eq!(channel.downloads("arrays-2.0"), 0);
+}
