@@ -64,6 +64,7 @@ mod retry;
 mod rm;
 mod rollout;
 mod run;
+mod save_results;
 mod sched;
 mod schedule;
 mod secret;
@@ -311,6 +312,9 @@ If several devices are equally good, `submit` may choose another one of them.")]
     /// Store a file or a directory for a Python program
     #[command(hide = true)]
     StoreInput(store_input::StoreInputArgs),
+    /// Write the files of a task for a Python program
+    #[command(hide = true)]
+    SaveResults(save_results::SaveResultsArgs),
     /// Print a shell completion script
     #[command(after_help = "\
 Example:
@@ -418,6 +422,7 @@ pub(super) fn dispatch(
         Some(CliVerb::Blob(args)) => block(blob::blob(&place?, args)),
         Some(CliVerb::Embedded) => block(embedded::embedded(&place?)),
         Some(CliVerb::SocketPath) => embedded::socket_path(&place?),
+        Some(CliVerb::SaveResults(args)) => block(save_results::save_results(&place?, args)),
         Some(CliVerb::StoreInput(args)) => block(store_input::store_input(&place?, args)),
         Some(CliVerb::Completions { shell }) => completions::completions(shell),
         Some(CliVerb::Manpages { dir }) => manpages::manpages(&dir, pages),

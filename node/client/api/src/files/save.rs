@@ -37,8 +37,8 @@ pub struct FileSaver<'a> {
     backup: bool,
     writer: ResultWriter,
     is_confined: bool,
-    /// If this process has submitted the tasks: their spec, and the time before it read their files.
-    own: Option<(&'a CommandSpec, SystemTime)>,
+    /// If somebody has waited for the tasks: their spec if that is known, and the time before their files were read.
+    own: Option<(Option<&'a CommandSpec>, SystemTime)>,
     /// Whether an input was edited after it was sent. It is found out before the first result is written.
     has_edit: OnceCell<bool>,
     disks: OnceCell<KnownDisks>,
@@ -80,8 +80,24 @@ impl<'a> FileSaver<'a> {
     /// For tasks whose files this process has read after `began`.
     #[must_use]
     pub const fn of_own(mut self, spec: &'a CommandSpec, began: SystemTime) -> Self {
-        self.own = Some((spec, began));
+        self.own = Some((Some(spec), began));
         self
+    }
+
+    /// The same for a task that another process has submitted and waited for.
+    #[must_use]
+    pub const fn awaited_since(mut self, began: SystemTime) -> Self {
+        self.own = Some((None, began));
+        self
+    }
+
+    fn spec(&self) -> Option<&'a CommandSpec> {
+        self.own?.0
+    }
+
+    /// The paths of the files that were written so far.
+    pub fn written(&self) -> BTreeSet<BytePath> {
+        self.state.borrow().files.keys().map(|path| BytePath::of(path)).collect()
     }
 
     /// Gives the job's id to `undo`, unless that has one. Otherwise it is that of the first task.
@@ -99,7 +115,7 @@ impl<'a> FileSaver<'a> {
     /// The path here of a result, unless nobody has asked for it.
     fn destination(&self, dir: &SaveTarget<'_>, name: &Path) -> Result<PathBuf, FilesError> {
         let is_asked = |outs: &[String]| outs.iter().any(|out| out_matches(out.as_bytes(), &path_bytes(name)));
-        if self.own.is_none_or(|(spec, _)| is_asked(&spec.outs)) && !(dir.is_folder && repository_of(name).is_some()) {
+        if self.spec().is_none_or(|spec| is_asked(&spec.outs)) && !(dir.is_folder && repository_of(name).is_some()) {
             self.check_inside(dir, name).map(|()| dir.path_of(name))
         } else {
             Err(not_requested(name))
@@ -289,7 +305,7 @@ impl<'a> FileSaver<'a> {
         }
         self.state.borrow_mut().missing.extend(left.gaps());
 
-        let outs = self.own.map_or(&[][..], |(spec, _)| &spec.outs);
+        let outs = self.spec().map_or(&[][..], |spec| &spec.outs);
         let is_empty = left.blobs().next().is_none() && left.links().is_empty();
         let Some(details) = &left.details else {
             if !outs.is_empty() && is_empty && !dir.is_folder {

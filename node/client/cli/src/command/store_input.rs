@@ -2,13 +2,14 @@
 //! what is `listed` in it, or the `question` that `exec` would ask.
 
 use crate::args::CommandFlags;
+use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
-use crate::files::{folder_origin, folder_summary};
+use crate::files::{add_folder_hints, folder_links, folder_origin, folder_summary};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::NodePaths;
 use crate::stored::{LocalSource, SendOptions, walk, walk_without_targets};
 use clap::Args;
-use rc_node_base::file_details::BytePath;
+use rc_node_base::file_details::{BytePath, FolderHints};
 use rc_node_tree::{EntryKind, TreeEntry, TreeError, TreeSelection};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -74,7 +75,7 @@ pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Resu
     if args.as_folder {
         options.selection = options.selection.into_folder();
     }
-    let mut here = None;
+    let (mut here, mut hints) = (None, FolderHints::default());
     let tree = args.path.is_dir().then(|| {
         walk(place, &args.path, &options).or_else(|error| walk_without_targets(place, &args.path, &options, error))
     });
@@ -88,7 +89,11 @@ pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Resu
             let tree = tree?;
             if args.as_folder {
                 place.user.notice(&folder_summary(&args.path, &tree));
-                here = Some(folder_origin(&args.path, Some(&tree)));
+                let origin = here.insert(folder_origin(&args.path, Some(&tree)));
+                if !args.keyed && !args.list_only {
+                    hints.links = folder_links(&tree);
+                    add_folder_hints(&mut hints, place, &mut ApiClient::new(&place.socket), &origin.path, &tree).await;
+                }
             }
             // The first entry is the directory itself.
             let listed = tree.entries().iter().skip(1).map(described).collect();
@@ -96,5 +101,7 @@ pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Resu
         }
     };
     let entry = if args.list_only { None } else { Some(source.store(place, String::new()).await?) };
-    output.json(&json!({ "entry": entry, "here": here, "listed": listed })).map(|()| ExitKind::Ok.code())
+    output
+        .json(&json!({ "entry": entry, "here": here, "hints": hints, "listed": listed }))
+        .map(|()| ExitKind::Ok.code())
 }

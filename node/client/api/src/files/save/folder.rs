@@ -57,8 +57,7 @@ impl FileSaver<'_> {
         let behind = if dir.is_folder { left.date(results, dir.time.clone(), lag.as_ref()) } else { None };
 
         // `make` would take the results for newer than the edit.
-        if !results.is_empty() && *self.has_edit.get_or_init(|| dir.has_edit(self.node, self.own.map(|(spec, _)| spec)))
-        {
+        if !results.is_empty() && *self.has_edit.get_or_init(|| dir.has_edit(self.node, self.spec())) {
             for (file, _) in results.iter_mut().zip(written).filter(|(_, is_written)| *is_written) {
                 file.attributes.modified = Some(dir.time.start);
             }

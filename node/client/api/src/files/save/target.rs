@@ -40,13 +40,13 @@ pub(super) struct SaveTarget<'a> {
 }
 
 impl<'a> SaveTarget<'a> {
-    /// `own` has the spec and its time, if this process has submitted the task.
+    /// `own` is that of the [`FileSaver`](super::FileSaver).
     pub(super) async fn new(
         client: &mut ApiClient,
         view: &ResultView,
         left: &OutputFiles,
         dir: &'a Path,
-        own: Option<(&CommandSpec, SystemTime)>,
+        own: Option<(Option<&CommandSpec>, SystemTime)>,
     ) -> Result<Self, FilesError> {
         let ended = SystemTime::now();
         let task =
@@ -56,14 +56,9 @@ impl<'a> SaveTarget<'a> {
         let details = payload.details();
 
         let submitted = task.as_ref().and_then(|task| parse_rfc3339(task.submitted_at.as_deref()?)).unwrap_or(0);
-        let (results_in, is_folder, began) = match own {
-            Some((spec, began)) => (spec.results_in(), spec.folder.is_some(), began),
-            None => (
-                details.results_in,
-                !payload.here.is_unset(),
-                SystemTime::UNIX_EPOCH + Duration::from_millis(submitted),
-            ),
-        };
+        let (spec, began) = own.unwrap_or((None, SystemTime::UNIX_EPOCH + Duration::from_millis(submitted)));
+        let (results_in, is_folder) = spec
+            .map_or((details.results_in, !payload.here.is_unset()), |spec| (spec.results_in(), spec.folder.is_some()));
         let results_in = results_in.unwrap_or_default().to_path();
         let is_first_time =
             own.is_some() && task.as_ref().is_some_and(|task| task.idempotency_key.is_none() && task.batch.is_none());
