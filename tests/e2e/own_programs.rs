@@ -26,6 +26,9 @@ fn a_program_that_nothing_owns_travels_as_a_file() {
     says(place, "tool bin/sitegen 'echo 1'; same '--with local:sitegen --only-device barn' sitegen", "is the file");
     says(place, "tool bin/sitegen 'echo 2'; same --here 'sitegen | cat'", "--with local:sitegen is added");
     says(place, "echo 'seq 3 | upend' >job.sh; cp /usr/bin/tac ../bin/upend; same --here 'sh job.sh'", "local:upend");
+    let parts = r#"tool bin/lib.sh 'n=3'; tool bin/report '. "$(dirname "$0")/lib.sh"; seq $n | upend'"#;
+    says(place, &format!("{parts}; same --here report"), "it uses the file");
+    says(place, "! rc-node exec --with local:sitegen -- xargs upend", "--with local:upend");
     // This line works without the program, so it keeps its software.
     let said = says(place, "same --here 'if false; then sitegen; fi; echo done'", "");
     assert!(!said.contains("local:"), "{said}");

@@ -1,6 +1,8 @@
 //! Compares the names in a failed command's output with the files that have stayed on this device.
 
 use super::InputStager;
+use crate::software_lists::find_program;
+use rc_node_base::shell::programs::is_listed_name;
 use crate::stored::LocalSource;
 use crate::system::path_bytes;
 use rc_node_base::file_details::is_system_path;
@@ -45,6 +47,15 @@ fn named_in(line: &str, current: &Path) -> Vec<PathBuf> {
     names.filter_map(|(name, may_be_dir)| local(name, current).filter(|path| may_be_dir || path.is_file())).collect()
 }
 
+/// The hint for a program of this shell that `make` or Python has not found. Devices know the reports of shells and `env`.
+fn program_hint(output: &str) -> Option<String> {
+    let is_other = |line: &&str| !line.starts_with("rc-node") && !line.contains("env: ");
+    let lines = output.lines().filter(is_other).filter(|line| line.contains("No such file or directory"));
+    let fields = lines.flat_map(|line| line.split(|c| c == ':' || QUOTES.contains(c)).skip(1)).map(str::trim);
+    let name = fields.filter(|name| is_listed_name(name)).find(|name| find_program(name).is_some())?;
+    Some(format!("the command has not found `{name}`; for your shell's program of that name, add --with local:{name}"))
+}
+
 impl GivenFlags {
     /// The advice for a program in a virtual environment here.
     pub const fn environment_advice(self) -> &'static str {
@@ -59,7 +70,9 @@ impl GivenFlags {
     pub fn hint(self, output: &[u8], is_known: impl Fn(&Path) -> bool) -> Option<String> {
         let current = std::env::current_dir().ok()?;
         let text = String::from_utf8_lossy(&output[output.len().saturating_sub(COMPARED_BYTES)..]);
-        let path = text.lines().rev().flat_map(|line| named_in(line, &current)).find(|path| !is_known(path))?;
+        let Some(path) = text.lines().rev().flat_map(|line| named_in(line, &current)).find(|path| !is_known(path)) else {
+            return program_hint(&text).filter(|_| self.has_software);
+        };
 
         let name = shell_word(&path.to_string_lossy()).to_string();
         let is_marked = path.ancestors().any(rc_node_tree::marks_itself);

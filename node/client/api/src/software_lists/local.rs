@@ -4,11 +4,13 @@ mod conda;
 mod debian;
 mod python;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rc_node_base::file_details::is_system_path;
 use rc_node_base::further_packages::{LOCAL, NPM, PREFER, PROGRAM, PROGRAM_BYTES_MAX};
+use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_base::text::{mentions, strip_os_error_code};
 use rc_node_base::units::{show_limit, show_size};
 use rc_node_model::software_request::InvalidSoftware;
@@ -32,6 +34,13 @@ struct ProgramOrigin {
 impl ProgramOrigin {
     fn new(entries: impl IntoIterator<Item = String>, words: String) -> Self {
         Self { listed: ListedSoftware { entries: entries.into_iter().collect(), ..ListedSoftware::default() }, words }
+    }
+
+    fn add(&mut self, Self { listed, words }: Self) {
+        self.words.extend(["; it uses ", &words]);
+        self.listed.entries.extend(listed.entries);
+        self.listed.programs.extend(listed.programs);
+        self.listed.files.projects.extend(listed.files.projects);
     }
 
     /// A package of conda-forge, in this version if that can be had.
@@ -68,13 +77,14 @@ impl ListedSoftware {
         let entry = [LOCAL, name].concat();
         let found = find_program(name).ok_or_else(|| "this shell has no such program on its PATH".to_owned());
         let ProgramOrigin { mut listed, words } =
-            found.and_then(|path| origin(&path, true)).map_err(|why| InvalidSoftware::of_entry(&entry, &why))?;
+            found.and_then(|path| origin(&path, &mut BTreeSet::new())).map_err(|why| InvalidSoftware::of_entry(&entry, &why))?;
         listed.notices.insert(0, format!("{entry} is {words}"));
         Ok(listed)
     }
 }
 
-fn origin(path: &Path, may_be_script: bool) -> Result<ProgramOrigin, String> {
+/// `sent` has the files that travel already.
+fn origin(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, String> {
     let path = &behind_shim(path).unwrap_or_else(|| path.to_owned());
     let real = &path.canonicalize().map_err(|error| unread(path, &error))?;
     if real.ends_with("snap") || real.iter().any(|part| part == "flatpak") {
@@ -84,7 +94,7 @@ fn origin(path: &Path, may_be_script: bool) -> Result<ProgramOrigin, String> {
         return Ok(origin);
     }
     let packaged = conda::origin(real).or_else(|| debian::origin(path)).or_else(|| of_npm(real));
-    packaged.or_else(|| of_homebrew(real)).or_else(|| of_rustup(path)).map_or_else(|| of_file(path, may_be_script), Ok)
+    packaged.or_else(|| of_homebrew(real)).or_else(|| of_rustup(path)).map_or_else(|| of_file(path, sent), Ok)
 }
 
 fn unread(path: &Path, error: &std::io::Error) -> String {
@@ -130,15 +140,15 @@ fn of_rustup(path: &Path) -> Option<ProgramOrigin> {
     Some(ProgramOrigin::of_package("rust", said.split([' ', '-']).nth(1)?, "rustup; conda-forge's stands in for it"))
 }
 
-fn of_file(path: &Path, may_be_script: bool) -> Result<ProgramOrigin, String> {
+fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, String> {
+    sent.insert(path.to_owned());
     if path.metadata().is_ok_and(|about| about.len() > PROGRAM_BYTES_MAX) {
         return Err(format!("{} is longer than {}", path.display(), show_limit(PROGRAM_BYTES_MAX)));
     }
     let mut content = std::fs::read(path).map_err(|error| unread(path, &error))?;
     let head = content[..content.len().min(HEAD_BYTES)].to_vec();
     let platform = match NativePlatform::of_head(&head) {
-        None if may_be_script => "script".to_owned(),
-        None => return Err(format!("its interpreter {} is a script, too", path.display())),
+        None => "script".to_owned(),
         Some(NativePlatform { system: "windows", .. }) => {
             return Err("a program for Windows cannot travel; name a package of Debian or conda-forge".to_owned());
         }
@@ -156,20 +166,38 @@ fn of_file(path: &Path, may_be_script: bool) -> Result<ProgramOrigin, String> {
     let first_line = head.split(|byte| *byte == b'\n').next().and_then(|line| str::from_utf8(line).ok());
     let line = first_line.and_then(|line| line.strip_prefix("#!")).unwrap_or_default();
     let mut words = line.split_whitespace().skip_while(|word| word.ends_with("/env") || *word == "-S");
+    let mut parts = str::from_utf8(&content).map(|text| own_parts(path, text)).unwrap_or_default();
     if let Some(interpreter) = words.next().and_then(find_program) {
         if let Some(origin) = python::of_script(&interpreter, path)? {
             return Ok(origin);
         }
         // The devices have their own shells and system interpreters.
         if !is_system_path(&interpreter) && !file_name(&interpreter).ends_with("sh") {
-            let own = origin(&interpreter, false)?;
-            all = ProgramOrigin { words: format!("{}, run by {}", all.words, own.words), ..own };
+            parts.push(interpreter.clone());
             let command = Vec::from_iter([file_name(&interpreter)].into_iter().chain(words));
             let split = if command.len() > 1 { "-S " } else { "" };
             content.splice(2..2 + line.len(), format!("/usr/bin/env {split}{}", command.join(" ")).into_bytes());
         }
     }
+    for part in parts {
+        if !sent.contains(&part) {
+            all.add(origin(&part, sent)?);
+        }
+    }
     all.listed.entries.push(format!("{PROGRAM}{}:{platform}:{}", file_name(path), blake3::hash(&content)));
     all.listed.programs.push(content);
     Ok(all)
+}
+
+/// The user's own programs that a script names, and the scripts and Python modules beside it.
+fn own_parts(script: &Path, text: &str) -> Vec<PathBuf> {
+    let mut needs = ShellNeeds::default();
+    needs.add_script(if script.extension() == Some("py".as_ref()) { "" } else { text });
+    let programs = needs.programs().filter_map(find_program).filter(|path| !is_system_path(path));
+
+    let imports = text.lines().map(str::trim).filter_map(|it| it.strip_prefix("import ").or(it.strip_prefix("from ")));
+    let modules = imports.flat_map(|names| names.split([',', ' '])).map(|module| format!("{module}.py"));
+    let real = script.canonicalize().unwrap_or_default();
+    let beside = modules.chain(needs.scripts.clone()).filter(|name| !name.contains('/')).map(|it| real.with_file_name(it));
+    programs.chain(beside.filter(|path| path.is_file())).collect()
 }

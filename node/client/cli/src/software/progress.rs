@@ -9,7 +9,7 @@ use rc_node_base::further_packages::{PREFER, PROGRAM};
 use rc_node_model::api::{SoftwareActivityView, TaskDetail};
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::routes::{NOT_LIVE, SOFTWARE, TASK};
-use rc_node_model::software_request::{GPU_BUILD, PIP_FILES, SoftwareRequest};
+use rc_node_model::software_request::{CONSTRAINT, GPU_BUILD, PIP_FILES, SoftwareRequest};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -118,7 +118,7 @@ pub(crate) fn unavailable(task: &TaskDetail) -> Option<&str> {
 
 /// The entries that tell people what a request is for.
 pub(crate) fn shown_entries(with: &[String]) -> Vec<&str> {
-    let named = with.iter().filter(|entry| !entry.starts_with(PREFER));
+    let named = with.iter().filter(|entry| !entry.starts_with(PREFER) && !entry.starts_with(CONSTRAINT));
     named.map(|entry| entry.rsplitn(3, ':').nth(2).filter(|_| entry.starts_with(PROGRAM)).unwrap_or(entry)).collect()
 }
 

@@ -66,7 +66,7 @@ def main(program: str) -> None:
     answer = {
         "python": "{}.{}".format(*sys.version_info),
         "is_virtual": is_virtual,
-        "owner": owner and lines.get(owner, owner),
+        "owner": owner and (f"{owner}=={projects[owner].version}" if owner in lines else owner),
         "requirements": sorted({lines[name] for name in [*wanted, owner or ""] if name in lines}),
         "constraints": [line for line in lines.values() if not line.startswith("-")],
         "left_out": sorted(name for name in projects if name not in lines and (name == owner or not is_alone)),

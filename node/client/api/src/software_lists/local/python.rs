@@ -13,7 +13,7 @@ use super::{ProgramOrigin, conda, file_name, printed};
 struct InstalledProjects {
     python: String,
     is_virtual: bool,
-    /// The project that has installed the program, as a line of `requirements`.
+    /// The project that has installed the program, with its version unless it is left out.
     owner: Option<String>,
     requirements: Vec<String>,
     constraints: Vec<String>,
