@@ -211,3 +211,15 @@ fn an_update_that_a_crash_interrupts_is_completed() {
     node.start();
     check(&node, dir.path(), &[("run", "new\nrun\n", "")]);
 }
+
+#[test]
+fn an_update_names_the_files_that_it_deletes() {
+    let (node, dir) = alone(2);
+    let first = "mkdir uploads; touch .env code uploads/1 uploads/2; add true; run";
+    let of_clone = "mkdir ../clone; cp code ../clone; cd ../clone; add true";
+    check(
+        &node,
+        dir.path(),
+        &[(first, "", ""), (of_clone, "", "this folder lacks .env, uploads, so the update deletes")],
+    );
+}

@@ -188,6 +188,12 @@ async fn check_update(
         );
         return Err(CliError::new(ExitKind::Failed, format!("{name} was not updated"), why, hint));
     }
+    if !update.deleted.is_empty() {
+        notice(&format!(
+            "this folder lacks {}, so the update deletes what you have sent of that",
+            named(&update.deleted)
+        ));
+    }
     if !update.spared.is_empty() {
         notice(&format!("the program has changed {}, so its version stays", named(&update.spared)));
     }

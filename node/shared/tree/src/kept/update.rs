@@ -29,6 +29,8 @@ pub struct FolderUpdate {
     pub conflicts: Vec<PathBuf>,
     /// The files that stay as the program has left them, although the user's folder differs.
     pub spared: Vec<PathBuf>,
+    /// The files and directories that go because the user's folder lacks them, without those inside.
+    pub deleted: Vec<PathBuf>,
     replaced: BTreeSet<PathBuf>,
 }
 
@@ -169,6 +171,14 @@ impl FolderRecord {
         update.conflicts.extend(disputed.into_iter().map(|path| path.0).filter(|path| goes(path)));
         update.spared.extend(staying);
 
+        let is_deleted = |path: &Path| {
+            update.replaced.contains(path) && changes.get(&FolderPath(path.to_owned())) == Some(&EntryVersion::Missing)
+        };
+        let outermost = changes.keys().filter(|path| is_deleted(&path.0) && !path.0.parent().is_some_and(is_deleted));
+        update.deleted = outermost
+            .filter(|path| path.repository().is_none_or(|git| git == path.0))
+            .map(|path| path.0.clone())
+            .collect();
         self.sent.extend(changes);
         self.sent.retain(|_, version| *version != EntryVersion::Missing);
         self.written.retain(|path| self.sent.contains_key(path));
