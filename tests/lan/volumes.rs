@@ -264,3 +264,26 @@ fn one_changed_row_sends_a_few_pieces_and_no_change_sends_nothing() {
     let [sent, _] = at_rest(&lan, 3);
     assert!(sent < 100_000.0, "{sent}");
 }
+
+#[test]
+#[ignore = "needs root and the tools of a LAN"]
+fn a_power_cut_loses_no_completed_command() {
+    let mut lan = Lan::new(1, Family::Both);
+    let home = crate::host::HOME;
+    let mount = |disk: &str| format!("mount -o loop,noinit_itable {disk} .local; chown --reference=. .local");
+    lan.hosts[0]
+        .run_as_root(&format!("cd {home}; mke2fs -qt ext4 -J size=4 disk 2G; mkdir -p .local; {}", mount("disk")));
+    lan.start_cluster(|_| SERVING.map(String::from).into());
+    assert!(lan.hosts[0].path(".local/share/rc-node").exists());
+    let exec = |script: &str| format!("rc-node exec --volume log:data -- sh -c 'cd data; {script}'");
+    lan.hosts[0].run(&exec("echo monday >rows; sync rows ."));
+    lan.hosts[0].run(&exec("echo tuesday >>rows; echo state >new"));
+
+    // The copy of the disk lacks all that is only in memory.
+    lan.devices[0].signal("STOP");
+    lan.hosts[0].run_as_root(&format!("cd {home}; cp disk after"));
+    lan.devices[0].kill();
+    lan.hosts[0].run_as_root(&format!("cd {home}; umount -l .local; {}", mount("after")));
+    lan.devices[0].start();
+    assert_eq!(lan.hosts[0].run(&exec("cat rows new")), "monday\ntuesday\nstate");
+}

@@ -11,6 +11,7 @@ use rc_scheduler::volume::VolumeSnapshot;
 use std::collections::BTreeSet;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
 /// Runs something that blocks, and words its error.
@@ -39,6 +40,23 @@ fn remove(path: &Path) -> io::Result<()> {
     // Only a Mac has this file.
     drop(fs::remove_file(path.with_extension("lock")));
     remove_path(path).or_else(|error| if path.symlink_metadata().is_ok() { Err(error) } else { Ok(()) })
+}
+
+/// Syncs the entries that have changed since a time, or all, and the `mapped` ones. A program may change the directory
+/// meanwhile. Blocks.
+pub(crate) fn sync_changes(top: &Path, since: Option<SystemTime>, mapped: &BTreeSet<PathBuf>) -> io::Result<()> {
+    // Some file systems round dates down by two seconds, and the clock may have been set back.
+    let since = since.filter(|since| since.elapsed().is_ok()).and_then(|since| since.duration_since(UNIX_EPOCH).ok());
+    let is_new = |about: &fs::Metadata| since.is_none_or(|since| about.ctime() + 2 >= since.as_secs().cast_signed());
+    let (mut changed, mut open) = (BTreeSet::from_iter(mapped.iter().map(|path| top.join(path))), vec![top.to_owned()]);
+    while let Some(path) = open.pop() {
+        let Ok(about) = path.symlink_metadata() else { continue };
+        if about.is_dir() {
+            open.extend(fs::read_dir(&path).into_iter().flatten().flatten().map(|entry| entry.path()));
+        }
+        changed.extend((!about.is_symlink() && is_new(&about)).then_some(path));
+    }
+    durable::sync_group(&changed)
 }
 
 /// Gives a directory that the node has filled to the user of commands. The top comes last, so a crash repeats all. Blocks.

@@ -1,6 +1,6 @@
 //! Makes a snapshot of a volume's directory: what a power cut would leave of it, if the disk had all that was written.
 
-use crate::directory::on_disk;
+use crate::directory::{on_disk, sync_changes};
 use crate::volume::{ChangeOrigin, Volume};
 use rc_node_checkpoint::{SnapshotError, StateDirectory};
 use rc_node_sandbox::{FreezeGuard, TaskProcesses, WriteAccess};
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 /// The time in which a moment is sought when no file is being saved, and the pause between two looks.
 const QUIET_PATIENCE: Duration = Duration::from_secs(2);
@@ -80,7 +80,8 @@ impl Volume {
         id: u64,
         mapped: &mut Option<BTreeSet<PathBuf>>,
     ) -> Result<(), String> {
-        let (dir, hashes) = (StateDirectory::of_volume(&self.path(id).await?), self.hashes_dir());
+        let (path, began) = (self.path(id).await?, SystemTime::now());
+        let (dir, hashes) = (StateDirectory::of_volume(&path), self.hashes_dir());
         let (is_final, running) = {
             let user = &self.data().user;
             (user.is_none(), Vec::from_iter(user.iter().flat_map(|user| user.running.values().cloned())))
@@ -100,6 +101,10 @@ impl Volume {
 
         let failed = |error: SnapshotError| format!("no snapshot is made: {error}");
         let snapshot = read.map_err(failed)?;
+        // After a power cut the directory counts, and its unwritten files would replace those of the snapshot.
+        let since = self.data().synced_at.filter(|_| mapped.is_some());
+        on_disk("sync its files", move || sync_changes(&path, since, &unsure)).await?;
+        self.data().synced_at = Some(began);
         *mapped = mapped_now;
         snapshot.store().await.map_err(failed)?;
         let content = (snapshot.root, snapshot.bytes);

@@ -64,6 +64,9 @@ pub(crate) struct VolumeData {
     /// The task that has had the volume last, until the scheduler knows of its end. A volume that is no longer listed
     /// before that would make a finished command run again.
     pub(crate) open_task: Option<TaskId>,
+    /// The disk has all changes of its directory from before this time.
+    #[cfg(unix)]
+    pub(crate) synced_at: Option<std::time::SystemTime>,
     /// Why steps fail, and since when.
     pub(crate) problems: BTreeMap<StepKind, (String, Instant)>,
     pub(crate) restore_failure: Option<String>,
