@@ -20,6 +20,7 @@ use crate::operations::ClusterOperations;
 use crate::volumes::StandingUser;
 use rc_node_base::clock;
 use rc_node_model::api::{InvalidRequest, REPLICAS_MAX, ServiceRequest, ServiceStatus, ServiceView};
+use rc_node_model::capabilities::CONNECT_CAPABILITY;
 use rc_node_model::catalog::{CatalogEntry, NewEntry};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::serve::{ReplicaTemplate, ServiceKind, ServiceSpec, checked_name};
@@ -66,6 +67,10 @@ impl<N: NodeApi> ClusterOperations<N> {
         check_replicas(&template, replicas)?;
         let task = template.task(ReplicaId { service: &name, revision: 0, number: 0 });
         task.iter().try_for_each(|task| connect::check_ports(task, &name, options.port, &all))?;
+        let connects = task.iter().any(|task| task.spec.required_permissions.contains(CONNECT_CAPABILITY));
+        if options.publish && connects && self.is_of_guest(None).await? {
+            return Err(InvalidRequest::new("publish", "cannot be set with `connect`: this device is a guest").into());
+        }
         self.declare_standing(StandingUser::Service(name.clone()), task.as_slice()).await?;
 
         if let Some(before) = &before

@@ -67,14 +67,16 @@ impl TaskContext {
         self.access()?.file(hash).await.map_err(failed)
     }
 
-    /// Refuses the snapshot of a volume to a guest.
+    /// Refuses the snapshot of a volume, and the folder that fills one, to a guest. No guest's task has a volume.
     #[doc(hidden)]
     pub fn check_readable(&self, hash: BlobHash) -> Result<(), TaskError> {
         if self.settings().scope.is_for_guest
+            && self.settings().scope.volume.is_none()
             && self.access()?.repository().is_some_and(|blobs| blobs.is_withheld(&hash))
         {
-            let why =
-                format!("{hash} is the snapshot of a volume, and a guest may have asked for this task; use --volume");
+            let why = format!(
+                "{hash} is the folder or snapshot of a volume, and a guest may have asked for this task; use --volume"
+            );
             return Err(TaskError::new(ErrorClass::PermissionDenied, why));
         }
         Ok(())

@@ -136,6 +136,8 @@ pub(super) async fn upload(
     files.spec.drop_inputs_of_folder(&files.stager);
     files.spec.ins.push(NamedInput { source, name: FETCHED_FILE.to_owned(), typed: None });
     files.stager.add(&files.spec)?;
+    files.stager.list(paths)?;
+    files.stager.set_folder_apart();
     files.upload(paths).await?;
 
     let goes_on = match snapshots.iter().find(|snapshot| !snapshot.set_aside) {

@@ -7,6 +7,7 @@ use crate::driver::handle::NodeHandle;
 use crate::driver::request::DriverRequest;
 use crate::driver::state::Driver;
 use async_trait::async_trait;
+use rc_node_model::capabilities::CONNECT_CAPABILITY;
 use rc_node_model::catalog::version_of;
 use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{
@@ -170,6 +171,15 @@ impl Driver {
         index.latest.retain(|name, _| catalog.services().any(|(other, _)| other == name));
         let publication = |name, replicas: &[ReplicaState<'_>]| {
             let options = may_publish(view, view.own()).then(|| newest_of(name))??.options;
+            let newest = view.record(catalog.history(DEFINITION_TYPE, name)?.standing().last()?.task)?;
+            // A guest must open no way to another's service: neither to its earlier revision, nor through `connect`.
+            let leads_elsewhere = |it: &ReplicaState<'_>| {
+                !options_of(view, it.task).publish
+                    || view.spec(it.task).is_none_or(|spec| spec.required_permissions.contains(CONNECT_CAPABILITY))
+            };
+            if !view.members().may_serve(newest.resolve().submitted?.by) && replicas.iter().any(leads_elsewhere) {
+                return None;
+            }
             // When 0.3.0 scales or restarts a service, only the payload keeps the option.
             let is_published =
                 options.publish || replicas.iter().any(|it| !it.is_ending && options_of(view, it.task).publish);

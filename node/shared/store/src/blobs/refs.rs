@@ -42,6 +42,8 @@ pub struct TaskBlobs {
     pub(super) acceptor: Option<DeviceId>,
     pub(super) holder: Option<DeviceId>,
     pub(super) is_of_batch: bool,
+    /// The list among its blobs that guests must not read.
+    pub(super) withheld: Option<Box<BlobHash>>,
 }
 
 impl TaskBlobs {
@@ -99,7 +101,21 @@ impl TaskBlobs {
         blobs.sort_unstable();
         blobs.dedup_by_key(|(blob, kind)| (blob.hash, *kind));
         blobs.shrink_to_fit();
-        Self { stage, blobs, partner, acceptor, holder, is_of_batch: spec.is_some_and(|spec| spec.batch.is_some()) }
+        Self {
+            stage,
+            blobs,
+            partner,
+            acceptor,
+            holder,
+            withheld: None,
+            is_of_batch: spec.is_some_and(|spec| spec.batch.is_some()),
+        }
+    }
+
+    /// The same with a list that guests must not read.
+    #[must_use]
+    pub fn withholding(self, list: Option<BlobHash>) -> Self {
+        Self { withheld: list.map(Box::new), ..self }
     }
 
     /// Whether the task has no blobs.
@@ -222,6 +238,7 @@ impl TaskBlobs {
             acceptor: None,
             holder: None,
             is_of_batch: false,
+            withheld: None,
         }
     }
 }

@@ -120,6 +120,7 @@ impl BlobRepository {
         tasks: Vec<(TaskId, TaskBlobs)>,
     ) -> io::Result<Self> {
         let removed: Vec<_> = tasks.iter().filter(|(_, blobs)| blobs.is_removed()).map(|(task, _)| *task).collect();
+        let withheld = Vec::from_iter(tasks.iter().filter_map(|(_, blobs)| blobs.withheld.as_deref().copied()));
         let blobs = Self(Arc::new(BlobRepositoryInner {
             store: BlobStore::open(dir, limits, tasks)?,
             network,
@@ -145,6 +146,7 @@ impl BlobRepository {
             withheld: Mutex::default(),
             wake: Notify::new(),
         }));
+        blobs.withhold_folders(withheld);
         blobs.remove_soon(removed);
         boxed::spawn(maintain(Arc::downgrade(&blobs.0)));
         Ok(blobs)

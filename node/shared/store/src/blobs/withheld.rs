@@ -15,6 +15,13 @@ impl BlobRepository {
         own.extend(lists);
     }
 
+    /// Withholds the folders of services and schedules, which may reach this disk only later. No volume has an empty name.
+    pub(super) fn withhold_folders(&self, lists: impl IntoIterator<Item = BlobHash>) {
+        for list in lists {
+            locked(&self.inner().withheld).entry(String::new()).or_default().insert(list);
+        }
+    }
+
     /// Whether guests must not read a blob.
     #[doc(hidden)]
     #[must_use]
