@@ -260,3 +260,15 @@ fn a_job_is_kept_while_its_agent_runs() {
     push_out_ended_tasks(&nas.trio.nodes[..2]);
     counts(&nas.trio.nodes[2], "long", &[("/total", 1), ("/by_status/running", 1)]);
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "needs Python"]
+fn the_owner_of_the_nas_undoes_a_job_there() {
+    let nas = NasCluster::at_level("command,read_files,write_files", 2);
+    nas.on_nas("echo old >a; chmod 666 a");
+    nas.laptop().ok(&format!("rc-node map -r barn:{} 'sed -i s/old/new/ {{}}'", nas.share));
+    assert_eq!(nas.on_nas("cat a"), "new\n");
+    Workplace::new(&nas.trio.nodes[1]).ok("rc-node undo $(rc-node undo --list | cut -d ' ' -f 1)");
+    assert_eq!(nas.on_nas("cat a"), "old\n");
+}
