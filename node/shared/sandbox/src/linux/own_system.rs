@@ -17,7 +17,7 @@ use crate::SystemRoot;
 const MERGED: [&str; 6] = ["bin", "sbin", "lib", "lib32", "lib64", "libx32"];
 /// The directories that an installation fills. Its other files go with its cell.
 const INSTALLED: [&str; 4] = ["usr", "etc", "var", "opt"];
-/// The subdirectories of these are mounted one by one, which leaves room for granted paths beside them.
+/// The entries of these are mounted one by one, which leaves room for granted paths beside them.
 const SHARED: [&str; 4] = ["opt", "var/cache", "var/lib", "var/www"];
 /// The files in which distributions list the certificates that they trust.
 const CERTIFICATES: [&str; 3] = [SystemRoot::CERTIFICATES, "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
@@ -44,7 +44,15 @@ impl OpenSystem {
             dirs.retain(|dir| !SHARED.iter().any(|shared| Path::new(shared).starts_with(dir)));
             for shared in SHARED.map(Path::new) {
                 let entries = self.directory(shared).into_iter().flat_map(fs::read_dir).flatten().flatten();
-                dirs.extend(entries.map(|entry| shared.join(entry.file_name())));
+                for entry in entries {
+                    let real = VisiblePath::Real { path: entry.path(), is_dir: entry.file_type()?.is_dir() };
+                    let piece = if entry.file_type()?.is_symlink() {
+                        VisiblePath::Link(entry.path().read_link()?)
+                    } else {
+                        real
+                    };
+                    show(&shared.join(entry.file_name()), &piece)?;
+                }
             }
         }
         for (dir, path) in dirs.iter().filter_map(|dir| Some((dir, self.directory(dir)?))) {
