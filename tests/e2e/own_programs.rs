@@ -41,6 +41,12 @@ fn a_program_that_nothing_owns_travels_as_a_file() {
 }
 
 #[test]
+fn a_line_finds_its_program_without_a_node() {
+    let desk = SoftwareDesk::new(None);
+    says(&Workplace::new(&desk.node), "tool bin/sitegen 'echo 1'; same --here sitegen", "");
+}
+
+#[test]
 fn each_verb_that_stores_work_warns_of_a_program_that_no_device_has() {
     let desk = SoftwareDesk::started(None);
     let place = &Workplace::new(&desk.node);

@@ -348,13 +348,13 @@ pub(super) fn dispatch(
     verb.iter().try_for_each(|verb| inside_task::check(verb, &global))?;
 
     let place = NodePaths::of(&global, launcher);
-    let place = place.map(|place| place.with_software(true));
-    let mut needs_software = false;
+    let place = place.map(|place| place.with_software(flag_expansion::SOFTWARE));
+    let mut permissions = &[][..];
     if let Some(verb) = verb.as_mut().filter(|verb| !matches!(verb, CliVerb::Run(_))) {
         let expanded = flag_expansion::expand_flags(verb, place.as_ref().ok(), false);
-        block(expanded.map(|needs| needs.map(|needs| needs_software = needs).map(|()| 0)))?;
+        block(expanded.map(|needs| needs.map(|needs| permissions = needs).map(|()| 0)))?;
     }
-    let place = place.map(|place| place.with_software(needs_software));
+    let place = place.map(|place| place.with_software(permissions));
 
     let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
     if let Ok(place) = &place

@@ -13,7 +13,6 @@ use rc_node_client::LocalNode;
 use rc_node_config::{DaemonConfig, HttpSetting, LoadError, SettingsLayer, load_config, paths};
 use rc_node_model::endpoint::ApiCall;
 use rc_node_model::problem::ErrorCode;
-use rc_scheduler::Capacity;
 use serde::de::DeserializeOwned;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -33,8 +32,8 @@ pub(super) struct NodePaths {
     config: Option<PathBuf>,
     /// Whether `--data-dir` named the directory, so that the next command needs it, too.
     by_flag: bool,
-    /// Whether a temporary node that runs commands may install software. Preparing for that takes it some milliseconds.
-    needs_software: bool,
+    /// The permissions for software that a temporary node gets.
+    software_permissions: &'static [&'static str],
     /// Starts the node of this directory in this process.
     pub(super) launcher: &'static dyn NodeLauncher,
 }
@@ -70,19 +69,19 @@ impl NodePaths {
         })?;
         let config = global.config.clone().or_else(|| given("RC_NODE_CONFIG"));
         let node = LocalNode { data_dir, socket, user: &StderrDialog };
-        Ok(Self { node, config, by_flag: global.data_dir.is_some(), needs_software: false, launcher })
+        Ok(Self { node, config, by_flag: global.data_dir.is_some(), software_permissions: &[], launcher })
     }
 
     /// The places of an agent, whose clients use a tunnel.
     #[cfg(unix)]
     pub(super) fn of_agent(data_dir: PathBuf, launcher: &'static dyn NodeLauncher) -> Self {
         let node = LocalNode { data_dir, socket: PathBuf::new(), user: &StderrDialog };
-        Self { node, config: None, by_flag: false, needs_software: false, launcher }
+        Self { node, config: None, by_flag: false, software_permissions: &[], launcher }
     }
 
     /// The same for a verb whose commands may name software.
-    pub(super) fn with_software(self, needs_software: bool) -> Self {
-        Self { needs_software, ..self }
+    pub(super) fn with_software(self, software_permissions: &'static [&'static str]) -> Self {
+        Self { software_permissions, ..self }
     }
 
     /// The command that starts the node of this directory.
@@ -260,8 +259,7 @@ fn embedded_settings(paths: &NodePaths, commands: CommandPermission) -> Result<D
     // The user may run commands on their own device. Other members may not, so the permission ends when one appears.
     if commands == CommandPermission::Needed {
         settings.node.allow_alone.insert("command".to_owned());
-        let software = [Capacity::SOFTWARE_PERMISSION, rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION];
-        settings.node.allow_alone.extend(software.into_iter().filter(|_| paths.needs_software).map(str::to_owned));
+        settings.node.allow_alone.extend(paths.software_permissions.iter().map(|name| (*name).to_owned()));
     }
     Ok(settings)
 }

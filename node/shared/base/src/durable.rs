@@ -26,7 +26,11 @@ pub fn sync(path: &Path) -> io::Result<()> {
         ErrorKind::Unsupported,
         ErrorKind::ReadOnlyFilesystem,
     ];
-    match File::options().read(true).write(cfg!(windows)).open(path).and_then(|file| sync_file(&file)) {
+    let mut options = File::options();
+    // A running program may have put a pipe there meanwhile.
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::custom_flags(&mut options, rustix::fs::OFlags::NONBLOCK.bits().cast_signed());
+    match options.read(true).write(cfg!(windows)).open(path).and_then(|file| sync_file(&file)) {
         Err(error) if harmless.contains(&error.kind()) => Ok(()),
         synced => synced,
     }

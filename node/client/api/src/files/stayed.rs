@@ -2,10 +2,10 @@
 
 use super::InputStager;
 use crate::software_lists::find_program;
-use rc_node_base::shell::programs::is_listed_name;
 use crate::stored::LocalSource;
 use crate::system::path_bytes;
 use rc_node_base::file_details::is_system_path;
+use rc_node_base::shell::programs::is_listed_name;
 use rc_node_map::input::resolved;
 use rc_node_model::software_request::VIRTUAL_ENVIRONMENT_ADVICE;
 use rc_scheduler::shell_word;
@@ -70,7 +70,8 @@ impl GivenFlags {
     pub fn hint(self, output: &[u8], is_known: impl Fn(&Path) -> bool) -> Option<String> {
         let current = std::env::current_dir().ok()?;
         let text = String::from_utf8_lossy(&output[output.len().saturating_sub(COMPARED_BYTES)..]);
-        let Some(path) = text.lines().rev().flat_map(|line| named_in(line, &current)).find(|path| !is_known(path)) else {
+        let Some(path) = text.lines().rev().flat_map(|line| named_in(line, &current)).find(|path| !is_known(path))
+        else {
             return program_hint(&text).filter(|_| self.has_software);
         };
 

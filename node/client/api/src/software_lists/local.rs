@@ -76,8 +76,9 @@ impl ListedSoftware {
     pub fn of_local_program(name: &str) -> Result<Self, InvalidSoftware> {
         let entry = [LOCAL, name].concat();
         let found = find_program(name).ok_or_else(|| "this shell has no such program on its PATH".to_owned());
-        let ProgramOrigin { mut listed, words } =
-            found.and_then(|path| origin(&path, &mut BTreeSet::new())).map_err(|why| InvalidSoftware::of_entry(&entry, &why))?;
+        let ProgramOrigin { mut listed, words } = found
+            .and_then(|path| origin(&path, &mut BTreeSet::new()))
+            .map_err(|why| InvalidSoftware::of_entry(&entry, &why))?;
         listed.notices.insert(0, format!("{entry} is {words}"));
         Ok(listed)
     }
@@ -172,7 +173,7 @@ fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, S
             return Ok(origin);
         }
         // The devices have their own shells and system interpreters.
-        if !is_system_path(&interpreter) && !file_name(&interpreter).ends_with("sh") {
+        if is_own(&interpreter) && !file_name(&interpreter).ends_with("sh") {
             parts.push(interpreter.clone());
             let command = Vec::from_iter([file_name(&interpreter)].into_iter().chain(words));
             let split = if command.len() > 1 { "-S " } else { "" };
@@ -189,15 +190,20 @@ fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, S
     Ok(all)
 }
 
+fn is_own(program: &Path) -> bool {
+    (!is_system_path(program) || program.starts_with("/usr/local")) && !program.ends_with("rc-node")
+}
+
 /// The user's own programs that a script names, and the scripts and Python modules beside it.
 fn own_parts(script: &Path, text: &str) -> Vec<PathBuf> {
     let mut needs = ShellNeeds::default();
     needs.add_script(if script.extension() == Some("py".as_ref()) { "" } else { text });
-    let programs = needs.programs().filter_map(find_program).filter(|path| !is_system_path(path));
+    let programs = needs.programs().filter_map(find_program).filter(|path| is_own(path));
 
     let imports = text.lines().map(str::trim).filter_map(|it| it.strip_prefix("import ").or(it.strip_prefix("from ")));
     let modules = imports.flat_map(|names| names.split([',', ' '])).map(|module| format!("{module}.py"));
     let real = script.canonicalize().unwrap_or_default();
-    let beside = modules.chain(needs.scripts.clone()).filter(|name| !name.contains('/')).map(|it| real.with_file_name(it));
+    let beside =
+        modules.chain(needs.scripts.clone()).filter(|name| !name.contains('/')).map(|it| real.with_file_name(it));
     programs.chain(beside.filter(|path| path.is_file())).collect()
 }

@@ -7,17 +7,22 @@ use crate::error::CliError;
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use crate::software::{NamedPrograms, expand_script};
+use rc_node_base::further_packages::APT;
+use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_model::data_entry::url_secret;
 use rc_node_model::secrets::looks_secret;
+use rc_scheduler::Capacity;
 use std::path::Path;
 
-/// Replaces `--script` and the files of `--with` in a verb's flags with what they stand for. Returns whether the verb may
-/// need software.
+pub(super) const SOFTWARE: &[&str] = &[Capacity::SOFTWARE_PERMISSION];
+
+/// Replaces `--script` and the files of `--with` in a verb's flags with what they stand for. Returns the permissions for
+/// software that the verb may need.
 pub(super) async fn expand_flags(
     verb: &mut CliVerb,
     place: Option<&NodePaths>,
     is_scheduled: bool,
-) -> Result<bool, CliError> {
+) -> Result<&'static [&'static str], CliError> {
     let needs_gpu = super::name_lists::task_flags(verb).is_some_and(|task| task.requirements.has_gpu_flag());
     let has_only_flags = matches!(verb, CliVerb::Exec(_) | CliVerb::Map(_));
     // The other verbs that store work look at their whole requests.
@@ -49,17 +54,17 @@ pub(super) async fn expand_flags(
         },
         CliVerb::Batch(args) => match &mut args.verb {
             BatchVerb::Submit(args) => with_script(&mut args.files, &mut args.argv, place)?,
-            _ => return Ok(true),
+            _ => return Ok(SOFTWARE),
         },
         CliVerb::Schedule(args) => match &mut args.verb {
             ScheduleVerb::Add(args) => with_script(&mut args.files, &mut args.argv, place)?,
-            _ => return Ok(true),
+            _ => return Ok(SOFTWARE),
         },
         CliVerb::Serve(args) => match args.added() {
             Some(args) => with_script(&mut args.files, &mut args.argv, place)?,
-            None => return Ok(true),
+            None => return Ok(SOFTWARE),
         },
-        _ => return Ok(true),
+        _ => return Ok(SOFTWARE),
     };
     flags.expand_env_files()?;
     warn_of_variables(&flags.env);
@@ -75,7 +80,13 @@ pub(super) async fn expand_flags(
         }
     }
     programs.mention_environment(flags);
-    Ok(!(has_only_flags && flags.with.is_empty()))
+    Ok(match &flags.with[..] {
+        [] if has_only_flags => &[],
+        with if with.iter().any(|entry| entry.starts_with(APT)) => {
+            &[Capacity::SOFTWARE_PERMISSION, SYSTEM_PACKAGES_PERMISSION]
+        }
+        _ => SOFTWARE,
+    })
 }
 
 fn with_script<'a>(

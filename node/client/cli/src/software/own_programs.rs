@@ -18,6 +18,8 @@ use std::path::Path;
 const SCRIPT_BYTES_MAX: u64 = 256 << 10;
 /// Most scripts that are read.
 const SCRIPTS_MAX: usize = 16;
+/// Most different commands of a request that are read.
+const COMMANDS_MAX: usize = 100;
 
 /// The programs that a command and its scripts in this folder name.
 #[derive(Default)]
@@ -58,8 +60,14 @@ impl NamedPrograms {
         if is_all_local && flags.with.iter().any(|entry| entry.starts_with(APT)) {
             let is_hidden = |name: &&String| find_program(name).is_some_and(|path| !is_in_every_system(&path));
             let others = self.all.iter().filter(|name| !typed.contains(&[LOCAL, name].concat())).filter(is_hidden);
-            flags.with.extend(others.map(|name| [LOCAL, name].concat()));
-            expand_projects(flags, place)?;
+            for name in others {
+                let mut more = flags.clone();
+                more.with.push([LOCAL, name].concat());
+                match expand_projects(&mut more, place) {
+                    Ok(()) => *flags = more,
+                    Err(error) => tell(&[format!("the command goes without {}", error.why)]),
+                }
+            }
         }
         Ok(())
     }
@@ -141,7 +149,12 @@ async fn missing(client: &ApiClient, names: impl Iterator<Item = &String>) -> Ve
 /// [Warns](NamedPrograms::warn_of_missing) for the commands in any request that stores work.
 pub(crate) async fn warn_of_missing(client: &ApiClient, request: &[u8]) {
     let mut named = NamedPrograms::default();
-    for payload in super::commands_in(request) {
+    let mut commands = super::commands_in(request);
+    // The commands of a batch differ in their last arguments.
+    commands.dedup_by_key(|it| {
+        [&it["argv"][0], &it["argv"][1], &it["argv"][2], &it["command"], &it["with"]].map(Clone::clone)
+    });
+    for payload in commands.iter().take(COMMANDS_MAX) {
         if payload["with"][0].is_null() && payload["map"].is_null() && payload["env"]["PATH"].is_null() {
             let line = payload["command"].as_str().map(|line| ["sh", "-c", line].map(String::from).to_vec());
             let argv = line.or_else(|| serde_json::from_value(payload["argv"].clone()).ok()).unwrap_or_default();

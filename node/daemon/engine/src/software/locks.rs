@@ -17,7 +17,7 @@ use rc_node_software::SoftwareLock;
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{BlobHash, TaskId};
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
+use serde_json::value::{RawValue, to_raw_value};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
@@ -48,9 +48,9 @@ pub(crate) struct RequestedLock {
 #[derive(Serialize, Deserialize)]
 struct LockBlob {
     with: SoftwareRequest,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    lock: Option<Box<RawValue>>,
-    /// Has the lock instead if older devices must not read it, because they would skip some of its packages.
+    lock: Box<RawValue>,
+    /// Has the lock instead if older devices must not read it, because they would skip some of its packages. `lock` then
+    /// has a text, which their error quotes.
     #[serde(skip_serializing_if = "Option::is_none")]
     further_lock: Option<Box<RawValue>>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -67,8 +67,7 @@ impl RequestedLock {
         let bytes = blobs.load(blob, LOCK_BYTES_MAX).await.map_err(|error| unread(&error))?;
         let LockBlob { with, lock, further_lock, attachments } =
             serde_json::from_slice(&bytes).map_err(|error| unread(&error))?;
-        let lock = lock.or(further_lock).ok_or_else(|| unread(&"it needs a newer rc-node"))?;
-        let lock = SoftwareLock::decode(lock.get().as_bytes())?;
+        let lock = SoftwareLock::decode(further_lock.unwrap_or(lock).get().as_bytes())?;
         if lock.id == from.id { Ok(Self { with, lock, attachments }) } else { Err(unread(&"it has another id")) }
     }
 
@@ -79,7 +78,8 @@ impl RequestedLock {
 
     pub(super) async fn put(&self, blobs: &BlobRepository) -> Result<BlobHash, SoftwareFailure> {
         let lock = serde_json::from_slice(&self.lock.encode()).map_err(SoftwareFailure::of_device)?;
-        let (lock, further_lock) = if self.lock.further.is_empty() { (Some(lock), None) } else { (None, Some(lock)) };
+        let too_old = to_raw_value("this device needs a newer rc-node").map_err(SoftwareFailure::of_device)?;
+        let (lock, further_lock) = if self.lock.further.is_empty() { (lock, None) } else { (too_old, Some(lock)) };
         let bytes = serde_json::to_vec(&LockBlob {
             with: self.with.clone(),
             lock,

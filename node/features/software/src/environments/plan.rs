@@ -81,7 +81,7 @@ impl OwnSoftware {
         self.names
             .iter()
             .cloned()
-            .chain(self.is_system_offered.then(|| SYSTEM_PACKAGES_PERMISSION.to_owned()))
+            .chain((self.is_system_offered && !self.has_conda).then(|| SYSTEM_PACKAGES_PERMISSION.to_owned()))
             .collect()
     }
 

@@ -98,13 +98,19 @@ impl<'a, 'b> AptLists<'a, 'b> {
         let preferred =
             |spec: &String| Some(format!("{spec}={}", lock.further.preferred.get(&format!("{APT}{spec}"))?));
         let mut chosen = Vec::from_iter(specs.iter().map(|spec| preferred(spec).unwrap_or_else(|| spec.clone())));
-        let mut all = match self.needed(&BASE, &chosen).await {
+        let solved = match self.needed(&BASE, &chosen).await {
             Err(SoftwareError::Unsolvable(_)) if chosen != specs => {
                 chosen = specs.to_vec();
-                self.needed(&BASE, &chosen).await?
+                self.needed(&BASE, &chosen).await
             }
-            other => other?,
+            other => other,
         };
+        let mut all = solved.map_err(|error| match error {
+            SoftwareError::Unsolvable(why) if complaints.contains("Failed to fetch") => {
+                SoftwareError::Unsolvable(format!("{why}, but some of apt's sources have not answered"))
+            }
+            other => other,
+        })?;
         // gcc only recommends the files without which it compiles no program.
         let has = |name: &str| all.iter().any(|package| package.name == name);
         if has("gcc") && !has("libc6-dev") {

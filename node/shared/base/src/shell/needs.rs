@@ -51,13 +51,13 @@ impl ShellNeeds {
     /// The programs that the command expects on every device, and [`SHARED_TMP`] if it names a path there.
     pub fn programs(&self) -> impl Iterator<Item = &str> {
         let expected = self.programs.difference(&self.optional).map(String::as_str);
-        expected.filter(|name| !BUILT_IN.split(' ').any(|built_in| built_in == *name))
+        expected.filter(|name| !is_built_in(name))
     }
 
     /// The programs without which the command cannot work, and the paths of such scripts.
     pub fn certain(&self) -> impl Iterator<Item = &str> {
         let certain = self.certain.difference(&self.optional).map(String::as_str);
-        certain.filter(|name| name.contains('/') || self.programs().any(|program| program == *name))
+        certain.filter(|name| name.contains('/') || self.programs.contains(*name) && !is_built_in(name))
     }
 
     fn add_line(&mut self, text: &str, depth: usize, is_certain: bool) {
@@ -67,12 +67,13 @@ impl ShellNeeds {
 
         let line = ShellLine::plain(text);
         let (mut commands, mut values) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
-        let (mut open_blocks, mut conditional) = (0_usize, BTreeSet::new());
+        let (mut open_blocks, mut conditional) = (Vec::new(), BTreeSet::new());
         for word in &line.words {
             match word.text().filter(|_| word.role != WordRole::Argument) {
-                Some("if" | "case" | "{") => open_blocks += 1,
-                Some("fi" | "esac" | "}") => open_blocks = open_blocks.saturating_sub(1),
-                _ => conditional.extend((open_blocks > 0).then_some(word.command)),
+                Some("if" | "case" | "{" | "while" | "until") => open_blocks.push(true),
+                Some("for") => open_blocks.push(open_blocks.last() == Some(&true)),
+                Some("fi" | "esac" | "}" | "done") => _ = open_blocks.pop(),
+                _ => conditional.extend((open_blocks.last() == Some(&true)).then_some(word.command)),
             }
             let start = if let [WordPiece::Text(text), ..] = &word.pieces[..] { text.as_str() } else { "" };
             let value = start.rsplit('=').next().unwrap_or_default();
@@ -87,9 +88,9 @@ impl ShellNeeds {
         if commands.values().any(|words| words[0].is_empty()) {
             values.into_iter().for_each(|value| self.add_program(value));
         }
-        let tested = Vec::from_iter(text.lines().filter(|line| line.contains("||") || line.contains("] &&")));
+        let tested = tested_words(text);
         for (command, words) in &commands {
-            let is_tested = conditional.contains(command) || tested.iter().any(|line| line.contains(words[0]));
+            let is_tested = conditional.contains(command) || tested.contains(words[0]);
             self.add_command(words, depth, is_certain && !is_tested);
         }
     }
@@ -139,6 +140,17 @@ impl ShellNeeds {
     }
 }
 
+fn is_built_in(name: &str) -> bool {
+    BUILT_IN.split(' ').any(|built_in| built_in == name)
+}
+
+/// The words of the lines in which the success of one command decides about another.
+fn tested_words(text: &str) -> BTreeSet<&str> {
+    let has_test = |line: &str| line.split([' ', ';']).any(|word| ["[", "[[", "test", "grep", "cmp"].contains(&word));
+    let lines = text.lines().filter(|line| line.contains("||") || line.contains("&&") && has_test(line));
+    lines.flat_map(|line| line.split(|c: char| c.is_whitespace() || ";&|()'\"`".contains(c))).collect()
+}
+
 /// Whether a word could be found in the `PATH`, or is a path in one of its usual directories.
 pub fn is_program_name(word: &str) -> bool {
     let word = ["/bin/", "/usr/bin/", "/usr/local/bin/"].iter().find_map(|dir| word.strip_prefix(dir)).unwrap_or(word);
@@ -165,6 +177,7 @@ mod tests {
             ("a x | b && timeout 5 env X=1 c d", "a b c sh"),
             ("a || b\nif c; then d; fi; e\n[ -f x ] && g", "e sh"),
             ("f() { a; }; case $1 in x) b;; esac; sh s.sh; find . -name code", "./s.sh find sh"),
+            ("test -f x && a\nwhile b; do for x in 1; do c; done; d; done; e", "e sh"),
             ("command -v a && a; for x in 1; do b; done", "b sh"),
         ] {
             let needs = ShellNeeds::of(&["sh", "-c", line].map(String::from));

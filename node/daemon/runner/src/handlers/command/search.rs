@@ -180,7 +180,7 @@ fn link_target(inputs: &WorkDirSnapshot, path: &Path) -> io::Result<BytePath> {
     let dirs = &inputs.dirs;
     let mut target = dirs.work.join(path).read_link()?;
     if let Some(original) = inputs.original_target(&target) {
-        return Ok(bytes_of(original));
+        return Ok(bytes_of(&original));
     }
     if let Some(alias) = &inputs.alias
         && let Ok(below) = target.strip_prefix(&alias.path)

@@ -146,7 +146,8 @@ impl WorkDirSnapshot {
     }
 
     /// The target on the user's device, if a link with this target is a moved or copied one of the folder's.
-    pub(in super::super) fn original_target(&self, target: &Path) -> Option<&Path> {
-        self.links.iter().find(|link| link.target == target && link.original != target).map(|link| &*link.original)
+    pub(in super::super) fn original_target(&self, target: &Path) -> Option<PathBuf> {
+        let mut changed = self.links.iter().filter(|link| link.original != link.target);
+        changed.find_map(|link| Some(link.original.iter().chain(target.strip_prefix(&link.target).ok()?).collect()))
     }
 }
