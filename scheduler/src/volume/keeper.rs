@@ -309,7 +309,7 @@ impl VolumeKeeper {
             here.reachable(note.home).filter(|home| home.device != me && home.condition != DeviceCondition::Failing);
         let wait_ms = match (self.wish, state.ledger.settings.failover_ms) {
             (Some(VolumeWish::TakeOver), _) => 0,
-            (_, Some(failover_ms)) if home.is_none() => {
+            (_, Some(failover_ms)) if home.is_none() && !state.is_away_from(note.home, here) => {
                 takeover_turn(state, here).map_or(NOT_YET, |turn| failover_ms + turn * TURN_MS)
             }
             _ => return,

@@ -33,6 +33,11 @@ impl VolumeState {
         (has_rival(&facts.used_without), has_rival(&facts.stayed_without))
     }
 
+    /// Whether this device hears no other one, in another network than that in which it last heard the home (rule 35d).
+    pub(super) fn is_away_from(&self, home: DeviceId, here: &VolumeSituation) -> bool {
+        here.online().next().is_none() && self.networks.get(&home).is_some_and(|known| *known != here.network)
+    }
+
     /// Whether [`Self::note_use`] would change anything.
     #[must_use]
     pub fn is_use_news(&self, here: &VolumeSituation) -> bool {

@@ -68,7 +68,7 @@ mutations! {
         "volume/state.rs": "self.ledger.revives(rival, own)" => "!MUTANT && self.ledger.revives(rival, own)";
     }
 
-    "a volume yields to an old copy because of what was set aside" breaks "35e" in Volume("volume-year") => {
+    "a volume yields to an old copy because of what was set aside" breaks "35e" in Volume("volume-old-copy-returns") => {
         "volume/ledger.rs": "it.kept_up_to.unwrap_or(0)" => "it.kept_up_to.unwrap_or(0) * u64::from(!MUTANT)";
     }
 
@@ -82,6 +82,10 @@ mutations! {
 
     "a directory of a volume that comes back is ignored" breaks "35h" in Volume("volume-mounted-late") => {
         "volume/state.rs": "gone.filter(|it| it.is_dirty)" => "gone.filter(|it| it.is_dirty && !MUTANT)";
+    }
+
+    "a device that is away takes a volume over" breaks "35d" in Volume("volume-glance-on-the-train") => {
+        "volume/split.rs": "here.online().next().is_none() &&" => "!MUTANT && here.online().next().is_none() &&";
     }
 
     "a copy of a volume that nobody has used wins" breaks "35i" in Volume("volume-used-at-home") => {

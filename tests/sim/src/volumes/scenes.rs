@@ -64,15 +64,18 @@ pub(crate) struct VolumeScript {
 
 type DrawScene = fn(&mut VolumeScript, &mut SimRng);
 
-const SCENES: [(&str, DrawScene); 16] = [
+const SCENES: [(&str, DrawScene); 19] = [
     ("volume-moves", moves),
     ("volume-failover", failover),
     ("volume-commuting-laptop", commuting_laptop),
+    ("volume-quiet-commute", quiet_commute),
+    ("volume-glance-on-the-train", glance_on_the_train),
     ("volume-home-goes-away", home_goes_away),
     ("volume-cut-off-unawares", cut_off_unawares),
     ("volume-stale-device-boots-first", stale_device_boots_first),
     ("volume-old-home-boots-first", old_home_boots_first),
     ("volume-two-takeovers", two_takeovers),
+    ("volume-old-copy-returns", old_copy_returns),
     ("volume-forced", forced),
     ("volume-old-backup", old_backup),
     ("volume-mounted-late", mounted_late),
@@ -155,6 +158,28 @@ fn commuting_laptop(script: &mut VolumeScript, rng: &mut SimRng) {
     }
 }
 
+/// The last device spends three days in other networks, and may restart there. No write of any device is set aside, so its
+/// user has no alarm to clear.
+fn quiet_commute(script: &mut VolumeScript, rng: &mut SimRng) {
+    let laptop = script.devices - 1;
+    script.stayed = (0..script.devices, 0);
+    for day in 0..3 {
+        let at = 100 + day * 400 + rng.between(0, 20);
+        script.at(at, [Side(laptop, 1), Network(laptop, 1)]);
+        script.at(at + 100, [rng.pick(&[Off(laptop), Sleep(laptop), Network(laptop, 2)])]);
+        script.at(at + 110, [On(laptop)]);
+        script.at(at + 250, [Network(laptop, 0)]);
+        script.at(at + 250 + rng.between(0, 20), [Side(laptop, 0)]);
+    }
+}
+
+/// The same, and the only client of the service is on that device.
+fn glance_on_the_train(script: &mut VolumeScript, rng: &mut SimRng) {
+    quiet_commute(script, rng);
+    let laptop = script.devices - 1;
+    (script.has_tasks, script.clients, script.stayed) = (false, laptop..script.devices, (0..laptop, 0));
+}
+
 /// The home is the laptop. It is cut off or asleep, and the others go on; one of them may be off at first, or
 /// restart just before the laptop returns. Of two devices, only its network tells that it is the one that has left.
 fn home_goes_away(script: &mut VolumeScript, rng: &mut SimRng) {
@@ -228,6 +253,18 @@ fn two_takeovers(script: &mut VolumeScript, rng: &mut SimRng) {
         script.at(second, [MoveTo(device)]);
     }
     script.at(420, [Side(3, 0), Side(4, 0)]);
+}
+
+/// The last device is cut off, and takes over. Before it returns, the others lose their home, and set its last writes aside.
+fn old_copy_returns(script: &mut VolumeScript, rng: &mut SimRng) {
+    (script.devices, script.has_tasks, script.stayed) = (5, false, (1..4, 0));
+    script.at(50, [MoveTo(4)]);
+    script.at(70, [MoveTo(0), Off(2), Off(3)]);
+    script.at(170, [On(2), On(3)]);
+    script.at(220, [Side(4, 1)]);
+    script.at(350 + rng.between(0, 20), [Off(0)]);
+    script.at(500, [On(0)]);
+    script.at(650, [Side(4, 0)]);
 }
 
 /// The home is cut off with other devices, and moves the volume among them. A user forces a takeover on the last device.
