@@ -94,7 +94,8 @@ fn origin(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, St
     if let Some(origin) = python::of_environment(path, real)? {
         return Ok(origin);
     }
-    let packaged = conda::origin(real).or_else(|| debian::origin(path)).or_else(|| of_npm(real));
+    // Other vendors pack npm into their `nodejs`, and Debian's package of that name lacks it.
+    let packaged = conda::origin(real).or_else(|| of_npm(real)).or_else(|| debian::origin(path));
     packaged.or_else(|| of_homebrew(real)).or_else(|| of_rustup(path)).map_or_else(|| of_file(path, sent), Ok)
 }
 
