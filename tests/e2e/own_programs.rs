@@ -37,6 +37,8 @@ fn a_program_that_nothing_owns_travels_as_a_file() {
     says(place, &format!("{for_arm}; ! rc-node exec --with local:upend -- upend"), "is built for linux-arm, not");
     let other_shell = "sed -i 's,/bin/sh,/usr/bin/env nosh,' ../bin/sitegen";
     says(place, &format!("{other_shell}; ! rc-node exec --with local:sitegen -- sitegen"), "the device lacks nosh");
+    let said = says(place, "! rc-node exec --only-device barn --with local:sitegen -- sitegen", "lacks nosh");
+    assert!(!said.contains("now, with"), "{said}");
     says(place, "! rc-node exec --with local:absent -- true", "this shell has no such program");
 }
 

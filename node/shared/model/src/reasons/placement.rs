@@ -40,8 +40,10 @@ impl CodedReason {
         for (unmet, remedy) in row.unmet.iter().zip(&row.remedies) {
             match (remedy, unmet) {
                 (PlacementRemedy::At(_) | PlacementRemedy::Never, _) => {}
-                // The device's own words name the remedy.
-                _ if SoftwareNote::of(unmet).is_some_and(|note| note.has_given_up()) => {}
+                // The device's own words name the remedy, but the other remedies must not seem to be enough.
+                _ if SoftwareNote::of(unmet).is_some_and(|note| note.has_given_up()) => {
+                    waits.extend((row.unmet.len() > 1).then_some(ReasonKind::WhenInstalled));
+                }
                 (PlacementRemedy::When(_), _) => waits.push(awaited(unmet)),
                 (PlacementRemedy::Ask(flag), _) => others.push(match unmet.flag_change(row.device, &row.name) {
                     Some(FlagChange::Without(flag)) => ReasonKind::WithoutFlag { flag },
