@@ -75,3 +75,16 @@ fn a_job_in_a_folder_survives_killed_programs_a_pulled_link_and_a_full_disk() {
     assert_eq!(laptop.run("cd p; for f in done/*; do cat table $f | cksum; done"), laptop.run("cat expected"));
     assert_eq!(laptop.run("ls p/in; sort p/log"), laptop.run("echo 0; seq 11 26"));
 }
+
+#[test]
+#[ignore = "needs root and the tools of a LAN"]
+fn a_program_travels_if_the_chosen_devices_lack_it() {
+    let mut lan = Lan::new(2, Family::Both);
+    lan.start_cluster(|_| ["--allow", "command,software"].map(String::from).into());
+    lan.hosts[0].run_as_root("cp /usr/bin/echo /usr/local/bin/report");
+    let [own, other, ..] = crate::lan::NAMES;
+    for flag in [format!("--only-device {other}"), format!("--exclude-device {own}"), String::new()] {
+        let said = lan.hosts[0].run(&format!("mkdir -p p; cd p; rc-node exec --here {flag} -- report 2>&1"));
+        assert_eq!(said.contains("local:report is added"), !flag.is_empty(), "{said}");
+    }
+}

@@ -7,13 +7,13 @@ use async_trait::async_trait;
 use rc_node_base::boxed;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::side_protocol::StreamKind;
-use rc_node_model::api::{DeviceNames, DeviceState, InvalidRequest, OpenAttempt, WorkDirView};
+use rc_node_model::api::{DeviceNames, DeviceState, InvalidRequest, OpenAttempt, WorkDirView, matching};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::compat;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::removal::files_removed;
 use rc_node_model::reports::{AttemptReport, DriverError, PeerReport, TaskReport};
-use rc_node_model::routes::WorkDirQuery;
+use rc_node_model::routes::{ProgramSearch, WorkDirQuery};
 use rc_node_terminal::{TaskLocator, TaskPlace, TerminalHub};
 use rc_node_workdirs::{KeptDirs, WorkDirContent, WorkDirPart, WorkDirRefusal, WorkDirRequest};
 use rc_scheduler::{DeviceId, ErrorClass, Status, TaskId};
@@ -108,14 +108,19 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// The programs among these that no online device can start.
     #[doc(hidden)]
-    pub async fn missing_programs(&self, names: Vec<String>) -> Result<Vec<String>, ApiProblem> {
+    pub async fn missing_programs(&self, search: ProgramSearch) -> Result<Vec<String>, ApiProblem> {
         let node = self.real_node()?;
         let runs_commands = |peer: &PeerReport| {
             let has = peer.record.as_ref().map(|record| &record.capacity.task_types);
             (peer.me || DeviceState::answers(peer.state)) && has.is_none_or(|it| it.contains(CommandPayload::TASK_TYPE))
         };
-        let devices = Vec::from_iter(node.peers().await?.into_iter().filter(runs_commands).map(|peer| peer.id));
-        Ok(node.commands().programs.missing_on(&devices, names).await)
+        let peers = node.peers().await?;
+        let all = Vec::from_iter(peers.iter().map(|peer| (peer.id, peer.name())));
+        let has = |list: &[String], id: &DeviceId| list.iter().any(|text| matching(&all, text).contains(id));
+        let mut devices = Vec::from_iter(peers.iter().filter(|peer| runs_commands(peer)).map(|peer| peer.id));
+        devices.retain(|id| search.only_devices.is_empty() || has(&search.only_devices, id));
+        devices.retain(|id| !has(&search.exclude_devices, id));
+        Ok(node.commands().programs.missing_on(&devices, search.names).await)
     }
 
     /// Lets kept work directories give way to new data of so many bytes.

@@ -23,7 +23,9 @@ pub(super) async fn expand_flags(
     place: Option<&NodePaths>,
     is_scheduled: bool,
 ) -> Result<&'static [&'static str], CliError> {
-    let needs_gpu = super::name_lists::task_flags(verb).is_some_and(|task| task.requirements.has_gpu_flag());
+    let required = super::name_lists::task_flags(verb).map(|task| &task.requirements);
+    let needs_gpu = required.is_some_and(|it| it.has_gpu_flag());
+    let devices = required.map(|it| (it.only_devices.clone(), it.exclude_devices.clone())).unwrap_or_default();
     let has_only_flags = matches!(verb, CliVerb::Exec(_) | CliVerb::Map(_));
     // The other verbs that store work look at their whole requests.
     let runs_later = match verb {
@@ -71,7 +73,8 @@ pub(super) async fn expand_flags(
     flags.secrets.extend(flags.data.iter().filter_map(|word| url_secret(word.to_str()?)).map(str::to_owned));
     flags.needs_gpu = needs_gpu;
 
-    let programs = NamedPrograms::of(&argv, &flags.env);
+    let mut programs = NamedPrograms::of(&argv, &flags.env);
+    (programs.devices.only_devices, programs.devices.exclude_devices) = devices;
     programs.expand(flags, place)?;
     if let Some(place) = place {
         programs.add_missing(flags, place).await;

@@ -10,7 +10,7 @@ use rc_node_base::further_packages::{APT, LOCAL};
 use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_base::shell::programs::is_listed_name;
 use rc_node_client::software_lists::{find_program, is_in_every_system};
-use rc_node_model::routes::MISSING_PROGRAMS;
+use rc_node_model::routes::{MISSING_PROGRAMS, ProgramSearch};
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -27,6 +27,8 @@ pub(crate) struct NamedPrograms {
     all: BTreeSet<String>,
     /// The programs without which it cannot work.
     certain: BTreeSet<String>,
+    /// The devices that count, without names of programs.
+    pub(crate) devices: ProgramSearch,
 }
 
 impl NamedPrograms {
@@ -48,7 +50,7 @@ impl NamedPrograms {
         }
         let plain = |name: &str| is_listed_name(name).then(|| name.to_owned());
         let certain = needs.certain().filter(|_| !has_own_path).filter_map(plain).collect();
-        Self { all: needs.programs().filter_map(plain).collect(), certain }
+        Self { all: needs.programs().filter_map(plain).collect(), certain, ..Self::default() }
     }
 
     /// Expands `--with`. Debian's system hides the device's programs, so where `local:` has led to it, the other programs
@@ -84,14 +86,15 @@ impl NamedPrograms {
         let is_usual = own
             .iter()
             .all(|(_, path)| path.canonicalize().is_ok_and(|real| is_system_path(path) && is_system_path(&real)));
-        if is_usual && missing(&ApiClient::new(&place.socket), names()).await.is_empty() {
+        if is_usual && self.missing(&ApiClient::new(&place.socket), names()).await.is_empty() {
             return;
         }
         // The verb reports a node that does not start.
         let Ok(session) = NodeSession::daemon_or_embedded(place, CommandPermission::Needed).await else { return };
-        let with = Vec::from_iter(missing(&session.client, names()).await.iter().map(|name| [LOCAL, name].concat()));
+        let with =
+            Vec::from_iter(self.missing(&session.client, names()).await.iter().map(|name| [LOCAL, name].concat()));
         if !with.is_empty() {
-            tell(&[format!("no device can start what this shell can, so --with {} is added", with.join(" --with "))]);
+            tell(&[format!("the devices lack a program of this shell, so --with {} is added", with.join(" --with "))]);
             let mut added = CommandFlags { with, ..flags.clone() };
             let expanded = self.expand(&mut added, Some(place));
             match async {
@@ -126,7 +129,7 @@ impl NamedPrograms {
 
     /// Warns of the programs that no device can start, for a command without software that runs later.
     pub(crate) async fn warn_of_missing(&self, client: &ApiClient) {
-        for name in missing(client, self.certain.iter()).await {
+        for name in self.missing(client, self.certain.iter()).await {
             let advice = match find_program(&name) {
                 Some(_) => format!("add --with {LOCAL}{name}"),
                 None => "name its package with --with".to_owned(),
@@ -134,16 +137,17 @@ impl NamedPrograms {
             tell(&[format!("no device that is online can start `{name}`; {advice}")]);
         }
     }
-}
 
-/// An older node does not know the route.
-async fn missing(client: &ApiClient, names: impl Iterator<Item = &String>) -> Vec<String> {
-    let names = Vec::from_iter(names);
-    if names.is_empty() {
-        return Vec::new();
+    /// An older node does not know the route.
+    async fn missing(&self, client: &ApiClient, names: impl Iterator<Item = &String>) -> Vec<String> {
+        let mut search = self.devices.clone();
+        search.names.extend(names.cloned());
+        if search.names.is_empty() {
+            return Vec::new();
+        }
+        let call = MISSING_PROGRAMS.call().body(serde_json::to_vec(&search).unwrap_or_default());
+        client.another().call(call).await.unwrap_or_default()
     }
-    let call = MISSING_PROGRAMS.call().body(serde_json::to_vec(&names).unwrap_or_default());
-    client.another().call(call).await.unwrap_or_default()
 }
 
 /// [Warns](NamedPrograms::warn_of_missing) for the commands in any request that stores work.

@@ -17,7 +17,7 @@ routes! {
     /// Names the programs of the user's shell, so that devices notice a missing one. The answer is `false` if the node needs `names`.
     SHELL_PROGRAMS: Owner = PUT "/v1/shell-programs" (; ShellPrograms) -> bool;
     /// The programs among these that no online device can start without `with`. A device that does not answer may have any.
-    MISSING_PROGRAMS: Owner = POST "/v1/missing-programs" (; Vec<String>) -> Vec<String>;
+    MISSING_PROGRAMS: Owner = POST "/v1/missing-programs" (; ProgramSearch) -> Vec<String>;
 }
 
 /// The programs on the `PATH` of the user's shell.
@@ -29,6 +29,20 @@ pub struct ShellPrograms {
     pub version: String,
     /// The names, at most 20,000. Without them, the request asks whether the node has this version.
     pub names: Option<std::collections::BTreeSet<String>>,
+}
+
+/// The programs of a command, and the devices that it may use.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ProgramSearch {
+    /// The names of the programs.
+    pub names: Vec<String>,
+    /// As in the requirements of a task.
+    pub only_devices: Vec<String>,
+    /// As in the requirements of a task.
+    pub exclude_devices: Vec<String>,
 }
 
 /// The query of the routes for a work directory.
