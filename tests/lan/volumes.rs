@@ -287,3 +287,31 @@ fn a_power_cut_loses_no_completed_command() {
     lan.devices[0].start();
     assert_eq!(lan.hosts[0].run(&exec("cat rows new")), "monday\ntuesday\nstate");
 }
+
+#[test]
+#[ignore = "needs root and the tools of a LAN"]
+fn a_volume_follows_the_program_of_its_command() {
+    let mut lan = Lan::new(2, Family::Both);
+    lan.start_cluster(|_| SERVING.map(String::from).into());
+    lan.hosts[0].hide("tac");
+    lan.hosts[1].hide("rev");
+    let host = &lan.hosts[0];
+    let exec = |line: &str| host.run(&format!("rc-node exec --volume v:data -- {line}"));
+    let home = || host.run("rc-node volume ls | grep '^v '");
+    exec("sh -c 'seq 12 13 >data/rows'");
+    assert_eq!(["tac", "rev", "tac"].map(|it| exec(&format!("{it} data/rows"))), ["13\n12", "21\n31", "13\n12"]);
+    exec("sh -c 'if false; then rev; fi'");
+    assert!(home().contains(NAMES[1]), "{}", home());
+    host.run("rc-node serve add bot --volume v:data -- sh -ec 'rev data/rows; sleep 999'");
+    assert!(home().contains(NAMES[0]), "{}", home());
+
+    // One of the two is created on the wrong device.
+    for (program, expected) in [("tac", "12"), ("rev", "21")] {
+        let printed = host.run(&format!(
+            "mkdir {program}; cd {program}; echo 12 >a; echo '{program} a' >job.sh
+            rc-node schedule add {program} @yearly --here -- sh job.sh >&2
+            rc-node attach $(rc-node schedule run {program})"
+        ));
+        assert_eq!(printed, expected);
+    }
+}

@@ -7,16 +7,21 @@ use crate::steps::until;
 use crate::volume::{ActiveUser, ChangeOrigin, Volume};
 use rc_node_base::locks::locked;
 use rc_node_sandbox::{TaskProcesses, TaskUser};
+use rc_scheduler::DeviceId;
 use rc_scheduler::service::ReplicaId;
-use rc_scheduler::volume::{DeviceCondition, VolumePlan, VolumeState, VolumeStep, VolumeUser};
+use rc_scheduler::volume::{DeviceCondition, VolumePlan, VolumeState, VolumeStep, VolumeUser, VolumeWish};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
+use tokio::time::Instant;
 
 /// The time for which the end of a command waits for its snapshot and a copy of that.
 const COPY_PATIENCE: Duration = Duration::from_secs(45);
+/// A handover that fails starts the command anew, which must not ask for the next one at once.
+const MOVE_PAUSE: Duration = Duration::from_secs(120);
 
 /// The directory of a volume, for as long as a command has it.
 #[derive(Debug)]
@@ -30,6 +35,35 @@ pub struct VolumeLease {
 }
 
 impl VolumeRegistry {
+    /// Whether a user or a command has asked for the home that a volume has.
+    #[must_use]
+    pub fn has_chosen_home(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|volume| volume.data().state.ledger.note.as_ref().is_some_and(|it| !it.is_automatic))
+    }
+
+    /// Hands a volume over to the best of these devices that would do as a successor, and waits for the end of that.
+    pub async fn move_to_any(&self, name: &str, devices: &[DeviceId]) {
+        let Some(volume) = self.get(name) else { return };
+        until(&volume, |plan| plan.may_start).await;
+        let peers = volume.situation().peers;
+        let wish = {
+            let mut data = volume.data();
+            let working = peers.iter().filter(|peer| peer.condition == DeviceCondition::Working);
+            let able = working.filter(|peer| devices.contains(&peer.device) && data.state.suits(peer));
+            let best = able.min_by_key(|peer| (peer.is_full, peer.travels, Reverse(peer.score)));
+            let Some((best, term)) = best.zip(data.state.ledger.note.as_ref().map(|note| note.term)) else { return };
+            let has_failed = data.sent_away.is_some_and(|(sent, at)| sent == term && at.elapsed() < MOVE_PAUSE);
+            if has_failed || data.keeper.wish.is_some() {
+                return;
+            }
+            data.sent_away = Some((term, Instant::now()));
+            data.keeper.ask(VolumeWish::MoveTo(best.device));
+            data.keeper.wish
+        };
+        tracing::info!(volume = name, "a volume moves to a device with the programs of its command");
+        until(&volume, |_| volume.data().keeper.wish != wish).await;
+    }
+
     /// Waits until this device may give a volume to a command. `label` is the key of its replica, or the id of its task;
     /// `command` is a hash of its payload.
     ///

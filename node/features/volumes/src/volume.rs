@@ -67,6 +67,9 @@ pub(crate) struct VolumeData {
     /// The disk has all changes of its directory from before this time.
     #[cfg(unix)]
     pub(crate) synced_at: Option<std::time::SystemTime>,
+    /// The term in which a command has last asked for a move, and when.
+    #[cfg(unix)]
+    pub(crate) sent_away: Option<(u64, Instant)>,
     /// Why steps fail, and since when.
     pub(crate) problems: BTreeMap<StepKind, (String, Instant)>,
     pub(crate) restore_failure: Option<String>,

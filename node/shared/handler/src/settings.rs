@@ -67,6 +67,8 @@ pub struct RerunOptions {
     pub is_repeated: bool,
     /// Some other devices; the submitter's comes first.
     pub others: Vec<OtherDevice>,
+    /// Some other devices that could run the task if they had its volume.
+    pub other_homes: Vec<DeviceId>,
     /// For a command that may get placeholders: the device on which it was submitted.
     pub submitter: Option<DeviceId>,
     /// Identifies the task's job, or else the task.

@@ -26,7 +26,7 @@ pub use format::{ENTRIES_MAX, EntryKind, FileContent, StoredTree, TreeEntry, Tre
 pub use ignores::{CACHE_MARKS, FolderIgnores, is_cache, marks_itself};
 pub use listed::{FileList, ListedContents};
 pub use rc_node_base::file_details::BACKUP_DIR;
-pub use read::{BlobSource, TreeListing, find_entries, find_paths};
+pub use read::{BlobSource, TreeListing, find_entries, find_paths, read_small_files};
 pub use store::{BlobSink, UploadSource, bytes_hashed, store_file};
 pub use tar::{fuzz_tar, store_tar};
 pub use unpack::{LinkHook, UnpackOptions, unpack};

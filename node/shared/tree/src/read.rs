@@ -5,7 +5,7 @@ use crate::format::{INDEX_BYTES_MAX, SegmentIndex, TreeEntry, TreeRoot, path_ord
 use rc_scheduler::{BlobHash, BlobRef};
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
 /// The place from which blobs come.
@@ -117,6 +117,37 @@ pub async fn find_entries<S: BlobSource>(
     let (mut indexes, mut found) = (IndexSequence::new(&root), Vec::new());
     while let Some(index) = indexes.next(source).await? {
         found.extend(index.entries.into_iter().filter(|entry| is_wanted(&entry.path)));
+    }
+    Ok(found)
+}
+
+/// The contents of the first `count` wanted files among those that are packed and not empty.
+///
+/// # Errors
+/// The source fails, or the blobs are not a directory.
+pub async fn read_small_files<S: BlobSource>(
+    source: &S,
+    root: BlobHash,
+    is_wanted: impl Fn(&[u8]) -> bool,
+    count: usize,
+) -> Result<Vec<Vec<u8>>, TreeFailure<S::Error>> {
+    let root = TreeRoot::fetch(source, root).await?;
+    let (mut indexes, mut found) = (IndexSequence::new(&root), Vec::new());
+    while let Some(index) = indexes.next(source).await? {
+        let mut at = 0;
+        for entry in &index.entries {
+            let bytes = entry.packed_bytes();
+            if let Some(pack) = index.pack.filter(|_| bytes > 0 && found.len() < count && is_wanted(&entry.path)) {
+                let file = source.file(pack.hash).await.map_err(TreeFailure::Blobs)?;
+                let read = move || {
+                    let (mut pack, mut content) = (open_member(file.as_ref(), pack)?, Vec::new());
+                    pack.seek(SeekFrom::Start(at)).map_err(unread)?;
+                    pack.take(bytes).read_to_end(&mut content).map(|_| content).map_err(unread)
+                };
+                found.push(blocking(read).await?);
+            }
+            at += bytes;
+        }
     }
     Ok(found)
 }

@@ -12,7 +12,7 @@ use rc_node_model::task_types::checkpoint::names_file;
 use rc_node_model::task_types::volume::{reads_volume, short_hash};
 use rc_node_model::warm::affinity_key;
 use rc_scheduler::service::is_replica;
-use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission};
+use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission, without_volume};
 use rc_scheduler::{
     Capacity, DeviceId, DeviceRecord, Liveness, PlacementCandidate, RerunCause, SchedulerView, StartAttempt,
     TaskTraits, fits_soon,
@@ -51,8 +51,9 @@ fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) 
         let is_decline = |cause: RerunCause| cause.fault() == rc_scheduler::DeviceFault::Unable;
         failures().any(|(by, outcome)| by == device && outcome.cause().is_some_and(is_decline))
     };
+    let moved = volume_permission(spec).map(|_| without_volume(spec));
     let could_run = |other: &&DeviceRecord| {
-        fits_soon(spec, &PlacementCandidate::new(other))
+        fits_soon(moved.as_ref().unwrap_or(spec), &PlacementCandidate::new(other))
             && view.members().may_run(other.device)
             && !has_declined(other.device)
     };
@@ -62,6 +63,7 @@ fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) 
     let mut peers = Vec::from_iter(view.peers().filter(|peer| peer.liveness == Liveness::Online && !stays));
     peers.sort_by_key(|peer| Some(peer.device) != submitter);
     let others = peers.iter().filter_map(|peer| view.device(peer.device)).filter(could_run).take(OTHERS_MAX);
+    let (homes, others): (Vec<_>, Vec<_>) = others.partition(|_| moved.is_some());
 
     // The command has failed without its placeholder, too. On each further device, it would run twice for that.
     let has_had = |cause| failures().any(|(_, outcome)| outcome.cause() == Some(cause));
@@ -73,7 +75,8 @@ fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) 
         lacks_sandbox: !has.confines(),
         has_run_unsandboxed: record.is_some_and(|record| !view.were_failures_sandboxed(record)),
         is_repeated: failures().any(|(_, outcome)| outcome.cause() != Some(RerunCause::NotStarted)),
-        others: others.map(|other| OtherDevice { id: other.device, is_sandboxed: other.capacity.confines() }).collect(),
+        others: others.iter().map(|it| OtherDevice { id: it.device, is_sandboxed: it.capacity.confines() }).collect(),
+        other_homes: homes.iter().map(|it| it.device).collect(),
         submitter: submitter
             .filter(|_| spec.task_type == CommandPayload::TASK_TYPE && !is_replica(spec) && !is_hopeless),
         job: TaskTraits::in_job(spec, job_place(spec), false).job.unwrap_or_else(|| short_hash(&start.task.0)),

@@ -64,6 +64,8 @@ mod unsaved;
 #[cfg(unix)]
 mod volume;
 #[cfg(unix)]
+mod volume_move;
+#[cfg(unix)]
 mod warm;
 mod watch;
 mod workdir;
@@ -399,6 +401,11 @@ impl TaskHandler for CommandHandler {
         let mut state = None;
         let inputs = async { self.add_folder_state(returning, inputs?, &mut state).await }.await;
         let inputs = async { self.add_snapshot(&ctx, &payload, inputs?).await }.await;
+        #[cfg(unix)]
+        if let (Some(_), Ok(inputs)) = (&payload.volume, &inputs) {
+            let moved = self.move_volume_to_programs(&ctx, (&payload, &environment), (inputs, kept_folder.as_ref()));
+            ctx.cancel_token().run_until_cancelled(Box::pin(moved)).await;
+        }
         let inputs = async { self.add_volume(&ctx, (&payload, command), kept_folder, inputs?).await }.await;
         let volume = inputs.as_ref().ok().and_then(|inputs| inputs.volume.clone());
         let done = match inputs {

@@ -15,7 +15,7 @@ use super::trees::TaskBlobs;
 
 /// The folder as the user has sent it.
 pub(super) struct KeptFolder {
-    root: BlobHash,
+    pub(super) root: BlobHash,
     volume: String,
     other_inputs: Vec<PathBuf>,
 }

@@ -19,7 +19,7 @@ const NOT_FOUND_WORDS: [&str; 3] = ["not found", "No such file or directory", "e
 /// Longest script that is read, in bytes.
 const SCRIPT_BYTES_MAX: u64 = 256 * 1024;
 /// Most scripts that are read at once.
-const SCRIPTS_MAX: usize = 16;
+pub(super) const SCRIPTS_MAX: usize = 16;
 
 /// The advice about a program in the work directory: most likely it is there, but not its interpreter.
 const MISSING_HERE: &str = "the file is missing, or the program that its first line names; in a script that was saved on \

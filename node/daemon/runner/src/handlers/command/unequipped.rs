@@ -17,7 +17,7 @@ use super::{CommandHandler, EnvironmentGuard, missing, surroundings};
 use crate::programs::{ProgramPlaces, ProgramSurvey, useful_answers};
 
 /// Most scripts that start each other, one below the other.
-const DEPTH_MAX: usize = 4;
+pub(super) const DEPTH_MAX: usize = 4;
 
 impl CommandHandler {
     /// Lets commands go to devices with their programs. Call it after [`with_software`](Self::with_software).
@@ -38,6 +38,21 @@ impl CommandHandler {
         let ask = |device: DeviceId| async move { self.programs.found_on(device, names).await.first().map(|_| device) };
         let found = useful_answers(Vec::from_iter(devices.iter().copied().map(ask)), Option::is_some).await;
         devices.iter().copied().filter(|device| found.contains(&Some(*device))).collect()
+    }
+
+    /// The devices among these that have the `own` programs and more of the `names`, each with those that it has.
+    pub(super) async fn better_equipped<'a>(
+        &self,
+        devices: Vec<DeviceId>,
+        names: &[&'a str],
+        own: &[&'a str],
+    ) -> Vec<(DeviceId, Vec<&'a str>)> {
+        let ask = |device: DeviceId| async move {
+            let theirs = self.programs.found_on(device, names).await;
+            (theirs.len() > own.len() && own.iter().all(|name| theirs.contains(name))).then_some((device, theirs))
+        };
+        let answers = useful_answers(Vec::from_iter(devices.into_iter().map(ask)), Option::is_some).await;
+        answers.into_iter().flatten().collect()
     }
 
     /// Fails if another device has all of the command's programs that this one has, and more. So one device always remains.
@@ -72,14 +87,8 @@ impl CommandHandler {
             return Ok(());
         }
 
-        let (names, own) = (&names, &own);
-        let ask = |device: DeviceId| async move {
-            let theirs = self.programs.found_on(device, names).await;
-            (theirs.len() > own.len() && own.iter().all(|name| theirs.contains(name))).then_some((device, theirs))
-        };
-        let asked = useful_answers(Vec::from_iter(reruns.others.iter().map(|device| ask(device.id))), Option::is_some);
-        let answers = ctx.cancel_token().run_until_cancelled(asked).await.ok_or_else(TaskError::stopped)?;
-        let better = Vec::from_iter(answers.into_iter().flatten());
+        let asked = self.better_equipped(reruns.others.iter().map(|device| device.id).collect(), &names, &own);
+        let better = ctx.cancel_token().run_until_cancelled(asked).await.ok_or_else(TaskError::stopped)?;
 
         // It is no guess that the command needs a program if another command of its job has failed here for lack of it.
         let missed = self.placeholders.missed_by(reruns.job);
