@@ -319,7 +319,7 @@ fn what_is_not_found_leads_to_with() {
     }
     desk.write("v/pyvenv.cfg", "");
     desk.write("v/bin/python", "");
-    assert!(!desk.fails("exec -- v/bin/python", 127, "add --with @requirements.txt").contains("add --in"));
+    assert!(!desk.fails("exec -- v/bin/python", 127, "add --with local:python,").contains("add --in"));
 }
 
 #[test]
