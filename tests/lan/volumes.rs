@@ -299,6 +299,11 @@ fn a_volume_follows_the_program_of_its_command() {
     let exec = |line: &str| host.run(&format!("rc-node exec --volume v:data -- {line}"));
     let home = || host.run("rc-node volume ls | grep '^v '");
     exec("sh -c 'seq 12 13 >data/rows'");
+    let first = NAMES[usize::from(home().contains(NAMES[1]))];
+    for program in ["tac", "rev"] {
+        exec(&format!("sh -c 'if false; then {program}; fi'"));
+        assert!(home().contains(first), "{}", home());
+    }
     assert_eq!(["tac", "rev", "tac"].map(|it| exec(&format!("{it} data/rows"))), ["13\n12", "21\n31", "13\n12"]);
     exec("sh -c 'if false; then rev; fi'");
     assert!(home().contains(NAMES[1]), "{}", home());

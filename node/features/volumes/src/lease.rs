@@ -35,12 +35,6 @@ pub struct VolumeLease {
 }
 
 impl VolumeRegistry {
-    /// Whether a user or a command has asked for the home that a volume has.
-    #[must_use]
-    pub fn has_chosen_home(&self, name: &str) -> bool {
-        self.get(name).is_some_and(|volume| volume.data().state.ledger.note.as_ref().is_some_and(|it| !it.is_automatic))
-    }
-
     /// Hands a volume over to the best of these devices that would do as a successor, and waits for the end of that.
     pub async fn move_to_any(&self, name: &str, devices: &[DeviceId]) {
         let Some(volume) = self.get(name) else { return };
