@@ -111,7 +111,8 @@ fn alias_search(bytes: &[u8]) {
 
 fn blob_arrival(bytes: &[u8]) {
     let done = rc_node_store::blobs::fuzz_decode_arrival(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+    let also_done = rc_node_store::blobs::fuzz_decode_readers(&mut &bytes[..]).now_or_never();
+    assert!(done.is_some() && also_done.is_some(), "it waited for more input");
 }
 
 fn download_stream(bytes: &[u8]) {

@@ -73,6 +73,7 @@ mod packages;
 mod permissions;
 mod pipes;
 mod placement;
+mod private_folders;
 mod programs;
 mod projects;
 mod queue;

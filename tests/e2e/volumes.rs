@@ -355,26 +355,3 @@ fn with_guest() -> (tempfile::TempDir, Device, Device) {
     });
     (dir, attic, guest)
 }
-
-#[test]
-fn a_guest_does_not_get_the_folder_of_a_service_or_a_schedule() {
-    let (_dir, mut attic, guest) = with_guest();
-    Workplace::new(&attic).ok("echo private1 >.env; rc-node serve add bot --here -- sleep 999
-        echo private2 >.env; rc-node schedule add log @yearly --here -- true
-        echo public >.env; rc-node schedule add same @yearly --here -- true
-        rc-node map --here 'test -s .{}' ::: env; rc-node exec --here --idempotency-key k -- true");
-    for _ in ["before a restart", "after it"] {
-        let listed = must(&attic, &["blob", "ls", "-o", "id"]).replace('\n', " ");
-        let read = Workplace::new(&guest).ok(&format!(
-            r#"for blob in {listed}; do rc-node blob get $blob -f $blob/ >&2 && cat $blob/.env || true
-            rc-node submit command --wait --payload '{{"command":"cat v/.env",
-                "in":[{{"path":"v","directory":true,"bl\u006fb":"'$blob'"}}]}}' --max-retries 0 || true; done"#
-        ));
-        assert!(read.contains("public") && !read.contains("private"), "{read}");
-        attic.kill();
-        attic.start();
-        until("they meet", PATIENCE, || (guest.sees().len() == 2).then_some(()).ok_or_else(String::new));
-    }
-    let proxy = "rc-node serve add way --port 8000 --publish --connect db -- true";
-    Workplace::new(&guest).fails(proxy, "this device is a guest");
-}

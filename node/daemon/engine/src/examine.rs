@@ -45,7 +45,7 @@ impl CommandAccess {
     async fn open_work_dirs(&self, device: DeviceId) -> io::Result<Box<dyn PeerStream>> {
         if device == self.me {
             let (near, far) = tokio::io::duplex(64 * 1024);
-            boxed::spawn(rc_node_workdirs::serve(self.kept.clone(), Box::new(far)));
+            boxed::spawn(rc_node_workdirs::serve(self.kept.clone(), |_| async { true }, Box::new(far)));
             return Ok(Box::new(near));
         }
         let mut stream = self.network.open(device).await?;

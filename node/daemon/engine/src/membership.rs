@@ -157,6 +157,16 @@ impl MembershipRegistrar {
         inside.chain(all.view().waiting().map(|key| (id(key), (None, by(key))))).collect()
     }
 
+    /// Tells whether a device is neither a full member nor a worker; `None` unless the cluster is certified.
+    pub(crate) fn guest_test(&self) -> Option<rc_node_store::blobs::GuestTest> {
+        let all = self.statements().ok()?;
+        let roles = BTreeMap::from_iter(all.view().devices().map(|(key, rights)| (id(key), rights.into())));
+        if roles.is_empty() {
+            return None;
+        }
+        Some(Box::new(move |it| !matches!(roles.get(&it), Some(MembershipRole::Member | MembershipRole::Worker))))
+    }
+
     /// Certifies the cluster: from now on, only signed statements make members. Every member must be connected and
     /// agree; those in `without` are left out. Returns the recovery phrase, which is stored nowhere.
     ///

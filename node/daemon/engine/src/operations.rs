@@ -6,7 +6,7 @@ pub(crate) mod accept;
 pub(crate) mod concurrently;
 pub(crate) mod convert;
 pub(crate) mod earlier_releases;
-pub(crate) mod guest_caches;
+pub(crate) mod guests;
 mod hardware;
 mod inline_room;
 pub(crate) mod known_devices;

@@ -82,15 +82,21 @@ pub async fn ask(
 }
 
 /// Answers one request, whose first byte has been read.
-pub async fn serve(dirs: KeptDirs, mut stream: Box<dyn PeerStream>) {
+pub async fn serve<F: Future<Output = bool>>(
+    dirs: KeptDirs,
+    may_read: impl FnOnce(TaskId) -> F,
+    mut stream: Box<dyn PeerStream>,
+) {
     let served = async {
         let request: WorkDirRequest = within(PAUSE_MAX, FrameFormat::Short.read_json(&mut stream)).await?;
+        if dirs.has(request.task) && !may_read(request.task).await {
+            let refusal = WorkDirRefusal::Failed("it has the folder of another device, and this one is a guest".into());
+            return ANSWER.write(&mut stream, &serde_json::to_vec(&Err::<(), _>(refusal))?).await;
+        }
         #[cfg(unix)]
         if let Some(entry) = dirs.find(request.task) {
             return crate::answer::answer((dirs, entry), request, &mut stream).await;
         }
-        #[cfg(not(unix))]
-        drop((dirs, request));
         ANSWER.write(&mut stream, &serde_json::to_vec(&Err::<(), _>(WorkDirRefusal::NotKept))?).await
     };
     if let Err(error) = served.await {

@@ -62,10 +62,12 @@ pub enum StreamKind {
     Programs = 27,
     /// Asks for all programs of a device and of its user's shell.
     ProgramList = 28,
+    /// Asks whether a guest may read a blob.
+    BlobReaders = 29,
 }
 
 impl StreamKind {
-    const ALL: [Self; 22] = [
+    const ALL: [Self; 23] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -88,6 +90,7 @@ impl StreamKind {
         Self::Volumes,
         Self::Programs,
         Self::ProgramList,
+        Self::BlobReaders,
     ];
 
     /// The byte on the wire.
@@ -274,7 +277,7 @@ mod tests {
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
              13 Stores, 14 Downloads, 15 Arrival, 16 Software, 17 Checkpoints, 18 WorkDirs, \
              19 Terminal, 20 Notifications, 21 Secrets, 22 Forward, 25 Roster, 26 Volumes, 27 Programs, \
-             28 ProgramList"
+             28 ProgramList, 29 BlobReaders"
         );
     }
 

@@ -63,23 +63,32 @@ impl TaskContext {
     /// No reachable device has the blob, or there is no room for it: both retryable. A context without a node has no
     /// blobs.
     pub async fn blob(&self, hash: BlobHash) -> Result<PathBuf, TaskError> {
-        self.check_readable(hash)?;
+        self.check_readable(hash).await?;
         self.access()?.file(hash).await.map_err(failed)
     }
 
-    /// Refuses the snapshot of a volume, and the folder that fills one, to a guest. No guest's task has a volume.
+    /// Refuses the private blobs of others to the task of a guest.
     #[doc(hidden)]
-    pub fn check_readable(&self, hash: BlobHash) -> Result<(), TaskError> {
-        if self.settings().scope.is_for_guest
-            && self.settings().scope.volume.is_none()
-            && self.access()?.repository().is_some_and(|blobs| blobs.is_withheld(&hash))
-        {
-            let why = format!(
-                "{hash} is the folder or snapshot of a volume, and a guest may have asked for this task; use --volume"
-            );
+    pub async fn check_readable(&self, hash: BlobHash) -> Result<(), TaskError> {
+        let Some(blobs) = self.blobs().and_then(|blobs| blobs.repository()) else { return Ok(()) };
+        let scope = &self.settings().scope;
+
+        // Members before 0.5.0 do not mark the tasks that they submit for a guest. No such task has a volume.
+        if scope.is_for_guest && scope.volume.is_none() && blobs.is_withheld(&hash) {
+            let why =
+                format!("{hash} is the snapshot of a volume, and a guest may have asked for this task; use --volume");
             return Err(TaskError::new(ErrorClass::PermissionDenied, why));
         }
-        Ok(())
+
+        let Some(guest) = scope.guest else { return Ok(()) };
+        let (class, why) = match Box::pin(blobs.may_read_for(guest, hash)).await {
+            Ok(true) => return Ok(()),
+            Ok(false) => (ErrorClass::PermissionDenied, "it is a private file of another device".to_owned()),
+            Err(error) => {
+                (ErrorClass::NetworkError, format!("the members have not said whether it is private: {error}"))
+            }
+        };
+        Err(TaskError::new(class, format!("the task of a guest cannot read {hash}: {why}")))
     }
 
     /// Stores a blob of any length, in little memory, by reading `source` to its end. The blob is kept with the task

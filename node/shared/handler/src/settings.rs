@@ -18,6 +18,10 @@ pub struct AttemptSettings {
 pub struct AttemptScope {
     /// A guest may have asked for the task.
     pub is_for_guest: bool,
+    /// The guest that is known to have asked for it.
+    pub guest: Option<DeviceId>,
+    /// The cluster is certified, so guests may read the task, now or later.
+    pub may_have_guests: bool,
     /// It is a member's task that reads a volume which it does not have.
     pub may_read_volumes: bool,
     /// The volume that it may have.

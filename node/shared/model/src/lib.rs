@@ -16,6 +16,7 @@ pub mod event;
 pub mod explanation;
 pub mod flow;
 pub mod forecast;
+pub mod guest_mark;
 pub mod headers;
 pub mod health;
 pub mod inline_files;

@@ -46,7 +46,7 @@ pub use list::{LIST_MEMBERS_MAX, encode_list, read_list};
 pub use owed::OwedCopies;
 pub use rc_node_base::blobs::{ARRIVAL_BLOBS_MAX, BlobArrival, BlobError, BlobRow, BlobStats, BodyBlobs, StoreUsage};
 pub use reader::BlobReader;
-pub use refs::{TaskBlobs, TaskStage};
+pub use refs::{TaskBlobs, TaskParties, TaskStage};
 pub use repository::BlobRepository;
 pub use search::FetchError;
 pub use store::PinGuard;
@@ -54,6 +54,8 @@ pub use store::StoreLimits;
 pub use traffic::BlobTransfer;
 pub use tree::GROUP_BYTES;
 pub use wire::fuzz_decode;
+#[doc(hidden)]
+pub use withheld::{GuestTest, fuzz_decode_readers};
 
 use std::time::Duration;
 

@@ -208,11 +208,6 @@ impl LocalTree {
         self
     }
 
-    /// Gives it another hash than any walk of the same files has, by a date of its top that no directory has.
-    pub fn set_apart(&mut self) {
-        self.entries[0].modified_ns = Some(1_000_000_000_000_000_001);
-    }
-
     /// Has these files read whatever their dates say.
     pub fn read_again(&mut self, is_meant: impl Fn(&Path) -> bool) {
         for (entry, stamp) in self.entries.iter().zip(&mut self.stamps) {

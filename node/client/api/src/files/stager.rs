@@ -246,16 +246,6 @@ impl InputStager {
         }
     }
 
-    /// Gives the [listed](Self::list) folder a hash that no job over the same files has. Nodes withhold a kept folder
-    /// from guests by its hash, and from every command that a guest may have sent.
-    pub fn set_folder_apart(&mut self) {
-        for (_, staged) in self.inputs.iter_mut().filter(|((_, selection), _)| selection.is_folder()) {
-            if let Some(LocalSource::Directory(tree)) = staged.listed.as_deref_mut() {
-                tree.set_apart();
-            }
-        }
-    }
-
     /// Whether there is no input.
     pub fn is_empty(&self) -> bool {
         self.inputs.is_empty()

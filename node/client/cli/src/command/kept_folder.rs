@@ -137,7 +137,6 @@ pub(super) async fn upload(
     files.spec.ins.push(NamedInput { source, name: FETCHED_FILE.to_owned(), typed: None });
     files.stager.add(&files.spec)?;
     files.stager.list(paths)?;
-    files.stager.set_folder_apart();
     files.upload(paths).await?;
 
     let goes_on = match snapshots.iter().find(|snapshot| !snapshot.set_aside) {

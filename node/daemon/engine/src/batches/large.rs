@@ -21,6 +21,7 @@ use rc_node_base::clock;
 use rc_node_model::api::{BatchAccepted, BatchHead, InvalidRequest, TASKS_PER_REQUEST_MAX, TaskRequest, new_batch_id};
 use rc_node_model::catalog::BATCH_PART_KEPT_AS;
 use rc_node_model::conventions::blobs_read;
+use rc_node_model::guest_mark::mark_guest;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::DriverError;
 use rc_node_store::blobs::{BlobRepository, PinGuard};
@@ -95,6 +96,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
     pub(super) async fn add(&mut self, requests: Vec<TaskRequest>) -> Result<(), ApiProblem> {
         let (before, of) = (self.ids.len() + self.next.0.len(), self.of);
         let of = |error, index| of(error, before + index);
+        let guest = self.cluster.guest_of(None).await?;
         for (index, mut task) in
             convert_part(self.cluster, (requests, before), &mut self.locks, &of).await?.into_iter().enumerate()
         {
@@ -102,6 +104,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
                 let why = "cannot be set for a task of a batch this large; give the batch a key";
                 return Err(of(InvalidRequest::new("idempotency_key", why), index).into());
             }
+            guest.into_iter().for_each(|guest| mark_guest(&mut task.spec, guest));
             self.next.1 += stored_bytes(&task);
             self.next.0.push(task);
             if self.next.0.len() == TASKS_PER_REQUEST_MAX || self.next.1 >= PART_BYTES {

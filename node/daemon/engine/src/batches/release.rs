@@ -10,6 +10,7 @@ use crate::operations::accept::devices_up;
 use crate::operations::concurrently::each;
 use rc_node_base::blocking::compute;
 use rc_node_model::api::InvalidRequest;
+use rc_node_model::guest_mark::marked_guest;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
 use rc_scheduler::{BatchId, NewTask, Status, TaskId};
@@ -145,8 +146,13 @@ pub(super) async fn submit_part<N: NodeApi>(
         .ok_or_else(damaged)?;
     let packed = cluster.node().blobs().ok_or_else(damaged)?.load(blob, blob.bytes).await?;
     let mut tasks = compute(usize::MAX, || unpack(&packed)).ok_or_else(damaged)?;
-    if cluster.is_of_guest(Some(system_task)).await? {
-        crate::operations::guest_caches::refuse_caches(&tasks)?;
+    if let Some(guest) = cluster.guest_of(Some(system_task)).await? {
+        crate::operations::guests::refuse_caches(&tasks)?;
+        // Adding the mark would change the ids that later tasks wait for.
+        let is_marked = tasks.iter().all(|task| marked_guest(&task.spec) == Some(guest));
+        if !is_marked && !cluster.is_of_guest(None).await? {
+            return Err(InvalidRequest::new("batch", "waits for its guest, which is older than 0.5.0").into());
+        }
     }
 
     let known = statuses(cluster, part).await;

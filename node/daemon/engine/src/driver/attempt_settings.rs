@@ -6,11 +6,13 @@ use rc_node_model::capabilities::{
 };
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::{PURE_TASK_TYPES, keeps_files};
+use rc_node_model::guest_mark::marked_guest;
 use rc_node_model::task_data::{is_of_map, job_place};
 use rc_node_model::task_limits::SandboxOptions;
 use rc_node_model::task_types::checkpoint::names_file;
 use rc_node_model::task_types::volume::{reads_volume, short_hash};
 use rc_node_model::warm::affinity_key;
+use rc_node_store::blobs::TaskParties;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission, without_volume};
 use rc_scheduler::{
@@ -33,6 +35,8 @@ pub(super) fn of(
     }
     let scope = AttemptScope {
         is_for_guest: may_be_for_guest(start, view),
+        guest: guest(start, view),
+        may_have_guests: view.members().is_certified(),
         may_read_volumes: may_read_volumes(start, view),
         volume: granted_volume(start, view),
         caches: cache_scope(start, view),
@@ -135,6 +139,11 @@ fn has_guests(view: SchedulerView<'_>) -> bool {
 fn may_be_for_guest(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
     let is_passed_on = || start.spec.idempotency_key.is_some() || is_of_map(&start.spec);
     has_guests(view) && (is_passed_on() || acceptor(start, view).is_none_or(|device| !view.members().may_serve(device)))
+}
+
+fn guest(start: &StartAttempt, view: SchedulerView<'_>) -> Option<DeviceId> {
+    let record = view.record(start.task).filter(|_| view.members().is_certified())?;
+    TaskParties::of(record, marked_guest(&start.spec)).guest(|device| !view.members().may_serve(device))
 }
 
 fn checks_guests(view: SchedulerView<'_>, device: DeviceId) -> bool {

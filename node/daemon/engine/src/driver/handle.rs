@@ -83,6 +83,8 @@ impl NodeHandle {
             .checkpoints
             .on_trouble(cluster.clone().listener(subsystems.notify.notifier.clone(), subsystems.name.clone()));
         subsystems.checkpoints.set_cluster(Box::new(cluster));
+        let registrar = subsystems.registrar.clone();
+        subsystems.blobs.set_roles(move || registrar.guest_test());
         let (view, telemetry) = (driver.core.view(), &driver.telemetry);
         subsystems.blobs.set_driver(view.me(), move |tasks, device| weak.share(tasks, device));
         Self {

@@ -3,14 +3,15 @@
 
 use rc_node_base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
 use rc_node_base::text::mentions;
+use rc_node_model::capabilities::HERE_CAPABILITY;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::blobs_read;
+use rc_node_model::guest_mark::marked_guest;
 use rc_node_model::removal::{is_removed, removed_round};
-use rc_node_store::blobs::{BlobRepository, BodyBlobs, TaskBlobs, TaskStage};
-use rc_node_tree::kept::FILES_DIR;
+use rc_node_store::blobs::{BlobRepository, BodyBlobs, TaskBlobs, TaskParties, TaskStage};
 use rc_node_workdirs::KeptDirs;
+use rc_scheduler::catalog::ENTRY_TYPES;
 use rc_scheduler::{BlobHash, DeviceId, Fact, FactRecord, LeaseEnd, SchedulerView, TaskId, TaskSpec, wire};
-use serde_json::Value;
 
 /// Whether a fact may name a blob. Almost none does, and this is much faster than finding out.
 fn may_name_blobs(fact: &Fact) -> bool {
@@ -44,17 +45,15 @@ fn stage_of(record: &FactRecord) -> TaskStage {
 pub(crate) fn of_record(me: DeviceId, record: &FactRecord, spec: Option<&TaskSpec>) -> TaskBlobs {
     let submitted = spec.zip(record.resolve().submitted);
     let read = submitted.map(|(spec, submitted)| blobs_read(&spec.task_type, &submitted.payload)).unwrap_or_default();
-    let with_folder = submitted.filter(|(_, submitted)| mentions(&submitted.payload, FILES_DIR.as_bytes()));
-    let folder = with_folder.and_then(|(_, submitted)| kept_folder(&serde_json::from_slice(&submitted.payload).ok()?));
-    TaskBlobs::new(me, stage_of(record), record, spec, read).withholding(folder)
+    let is_private = submitted.is_some_and(|(spec, submitted)| has_folder(spec, &submitted.payload));
+    let parties = TaskParties::of(record, spec.and_then(marked_guest));
+    TaskBlobs::new(me, stage_of(record), record, spec, read).with_parties(parties, is_private)
 }
 
-/// The folder that fills the volume of a command, or of the service or schedule that has this command.
-fn kept_folder(json: &Value) -> Option<BlobHash> {
-    if json["here"].is_null() || !json["volume"].as_str()?.ends_with(FILES_DIR) {
-        return json.as_object()?.values().find_map(kept_folder);
-    }
-    json["in"].as_array()?.iter().find(|input| input["directory"] == true)?["blob"].as_str()?.parse().ok()
+/// Whether a task is a command with a folder, or the service or schedule that stores such a command.
+fn has_folder(spec: &TaskSpec, payload: &[u8]) -> bool {
+    spec.required_permissions.contains(HERE_CAPABILITY)
+        || (ENTRY_TYPES.contains(&spec.task_type.as_str()) && mentions(payload, b"\"here\":"))
 }
 
 /// The blobs of a task whose facts were read from the disk, if it has any.

@@ -54,8 +54,12 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
         Some(StreamKind::Membership) => membership::serve(subsystems.registrar, peer, stream).await,
         Some(StreamKind::Checkup) => subsystems.checkup.serve(peer, Box::new(stream)).await,
         Some(StreamKind::Arrival) => subsystems.blobs.serve_arrival(device, Box::new(stream)).await,
+        Some(StreamKind::BlobReaders) => subsystems.blobs.serve_readers(device, Box::new(stream)).await,
         Some(StreamKind::Software) => crate::software::serve(node, device, Box::new(stream)).await,
-        Some(StreamKind::WorkDirs) => rc_node_workdirs::serve(subsystems.commands.kept, Box::new(stream)).await,
+        Some(StreamKind::WorkDirs) => {
+            let may_read = |task| crate::operations::guests::may_read_work_dir(&node, device, task);
+            rc_node_workdirs::serve(subsystems.commands.kept, may_read, Box::new(stream)).await;
+        }
         Some(StreamKind::Terminal) => subsystems.commands.terminals.serve(Box::new(stream)).await,
         Some(StreamKind::Programs) => subsystems.commands.programs.serve(device, Box::new(stream)).await,
         Some(StreamKind::ProgramList) => {
@@ -75,8 +79,7 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
         Some(StreamKind::Blobs) | None => {
             let (reader, writer) = tokio::io::split(stream);
             let reader = Cursor::new([first]).chain(reader);
-            let is_guest = Box::new(move || !crate::software::peers::trust(&node)(device));
-            subsystems.blobs.serve_stream_of(device, is_guest, Box::new(tokio::io::join(reader, writer)));
+            subsystems.blobs.serve_stream(device, Box::new(tokio::io::join(reader, writer)));
         }
     }
 }

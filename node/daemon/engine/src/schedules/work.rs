@@ -4,7 +4,7 @@ use crate::batches::accept_batch;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;
-use crate::operations::guest_caches::refuse_caches;
+use crate::operations::guests::refuse_caches;
 use crate::operations::submit::SubmitOptions;
 use rc_node_base::clock;
 use rc_node_base::shell::values::ValueSource;
@@ -17,6 +17,7 @@ use rc_node_model::catalog::{ScheduleEntry, ScheduleRun};
 use rc_node_model::compat::{NodeRelease, RunDifference, difference_before_0_3};
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::flow::FlowFileError;
+use rc_node_model::guest_mark::GUEST_LABEL;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::secrets::ScheduleApprovals;
 use rc_scheduler::BlobRef;
@@ -209,13 +210,17 @@ pub(super) async fn submit<N: NodeApi>(
     work: &ScheduledWork,
     key: Option<&str>,
 ) -> Result<SubmittedRun, ApiProblem> {
-    if cluster.is_of_guest(Some(*stored_as)).await? {
+    let guest = cluster.guest_of(Some(*stored_as)).await?;
+    if guest.is_some() {
         let mut tasks = stored_requests(name, work, metadata.meaning())?.tasks;
         tasks.iter_mut().for_each(|task| task.each_device = None);
         refuse_caches(&convert(cluster, tasks, &|error, _| error).await?)?;
     }
 
     let RunRequests { mut tasks, head } = stored_requests(name, work, metadata.meaning())?;
+    for task in &mut tasks {
+        task.labels.extend(guest.map(|guest| (GUEST_LABEL.to_owned(), guest.to_string())));
+    }
     if let Some(head) = head {
         let options = SubmitOptions { key, is_scheduled: true, ..SubmitOptions::default() };
         let accepted = accept_batch(cluster, tasks, head, &options, &InvalidRequest::of_tasks).await?;

@@ -8,6 +8,7 @@ use crate::operations::ClusterOperations;
 use rc_node_base::boxed;
 use rc_node_model::api::DeviceNames;
 use rc_node_model::catalog::{CatalogKind, SCHEDULE_KEPT_AS, version_of};
+use rc_node_model::guest_mark::mark_guest;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{ServiceKind, ServiceSpec};
@@ -124,10 +125,12 @@ async fn start(cluster: &ClusterOperations<NodeHandle>, definition: TaskId, numb
     let stored = node.task(definition).await?;
     let (service, spec) = stored.spec.as_ref().and_then(ServiceSpec::of).ok_or(DriverError::NotFound)?;
     let id = ReplicaId { service: &service, revision: spec.revision, number };
-    let task = ServiceKind::read_payload(&stored.payload)?.task(id).ok_or(DriverError::NotFound)?;
+    let mut task = ServiceKind::read_payload(&stored.payload)?.task(id).ok_or(DriverError::NotFound)?;
     let has_volume = volume_permission(&task.spec).is_some() || reads_volume(&task.spec);
-    if has_volume && cluster.is_of_guest(Some(definition)).await? {
-        return Err(ApiProblem::volume_refused("a guest's service gets no volume".to_owned()));
+    match cluster.guest_of(Some(definition)).await? {
+        Some(_) if has_volume => return Err(ApiProblem::volume_refused("a guest's service gets no volume".to_owned())),
+        Some(guest) => mark_guest(&mut task.spec, guest),
+        None => {}
     }
     let task = node.submit_replica(task).await?;
     if node.task(task).await?.status.is_terminal() {

@@ -64,11 +64,8 @@ pub(super) async fn own(node: &NodeHandle) -> Result<SoftwarePeer, DriverError> 
 /// Whether a device may supply software. Locks and packs decide what the tasks of others run, so in a certified cluster
 /// they count only from devices that may store those tasks.
 pub(crate) fn trust(node: &NodeHandle) -> impl Fn(DeviceId) -> bool + use<> {
-    let roles = node.registrar().roles();
-    move |device| {
-        roles.is_empty()
-            || matches!(roles.get(&device), Some((Some(MembershipRole::Member | MembershipRole::Worker), _)))
-    }
+    let is_guest = node.registrar().guest_test();
+    move |device| is_guest.as_ref().is_none_or(|is_guest| !is_guest(device))
 }
 
 /// Whether a device may submit tasks, and so ask for versions to be chosen.

@@ -355,7 +355,9 @@ impl TaskHandler for CommandHandler {
             ctx.output(OutputStream::Stderr, notice.as_bytes());
         }
         // Data that is unpacked already is not read again.
-        payload.data.iter().filter_map(|data| data.blob).try_for_each(|blob| ctx.check_readable(blob))?;
+        for blob in payload.data.iter().filter_map(|data| data.blob) {
+            ctx.check_readable(blob).await?;
+        }
         if let Some(checkpoint) = &mut payload.checkpoint {
             checkpoint.is_file &= !ctx.settings().scope.has_old_checkpoint;
         }

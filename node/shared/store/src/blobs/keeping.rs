@@ -30,7 +30,6 @@ impl BlobRepository {
     /// Called when a record is about to change on disk: keeps its blobs as it needs them now, and fetches missing ones.
     #[doc(hidden)]
     pub fn refer(&self, task: TaskId, blobs: TaskBlobs) {
-        self.withhold_folders(blobs.withheld.as_deref().copied());
         let is_removed = blobs.is_removed();
         if self.inner().store.set_task(task, Some(blobs)) {
             self.inner().wake.notify_one();

@@ -42,8 +42,44 @@ pub struct TaskBlobs {
     pub(super) acceptor: Option<DeviceId>,
     pub(super) holder: Option<DeviceId>,
     pub(super) is_of_batch: bool,
-    /// The list among its blobs that guests must not read.
-    pub(super) withheld: Option<Box<BlobHash>>,
+    pub(super) parties: TaskParties,
+    /// Its blobs are kept from guests that are no party.
+    pub(super) is_private: bool,
+}
+
+/// The devices that have asked for a task, and those that may be running it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TaskParties {
+    acceptors: Box<[DeviceId]>,
+    /// The guest for which a member has submitted it.
+    pub(super) marked_guest: Option<DeviceId>,
+    pub(super) runners: Box<[DeviceId]>,
+}
+
+impl TaskParties {
+    /// The parties in a record.
+    #[must_use]
+    pub fn of(record: &FactRecord, marked_guest: Option<DeviceId>) -> Self {
+        let (mut acceptors, mut runners) = (Vec::new(), Vec::new());
+        let is_open = !record.resolve().is_reportable();
+        for fact in record.facts() {
+            match fact {
+                Fact::Submitted(submitted) => acceptors.push(submitted.by),
+                Fact::Leased(lease) if is_open && !runners.contains(&lease.to) => runners.push(lease.to),
+                _ => {}
+            }
+        }
+        Self { acceptors: acceptors.into(), marked_guest, runners: runners.into() }
+    }
+
+    /// The guest whose task it is. A member's task stays a member's if a guest submits it again under its key.
+    pub fn guest(&self, is_guest: impl Fn(DeviceId) -> bool) -> Option<DeviceId> {
+        if self.acceptors.iter().all(|device| is_guest(*device)) {
+            self.acceptors.first().copied()
+        } else {
+            self.marked_guest
+        }
+    }
 }
 
 impl TaskBlobs {
@@ -107,15 +143,16 @@ impl TaskBlobs {
             partner,
             acceptor,
             holder,
-            withheld: None,
+            parties: TaskParties::default(),
+            is_private: false,
             is_of_batch: spec.is_some_and(|spec| spec.batch.is_some()),
         }
     }
 
-    /// The same with a list that guests must not read.
+    /// The same with the facts that decide which guests may read them.
     #[must_use]
-    pub fn withholding(self, list: Option<BlobHash>) -> Self {
-        Self { withheld: list.map(Box::new), ..self }
+    pub fn with_parties(self, parties: TaskParties, is_private: bool) -> Self {
+        Self { parties, is_private, ..self }
     }
 
     /// Whether the task has no blobs.
@@ -142,7 +179,7 @@ impl TaskBlobs {
 #[derive(Debug, Default)]
 pub(super) struct BlobClaims {
     pub(super) bytes: u64,
-    tasks: BTreeSet<(ClaimKind, TaskId)>,
+    pub(super) tasks: BTreeSet<(ClaimKind, TaskId)>,
     /// The number of claims as an awaited result, and of those whose reader has the blob.
     pub(super) awaited: u32,
     pub(super) taken: u32,
@@ -238,7 +275,8 @@ impl TaskBlobs {
             acceptor: None,
             holder: None,
             is_of_batch: false,
-            withheld: None,
+            parties: TaskParties::default(),
+            is_private: false,
         }
     }
 }

@@ -26,7 +26,7 @@ use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{Notify, Semaphore, watch};
@@ -89,6 +89,7 @@ pub(super) struct BlobRepositoryInner {
     pub(super) background: BackgroundFetches,
     pub(super) removals: PendingRemovals,
     pub(super) withheld: Mutex<HashMap<String, HashSet<BlobHash>>>,
+    pub(super) roles: OnceLock<super::withheld::RoleSource>,
     pub(super) wake: Notify,
 }
 
@@ -120,7 +121,6 @@ impl BlobRepository {
         tasks: Vec<(TaskId, TaskBlobs)>,
     ) -> io::Result<Self> {
         let removed: Vec<_> = tasks.iter().filter(|(_, blobs)| blobs.is_removed()).map(|(task, _)| *task).collect();
-        let withheld = Vec::from_iter(tasks.iter().filter_map(|(_, blobs)| blobs.withheld.as_deref().copied()));
         let blobs = Self(Arc::new(BlobRepositoryInner {
             store: BlobStore::open(dir, limits, tasks)?,
             network,
@@ -144,9 +144,9 @@ impl BlobRepository {
             background: BackgroundFetches::default(),
             removals: PendingRemovals::default(),
             withheld: Mutex::default(),
+            roles: OnceLock::new(),
             wake: Notify::new(),
         }));
-        blobs.withhold_folders(withheld);
         blobs.remove_soon(removed);
         boxed::spawn(maintain(Arc::downgrade(&blobs.0)));
         Ok(blobs)
@@ -158,13 +158,7 @@ impl BlobRepository {
 
     /// Serves one stream in the background.
     pub fn serve_stream(&self, peer: DeviceId, stream: Box<dyn PeerStream>) {
-        self.serve_stream_of(peer, Box::new(|| false), stream);
-    }
-
-    /// The same for a peer that may be a guest.
-    #[doc(hidden)]
-    pub fn serve_stream_of(&self, peer: DeviceId, is_guest: serve::GuestTest, stream: Box<dyn PeerStream>) {
-        boxed::spawn(serve::serve(self.clone(), peer, is_guest, stream));
+        boxed::spawn(serve::serve(self.clone(), peer, stream));
     }
 
     pub(super) async fn blocking<T: Send + 'static>(

@@ -39,12 +39,9 @@ const SIGN_PAUSE: Duration = Duration::from_secs(2);
 /// Pause between two checks whether that group is still expected.
 const CHECK_PAUSE: Duration = Duration::from_millis(250);
 
-/// Tells whether a peer is a guest, which takes too long to ask for each blob.
-pub(super) type GuestTest = Box<dyn Fn() -> bool + Send>;
-
 /// Serves one stream to its end.
-pub(super) async fn serve(blobs: BlobRepository, peer: DeviceId, is_guest: GuestTest, mut stream: Box<dyn PeerStream>) {
-    if let Err(error) = answer(&blobs, peer, is_guest, &mut stream).await {
+pub(super) async fn serve(blobs: BlobRepository, peer: DeviceId, mut stream: Box<dyn PeerStream>) {
+    if let Err(error) = answer(&blobs, peer, &mut stream).await {
         tracing::debug!(%peer, %error, "a blob exchange failed");
     }
 }
@@ -53,17 +50,13 @@ pub(super) async fn in_time<T>(limit: Duration, what: impl Future<Output = io::R
     timeout(limit, what).await.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut)))
 }
 
-async fn answer(
-    blobs: &BlobRepository,
-    peer: DeviceId,
-    is_guest: GuestTest,
-    stream: &mut Box<dyn PeerStream>,
-) -> io::Result<()> {
+async fn answer(blobs: &BlobRepository, peer: DeviceId, stream: &mut Box<dyn PeerStream>) -> io::Result<()> {
     match in_time(ASK_TIME_MAX, wire::read_request(stream)).await? {
-        BlobWireRequest::Get { hash, .. } if blobs.is_withheld(&hash) && is_guest() => {
-            send(blobs, peer, stream, &GetAnswer::Absent.encode(), &[]).await
-        }
-        BlobWireRequest::Get { hash, terms } => send_blob(blobs, peer, stream, hash, terms).await,
+        BlobWireRequest::Get { hash, terms } => match blobs.may_fetch(peer, hash).await {
+            Ok(true) => send_blob(blobs, peer, stream, hash, terms).await,
+            Ok(false) => send(blobs, peer, stream, &GetAnswer::Absent.encode(), &[]).await,
+            Err(_) => send(blobs, peer, stream, &GetAnswer::Busy.encode(), &[]).await,
+        },
         BlobWireRequest::Survey { count } => in_time(ASK_TIME_MAX, blobs.answer_survey(stream, count)).await,
         BlobWireRequest::HoldAll { bytes } => {
             let wanted = in_time(ASK_TIME_MAX, super::copies::read_blobs(stream, bytes)).await?;

@@ -1,12 +1,76 @@
-//! Knows the lists that guests must not read. A list is the only way to the hashes of its members, so the members need no
-//! protection, and may be the files of tasks as well.
+//! Keeps private blobs from guests: the snapshots of volumes, and the inputs and results of commands with a folder.
+//!
+//! Guests can read every task, and so know the hashes. The device that has a blob need not have the task, so it asks the
+//! other members what their tasks say about the blob.
 
 use super::repository::BlobRepository;
+use futures_util::future::join_all;
 use rc_node_base::locks::locked;
-use rc_scheduler::BlobHash;
+use rc_node_base::network::PeerStream;
+use rc_node_base::side_protocol::{ExchangeError, JsonProtocol, StreamKind};
+use rc_scheduler::{BlobHash, DeviceId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::io::{self, Read};
+use std::time::Duration;
+
+const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::BlobReaders, Duration::from_secs(10));
+/// The part of a blob that a proof covers, so that a phone makes one in time.
+const PROOF_BYTES_MAX: u64 = 4 << 20;
+
+/// Tells whether a device is a guest.
+pub type GuestTest = Box<dyn Fn(DeviceId) -> bool + Send + Sync>;
+/// Makes a [`GuestTest`] from the current roles; `None` in a cluster without roles.
+pub(super) type RoleSource = Box<dyn Fn() -> Option<GuestTest> + Send + Sync>;
+
+/// The tie of a blob to a task. An `author` is a guest, or `None` for the members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum BlobTie {
+    /// It is private to this author.
+    Private { author: Option<DeviceId> },
+    /// A task of this guest has made it.
+    MadeFor { guest: DeviceId },
+    /// This guest needs it to run a task.
+    NeededBy { runner: DeviceId, author: Option<DeviceId> },
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum ReaderQuestion {
+    Ties(BlobHash),
+    Proof(BlobHash),
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct ReaderAnswer {
+    ties: BTreeSet<BlobTie>,
+    proof: Option<BlobHash>,
+}
+
+/// Whether a guest may have a blob for itself. Naming a blob in a task gives no right to it.
+fn is_open_to(ties: &BTreeSet<BlobTie>, guest: DeviceId) -> bool {
+    ties.contains(&BlobTie::MadeFor { guest })
+        || !ties.iter().any(|tie| matches!(tie, BlobTie::Private { author } if *author != Some(guest)))
+}
+
+/// Whether a guest runs a task whose author may have the blob.
+fn is_needed_by(ties: &BTreeSet<BlobTie>, guest: DeviceId) -> bool {
+    ties.iter().any(|tie| match *tie {
+        BlobTie::NeededBy { runner, author } => runner == guest && author.is_none_or(|it| is_open_to(ties, it)),
+        BlobTie::Private { .. } | BlobTie::MadeFor { .. } => false,
+    })
+}
 
 impl BlobRepository {
-    /// Replaces the withheld lists of one owner. An earlier one stays withheld while it is on this disk.
+    /// Names the source of the devices' roles.
+    #[doc(hidden)]
+    pub fn set_roles(&self, source: impl Fn() -> Option<GuestTest> + Send + Sync + 'static) {
+        self.inner().roles.get_or_init(|| Box::new(source));
+    }
+
+    /// Replaces the snapshots of one volume. An earlier one stays withheld while it is on this disk.
     #[doc(hidden)]
     pub fn withhold(&self, owner: &str, lists: Vec<BlobHash>) {
         let mut all = locked(&self.inner().withheld);
@@ -15,17 +79,103 @@ impl BlobRepository {
         own.extend(lists);
     }
 
-    /// Withholds the folders of services and schedules, which may reach this disk only later. No volume has an empty name.
-    pub(super) fn withhold_folders(&self, lists: impl IntoIterator<Item = BlobHash>) {
-        for list in lists {
-            locked(&self.inner().withheld).entry(String::new()).or_default().insert(list);
-        }
-    }
-
-    /// Whether guests must not read a blob.
+    /// Whether a blob is the snapshot of a volume.
     #[doc(hidden)]
     #[must_use]
     pub fn is_withheld(&self, hash: &BlobHash) -> bool {
         locked(&self.inner().withheld).values().any(|lists| lists.contains(hash))
     }
+
+    /// Whether a peer may fetch a blob. Fails if a member is too slow to say.
+    pub(super) async fn may_fetch(&self, peer: DeviceId, hash: BlobHash) -> io::Result<bool> {
+        let Some(is_guest) = self.guest_test().filter(|is_guest| is_guest(peer)) else { return Ok(true) };
+        if self.own_ties(hash, &is_guest).contains(&BlobTie::NeededBy { runner: peer, author: None }) {
+            return Ok(true);
+        }
+        if self.total_bytes(&hash).is_none() && self.running_fetch(&hash).is_none() {
+            return Ok(false);
+        }
+
+        let ties = self.all_ties(hash, &is_guest).await?;
+        Ok(is_open_to(&ties, peer) || is_needed_by(&ties, peer))
+    }
+
+    /// Whether the task of a guest may read a blob. A guest's own file may equal a private one.
+    ///
+    /// # Errors
+    /// A member is too slow to say.
+    #[doc(hidden)]
+    pub async fn may_read_for(&self, guest: DeviceId, hash: BlobHash) -> io::Result<bool> {
+        let Some(is_guest) = self.guest_test() else { return Ok(true) };
+        if is_open_to(&self.all_ties(hash, &is_guest).await?, guest) {
+            return Ok(true);
+        }
+
+        let Some(proof) = self.ask_reader(guest, &ReaderQuestion::Proof(hash)).await?.proof else { return Ok(false) };
+        Ok(self.ensure_for_task(hash, None).await.is_ok() && self.proof(guest, hash).await == Some(proof))
+    }
+
+    /// Answers the question of a peer, whose first byte has been read.
+    #[doc(hidden)]
+    pub async fn serve_readers(&self, peer: DeviceId, stream: Box<dyn PeerStream>) {
+        let answer = |question| async move {
+            let mut answer = ReaderAnswer::default();
+            match (question, self.guest_test(), self.inner().background.driver.get()) {
+                (ReaderQuestion::Ties(hash), Some(is_guest), _) => answer.ties = self.own_ties(hash, &is_guest),
+                (ReaderQuestion::Proof(hash), _, Some((me, _))) => answer.proof = self.proof(*me, hash).await,
+                _ => {}
+            }
+            Ok(answer)
+        };
+        PROTOCOL.serve(peer, stream, answer).await;
+    }
+
+    fn guest_test(&self) -> Option<GuestTest> {
+        self.inner().roles.get()?()
+    }
+
+    fn own_ties(&self, hash: BlobHash, is_guest: &GuestTest) -> BTreeSet<BlobTie> {
+        let snapshots = locked(&self.inner().withheld).values().flatten().copied().collect();
+        self.inner().store.ties(&hash, is_guest, &snapshots)
+    }
+
+    async fn all_ties(&self, hash: BlobHash, is_guest: &GuestTest) -> io::Result<BTreeSet<BlobTie>> {
+        let question = ReaderQuestion::Ties(hash);
+        let members = self.inner().network.linked().into_iter().filter(|peer| !is_guest(*peer));
+        let mut ties = self.own_ties(hash, is_guest);
+        for answer in join_all(members.map(|member| self.ask_reader(member, &question))).await {
+            ties.extend(answer?.ties);
+        }
+        Ok(ties)
+    }
+
+    /// The answer is empty from a device that is offline or older than 0.5.0.
+    async fn ask_reader(&self, peer: DeviceId, question: &ReaderQuestion) -> io::Result<ReaderAnswer> {
+        match PROTOCOL.ask(&*self.inner().network, peer, question).await {
+            Err(ExchangeError::Broken(error)) if error.kind() == io::ErrorKind::TimedOut => Err(error),
+            answer => Ok(answer.unwrap_or_default()),
+        }
+    }
+
+    /// Shows that `owner` has the content. No device gives away the proof for another one.
+    async fn proof(&self, owner: DeviceId, hash: BlobHash) -> Option<BlobHash> {
+        let path = self.inner().store.file(&hash)?;
+        let read = move || {
+            let mut start = Vec::new();
+            std::fs::File::open(path)?.take(PROOF_BYTES_MAX).read_to_end(&mut start)?;
+            let key = blake3::derive_key("rc-node blob proof 1", &owner.0);
+            Ok(BlobHash(*blake3::keyed_hash(&key, &start).as_bytes()))
+        };
+        self.blocking(read).await.ok()
+    }
+}
+
+/// Entry point for the fuzz targets: reads a question and an answer.
+///
+/// # Errors
+/// The bytes are neither.
+#[doc(hidden)]
+pub async fn fuzz_decode_readers<R: tokio::io::AsyncRead + Unpin>(stream: &mut R) -> io::Result<()> {
+    PROTOCOL.request.read_json::<ReaderQuestion, _>(stream).await?;
+    PROTOCOL.answer.read_json::<ReaderAnswer, _>(stream).await.map(drop)
 }

@@ -48,6 +48,23 @@ fn named_pipe(path: &Path, user: Option<TaskUser>) -> io::Result<fs::File> {
     fs::File::options().read(true).write(true).open(path)
 }
 
+/// An agent submits in the name of this device, so all blobs that a guest names in its work are checked before.
+async fn check_blobs(ctx: &TaskContext, work: &serde_json::Value) -> Result<(), TaskError> {
+    let (Some(_), Some(blobs)) = (ctx.settings().scope.guest, ctx.blobs().and_then(|it| it.repository())) else {
+        return Ok(());
+    };
+    for hash in work.to_string().split(|it: char| !it.is_ascii_hexdigit()).filter_map(|word| word.parse().ok()) {
+        ctx.check_readable(hash).await?;
+        // The word may as well be a checksum in the command.
+        if blobs.ensure_for_task(hash, None).await.is_ok() {
+            for member in blobs.members(hash).await.unwrap_or_default() {
+                ctx.check_readable(member.hash).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
 impl CommandHandler {
     /// Passes the connections of agents to this hub.
     #[must_use]
@@ -70,6 +87,7 @@ impl CommandHandler {
             return Err(TaskError::invalid("`map` needs `sandbox.allow_filesystem`"));
         }
 
+        check_blobs(ctx, &request.work).await?;
         let granted = self.granted_paths(ctx, payload)?;
         let real = |path: &String| {
             let is_in = |all: &[PathBuf], real: &Path| all.iter().any(|dir| real.starts_with(dir));

@@ -49,9 +49,9 @@ const TRUSTED_TIME: Duration = Duration::from_secs(2);
 /// The name of an idle copy in its private directory.
 const IDLE_NAME: &str = "folder";
 
-/// The commands that share copies: the folder's path on the submitter's device, whether that may be a guest, and the
-/// correction of the dates.
-type CopyScope = (PathBuf, bool, Option<ClockLag>);
+/// The commands that share copies: the folder's path on the submitter's device, whether that may be a guest and which
+/// one, and the correction of the dates.
+type CopyScope = (PathBuf, (bool, Option<rc_scheduler::DeviceId>), Option<ClockLag>);
 
 struct IdleCopy {
     scope: CopyScope,
@@ -166,10 +166,11 @@ impl IdleFolders {
     ) -> Result<WorkDirSnapshot, TaskError> {
         inputs.folder = Some(folder.clone());
         let Some(tree) = folder.tree.clone() else { return Ok(inputs) };
-        ctx.check_readable(tree.root)?;
+        ctx.check_readable(tree.root).await?;
         inputs.make_directories(&tree.path, None).map_err(not_copied)?;
         let top = inputs.dirs.work.join(&tree.path);
-        let scope = (folder.origin.path.clone(), ctx.settings().scope.is_for_guest, folder.hints.lag.clone());
+        let author = (ctx.settings().scope.is_for_guest, ctx.settings().scope.guest);
+        let scope = (folder.origin.path.clone(), author, folder.hints.lag.clone());
         let mut copy = match self.take(ctx, (&scope, tree.root), inputs.dirs.clone(), top.clone()).await {
             Some(copy) => copy,
             None => empty_copy(ctx, &scope, tree.root).await?,

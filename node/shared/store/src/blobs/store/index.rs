@@ -57,6 +57,8 @@ pub(super) struct BlobEntry {
     pub(super) fresh: Option<FreshArrival>,
     /// Nobody is likely to want it again, so it gives way first.
     pub(super) is_released: bool,
+    /// A private task has claimed it, whose record or claim is gone.
+    pub(super) was_private: bool,
     pub(super) list: Option<Box<ListSummary>>,
 }
 
@@ -165,6 +167,7 @@ impl BlobIndex {
             listed.lists.retain(|root| **root != *hash);
             if let Some(kept) = self.blobs.get_mut(member) {
                 (kept.used, kept.is_released) = (kept.used.max(entry.used), false);
+                kept.was_private |= entry.was_private;
                 kept.fresh.take_if(|fresh| fresh.ended < entry.claimed);
                 self.unsaved.insert(*member);
                 unlisted.extend(listed.lists.is_empty().then_some(*member));
@@ -220,7 +223,10 @@ impl BlobIndex {
             blobs.map_or(&[][..], TaskBlobs::claims).iter().map(|(blob, kind)| (blob.hash, *kind)).collect()
         };
         let (is_open, after) = (new.as_ref().is_some_and(|new| new.stage == TaskStage::Open), hashes(new.as_ref()));
-        let before = hashes(self.refs.replace(task, new).as_ref());
+        let old = self.refs.replace(task, new);
+        let before = hashes(old.as_ref());
+        // The schedule of a guest needs its files again while the guest is away, and cannot show that it has them.
+        let was_private = old.is_some_and(|old| old.is_private && old.parties.marked_guest.is_none());
         for (hash, _) in after.iter().filter(|(hash, kind)| before.get(hash) != Some(kind)) {
             let was_released = self.blobs.get(hash).is_some_and(|entry| entry.is_released);
             let Some(entry) = self.touch(hash) else { continue };
@@ -232,6 +238,7 @@ impl BlobIndex {
         }
         for hash in before.keys().filter(|hash| !after.contains_key(hash)) {
             self.unsaved.insert(*hash);
+            self.blobs.entry(*hash).and_modify(|entry| entry.was_private |= was_private);
             let is_spent = |entry: &BlobEntry| entry.fresh.is_none() && entry.unpacked.is_none();
             if !self.refs.blobs.contains_key(hash) && self.blobs.get(hash).is_some_and(is_spent) {
                 self.release(hash, REMOVAL_DELAY);

@@ -27,6 +27,7 @@ pub(super) struct JournalLine {
     pub(super) taken: u32,
     pub(super) is_fresh: bool,
     pub(super) is_released: bool,
+    pub(super) was_private: bool,
     /// It is known not to be a list, so a start need not open it.
     pub(super) is_plain: bool,
 }
@@ -41,12 +42,13 @@ impl JournalLine {
             taken: taken.unwrap_or(0),
             is_fresh: entry.fresh.is_some(),
             is_released: entry.is_released,
+            was_private: entry.was_private,
             is_plain: entry.list.is_none(),
         })
     }
 
     fn encode(self, hash: &BlobHash) -> Vec<u8> {
-        let flags = [self.unpacked.is_some(), self.is_fresh, self.is_released, self.is_plain];
+        let flags = [self.was_private, self.unpacked.is_some(), self.is_fresh, self.is_released, self.is_plain];
         let flags = flags.into_iter().fold(0, |all, flag| all << 1 | u8::from(flag));
         let [used, unpacked] = [self.used, self.unpacked.unwrap_or(0)].map(u64::to_be_bytes);
         let mut line = [&hash.0[..], &used, &unpacked, &self.taken.to_be_bytes(), &[flags]].concat();
@@ -60,11 +62,11 @@ impl JournalLine {
         let (used, rest) = rest.split_first_chunk()?;
         let (unpacked, rest) = rest.split_first_chunk()?;
         let (taken, flags) = rest.split_first_chunk()?;
-        let [is_unpacked, is_fresh, is_released, is_plain] =
-            [8, 4, 2, 1].map(|bit| flags.iter().any(|all| all & bit > 0));
+        let [was_private, is_unpacked, is_fresh, is_released, is_plain] =
+            [16, 8, 4, 2, 1].map(|bit| flags.iter().any(|all| all & bit > 0));
         let (used, taken) = (u64::from_be_bytes(*used), u32::from_be_bytes(*taken));
         let unpacked = is_unpacked.then_some(u64::from_be_bytes(*unpacked));
-        Some((BlobHash(*hash), Self { used, unpacked, taken, is_fresh, is_released, is_plain }))
+        Some((BlobHash(*hash), Self { used, unpacked, taken, is_fresh, is_released, was_private, is_plain }))
     }
 }
 

@@ -4,10 +4,11 @@ use super::BlobStore;
 use super::index::{BlobEntry, ListSummary};
 use crate::blobs::holdings::{BlobHolding, BlobUse, TASKS_LISTED_MAX};
 use crate::blobs::refs::{BlobClaims, ClaimKind};
+use crate::blobs::withheld::{BlobTie, GuestTest};
 use rc_node_base::blobs::{BlobRow, StoreUsage};
 use rc_node_base::clock;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::atomic::Ordering;
 
 impl BlobStore {
@@ -103,6 +104,37 @@ impl BlobStore {
             let holder = results.find_map(|task| index.refs.tasks.get(&task)?.holder);
             holder.or_else(|| inputs.find_map(|task| index.refs.tasks.get(&task)?.acceptor))
         })
+    }
+
+    /// The ties of a blob to the tasks and the snapshots on this disk.
+    pub(in crate::blobs) fn ties(
+        &self,
+        hash: &BlobHash,
+        is_guest: &GuestTest,
+        snapshots: &BTreeSet<BlobHash>,
+    ) -> BTreeSet<BlobTie> {
+        let index = self.index();
+        let mut entries = index.lists_of(hash).map(|(_, list)| list).chain(index.blobs.get(hash));
+        let was_private = entries.any(|entry| entry.was_private);
+        let mut ties = BTreeSet::from_iter(was_private.then_some(BlobTie::Private { author: None }));
+
+        for claimed in index.lists_of(hash).map(|(root, _)| root).chain([hash]) {
+            ties.extend(snapshots.contains(claimed).then_some(BlobTie::Private { author: None }));
+            for (kind, task) in index.refs.blobs.get(claimed).into_iter().flat_map(|claims| &claims.tasks) {
+                let Some(task) = index.refs.tasks.get(task) else { continue };
+                let author = task.parties.guest(is_guest);
+                let is_result = matches!(kind, ClaimKind::Result | ClaimKind::AwaitedResult | ClaimKind::SpareResult);
+                ties.extend(task.is_private.then_some(BlobTie::Private { author }));
+                if is_result {
+                    // A command can write a list of any hashes.
+                    ties.extend(author.filter(|_| claimed == hash).map(|guest| BlobTie::MadeFor { guest }));
+                } else {
+                    let runners = task.parties.runners.iter().copied().filter(|runner| is_guest(*runner));
+                    ties.extend(runners.map(|runner| BlobTie::NeededBy { runner, author }));
+                }
+            }
+        }
+        ties
     }
 
     pub(in crate::blobs) fn is_of_batch(&self, task: TaskId) -> bool {

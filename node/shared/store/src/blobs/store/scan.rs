@@ -70,6 +70,7 @@ pub(super) fn scan(
                 claimed: if is_claimed { now } else { 0 },
                 fresh: (line.is_fresh && !is_claimed).then_some(arrival),
                 is_released: line.is_released,
+                was_private: line.was_private,
                 list: None,
             };
             // A file that cannot be read is found to be damaged when it is needed.

@@ -1,25 +1,33 @@
-//! Keeps a guest from volumes, and from the caches of members. A device tells the two apart by the device that accepted a task, but a member
-//! accepts the tasks of a guest's schedule or large batch.
+//! Keeps a guest from volumes, and from the caches and folders of members. A device tells the two apart by the device that
+//! accepted a task, but a member accepts the tasks of a guest's schedule, service or large batch.
 
 use super::ClusterOperations;
+use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use crate::software::peers::trust;
 use rc_node_model::api::InvalidRequest;
-use rc_node_model::capabilities::{BESIDE_CAPABILITY, CACHE_CAPABILITY, SNAPSHOT_CAPABILITY};
+use rc_node_model::capabilities::{BESIDE_CAPABILITY, CACHE_CAPABILITY, HERE_CAPABILITY, SNAPSHOT_CAPABILITY};
+use rc_node_model::guest_mark::marked_guest;
 use rc_node_model::problem::ApiProblem;
+use rc_node_model::reports::TaskReport;
 use rc_scheduler::volume::VOLUME_PREFIX;
-use rc_scheduler::{NewTask, TaskId};
+use rc_scheduler::{DeviceId, NewTask, TaskId};
 
 impl<N: NodeApi> ClusterOperations<N> {
     /// Whether a guest has stored the work in this task; without one, whether this device is a guest.
     pub(crate) async fn is_of_guest(&self, stored_as: Option<TaskId>) -> Result<bool, ApiProblem> {
+        Ok(self.guest_of(stored_as).await?.is_some())
+    }
+
+    /// That guest.
+    pub(crate) async fn guest_of(&self, stored_as: Option<TaskId>) -> Result<Option<DeviceId>, ApiProblem> {
         let certified = self.node().driver_handle().filter(|node| !node.registrar().roles().is_empty());
-        let Some(node) = certified else { return Ok(false) };
+        let Some(node) = certified else { return Ok(None) };
         let author = match stored_as {
             Some(task) => node.task(task).await?.acceptor,
             None => Some(node.software().me()),
         };
-        Ok(!author.is_some_and(trust(node)))
+        Ok(Some(author.unwrap_or_default()).filter(|author| !trust(node)(*author)))
     }
 }
 
@@ -38,4 +46,16 @@ pub(crate) fn refuse_caches(tasks: &[NewTask]) -> Result<(), InvalidRequest> {
         Some((field, _)) => Err(InvalidRequest::new(field, "cannot be set in a guest's schedule or large batch")),
         None => Ok(()),
     }
+}
+
+/// Whether a peer may read the work directory that a task has left on this device.
+pub(crate) async fn may_read_work_dir(node: &NodeHandle, peer: DeviceId, task: TaskId) -> bool {
+    let is_trusted = trust(node);
+    if is_trusted(peer) {
+        return true;
+    }
+
+    let Ok(TaskReport { spec: Some(spec), acceptor: Some(acceptor), .. }) = node.task(task).await else { return false };
+    let author = if is_trusted(acceptor) { marked_guest(&spec) } else { Some(acceptor) };
+    author == Some(peer) || !spec.required_permissions.contains(HERE_CAPABILITY)
 }
