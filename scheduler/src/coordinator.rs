@@ -71,6 +71,8 @@ pub(crate) struct Coordinator {
     leased: BTreeMap<(DeviceId, TaskId), TimeSpan>,
     /// Devices that had no room, and will offer credits as soon as they have some.
     full: BTreeSet<DeviceId>,
+    /// The queued tasks that need no room, and some that have left the queue.
+    beside: BTreeSet<TaskId>,
     /// How often waiting leases were asked back.
     moves: usize,
     /// When it was last reported that the cluster could use another device.

@@ -1,5 +1,6 @@
 //! Runs the tasks leased to this device and grants credits for more.
 
+mod beside;
 mod credit;
 mod decide;
 mod gpus;
@@ -42,8 +43,10 @@ pub(crate) struct LeaseHolder {
     queue: TaskQueue,
     /// Leases held, waiting or running.
     runs: HeldLeases,
-    /// How many of them have started and not ended.
+    /// How many of them have started and not ended, without those in `beside`.
     active: u32,
+    /// Attempts that share the slot of a replica.
+    beside: BTreeSet<TaskId>,
     /// Attempts that are suspended until it is clear that no other device has their task.
     suspended: BTreeSet<TaskId>,
     /// Attempts whose commands have ended, and whose results travel.
@@ -73,7 +76,7 @@ impl LeaseHolder {
     /// The number of slots in use, of so many, and of leases that wait for one.
     pub(crate) fn load(&self, slots: u32) -> (u32, u32) {
         let busy = if self.starts_nothing() { slots } else { self.busy_slots(slots) };
-        (busy, (self.runs.len() as u32).saturating_sub(self.active))
+        (busy, ((self.runs.len() - self.beside.len()) as u32).saturating_sub(self.active))
     }
 
     /// The number of slots, of so many, that attempts have left while their results travel (rule 28f).
@@ -82,7 +85,7 @@ impl LeaseHolder {
     }
 
     fn busy_slots(&self, slots: u32) -> u32 {
-        self.active - self.lent_slots(slots)
+        self.active.saturating_sub(self.lent_slots(slots))
     }
 
     /// Whether no further lease could start, whatever the slots.
@@ -156,7 +159,8 @@ impl LeaseHolder {
 
     /// Checks that the counts match the leases.
     pub(crate) fn check(&self, is_blocked: bool) -> Result<(), InvariantViolation> {
-        let active = self.runs.iter().filter(|(_, run)| run.phase != LeasePhase::Waiting).count() as u32;
+        let started = self.runs.iter().filter(|(_, run)| run.phase != LeasePhase::Waiting);
+        let active = started.filter(|(task, _)| !self.beside.contains(task)).count() as u32;
         check(active == self.active, || format!("{active} attempts run, {} are counted", self.active))?;
         check(!self.exclusive || active == 1 || self.active_tasks() == 1, || {
             format!("an exclusive attempt runs beside {active}")

@@ -23,6 +23,10 @@ use core::ops::Bound;
 pub const SERVE_PERMISSION: &str = "serve";
 /// The permission that every device lists whose version knows services.
 pub const SERVICES_CAPABILITY: &str = "services";
+/// The permission that a command beside a replica requires.
+pub const BESIDE_CAPABILITY: &str = "beside";
+/// The beginning of the permission that a device lists for each service of which it has a replica.
+pub const BESIDE_PREFIX: &str = "replica:";
 /// The task type that stores definitions.
 pub const DEFINITION_TYPE: &str = "service_definition";
 /// The beginning of the keys of replicas. Its holder lists each one under that key in its `notes`.
@@ -73,6 +77,12 @@ impl fmt::Display for ReplicaId<'_> {
 #[must_use]
 pub fn is_replica(spec: &TaskSpec) -> bool {
     ReplicaId::of(spec).is_some()
+}
+
+/// Whether a task runs beside a replica, and needs no slot (rule 33j).
+#[must_use]
+pub fn is_beside(spec: &TaskSpec) -> bool {
+    spec.required_permissions.contains(BESIDE_CAPABILITY)
 }
 
 /// The replicas that a device lists, each with its note.

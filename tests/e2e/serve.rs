@@ -1,5 +1,6 @@
 //! Services: replicas that stay, move and are replaced, as seen through a forwarded port.
 
+mod beside;
 mod failures;
 mod servers;
 

@@ -127,11 +127,27 @@ impl Coordinator {
 }
 
 impl Scheduler {
+    /// Leases the commands beside replicas without credits (rule 33j).
+    fn place_beside(&mut self) {
+        for task in core::mem::take(&mut self.coordinator.beside) {
+            let Some(entry) = self.store.get(task).filter(|_| self.coordinator.queue.contains(task)) else { continue };
+            let candidates = self.chooser().offers(task).into_iter().map(|offer| offer.candidate);
+            if let Some(best) = crate::placement::pick(task, entry.spec(), candidates) {
+                self.lease(task, best.device, 0);
+                self.settle_dirty();
+            } else {
+                self.coordinator.beside.insert(task);
+            }
+        }
+    }
+
     /// Places waiting tasks until none can be placed.
     pub(crate) fn place(&mut self) {
         if !self.is_disk_healthy() {
             return;
         }
+
+        self.place_beside();
 
         // This device's room can grow without anything having ended: a lease that waited may have started.
         let room = if self.coordinator.queue.len() == 0 { 0 } else { self.window().local_room() };

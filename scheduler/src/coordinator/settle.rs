@@ -117,6 +117,7 @@ impl Coordinator {
             let job = traits_of(env, entry).awaited.map(|place| place.job);
             let class = TaskClass::of(entry.spec(), share, &kept_from).sized(entry.coordinated().size(), job);
             self.queue.insert(task, entry.spec(), class, entry.seen().record(), env.now());
+            self.beside.extend(crate::service::is_beside(entry.spec()).then_some(task));
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::message::PeerMessage;
 use crate::placement::{UnmetRequirement, refusal};
 use crate::queue::{QueueHead, SubmitterShare, TaskClass};
 use crate::record::{AttemptOutcome, ClosedFact, Fact, FactKey, LeaseEnd, LeasedFact, RefusalGrounds, ReleaseReason};
-use crate::service::{ReplicaId, is_replica};
+use crate::service::{ReplicaId, is_available, is_beside, is_replica};
 use crate::store::{RecordEntry, RecordStore};
 use crate::time::TimeSpan;
 use alloc::string::String;
@@ -45,6 +45,19 @@ fn inputs(entry: &RecordEntry) -> Option<Vec<(TaskId, Bytes)>> {
     used.map(|dep| given(*dep)).collect()
 }
 
+/// The order to start an attempt, if all that it needs is here.
+pub(super) fn start_of(task: TaskId, entry: &RecordEntry, lease: &LeasedFact) -> Option<StartAttempt> {
+    Some(StartAttempt {
+        task,
+        inputs: inputs(entry)?,
+        epoch: lease.epoch,
+        attempt: lease.attempt,
+        spec: entry.spec().clone(),
+        payload: entry.record().resolve().submitted?.payload.clone(),
+        timeout: entry.spec().timeout,
+    })
+}
+
 impl LeaseHolder {
     /// Drops the lease of a purged task. A running attempt is stopped.
     pub(crate) fn drop_run(&mut self, agenda: &mut PendingWork, task: TaskId) {
@@ -63,8 +76,10 @@ impl LeaseHolder {
         let was_suspended = self.suspended.remove(&task);
         let run = self.runs.remove(task)?;
         self.delivering.remove(&task);
-        self.active -= 1;
-        self.exclusive &= self.reserved.has_replica(task) && self.active > 0;
+        if !self.beside.remove(&task) {
+            self.active -= 1;
+            self.exclusive &= self.reserved.has_replica(task) && self.active > 0;
+        }
         let stopped = match run.phase {
             LeasePhase::Stopping(why) => Some(why),
             // It could not be suspended.
@@ -204,6 +219,9 @@ impl Scheduler {
             Some(UnmetRequirement::TaskType { .. }) => Some(RefusalGrounds::TaskType),
             Some(UnmetRequirement::Permissions { .. }) => Some(RefusalGrounds::Permissions),
             Some(_) => Some(RefusalGrounds::Sandbox),
+            None if is_beside(spec) && is_available(capacity) && self.peers.members().may_run(self.env.me()) => {
+                (!self.is_disk_healthy()).then_some(RefusalGrounds::Busy)
+            }
             None => (!self.is_disk_healthy() || self.is_blocked()).then_some(RefusalGrounds::Busy),
         }
     }
@@ -237,6 +255,9 @@ impl Scheduler {
         let priority = entry.spec().priority;
 
         self.holder.runs.insert(task, run);
+        if is_beside(entry.spec()) {
+            return self.start_beside(task, lease);
+        }
         self.fill_kept_slot(granter, priority);
         if waits {
             watch_waiting(&self.env, &mut self.agenda);
@@ -260,10 +281,7 @@ impl Scheduler {
                 return;
             }
             let entry = &self.store.entries()[&task];
-            let state = entry.record().resolve();
-            let (Some(lease), Some(submitted)) = (state.lease_to(self.env.me()).copied(), state.submitted) else {
-                return;
-            };
+            let Some(lease) = entry.record().resolve().lease_to(self.env.me()).copied() else { return };
 
             if !self.peers.is_online_as(&self.env, lease.by, lease.by_inc) {
                 self.release(task, ReleaseReason::Stale);
@@ -287,17 +305,7 @@ impl Scheduler {
                 return watch_waiting(&self.env, &mut self.agenda);
             }
 
-            let Some(inputs) = inputs(entry) else { return };
-            let start = StartAttempt {
-                task,
-                inputs,
-                epoch: lease.epoch,
-                attempt: lease.attempt,
-                spec: entry.spec().clone(),
-                payload: submitted.payload.clone(),
-                timeout: entry.spec().timeout,
-            };
-
+            let Some(start) = start_of(task, entry, &lease) else { return };
             self.holder.queue.serve(task, self.coordinator.runs());
             self.holder.exclusive = entry.spec().requirements.exclusive;
             self.holder.alone = (self.holder.active_tasks() == 0).then_some(task);

@@ -137,7 +137,7 @@ impl UnmetSink for Vec<UnmetRequirement> {
 }
 
 fn check(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> ControlFlow<()> {
-    state(candidate, sink)?;
+    state(spec, candidate, sink)?;
     if !candidate.refused && has_rival(spec, &candidate.record.capacity) {
         sink.add(|| UnmetRequirement::Refused)?;
     }
@@ -154,7 +154,7 @@ fn check(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl Un
 }
 
 /// Whether the device accepts work at all now.
-fn state(candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> ControlFlow<()> {
+fn state(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     if !candidate.reachable {
         sink.add(|| UnmetRequirement::Unreachable)?;
     }
@@ -165,7 +165,8 @@ fn state(candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> Contr
         sink.add(|| UnmetRequirement::MayNotRun)?;
     }
     let has = &candidate.record.capacity;
-    for by in has.blocked.iter().filter(|by| candidate.reachable || has.stays_blocked(**by)) {
+    let blocks = has.blocked.iter().filter(|by| **by != crate::Blocked::Busy || !crate::service::is_beside(spec));
+    for by in blocks.filter(|by| candidate.reachable || has.stays_blocked(**by)) {
         sink.add(|| UnmetRequirement::Blocked { by: *by, why: has.blocked_why.get(by).cloned().unwrap_or_default() })?;
     }
     let queued = candidate.record.queued_tasks;

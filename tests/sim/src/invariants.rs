@@ -1,6 +1,7 @@
 //! The promises of the protocol, one file each, named as a sentence. Each check takes the world and returns what is
 //! wrong; this file decides when it runs.
 
+pub mod a_command_beside_a_replica_waits_for_no_slot;
 pub mod a_command_never_starts_on_an_older_volume;
 pub mod a_copy_is_only_made_of_a_straggler_that_asked;
 pub mod a_copy_never_runs_on_battery;
@@ -239,6 +240,7 @@ pub(crate) fn a_run_begins(world: &mut SimWorld, device: usize, script: usize) {
 /// Checks after a device has looked at the service.
 pub(crate) fn service_kept(world: &mut SimWorld) {
     require!(world, each_side_runs_the_count_of_the_newest_revision);
+    require!(world, a_command_beside_a_replica_waits_for_no_slot);
     require!(world, a_service_is_never_short_of_replicas_for_long);
 }
 

@@ -10,7 +10,7 @@ use rc_node_model::serve::{
     UNSAVED_NOTE_PREFIX,
 };
 use rc_scheduler::Capacity;
-use rc_scheduler::service::{REPLICA_PREFIX, ReplicaId, ReplicaStage};
+use rc_scheduler::service::{BESIDE_PREFIX, REPLICA_PREFIX, ReplicaId, ReplicaStage, listed_replicas};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -30,6 +30,8 @@ pub(crate) struct SlotState {
     pub(crate) port: Option<Arc<ProgramPort>>,
     /// Connections that are open, or wait for the program to start.
     pub(crate) connections: usize,
+    /// Commands that run in the sandbox of its program.
+    pub(crate) visits: usize,
     /// The number of all connections so far.
     pub(crate) uses: u64,
     /// A file that its program has written outside of a volume.
@@ -49,6 +51,12 @@ pub(crate) struct ReplicaSlot {
     pub(crate) accepted: Arc<ConnectionSet>,
     /// Notified when the program has refused a connection.
     pub(crate) refused: Notify,
+}
+
+impl ReplicaSlot {
+    fn is_of(&self, service: &str) -> bool {
+        ReplicaId::parse(&self.key).is_some_and(|id| id.service == service)
+    }
 }
 
 /// The services of the cluster, as commands reach them.
@@ -95,6 +103,7 @@ impl ReplicaHub {
             crashes: CrashHistory::default(),
             port: None,
             connections: 0,
+            visits: 0,
             uses: 0,
             unsaved_file: None,
             restarts: None,
@@ -163,6 +172,18 @@ impl ReplicaHub {
             [REPLICA_PREFIX, RESTARTS_NOTE_PREFIX, UNSAVED_NOTE_PREFIX, KILLED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX];
         capacity.notes.retain(|key, _| !prefixes.iter().any(|prefix| key.starts_with(prefix)));
         capacity.notes.append(&mut notes);
+
+        let services =
+            Vec::from_iter(listed_replicas(capacity).map(|(id, _)| format!("{BESIDE_PREFIX}{}", id.service)));
+        capacity.permissions.retain(|name| !name.starts_with(BESIDE_PREFIX));
+        capacity.permissions.extend(services);
+    }
+
+    /// The task of the latest replica of a service on this device, if possible of one that takes connections.
+    pub fn task_of(&self, service: &str) -> Option<String> {
+        let slots = locked(&self.0.slots);
+        let own = slots.iter().filter(|slot| slot.is_of(service));
+        Some(own.max_by_key(|slot| slot.state.borrow().phase.takes_connections())?.task.clone())
     }
 
     /// Lets the programs that wait to wake start, if `has_room` for their task. Returns whether any goes on waiting.

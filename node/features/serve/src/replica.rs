@@ -63,7 +63,28 @@ impl Drop for LocalReplica {
     }
 }
 
+/// Keeps a program from sleeping until it is dropped.
+struct ReplicaVisit(Arc<ReplicaSlot>);
+
+impl Drop for ReplicaVisit {
+    fn drop(&mut self) {
+        self.0.state.send_modify(|state| state.visits -= 1);
+    }
+}
+
 impl LocalReplica {
+    /// Keeps the program awake for a command in its sandbox. `None` if it sleeps, or is likely to take the command with it
+    /// because it has ended and is not ready again.
+    pub fn visit(&self) -> Option<impl Send + Sync + use<>> {
+        let enter = |state: &mut SlotState| {
+            let is_running =
+                matches!(state.phase, ReplicaPhase::Starting | ReplicaPhase::Ready | ReplicaPhase::Unhealthy);
+            state.visits += usize::from(is_running);
+            is_running
+        };
+        self.slot.state.send_if_modified(enter).then(|| ReplicaVisit(Arc::clone(&self.slot)))
+    }
+
     /// Publishes a phase.
     pub fn enter(&self, phase: ReplicaPhase) {
         if self.slot.state.send_if_modified(|state| std::mem::replace(&mut state.phase, phase) != phase) {
@@ -205,7 +226,7 @@ impl LocalReplica {
             };
             let is_quiet = timeout(idle, states.wait_for(|state| state.uses != uses)).await.is_err();
             let rest = |state: &mut SlotState| {
-                let is_unused = state.uses == uses && state.phase == ReplicaPhase::Ready;
+                let is_unused = state.uses == uses && state.visits == 0 && state.phase == ReplicaPhase::Ready;
                 state.phase = if is_unused { ReplicaPhase::Idle } else { state.phase };
                 is_unused
             };

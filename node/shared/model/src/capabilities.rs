@@ -47,7 +47,9 @@ pub const CONNECT_CAPABILITY: &str = "connect";
 pub const SNAPSHOT_CAPABILITY: &str = "snapshot";
 
 /// The capability of a device that runs a command beside a replica.
-pub const BESIDE_CAPABILITY: &str = "beside";
+pub const BESIDE_CAPABILITY: &str = rc_scheduler::service::BESIDE_CAPABILITY;
+/// The capability of a device that runs a command beside any replica of a service.
+pub const SERVICE_CAPABILITY: &str = "service";
 
 /// The capability of a device that replaces the files of a volume.
 pub const RESTORE_CAPABILITY: &str = "restore";
@@ -120,6 +122,7 @@ const CAPABILITIES: &[Capability] = {
         V0_4 Unix Rule(STOP_TIMEOUT_CAPABILITY)    => ;
         V0_4 All  Rule(COMPRESSION_CAPABILITY)     => ;
         V0_5 Unix Rule(PACKAGES_CAPABILITY)        => ;
+        V0_5 Unix Field(SERVICE_CAPABILITY)        => "/payload/service";
     }
 };
 
@@ -215,6 +218,7 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
     {
         required.push(PACKAGES_CAPABILITY);
     }
+    required.extend(required.contains(&SERVICE_CAPABILITY).then_some(BESIDE_CAPABILITY));
     if required.contains(&CHECKPOINT_CAPABILITY) && checkpoint::names_file(&CommandPayload::decode(payload)) {
         required.push(VOLUME_CAPABILITY);
     }

@@ -80,6 +80,9 @@ pub struct CommandPayload<'a> {
     /// The secrets that the command gets: `NAME` for a variable, `NAME:FILE` for a file.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub secrets: LazyField<'a, Vec<String>>,
+    /// The service in one of whose replicas it runs.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub service: LazyField<'a, String>,
     /// `true` with `command`; older devices need it.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub shell: LazyField<'a, bool>,

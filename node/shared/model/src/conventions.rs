@@ -147,7 +147,12 @@ pub fn needs_data_capability(task_type: &str, payload: &[u8]) -> bool {
 
 /// The permissions that owners grant, without those that follow from a device's version, software, secrets and volumes.
 pub fn granted<'a>(permissions: impl IntoIterator<Item = &'a String>) -> Vec<String> {
-    let prefixes = [Capacity::SOFTWARE_PREFIX, SECRET_PREFIX, rc_scheduler::volume::VOLUME_PREFIX];
+    let prefixes = [
+        Capacity::SOFTWARE_PREFIX,
+        SECRET_PREFIX,
+        rc_scheduler::volume::VOLUME_PREFIX,
+        rc_scheduler::service::BESIDE_PREFIX,
+    ];
     let is_owned = |name: &str| prefixes.iter().any(|prefix| name.starts_with(prefix));
     let is_granted = |name: &&String| !is_capability(name) && !is_owned(name);
     permissions.into_iter().filter(is_granted).cloned().collect()

@@ -287,6 +287,10 @@ impl TaskRequest {
             let volume = crate::task_types::volume::VolumeUse::of(&CommandPayload::decode(payload.get().as_bytes()));
             permissions.extend(volume.map(|volume| volume.permission()));
         }
+        if capabilities.contains(&crate::capabilities::SERVICE_CAPABILITY) {
+            let service = CommandPayload::decode(payload.get().as_bytes()).service.read();
+            permissions.extend(service.map(|name| crate::serve::replica_permission(&name)));
+        }
         if capabilities.contains(&crate::capabilities::HERE_CAPABILITY) && self.requirements.only_devices.is_empty() {
             capabilities.push(crate::capabilities::PRIVATE_FILES_CAPABILITY);
         }

@@ -245,6 +245,11 @@ impl PublicationState {
     }
 }
 
+/// The permission of the devices that have a replica of a service.
+pub fn replica_permission(service: &str) -> String {
+    format!("{}{}", rc_scheduler::service::BESIDE_PREFIX, rc_node_base::names::composed(service))
+}
+
 /// The host name of a published service.
 pub fn published_host(service: &str) -> String {
     format!("{}.local", service.to_lowercase())

@@ -310,9 +310,13 @@ pub struct ProgramChannels {
     pub terminal: Option<WindowSize>,
     /// The node gets sockets in its network. Needs [`SandboxTier::Namespaces`], and no access to the device's network.
     pub sockets: bool,
-    /// Host names in that network, each with an address on which a socket listens before the program starts. The node
-    /// takes those from `SocketSource::listener`, in this order.
-    pub hosts: Vec<(String, std::net::SocketAddrV4)>,
+    /// Addresses in that network on which sockets listen before the program starts. The node takes those from
+    /// `SocketSource::listener`, in this order.
+    pub listeners: Vec<std::net::SocketAddrV4>,
+    /// Further host names. Needs [`SandboxTier::Namespaces`].
+    pub hosts: Vec<(String, std::net::Ipv4Addr)>,
+    /// It runs in the namespaces of another program, and has that one's files and network.
+    pub joins: Option<SandboxEntrance>,
     /// Its other processes outlive the first one, until `SandboxedProcess::stop` ends them. Not on Windows.
     pub is_spared: bool,
     /// It may write to `/proc` in its namespaces, as CUDA does to name its threads.
@@ -335,6 +339,15 @@ pub struct ProgramChannels {
     pub lock: Option<std::sync::Arc<std::fs::File>>,
     /// The system that it sees in place of the device's. Needs [`SandboxTier::Namespaces`].
     pub system: Option<SystemRoot>,
+}
+
+/// The way into the namespaces of a running program that [is spared](ProgramChannels::is_spared).
+#[derive(Debug, Clone)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct SandboxEntrance {
+    #[cfg(target_os = "linux")]
+    socket: std::sync::Arc<std::sync::Mutex<std::os::unix::net::UnixStream>>,
 }
 
 /// A directory with the `usr`, `etc`, `var` and `opt` of a Linux system.

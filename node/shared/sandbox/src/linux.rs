@@ -9,6 +9,7 @@ mod broker;
 mod cell;
 mod child;
 mod client;
+mod joined;
 mod landlock;
 mod loopback;
 mod own_system;

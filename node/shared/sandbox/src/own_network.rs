@@ -43,7 +43,7 @@ impl SocketSource {
         Ok(TcpSocket::from_std_stream(socket.into()))
     }
 
-    /// The next socket for [`hosts`](crate::ProgramChannels::hosts). They come before all others.
+    /// The next socket for [`listeners`](crate::ProgramChannels::listeners). They come before all others.
     ///
     /// # Errors
     /// There is no further one.

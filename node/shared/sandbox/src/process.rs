@@ -173,6 +173,13 @@ impl SandboxedProcess {
         self.sockets.take()
     }
 
+    /// The way for further programs into its namespaces, if it has any.
+    #[doc(hidden)]
+    #[cfg(target_os = "linux")]
+    pub fn entrance(&self) -> Option<crate::SandboxEntrance> {
+        self.spawned().filter(|_| self.is_spared && self.tier == SandboxTier::Namespaces)?.entrance()
+    }
+
     /// Returns a function that kills the processes of the task. Do not call it after [`wait`](Self::wait) has returned.
     #[doc(hidden)]
     pub fn killer(&self) -> impl FnOnce() + Send + use<> {

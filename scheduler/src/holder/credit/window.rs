@@ -43,7 +43,7 @@ impl LeaseWindow<'_> {
         let most = least.max(self.holder.credits.rate(self.env.now())).min(WINDOW_MAX);
         // The held tasks may take longer than those completed recently.
         let size = if most > least && self.backlog() > self.env.config().window { least } else { most };
-        size.saturating_add(self.holder.lent_slots(slots))
+        size.saturating_add(self.holder.lent_slots(slots) + self.holder.beside.len() as u32)
     }
 
     /// How long the last lease in the queue will wait, estimated by how long tasks of these types took.

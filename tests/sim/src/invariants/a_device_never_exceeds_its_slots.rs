@@ -1,8 +1,9 @@
 //! A device runs no more attempts than it has slots, including those being stopped, and an exclusive one runs alone.
-//! As many again may be sending their results. No two attempts share a GPU.
+//! As many again may be sending their results. No two attempts share a GPU. Commands beside replicas take no slot.
 
 use super::CheckResult;
 use crate::world::SimWorld;
+use rc_scheduler::service::is_beside;
 
 /// Checks one device.
 pub fn check(world: &SimWorld, device: usize) -> CheckResult {
@@ -11,7 +12,8 @@ pub fn check(world: &SimWorld, device: usize) -> CheckResult {
     let slots = it.capacity.max_concurrent_tasks as usize;
     let names =
         || runs.keys().map(|(task, epoch)| format!("{}({epoch})", world.names.t(*task))).collect::<Vec<_>>().join(" ");
-    if runs.len() > slots + runs.values().filter(|run| run.is_delivering).count().min(slots) {
+    let beside = runs.values().filter(|run| is_beside(&world.scripts[run.script].spec)).count();
+    if runs.len() - beside > slots + runs.values().filter(|run| run.is_delivering).count().min(slots) {
         return Err(format!("d{device} has {slots} slots and runs {}", names()));
     }
     if runs.values().filter(|run| !world.is_asleep(device, run)).count() > 1 && runs.values().any(|run| run.exclusive) {

@@ -4,6 +4,14 @@ use super::HuntTarget::Scene;
 use super::mutations;
 
 mutations! {
+    "a command beside a replica waits for a credit" breaks "33j" in Scene("beside-a-replica") => {
+        "coordinator/place.rs": "self.place_beside();" => "if !MUTANT { self.place_beside(); }";
+    }
+
+    "a command beside a replica waits for a slot" breaks "33j" in Scene("beside-a-replica") => {
+        "holder/run.rs": "if is_beside(entry.spec()) {" => "if !MUTANT && is_beside(entry.spec()) {";
+    }
+
     "a silent holder of a service is waited for" breaks "33a" in Scene("service-losses") => {
         "coordinator/next_action.rs": "let patience = if is_replica(self.entry.spec()) {" => "let patience = if is_replica(self.entry.spec()) && !MUTANT {";
     }

@@ -8,7 +8,7 @@ use crate::invariants::each_side_runs_the_count_of_the_newest_revision::SETTLES_
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
 use crate::workload::{AttemptPattern, OLD_RELEASE, ServiceRole, TaskScript};
-use rc_scheduler::service::{DEFINITION_TYPE, ReplicaId, SERVE_PERMISSION};
+use rc_scheduler::service::{BESIDE_CAPABILITY, DEFINITION_TYPE, ReplicaId, SERVE_PERMISSION};
 use rc_scheduler::{Backoff, ErrorClass, RetryPolicy, TaskSpec, TimeSpan};
 
 /// Time between two changes, at the end of which the replicas are counted.
@@ -252,6 +252,19 @@ pub(super) fn of_an_old_release(seed: u64) -> Scenario {
 
     let mut task = TaskScript { at: step(1), length: SECOND, ..TaskScript::default() };
     (task.spec.task_type, task.spec.requirements.min_memory_bytes) = ("sleep".to_owned(), MOST);
+    scenario.scripts.insert(scenario.scripts.len(), task);
+    scenario
+}
+
+/// Replicas have all slots, and a command runs beside one of them.
+pub(super) fn beside(seed: u64) -> Scenario {
+    let devices = 1 + seed as usize % 3;
+    let (mut scenario, mut rng) = service(seed, FaultClass::None, devices, devices, 2);
+    scenario.devices.iter_mut().for_each(|device| device.slots = 1);
+
+    let mut task = TaskScript { at: step(1), device: rng.index(devices), length: 20 * SECOND, ..TaskScript::default() };
+    task.spec.task_type = "sleep".to_owned();
+    task.spec.required_permissions.insert(BESIDE_CAPABILITY.to_owned());
     scenario.scripts.insert(scenario.scripts.len(), task);
     scenario
 }

@@ -10,8 +10,8 @@ use crate::invariants;
 use crate::scenes::VOLUME;
 use crate::workload::{AttemptPattern, ClientOp, ServiceRole};
 use rc_scheduler::service::{
-    KeeperStep, READY_WORDS, ReplicaId, ReplicaStage, ReplicaState, SERVE_PERMISSION, SERVICES_CAPABILITY,
-    StoredService, TRIAL_MS, keeper_steps, keeper_turn, lacking_devices,
+    BESIDE_CAPABILITY, KeeperStep, READY_WORDS, ReplicaId, ReplicaStage, ReplicaState, SERVE_PERMISSION,
+    SERVICES_CAPABILITY, StoredService, TRIAL_MS, keeper_steps, keeper_turn, lacking_devices,
 };
 use rc_scheduler::{Blocked, SchedulerView, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,7 +105,8 @@ impl SimWorld {
             Some((self.replica_of(run)?.to_string(), format!("{word} - {}", self.stage(device, run).word())))
         };
         has.notes = self.devices[device].executor.runs.values().filter_map(note).collect();
-        has.permissions.extend([SERVE_PERMISSION, SERVICES_CAPABILITY, "write_files"].map(str::to_owned));
+        has.permissions
+            .extend([SERVE_PERMISSION, SERVICES_CAPABILITY, BESIDE_CAPABILITY, "write_files"].map(str::to_owned));
         let drains = |role| matches!(role, Some(ServiceRole::Drain(at)) if at <= self.now);
         if self.has_service() && self.scripts.iter().any(|script| script.device == device && drains(script.in_service))
         {

@@ -135,6 +135,9 @@ pub(crate) struct ScheduleAddArgs {
     pub(crate) template: Option<String>,
     #[command(flatten)]
     pub(crate) set: SetFlags,
+    /// Run the command in a replica of this service, as `serve exec` does
+    #[arg(long, value_name = "NAME", requires = "argv", conflicts_with = "here", help_heading = "Work")]
+    pub(crate) service: Option<String>,
     /// Run it once on each suitable device, not only on the best one
     #[arg(long, conflicts_with_all = ["flow", "template", "here"], help_heading = "Work")]
     pub(crate) all: bool,

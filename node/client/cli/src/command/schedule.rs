@@ -219,6 +219,11 @@ async fn work(
 
     let mut task = if args.argv.is_empty() {
         written_task(place, session, args).await?
+    } else if let Some(service) = &args.service {
+        let mut files = listed_command(place, args)?;
+        files.spec.secrets.extend(super::serve::secrets_of(&mut session.client.another(), service).await?);
+        store_files(place, session, &mut files).await?;
+        command_task(args, &files)?.into()
     } else {
         let mut files = listed_command(place, args)?;
         warn_ahead(&files.spec, &files.stager, &command(args, &files));
@@ -256,6 +261,7 @@ fn listed_command(place: &NodePaths, args: &ScheduleAddArgs) -> Result<CommandFi
 fn command(args: &ScheduleAddArgs, files: &CommandFiles) -> CommandPayload<'static> {
     let mut payload = CommandPayload::of_argv(args.argv.clone());
     files.fill(&mut payload, false);
+    payload.service = args.service.clone().into();
     payload
 }
 

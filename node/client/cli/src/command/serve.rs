@@ -3,6 +3,8 @@
 mod beside;
 mod output;
 
+pub(super) use beside::secrets_of;
+
 use super::kept_folder::{self, FolderUser};
 use super::rollout;
 use crate::args::{CommandFlags, OutputArgs, TaskFlags, duration};
@@ -85,12 +87,12 @@ volume. Exits with 1 if it fails, and with 7 if no device can run it now; the se
         #[arg(short, long)]
         follow: bool,
     },
-    /// Run a command beside the program of a service, with its files, variables, secrets and software
+    /// Run a command in the sandbox of a service, with its files, processes, ports, variables, secrets and software
     #[command(after_help = "\
 Examples:
   rc-node serve exec git -- gitea admin user list
   rc-node serve exec db -t -- psql -h localhost
-The command reaches the service at its port on localhost, and ends when the replica does.")]
+The command needs no task slot, and ends when the program does. `schedule add --service` repeats one.")]
     Exec(beside::ServeExecArgs),
     /// Change the number of replicas, and wait until they are ready
     #[command(after_help = "Example:\n  rc-node serve scale web 3")]

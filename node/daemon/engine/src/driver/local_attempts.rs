@@ -14,6 +14,7 @@ use foldhash::HashMap;
 use rc_node_base::clock;
 use rc_node_checkpoint::CheckpointRepository;
 use rc_node_handler::AttemptSettings;
+use rc_node_model::capabilities::{BESIDE_CAPABILITY, required};
 use rc_node_model::conventions::{is_followed, keeps_files};
 use rc_node_model::software_notes::software_of;
 use rc_node_model::warm::affinity_key;
@@ -23,6 +24,7 @@ use rc_node_runner::live::{FOLLOWER_WAIT_MAX, LiveFeeds};
 use rc_node_runner::warm_state::WarmState;
 use rc_node_serve::CONNECTIONS_GRACE;
 use rc_node_store::blobs::{BlobRepository, BodyBlobs};
+use rc_scheduler::service::is_beside;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::{
     AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, Fact, MonoTime, NewTask,
@@ -191,6 +193,12 @@ impl LocalAttempts {
             let outcome = failed(ErrorClass::Preempted, format!("not started: {unmet}"));
             self.staging.end(task, epoch, outcome.with_device_fault(DeviceFault::Unable));
             return;
+        }
+
+        // Any other task would evade the owner's number of slots.
+        if is_beside(&start.spec) && !required(&start.spec.task_type, &payload).contains(&BESIDE_CAPABILITY) {
+            let why = "only a command beside a replica may require the permission `beside`".to_owned();
+            return self.staging.end(task, epoch, failed(ErrorClass::PermissionDenied, why));
         }
 
         let mut assignment = attempts::assignment(&start, payload);

@@ -85,6 +85,7 @@ fn check(task: &TaskRequest, payload: &JsonFields, env: &JsonFields) -> Result<(
         (has("checkpoint"), "payload.checkpoint", "a service keeps its state in a `volume` (--volume NAME:DIR)"),
         (has("cache"), "payload.cache", "a service would keep it from all other commands"),
         (has("beside"), "payload.beside", "a service has its own directories"),
+        (has("service"), "payload.service", "a service has its own directories"),
         (has("terminal"), "payload.terminal", "a service has no terminal"),
         (env.contains_key(WARM_VARIABLE), "payload.env", "a service is not a warm process"),
     ];

@@ -28,7 +28,7 @@ use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 use rc_node_base::windows_names::check_name;
 
-pub(crate) const FIELDS: [&str; 29] = [
+pub(crate) const FIELDS: [&str; 30] = [
     "command",
     "shell",
     "argv",
@@ -57,6 +57,7 @@ pub(crate) const FIELDS: [&str; 29] = [
     "snapshot",
     "connect",
     "beside",
+    "service",
     "map",
 ];
 
@@ -285,12 +286,16 @@ fn agent(fields: &PayloadFields<'_>) -> Result<Option<AgentRequest>, TaskError> 
 
 /// A command beside a replica has the files, the software and the connections of that replica.
 fn beside(fields: &PayloadFields<'_>) -> Result<Option<String>, TaskError> {
-    const OWN_FIELDS: &str = "argv beside command env inline pipes secrets shell stdin stdin_blob terminal timeout";
-    let Some(task) = fields.string("beside")? else { return Ok(None) };
-    let is_own = |name: &&str| OWN_FIELDS.split(' ').any(|own| own == *name);
+    const OWN_FIELDS: &str = "argv command env inline pipes secrets shell stdin stdin_blob terminal timeout";
+    let (field, replica) = match (fields.string("beside")?, fields.string("service")?) {
+        (Some(task), _) => ("beside", task.to_owned()),
+        (None, Some(service)) => ("service", crate::serve::replica_permission(service)),
+        (None, None) => return Ok(None),
+    };
+    let is_own = |name: &&str| *name == field || OWN_FIELDS.split(' ').any(|own| own == *name);
     match FIELDS.iter().find(|name| !is_own(name) && fields.value(name).is_some()) {
-        Some(other) => Err(TaskError::invalid(format!("`beside` cannot be combined with `{other}`"))),
-        None => Ok(Some(task.to_owned())),
+        Some(other) => Err(TaskError::invalid(format!("`{field}` cannot be combined with `{other}`"))),
+        None => Ok(Some(replica)),
     }
 }
 

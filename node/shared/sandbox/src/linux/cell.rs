@@ -24,12 +24,13 @@ use std::os::unix::net::UnixStream;
 use super::super::WORK;
 use super::super::sys::{check, convert};
 use super::child::{LaunchFailure, LaunchSite, PreparedLaunch, at};
+use super::joined;
 use super::landlock::guards_signals;
 use super::loopback::{self, NetworkRecords};
 use super::privilege::{die_with_parent, hide_memory, no_new_privileges};
 use super::root;
 use super::seccomp::{SeccompProfile, install};
-use super::server::child_signals;
+use super::server::signal_file;
 use super::shm::ShmMount;
 use super::stamp::PathStamp;
 use super::wire::{LaunchMessage, LaunchStep, ProgramReport, receive};
@@ -46,6 +47,8 @@ struct SandboxCell<'a> {
     shm: ShmMount,
     /// The node asks for sockets in the cell's network here.
     sockets: Option<OwnedFd>,
+    /// The node may send programs that [join](joined) the running one.
+    is_joinable: bool,
     /// `None` if the current program is the last.
     reuse: Option<ReuseState>,
 }
@@ -74,7 +77,11 @@ struct ReuseState {
 /// the current directory. When the cell ends, the kernel kills all other processes in it.
 pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStream, mounts: Option<File>) -> ! {
     let mut cell = SandboxCell::build(site, &first.launch, socket, mounts).unwrap_or_else(|error| first.fail(&error));
-    for (node, (_, address)) in first.sockets.iter().cycle().zip(&first.launch.hosts) {
+    if first.launch.is_spared {
+        // Only processes with the same restriction may see and signal each other.
+        first.confine(cell.site).unwrap_or_else(|error| first.fail(&error));
+    }
+    for (node, address) in first.sockets.iter().cycle().zip(&first.launch.listeners) {
         loopback::send_listener(node, *address).unwrap_or_else(|error| first.fail(&(LaunchStep::Network, error)));
     }
 
@@ -120,17 +127,16 @@ impl<'a> SandboxCell<'a> {
         let grants = root::granted(first).map(|(path, _)| path).chain(guarded).map(PathStamp::of_identity).collect();
         let last_pid = File::options().write(true).open("/proc/sys/kernel/ns_last_pid").ok();
         let outer = File::open("/proc/self/ns/mnt");
+        let ipc = if first.is_spared { libc::CLONE_NEWIPC } else { 0 };
         // SAFETY: a plain integer; this process has one thread.
-        check(unsafe { libc::unshare(libc::CLONE_NEWNS) }).map_err(at(LaunchStep::Root))?;
+        check(unsafe { libc::unshare(libc::CLONE_NEWNS | ipc) }).map_err(at(LaunchStep::Root))?;
         let built = root::build(site, first)?;
         let mut shm = ShmMount::default();
         shm.prepare(first).map_err(at(LaunchStep::Root))?;
         site.own_tmp = !built.tmp_dirs.is_empty();
         // A grant in the work directory would leave with it.
         let is_lasting = built.hides_init
-            && !first.sockets
-            && !first.writes_proc
-            && !first.is_installing
+            && first.shares_cell()
             && root::granted(first).all(|(_, seen)| !seen.starts_with(WORK) && !seen.starts_with(first.mount_point()));
         let reuse = device_mounts.filter(|_| is_lasting).and_then(|device_mounts| {
             let (outer, inner) = (outer.ok()?, File::open("/proc/self/ns/mnt").ok()?);
@@ -147,12 +153,21 @@ impl<'a> SandboxCell<'a> {
                 last_pid,
             })
         });
-        let ended = child_signals().map_err(at(LaunchStep::Limits))?;
+        let ended = signal_file(libc::SIGCHLD).map_err(at(LaunchStep::Limits))?;
         forward_terminations();
         hide_memory().and_then(|()| no_new_privileges()).map_err(at(LaunchStep::Limits))?;
         let local = loopback || guards_signals();
         install(SeccompProfile::Cell { internet: first.network, loopback, local }).map_err(at(LaunchStep::Filter))?;
-        Ok(Self { site, socket, ended, stack: vec![0; STACK_BYTES], shm, sockets: None, reuse })
+        Ok(Self {
+            site,
+            socket,
+            ended,
+            stack: vec![0; STACK_BYTES],
+            shm,
+            sockets: None,
+            is_joinable: first.is_spared,
+            reuse,
+        })
     }
 
     /// Starts a program without copying this process. Returns once it runs or has failed.
@@ -164,7 +179,8 @@ impl<'a> SandboxCell<'a> {
         }
         let mut both = (start, self.site);
         let top = self.stack.as_mut_ptr_range().end.map_addr(|address| address & !15);
-        let flags = libc::CLONE_VM | libc::CLONE_VFORK | libc::CLONE_NEWIPC | libc::SIGCHLD;
+        let ipc = if self.is_joinable { 0 } else { libc::CLONE_NEWIPC };
+        let flags = libc::CLONE_VM | libc::CLONE_VFORK | ipc | libc::SIGCHLD;
         // SAFETY: the child has a stack of its own. This process has one thread, which stands still as long as the child
         // uses its memory. The child never returns.
         check(unsafe { libc::clone(execute, top.cast(), flags, (&raw mut both).cast()) })
@@ -202,15 +218,17 @@ impl<'a> SandboxCell<'a> {
     }
 
     /// Also returns when the device's mounts have changed. Their copy is dropped then, because it would keep a disk busy
-    /// that the owner has unmounted. Likewise after a request for a socket.
+    /// that the owner has unmounted. Likewise after a request of the node.
     fn sleep_until_readable(&mut self, file: libc::c_int) {
         let mounts = self.reuse.as_ref().map_or(-1, |reuse| reuse.device_mounts.as_raw_fd());
         let sockets = self.sockets.as_ref().map_or(-1, AsRawFd::as_raw_fd);
-        let waits = [(file, libc::POLLIN), (mounts, libc::POLLPRI), (sockets, libc::POLLIN)];
+        let joins = if self.is_joinable { self.socket.as_raw_fd() } else { -1 };
+        let waits = [(file, libc::POLLIN), (mounts, libc::POLLPRI), (sockets, libc::POLLIN), (joins, libc::POLLIN)];
         let mut waits = waits.map(|(fd, events)| libc::pollfd { fd, events, revents: 0 });
-        // SAFETY: three structures, alive for the call.
-        while unsafe { libc::poll(waits.as_mut_ptr(), 3, -1) } == -1 {}
+        // SAFETY: four structures, alive for the call.
+        while unsafe { libc::poll(waits.as_mut_ptr(), 4, -1) } == -1 {}
         self.sockets.take_if(|node| waits[2].revents != 0 && loopback::send_socket(node).is_err());
+        self.is_joinable &= waits[3].revents == 0 || joined::admit(&mut self.socket, self.site).is_ok();
         if waits[1].revents != 0 {
             self.reuse = None;
         }

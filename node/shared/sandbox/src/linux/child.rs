@@ -154,15 +154,8 @@ impl PreparedLaunch {
             // Id 0 would keep them.
             give_up_capabilities().map_err(at(LaunchStep::Limits))?;
         }
-        let enforced = if launch.namespaces && forbids_moves() {
-            // The namespaces isolate the program without it, and many tools move files between directories.
-            LandlockSupport::default()
-        } else {
-            let (mut read, mut write) = self.granted(site);
-            let _open = self.open_chosen(read.iter_mut().chain(&mut write)).map_err(at(LaunchStep::Landlock))?;
-            let enforced = confine(read.iter().map(PathBuf::as_path), write.iter().map(PathBuf::as_path));
-            enforced.map_err(at(LaunchStep::Landlock))?
-        };
+        let is_confined = launch.namespaces && (launch.is_spared || launch.joins);
+        let enforced = if is_confined { LandlockSupport::default() } else { self.confine(site)? };
         if !launch.namespaces && !enforced.changes {
             // Neither namespaces nor landlock would isolate the program.
             return Err((LaunchStep::Landlock, io::Error::from_raw_os_error(libc::EOPNOTSUPP)));
@@ -181,6 +174,17 @@ impl PreparedLaunch {
         install(filter).map_err(at(LaunchStep::Filter))?;
         // Last, because the steps before need memory and open files.
         limit(&launch.limits).map_err(at(LaunchStep::Limits))
+    }
+
+    /// Restricts this process to the files of the program.
+    pub(super) fn confine(&self, site: &LaunchSite) -> Result<LandlockSupport, LaunchFailure> {
+        if self.launch.namespaces && forbids_moves() {
+            // The namespaces isolate the program without it, and many tools move files between directories.
+            return Ok(LandlockSupport::default());
+        }
+        let (mut read, mut write) = self.granted(site);
+        let _open = self.open_chosen(read.iter_mut().chain(&mut write)).map_err(at(LaunchStep::Landlock))?;
+        confine(read.iter().map(PathBuf::as_path), write.iter().map(PathBuf::as_path)).map_err(at(LaunchStep::Landlock))
     }
 
     /// Returns whether a broker answers from now on. Without one the program is just as isolated, and can do less.

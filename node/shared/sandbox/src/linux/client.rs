@@ -22,12 +22,15 @@ use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 
 use super::super::process::{ProcessExit, SandboxedProcess};
 use super::super::sys::is_transient;
-use super::super::{AccessPolicy, LaunchError, ProgramChannels, ProgramSpec, SPAWNER_KIND, SandboxTier, SocketSource};
+use super::super::{
+    AccessPolicy, LaunchError, ProgramChannels, ProgramSpec, SPAWNER_KIND, SandboxEntrance, SandboxTier, SocketSource,
+};
 use super::pool::{CellHandle, CellPool};
 use super::wire::{
     LaunchLimits, LaunchMessage, LaunchStep, OsBytes, ProgramReport, RECORD_BYTES, SpawnerHello, SpawnerMessage,
     receive, send,
 };
+use rc_node_base::locks::locked;
 use rc_node_base::usage::ResourceUsage;
 
 /// Time that a program has to start. Enough for slow storage.
@@ -108,6 +111,7 @@ impl SpawnerClient {
         ProgramChannels {
             terminal,
             sockets,
+            listeners,
             hosts,
             is_spared,
             writes_proc,
@@ -118,6 +122,7 @@ impl SpawnerClient {
             chosen,
             guards,
             system,
+            joins,
             ..
         }: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
@@ -131,6 +136,7 @@ impl SpawnerClient {
         let launch = LaunchMessage {
             terminal,
             sockets,
+            listeners,
             hosts,
             is_spared,
             writes_proc,
@@ -140,6 +146,7 @@ impl SpawnerClient {
             alias: alias.map(|(below, path)| (bytes(&below), bytes(&path))),
             system: system.as_ref().map(|system| bytes(&system.path)),
             is_installing: system.is_some_and(|system| system.is_installing),
+            joins: joins.is_some(),
             chosen: chosen.iter().map(bytes).collect(),
             guards: guards.iter().map(|(path, guard)| (bytes(path), *guard)).collect(),
             ..launch_message(id, program, hold, tier, processes_max, umask)
@@ -162,12 +169,12 @@ impl SpawnerClient {
                     Ok(()) => cell,
                     Err(_) => continue,
                 },
-                None => self.order(&launch, &files).map_err(failed)?.ok_or(LaunchError::Gone)?,
+                None => self.order(&launch, &files, joins.as_ref()).map_err(failed)?.ok_or(LaunchError::Gone)?,
             };
             drop(theirs);
             // From here on, dropping `spawned` kills the program.
-            let mut spawned = SpawnedProgram::new(cell, self).map_err(failed)?;
-            if is_spared {
+            let mut spawned = SpawnedProgram::new(cell, self, launch.joins).map_err(failed)?;
+            if is_spared || launch.joins {
                 // Its cell may still have processes after the end, so no other program gets it.
                 spawned.claimer()();
             }
@@ -188,7 +195,8 @@ impl SpawnerClient {
             if is_further && !spawned.is_accepted().await {
                 continue;
             }
-            let pid = spawned.pid().await.map_err(|_| LaunchError::Gone)?;
+            let pid =
+                spawned.pid().await.map_err(|error| if launch.joins { failed(error) } else { LaunchError::Gone })?;
             let master = master_socket.map(receive_master).transpose().map_err(failed)?;
             let mut process =
                 SandboxedProcess::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed)?;
@@ -197,10 +205,20 @@ impl SpawnerClient {
         }
     }
 
-    /// Asks the spawner to start a program. `None` if the spawner is gone.
-    fn order(&self, launch: &LaunchMessage, files: &[BorrowedFd<'_>]) -> io::Result<Option<CellHandle>> {
+    /// Asks the spawner, or the cell that it `joins`, to start a program. `None` if the spawner is gone.
+    fn order(
+        &self,
+        launch: &LaunchMessage,
+        files: &[BorrowedFd<'_>],
+        joins: Option<&SandboxEntrance>,
+    ) -> io::Result<Option<CellHandle>> {
         let (socket, theirs) = UnixStream::pair()?;
         socket.set_nonblocking(true)?;
+        if let Some(entrance) = joins {
+            send(&mut locked(&entrance.socket), launch, &[files, &[theirs.as_fd()]].concat())?;
+            return Ok(Some(CellHandle::new(launch, socket)));
+        }
+
         let files = files.iter().map(BorrowedFd::try_clone_to_owned).chain([Ok(theirs.into())]);
         let files = files.collect::<io::Result<_>>()?;
         let order = SpawnerOrder { message: SpawnerMessage::Launch(Box::new(launch.clone())), files };
@@ -255,7 +273,9 @@ fn launch_message(
         stdin: program.stdin,
         terminal: None,
         sockets: false,
+        listeners: Vec::new(),
         hosts: Vec::new(),
+        joins: false,
         is_spared: false,
         writes_proc: false,
         is_nested: false,
@@ -331,6 +351,8 @@ pub(crate) struct SpawnedProgram {
     exit: Option<ProcessExit>,
     /// Whether the spawner's child has ended.
     is_over: bool,
+    /// It has [joined](super::joined) another program, so the spawner does not know it.
+    is_joined: bool,
     /// Whether the cell goes to another program. A signal and the program's end compete for this decision, so that no
     /// signal reaches the next program.
     is_passed_on: Arc<OnceLock<bool>>,
@@ -339,7 +361,7 @@ pub(crate) struct SpawnedProgram {
 }
 
 impl SpawnedProgram {
-    fn new(cell: CellHandle, client: &SpawnerClient) -> io::Result<Self> {
+    fn new(cell: CellHandle, client: &SpawnerClient, is_joined: bool) -> io::Result<Self> {
         let mut program = Self {
             id: cell.id,
             cell: None,
@@ -347,6 +369,7 @@ impl SpawnedProgram {
             earlier_cpu_micros: None,
             exit: None,
             is_over: false,
+            is_joined,
             is_passed_on: Arc::default(),
             orders: client.orders.clone(),
             cells: Arc::clone(&client.cells),
@@ -375,7 +398,15 @@ impl SpawnedProgram {
         self.earlier_cpu_micros.is_some()
     }
 
+    /// See [`SandboxEntrance`].
+    pub(crate) fn entrance(&self) -> Option<SandboxEntrance> {
+        Some(SandboxEntrance { socket: Arc::new(self.cell.as_ref()?.get_ref().socket.try_clone().ok()?.into()) })
+    }
+
     async fn pid(&mut self) -> io::Result<i32> {
+        if let Some(cell) = self.cell.as_mut().map(AsyncFd::get_mut).filter(|_| self.is_joined) {
+            cell.pid = Some(super::joined::receive_pid(&mut cell.socket)?);
+        }
         loop {
             if let Some(pid) = self.cell.as_ref().and_then(|cell| cell.get_ref().pid) {
                 return Ok(pid);
@@ -402,6 +433,12 @@ impl SpawnedProgram {
         let cell = self.cell.as_mut().ok_or_else(gone)?;
         let mut bytes = [0; 4 * RECORD_BYTES];
         match cell.async_io(Interest::READABLE, |cell| (&cell.socket).read(&mut bytes)).await {
+            Ok(0) | Err(_) if self.is_joined => {
+                let killed =
+                    ProcessExit { status: ExitStatus::from_raw(libc::SIGKILL), usage: ResourceUsage::default() };
+                self.exit.get_or_insert(killed);
+                self.is_over = true;
+            }
             Ok(0) | Err(_) => return Err(gone()),
             Ok(n) => self.read.extend_from_slice(&bytes[..n]),
         }
@@ -424,7 +461,12 @@ impl SpawnedProgram {
 
     /// Sends a signal to all processes of the program.
     pub(crate) fn signal(&self, signal: i32) {
-        if self.exit.is_none() && self.claimer()() {
+        if self.is_joined {
+            let running = self.cell.as_ref().filter(|_| !self.is_over).and_then(|cell| cell.get_ref().pid);
+            if let Some((pid, signal)) = running.zip(rustix::process::Signal::from_named_raw(signal)) {
+                crate::tree::signal(Path::new("/proc"), pid, SandboxTier::Namespaces, signal);
+            }
+        } else if self.exit.is_none() && self.claimer()() {
             // If the spawner is gone, its programs are dead too.
             let _ = self
                 .orders

@@ -70,7 +70,7 @@ impl CellPool {
     /// Takes the latest cell that was built for the grants of this program.
     pub(super) fn take(&self, launch: &LaunchMessage) -> Option<CellHandle> {
         let cells = &mut self.idle().cells;
-        let may_reuse = launch.namespaces && !launch.sockets && !launch.writes_proc && !launch.is_installing;
+        let may_reuse = launch.namespaces && launch.shares_cell();
         let fits = |cell: &CellHandle| {
             may_reuse
                 && cell.read == launch.read

@@ -159,7 +159,7 @@ fn write_settings(site: &LaunchSite, launch: &LaunchMessage, dir: &Path) -> io::
     let [_, home, _] = launch.directories();
     let mut settings = view::generated_settings(site.user.within_namespace(), &home, HOST_NAME, launch.network);
     settings.extend(launch.network.then(|| (view::HOSTS, view::device_hosts_with(HOST_NAME))));
-    settings.extend(launch.hosts.iter().map(|(name, address)| (view::HOSTS, format!("{} {name}\n", address.ip()))));
+    settings.extend(launch.hosts.iter().map(|(name, address)| (view::HOSTS, format!("{address} {name}\n"))));
     for (path, text) in settings {
         let path = dir.join(path.trim_start_matches("/etc/"));
         fs::File::options().create(true).append(true).open(path)?.write_all(text.as_bytes())?;

@@ -164,7 +164,7 @@ fn can_enter_empty_network(user: TaskUser) -> bool {
 
 impl SpawnerServer {
     fn serve(&mut self) -> io::Result<()> {
-        let ended = child_signals()?;
+        let ended = signal_file(libc::SIGCHLD)?;
         loop {
             let files = [self.socket.as_raw_fd(), ended.as_raw_fd()]
                 .into_iter()
@@ -340,13 +340,13 @@ fn send_signal(pid: libc::pid_t, namespaces: bool, signal: i32) {
     }
 }
 
-/// A file that becomes readable when a child has ended. Blocks the signals themselves.
-pub(super) fn child_signals() -> io::Result<OwnedFd> {
+/// A file that becomes readable when a signal arrives. Blocks the signal itself.
+pub(super) fn signal_file(signal: libc::c_int) -> io::Result<OwnedFd> {
     // SAFETY: a signal set is plain data that `sigemptyset` fills in; nothing else owns the new descriptor.
     unsafe {
         let mut set: libc::sigset_t = std::mem::zeroed();
         libc::sigemptyset(&mut set);
-        libc::sigaddset(&mut set, libc::SIGCHLD);
+        libc::sigaddset(&mut set, signal);
         check(libc::sigprocmask(libc::SIG_BLOCK, &set, std::ptr::null_mut()))?;
         let fd = check(libc::signalfd(-1, &set, libc::SFD_CLOEXEC | libc::SFD_NONBLOCK))?;
         Ok(OwnedFd::from_raw_fd(fd))

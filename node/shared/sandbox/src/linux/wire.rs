@@ -75,7 +75,10 @@ pub(super) struct LaunchMessage {
     /// The cell answers requests for sockets on a file that is attached after stdin.
     pub(super) sockets: bool,
     /// The cell sends a listening socket for each of these on that file, unasked.
-    pub(super) hosts: Vec<(String, std::net::SocketAddrV4)>,
+    pub(super) listeners: Vec<std::net::SocketAddrV4>,
+    pub(super) hosts: Vec<(String, std::net::Ipv4Addr)>,
+    /// It is sent to the cell of a spared program, with a socket for reports.
+    pub(super) joins: bool,
     /// Its end is reported without killing the other processes; the node ends them.
     pub(super) is_spared: bool,
     /// Its cell has a writable `/proc`, and serves no other program.
@@ -91,6 +94,12 @@ pub(super) struct LaunchMessage {
 }
 
 impl LaunchMessage {
+    /// Whether its cell may serve earlier and later programs.
+    pub(super) fn shares_cell(&self) -> bool {
+        self.hosts.is_empty()
+            && !(self.sockets || self.writes_proc || self.is_installing || self.is_spared || self.joins)
+    }
+
     /// The mount point of [`Self::alias`].
     pub(super) fn alias_path(&self) -> Option<&std::path::Path> {
         self.alias.as_ref().map(|(_, path)| super::root::path_of(path))

@@ -1,6 +1,7 @@
 //! `serve exec`: finds a replica, and has `exec` run a command beside it.
 
 use crate::args::ExecArgs;
+use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
 use clap::Args;
@@ -40,14 +41,27 @@ pub(super) async fn exec(paths: &NodePaths, mut session: NodeSession, args: Serv
         let why = view.detail.unwrap_or_default();
         return Err(CliError::new(ExitKind::NoFit, format!("no replica of {} runs now", view.name), why, hint));
     };
-    let replica = session.client.call(TASK.of(task).query(&NOT_LIVE)).await?;
-    let payload = CommandPayload::decode(replica.payload.as_ref().map_or("", |json| json.get()).as_bytes());
-
     let ServeExecArgs { input, terminal, pipes, env, argv, .. } = args;
     let mut exec = ExecArgs { input, terminal, pipes, argv, beside: Some(task.clone()), ..ExecArgs::default() };
     exec.files.env = env;
     // The command can read them, so this device must be allowed to.
-    exec.files.secrets = payload.secrets.read().unwrap_or_default();
+    exec.files.secrets = secrets_of_replica(&mut session.client, task).await?;
     exec.task.requirements.only_devices = vec![device];
     Box::pin(crate::command::execution::exec(paths, exec)).await
+}
+
+/// The secrets that a command beside a service has to name.
+pub(in crate::command) async fn secrets_of(client: &mut ApiClient, service: &str) -> Result<Vec<String>, CliError> {
+    let view = client.call(SERVICE.of(service)).await?;
+    let Some(replica) = view.tasks.first() else {
+        let hint = format!("rc-node serve scale {} 1", rc_scheduler::shell_word(&view.name));
+        return Err(CliError::new(ExitKind::NoFit, format!("{} has no replica", view.name), "", hint));
+    };
+    secrets_of_replica(client, &replica.task_id).await
+}
+
+async fn secrets_of_replica(client: &mut ApiClient, task: &str) -> Result<Vec<String>, CliError> {
+    let replica = client.call(TASK.of(task).query(&NOT_LIVE)).await?;
+    let payload = CommandPayload::decode(replica.payload.as_ref().map_or("", |json| json.get()).as_bytes());
+    Ok(payload.secrets.read().unwrap_or_default())
 }

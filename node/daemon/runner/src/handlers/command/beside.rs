@@ -1,5 +1,6 @@
-//! `serve exec`: runs a command beside the program of a replica, in the same directories and with the same software,
-//! variables and permissions. The replica's attempt carries it out, so it ends before those directories go.
+//! `serve exec`: runs a command in the sandbox of a replica's program. Without a running program, or below sandbox level
+//! 2, it gets a sandbox with the same directories, software, variables and permissions. The replica's attempt carries it
+//! out, so it ends before those directories go.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -10,15 +11,15 @@ use rc_node_base::locks::locked;
 use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_model::task_types::connect::ConnectedService;
-use rc_scheduler::service::ReplicaId;
+use rc_node_sandbox::SandboxEntrance;
+use rc_scheduler::service::BESIDE_PREFIX;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use super::launch::{LaunchSite, LaunchedCommand, ProgramAccess};
 use super::memory::SystemKills;
-use super::replica::{self, ReplicaRun};
+use super::replica::ReplicaRun;
 use super::supervise::supervise;
 use super::{CommandHandler, TerminalSession, stdin_feed, terminal};
 
@@ -39,7 +40,7 @@ fn refused(why: &str) -> TaskError {
 }
 
 impl CommandHandler {
-    /// Has the replica with this task run a command, whose secrets are checked already.
+    /// Has the replica with this task or permission run a command, whose secrets are checked already.
     pub(super) async fn run_beside(
         &self,
         ctx: TaskContext,
@@ -51,7 +52,8 @@ impl CommandHandler {
         }
 
         let gone = || TaskError::task("the replica does not run on this device any more");
-        let host = locked(&self.beside.0).get(task).cloned().ok_or_else(gone)?;
+        let of_service = task.strip_prefix(BESIDE_PREFIX).and_then(|service| self.replicas.task_of(service));
+        let host = locked(&self.beside.0).get(of_service.as_deref().unwrap_or(task)).cloned().ok_or_else(gone)?;
         let session = self.accept_terminal(&ctx, &payload).await?;
         let (done, result) = oneshot::channel();
         host.send(BesideRequest { ctx, payload, session, done }).await.map_err(|_| gone())?;
@@ -96,7 +98,9 @@ impl CommandHandler {
     ) -> Result<Value, TaskError> {
         let stdin = stdin_feed(ctx, payload.stdin.clone()).await?;
         let kills = SystemKills::now();
-        let launched = self.launch_beside(run, ctx, &mut payload, session.as_ref()).await;
+        let visit = run.replica.visit();
+        let joins = locked(&run.sandbox).clone().filter(|_| visit.is_some());
+        let launched = self.launch_beside(run, ctx, &mut payload, session.as_ref(), joins.as_ref()).await;
         let LaunchedCommand { process, bounds, group, routes: _routes, .. } =
             launched.inspect_err(|_| session.iter().for_each(TerminalSession::decline))?;
 
@@ -106,7 +110,8 @@ impl CommandHandler {
         if let Some(group) = group {
             group.remove().await;
         }
-        if ended.is_cancelled() {
+        let is_killed = end.as_ref().is_ok_and(|end| end.exit.signal().is_some());
+        if ended.is_cancelled() || (is_killed && run.ctx.is_cancelled()) {
             return Err(TaskError::task("the command was stopped, because the replica of its service has ended"));
         }
         self.conclude(ctx, payload, Arc::clone(&run.inputs), end, false, kills).await
@@ -119,6 +124,7 @@ impl CommandHandler {
         ctx: &TaskContext,
         payload: &mut CheckedCommand,
         session: Option<&TerminalSession>,
+        joins: Option<&SandboxEntrance>,
     ) -> Result<LaunchedCommand, TaskError> {
         if let Some(secret) =
             run.payload.secrets.iter().find(|it| payload.secrets.iter().all(|own| own.name != it.name))
@@ -130,10 +136,12 @@ impl CommandHandler {
         payload.folder.clone_from(&run.payload.folder);
         payload.services.clone_from(&run.payload.services);
 
-        let service = replica::key_of(run.ctx).and_then(ReplicaId::parse).map(|replica| replica.service);
-        let own =
-            service.zip(run.port).and_then(|(name, port)| ConnectedService::parse(&format!("{name}:{port}")).ok());
-        let site = LaunchSite { inputs: &run.inputs, given: run.given, beside: Some((run.ctx, own.as_ref())) };
+        let site = LaunchSite {
+            beside: Some(run.ctx),
+            own_service: run.service.as_ref(),
+            joins,
+            ..LaunchSite::new(&run.inputs, run.given)
+        };
         self.launch(ctx, payload, site, session.map_or(ProgramAccess::Pipes, ProgramAccess::Terminal), |_| {}).await
     }
 }

@@ -87,10 +87,17 @@ impl ServiceRoutes {
         self.routes.first().map(|route| route.address.port())
     }
 
-    /// The host names that the sandbox has to provide.
-    pub(super) fn hosts(&self) -> Vec<(String, SocketAddrV4)> {
+    /// The host names that the sandbox has to provide. The `own` service is on the loopback unless it has a route.
+    pub(super) fn hosts(&self, own: Option<&ConnectedService>) -> Vec<(String, Ipv4Addr)> {
+        let own = own.filter(|own| self.routes.iter().all(|route| route.service != own.name));
         let in_sandbox = self.routes.iter().filter(|route| route.listener.is_none());
-        in_sandbox.map(|route| (route.service.clone(), route.address)).collect()
+        let hosts = in_sandbox.map(|route| (route.service.clone(), *route.address.ip()));
+        hosts.chain(own.map(|own| (own.name.clone(), Ipv4Addr::LOCALHOST))).collect()
+    }
+
+    /// The addresses on which the sandbox has to listen.
+    pub(super) fn listeners(&self) -> Vec<SocketAddrV4> {
+        self.routes.iter().filter(|route| route.listener.is_none()).map(|route| route.address).collect()
     }
 
     /// Replaces `{NAME}`, `{NAME.host}` and `{NAME.port}`.

@@ -8,7 +8,7 @@ use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::connect::ConnectedService;
 use rc_node_sandbox::{
-    LaunchError, ProgramChannels, ProgramSpec, SandboxTier, SandboxedProcess, SocketSource, TaskCgroup,
+    LaunchError, ProgramChannels, ProgramSpec, SandboxEntrance, SandboxTier, SandboxedProcess, SocketSource, TaskCgroup,
 };
 use tokio_util::sync::DropGuard;
 
@@ -33,13 +33,17 @@ pub(super) enum ProgramAccess<'a> {
 pub(super) struct LaunchSite<'a> {
     pub(super) inputs: &'a WorkDirSnapshot,
     pub(super) given: (&'a TaskData, &'a EnvironmentGuard),
-    /// The replica whose permissions it has, and that one's service if it has a port.
-    pub(super) beside: Option<(&'a TaskContext, Option<&'a ConnectedService>)>,
+    /// The replica whose permissions it has.
+    pub(super) beside: Option<&'a TaskContext>,
+    /// The service of that replica, or of the one that starts, if it has a port.
+    pub(super) own_service: Option<&'a ConnectedService>,
+    /// The sandbox in which it runs instead of a new one.
+    pub(super) joins: Option<&'a SandboxEntrance>,
 }
 
 impl<'a> LaunchSite<'a> {
     pub(super) const fn new(inputs: &'a WorkDirSnapshot, given: (&'a TaskData, &'a EnvironmentGuard)) -> Self {
-        Self { inputs, given, beside: None }
+        Self { inputs, given, beside: None, own_service: None, joins: None }
     }
 }
 
@@ -60,7 +64,7 @@ impl CommandHandler {
         &self,
         ctx: &TaskContext,
         payload: &CheckedCommand,
-        LaunchSite { inputs, given: (data, environment), beside }: LaunchSite<'_>,
+        LaunchSite { inputs, given: (data, environment), beside, own_service, joins }: LaunchSite<'_>,
         access: ProgramAccess<'_>,
         adjust: impl FnOnce(&mut ProgramSpec),
     ) -> Result<LaunchedCommand, TaskError> {
@@ -73,12 +77,13 @@ impl CommandHandler {
         } else {
             None
         };
-        let (permitted, own_service) = beside.unwrap_or((ctx, None));
+        let permitted = beside.unwrap_or(ctx);
         let mut chosen = self.granted_paths(permitted, payload)?;
         let mut hold = self.hold(permitted, dirs, chosen.clone())?;
         let has_own_network = !hold.network && self.shelter.tier() == SandboxTier::Namespaces;
-        let routes =
-            ServiceRoutes::open(ctx, &self.replicas, (&payload.services, own_service), has_own_network).await?;
+        let own_route = beside.and(own_service);
+        let mut routes =
+            ServiceRoutes::open(ctx, &self.replicas, (&payload.services, own_route), has_own_network).await?;
 
         chosen.retain(|path| self.grants.paths.iter().any(|own| path != own && path.starts_with(own)));
         hold.read.extend(data.granted().chain(environment.granted()));
@@ -111,7 +116,7 @@ impl CommandHandler {
         self.grant_hardware(ctx, &mut hold, &mut program);
         program.env.splice(..0, terminal.map(|terminal| ("TERM".into(), terminal.term().into())));
         adjust(&mut program);
-        own_service.and(routes.first_port()).into_iter().for_each(|port| replica::name_port(&mut program, port));
+        own_route.and(routes.first_port()).into_iter().for_each(|port| replica::name_port(&mut program, port));
         routes.name_addresses(&mut program);
 
         let lock = match &inputs.volume {
@@ -120,14 +125,21 @@ impl CommandHandler {
             _ => None,
         };
 
-        let hosts = routes.hosts();
-        let sockets = matches!(access, ProgramAccess::Sockets) || !hosts.is_empty();
+        if joins.is_some() && has_own_network {
+            // The replica serves the same addresses.
+            routes = ServiceRoutes::default();
+        }
+        let hosts = routes.hosts(own_service.filter(|_| has_own_network));
+        let listeners = routes.listeners();
+        let sockets = matches!(access, ProgramAccess::Sockets) || !listeners.is_empty();
         let (is_replica, mounts) = (replica::key_of(ctx).is_some(), inputs.data_mounts.clone());
         let writes_proc = self.gpu(ctx).is_some_and(|gpu| gpu.maker == "nvidia");
         let channels = ProgramChannels {
             terminal: terminal.map(TerminalSession::size),
             sockets,
+            listeners,
             hosts,
+            joins: joins.cloned(),
             is_spared: is_replica,
             writes_proc,
             is_nested: dirs.is_nested(),

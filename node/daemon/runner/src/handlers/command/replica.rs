@@ -2,17 +2,20 @@
 //! happens too often. `rc_node_serve` watches the program's port.
 
 use std::ffi::OsString;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use rc_node_base::locks::locked;
 use rc_node_base::units::show_duration;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::command_result::CommandResult;
 use rc_node_model::serve::{OPTIONS_VARIABLE, REPLICA_VARIABLE, ServeOptions};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_sandbox::ProgramSpec;
+use rc_node_model::task_types::connect::ConnectedService;
+use rc_node_sandbox::{ProgramSpec, SandboxEntrance};
 use rc_node_serve::{LocalReplica, ProgramPort, ReplicaHub, ReplicaStop};
+use rc_scheduler::service::ReplicaId;
 use serde_json::Value;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -43,8 +46,11 @@ pub(super) struct ReplicaRun<'a> {
     pub(super) payload: CheckedCommand,
     pub(super) inputs: Arc<WorkDirSnapshot>,
     pub(super) given: (&'a TaskData, &'a EnvironmentGuard),
-    replica: LocalReplica,
-    pub(super) port: Option<u16>,
+    pub(super) replica: LocalReplica,
+    /// Its service, if that has a port.
+    pub(super) service: Option<ConnectedService>,
+    /// The sandbox of its program, while that runs.
+    pub(super) sandbox: Mutex<Option<SandboxEntrance>>,
     stop_time: Duration,
 }
 
@@ -90,9 +96,20 @@ impl CommandHandler {
     ) -> Result<Value, TaskError> {
         let options = payload.env.extract_if(.., |(name, _)| name == OPTIONS_VARIABLE).last();
         let options: ServeOptions = options.and_then(|(_, json)| serde_json::from_str(&json).ok()).unwrap_or_default();
-        let (port, stop_time) = (options.port, options.stop_timeout());
+        let stop_time = options.stop_timeout();
+        let entry = ReplicaId::parse(key).zip(options.port).map(|(id, port)| format!("{}:{port}", id.service));
+        let service = entry.and_then(|entry| ConnectedService::parse(&entry).ok());
         let replica = self.replicas.register(key, ctx.task(), options);
-        let run = ReplicaRun { ctx, payload, inputs: Arc::new(inputs), given, replica, port, stop_time };
+        let run = ReplicaRun {
+            ctx,
+            payload,
+            inputs: Arc::new(inputs),
+            given,
+            replica,
+            service,
+            sandbox: Mutex::default(),
+            stop_time,
+        };
 
         let ended = CancellationToken::new();
         let program = async {
@@ -146,7 +163,8 @@ impl CommandHandler {
 
     /// Runs the program until it ends, or has been stopped for the reason that is returned.
     async fn run_once(&self, run: &ReplicaRun<'_>) -> Result<(CommandEnd, Option<ReplicaStop>), TaskError> {
-        let ReplicaRun { ctx, payload, inputs, given, replica, port, stop_time } = run;
+        let ReplicaRun { ctx, payload, inputs, given, replica, service, sandbox, stop_time } = run;
+        let port = service.as_ref().and_then(|service| service.port);
         let has_own_network = ctx.limits().sandbox.allow_network != Some(true);
         let port = port.map(|port| if has_own_network { Ok(port) } else { ProgramPort::free_number() }).transpose();
         let port =
@@ -154,13 +172,17 @@ impl CommandHandler {
         let access = if has_own_network && port.is_some() { ProgramAccess::Sockets } else { ProgramAccess::Pipes };
         let adjust = |program: &mut ProgramSpec| port.into_iter().for_each(|port| name_port(program, port));
         let stdin = stdin_feed(ctx, payload.stdin.clone()).await?;
-        let launched = self.launch(ctx, payload, LaunchSite::new(inputs, *given), access, adjust).await?;
+        let site = LaunchSite { own_service: service.as_ref(), ..LaunchSite::new(inputs, *given) };
+        let launched = self.launch(ctx, payload, site, access, adjust).await?;
         let LaunchedCommand { process, mut bounds, group, sockets, routes: _routes } = launched;
         bounds.stop_time = *stop_time;
+        #[cfg(target_os = "linux")]
+        locked(sandbox).clone_from(&process.entrance());
 
         let (port, mut stop) = (port.map(|number| ProgramPort::new(number, sockets)), None);
         let attended = async { stop = Some(replica.attend(ctx, port).await) };
         let end = supervise((ctx, attended), process, stdin, None, bounds, None).await;
+        *locked(sandbox) = None;
         if let Some(group) = group {
             group.remove().await;
         }
