@@ -31,6 +31,8 @@ pub const BESIDE_PREFIX: &str = "replica:";
 pub const DEFINITION_TYPE: &str = "service_definition";
 /// The beginning of the keys of replicas. Its holder lists each one under that key in its `notes`.
 pub const REPLICA_PREFIX: &str = "service/";
+/// The beginning of the name of a second note, which says that a replica listens on a fixed port of its device.
+pub const PORT_NOTE_PREFIX: &str = "port/";
 /// The first words of the notes of replicas that take connections.
 pub const READY_WORDS: [&str; 2] = ["ready", "idle"];
 
@@ -98,7 +100,10 @@ pub fn sleeping_replicas(has: &Capacity) -> impl Iterator<Item = ReplicaId<'_>> 
 
 /// Whether a device lists a replica that keeps this task away.
 pub(crate) fn has_rival(spec: &TaskSpec, has: &Capacity) -> bool {
-    ReplicaId::of(spec).is_some_and(|id| listed_replicas(has).any(|(other, _)| id.excludes(spec, other)))
+    let Some(id) = ReplicaId::of(spec) else { return false };
+    let has_port = |other| has.notes.contains_key(&alloc::format!("{PORT_NOTE_PREFIX}{other}"));
+    let mut others = listed_replicas(has).filter(|(other, _)| *other != id && other.service == id.service);
+    others.any(|(other, _)| id.excludes(spec, other) || has_port(other))
 }
 
 /// Whether a device could run a task once its state and its readings allow that.

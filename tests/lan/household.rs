@@ -110,7 +110,7 @@ fn no_acknowledged_write_is_lost_in_a_commute_a_power_cut_and_a_bad_update() {
     let mut home = Household::start();
     home.add_database("");
     let add = "cd app; rc-node serve add app --here --port 3000 --connect db --publish --failover 10s -- python3 household.py serve 2>&1";
-    assert!(home.laptop().run(add).ends_with("connect to app.local:3000"));
+    assert!(home.laptop().run(add).contains("connect to app.local:3000, or from an older phone to "));
     assert_ne!(
         home.lan.hosts[PHONE].say(&format!("bash -c '</dev/tcp/{}/3000'", home.lan.net.address(LAPTOP))).code,
         0

@@ -1,7 +1,7 @@
 //! Services on a LAN: a killed node, a pulled cable, a split, and a full link.
 
 use crate::lan::{Lan, NAMES, PATIENCE, note};
-use crate::net::Link;
+use crate::net::{Family, Link};
 use rc_rig::served::{OpenForward, SERVING, add_web, must, ready_on, web_until};
 use std::time::Instant;
 
@@ -99,4 +99,41 @@ fn connections_that_fill_a_link_lose_no_device() {
     assert_eq!(attempts(), Some(1));
     lan.see_each_other(&[0, 1], PATIENCE);
     assert!(lan.devices.iter().all(|device| !device.log().contains("device offline")), "{}", lan.devices[0].log());
+}
+
+/// Asks for `web.local` over IPv6, as Android does, and fails unless the answer has the given IPv4 address.
+const ANDROID: &str = r#"
+import sys
+from socket import *
+mdns = socket(AF_INET6, SOCK_DGRAM)
+mdns.settimeout(2)
+link = next(int(line.split()[1], 16) for line in open("/proc/net/if_inet6") if line.startswith("fe80"))
+mdns.sendto(bytes(5) + b"\1" + bytes(6) + b"\3web\5local\0\0\1\0\1", ("ff02::fb", 5353, 0, link))
+assert inet_aton(sys.argv[1]) in mdns.recv(9000)
+"#;
+
+#[test]
+#[ignore = "needs root and the tools of a LAN"]
+fn a_program_in_the_devices_network_keeps_its_port_and_its_name() {
+    let mut lan = Lan::new(2, Family::Both);
+    lan.devices[0].flags = vec!["--allow=command,serve,publish,network_access".to_owned()];
+    lan.start(&[0]);
+    let (nas, phone, address) = (&lan.hosts[0], &lan.hosts[1], lan.net.address(0));
+    phone.write("android.py", ANDROID);
+
+    // Each update finds the port taken, by the earlier program or by the node.
+    let rounds = [("8000", "--publish", 8000), ("8000 -b 0.0.0.0", "--publish", 8000), ("$PORT", "--publish", 8000)];
+    for (listens, flag, port) in rounds.into_iter().chain([("8000 -b 127.0.0.1", "--publish-port 9000", 9000)]) {
+        let line = format!("echo {} >word; exec python3 -m http.server {listens}", listens.len());
+        let said = nas.run(&format!("rc-node serve add web --port 8000 --allow-network {flag} -- sh -c '{line}' 2>&1"));
+        assert!(said.contains("your LAN") && said.ends_with(&format!("{address}:{port}")), "{said}");
+
+        let word = listens.len().to_string();
+        assert_eq!(phone.run(&format!("curl -fs --retry 5 --retry-connrefused {address}:{port}/word")), word);
+        assert_eq!(nas.run("rc-node exec --connect web --allow-network -- curl -fsS web:8000/word"), word);
+    }
+    phone.run(&format!("python3 android.py {address} || python3 android.py {address}"));
+
+    let other = nas.say("rc-node serve add other --port 8000 --allow-network --start-timeout 2s -- sleep 99");
+    assert!(other.err.contains("not ready"), "the port of another program does not count: {other:?}");
 }

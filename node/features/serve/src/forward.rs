@@ -21,6 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::connections::{ConnectionPlace, ConnectionSet, ConnectionSide, WatchedConnection};
+use crate::device_port::ServiceListener;
 use crate::hub::{CountedConnection, ReplicaHub};
 use crate::link_window::LinkWindow;
 use crate::tunnel;
@@ -190,14 +191,15 @@ impl ServiceForwarder {
     }
 
     /// Carries the connections of a port to a service. Dropping the future closes the port and these connections.
-    pub async fn forward(self, listener: TcpListener, service: Arc<str>, directory: Arc<dyn ServiceDirectory>) {
+    /// Returns if the port is lost.
+    pub async fn forward(self, listener: ServiceListener, service: Arc<str>, directory: Arc<dyn ServiceDirectory>) {
         self.forward_until(listener, service, directory, std::future::pending()).await;
     }
 
     /// The same until the program that uses the port has `ended`. What it has sent by then is still delivered.
     pub async fn forward_until(
         self,
-        listener: TcpListener,
+        mut listener: ServiceListener,
         service: Arc<str>,
         directory: Arc<dyn ServiceDirectory>,
         ended: impl Future<Output = ()>,
@@ -210,13 +212,14 @@ impl ServiceForwarder {
                 () = &mut closing => break,
                 Some(_) = tasks.join_next() => {}
                 accepted = listener.accept() => match accepted {
-                    Ok((client, _)) => {
+                    Some(Ok(client)) => {
                         let connection = WatchedConnection::new();
                         let place = open.admit(&connection).await;
                         let carry = self.clone().carry(client, connection, Arc::clone(&service), Arc::clone(&directory));
                         tasks.spawn(carry.map(|()| drop(place)));
                     }
-                    Err(_) => sleep(RETRY_PAUSE).await,
+                    Some(Err(_)) => sleep(RETRY_PAUSE).await,
+                    None => break,
                 },
             }
         }

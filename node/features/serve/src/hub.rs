@@ -6,17 +6,20 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use async_trait::async_trait;
 use rc_node_model::serve::{
-    KILLED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX, RESTARTS_NOTE_PREFIX, ReplicaNote, ReplicaPhase, ServeOptions,
-    UNSAVED_NOTE_PREFIX,
+    ADDRESS_NOTE_PREFIX, KILLED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX, RESTARTS_NOTE_PREFIX, ReplicaNote, ReplicaPhase,
+    ServeOptions, UNSAVED_NOTE_PREFIX,
 };
 use rc_scheduler::Capacity;
-use rc_scheduler::service::{BESIDE_PREFIX, REPLICA_PREFIX, ReplicaId, ReplicaStage, listed_replicas};
-use tokio::net::{TcpListener, TcpStream};
+use rc_scheduler::service::{
+    BESIDE_PREFIX, PORT_NOTE_PREFIX, REPLICA_PREFIX, ReplicaId, ReplicaStage, listed_replicas,
+};
+use tokio::net::TcpStream;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::connections::{ConnectionPlace, ConnectionSet, WatchedConnection};
 use crate::crashes::CrashHistory;
+use crate::device_port::{PortClaim, PortClaims, ServiceListener};
 use crate::port::ProgramPort;
 use crate::replica::LocalReplica;
 
@@ -28,6 +31,9 @@ pub(crate) struct SlotState {
     pub(crate) crashes: CrashHistory,
     /// The port of its program, once that has been ready.
     pub(crate) port: Option<Arc<ProgramPort>>,
+    /// Its program listens on the declared port in the device's network.
+    pub(crate) has_device_port: bool,
+    pub(crate) claim: Option<PortClaim>,
     /// Connections that are open, or wait for the program to start.
     pub(crate) connections: usize,
     /// Commands that run in the sandbox of its program.
@@ -54,8 +60,20 @@ pub(crate) struct ReplicaSlot {
 }
 
 impl ReplicaSlot {
-    fn is_of(&self, service: &str) -> bool {
-        ReplicaId::parse(&self.key).is_some_and(|id| id.service == service)
+    fn notes(&self) -> impl Iterator<Item = (String, String)> {
+        let state = self.state.borrow();
+        let crash_loop = state.crashes.crash_loop.as_deref();
+        let notes = [
+            ("", Some(ReplicaNote { phase: state.phase, task: &self.task, stage: state.stage, crash_loop }.encode())),
+            (UNSAVED_NOTE_PREFIX, state.unsaved_file.clone()),
+            (RESTARTS_NOTE_PREFIX, state.restarts.clone().map(|(_, text)| text)),
+            (PORT_NOTE_PREFIX, state.has_device_port.then(String::new)),
+        ];
+        notes.into_iter().filter_map(|(prefix, text)| Some((format!("{prefix}{}", self.key), text?)))
+    }
+
+    pub(crate) fn service(&self) -> &str {
+        ReplicaId::parse(&self.key).map_or("", |id| id.service)
     }
 }
 
@@ -65,7 +83,7 @@ pub trait ServiceConnector: Send + Sync {
     /// The port of a service; `None` if there is no such service, or it has none.
     async fn port(&self, service: &str) -> Option<u16>;
     /// See [`ServiceForwarder::forward_until`](crate::ServiceForwarder::forward_until).
-    async fn forward(&self, listener: TcpListener, service: &str, ended: CancellationToken);
+    async fn forward(&self, listener: ServiceListener, service: &str, ended: CancellationToken);
 }
 
 #[derive(Debug, Default)]
@@ -76,6 +94,9 @@ struct SharedHub {
     /// The node has the hub, and must not be kept by it.
     connector: OnceLock<Weak<dyn ServiceConnector>>,
     changed: Notify,
+    claims: PortClaims,
+    /// For each service in the device's network that has been ready here, whether it listened on its declared port.
+    takes_port: Mutex<BTreeMap<String, bool>>,
 }
 
 /// The replicas on this device; cheap to clone.
@@ -102,6 +123,8 @@ impl ReplicaHub {
             stage: ReplicaStage::Trial,
             crashes: CrashHistory::default(),
             port: None,
+            has_device_port: false,
+            claim: None,
             connections: 0,
             visits: 0,
             uses: 0,
@@ -124,6 +147,15 @@ impl ReplicaHub {
     /// `None` while the node starts or stops.
     pub fn connector(&self) -> Option<Arc<dyn ServiceConnector>> {
         self.0.connector.get()?.upgrade()
+    }
+
+    /// The claims on the ports of this device.
+    pub fn claims(&self) -> &PortClaims {
+        &self.0.claims
+    }
+
+    pub(crate) fn takes_port(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, bool>> {
+        locked(&self.0.takes_port)
     }
 
     /// Sets or removes a note in this device's record.
@@ -152,26 +184,11 @@ impl ReplicaHub {
 
     /// Replaces the notes about replicas in this device's record.
     pub fn apply(&self, capacity: &mut Capacity) {
-        let note = |slot: &Arc<ReplicaSlot>| {
-            let state = slot.state.borrow();
-            let (phase, stage, crash_loop) = (state.phase, state.stage, state.crashes.crash_loop.as_deref());
-            (slot.key.clone(), ReplicaNote { phase, task: &slot.task, stage, crash_loop }.encode())
-        };
-        let mut notes: BTreeMap<_, _> = locked(&self.0.slots).iter().map(note).collect();
-        let unsaved = |slot: &Arc<ReplicaSlot>| {
-            Some((format!("{UNSAVED_NOTE_PREFIX}{}", slot.key), slot.state.borrow().unsaved_file.clone()?))
-        };
-        notes.extend(locked(&self.0.slots).iter().filter_map(unsaved));
-        let restarts = |slot: &Arc<ReplicaSlot>| {
-            Some((format!("{RESTARTS_NOTE_PREFIX}{}", slot.key), slot.state.borrow().restarts.clone()?.1))
-        };
-        notes.extend(locked(&self.0.slots).iter().filter_map(restarts));
-        notes.extend(locked(&self.0.notes).clone());
-
-        let prefixes =
-            [REPLICA_PREFIX, RESTARTS_NOTE_PREFIX, UNSAVED_NOTE_PREFIX, KILLED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX];
-        capacity.notes.retain(|key, _| !prefixes.iter().any(|prefix| key.starts_with(prefix)));
-        capacity.notes.append(&mut notes);
+        let of_replicas = [REPLICA_PREFIX, RESTARTS_NOTE_PREFIX, UNSAVED_NOTE_PREFIX, PORT_NOTE_PREFIX];
+        let of_services = [KILLED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX, ADDRESS_NOTE_PREFIX];
+        capacity.notes.retain(|key, _| !of_replicas.iter().chain(&of_services).any(|prefix| key.starts_with(prefix)));
+        capacity.notes.extend(locked(&self.0.slots).iter().flat_map(|slot| slot.notes()));
+        capacity.notes.extend(locked(&self.0.notes).clone());
 
         let services =
             Vec::from_iter(listed_replicas(capacity).map(|(id, _)| format!("{BESIDE_PREFIX}{}", id.service)));
@@ -182,7 +199,7 @@ impl ReplicaHub {
     /// The task of the latest replica of a service on this device, if possible of one that takes connections.
     pub fn task_of(&self, service: &str) -> Option<String> {
         let slots = locked(&self.0.slots);
-        let own = slots.iter().filter(|slot| slot.is_of(service));
+        let own = slots.iter().filter(|slot| slot.service() == service);
         Some(own.max_by_key(|slot| slot.state.borrow().phase.takes_connections())?.task.clone())
     }
 

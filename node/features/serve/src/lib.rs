@@ -5,6 +5,7 @@
 
 mod connections;
 mod crashes;
+mod device_port;
 mod forward;
 mod hub;
 mod link_window;
@@ -15,6 +16,7 @@ mod replica;
 mod tests;
 mod tunnel;
 
+pub use device_port::{PortClaims, ServiceListener};
 pub use forward::{ListedReplica, ServiceDirectory, ServiceForwarder, listen};
 pub use hub::{ReplicaHub, ServiceConnector};
 pub use port::ProgramPort;

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rc_node_base::side_protocol::within;
@@ -15,18 +16,43 @@ pub(crate) const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 const BODY_TIME_MAX: Duration = Duration::from_millis(50);
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
 
+type ListenerProbe = Arc<dyn Fn(u16) -> Option<bool> + Send + Sync>;
+
 /// The port on which a running program listens.
-#[derive(Debug)]
 pub struct ProgramPort {
-    number: u16,
+    pub(crate) number: u16,
+    /// In the device's network, the declared port, and the test whether the program listens there.
+    pub(crate) probe: Option<(u16, ListenerProbe)>,
+    /// `Some` if it does: whether on all addresses.
+    pub(crate) declared_use: Option<bool>,
     /// `None` if the program is in the device's network.
     sockets: Option<rc_node_sandbox::SocketSource>,
+}
+
+impl std::fmt::Debug for ProgramPort {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.number.fmt(f)
+    }
 }
 
 impl ProgramPort {
     /// A port on the loopback of the network in which `sockets` makes them, or else on that of the device.
     pub const fn new(number: u16, sockets: Option<rc_node_sandbox::SocketSource>) -> Self {
-        Self { number, sockets }
+        Self { number, probe: None, declared_use: None, sockets }
+    }
+
+    /// Accepts the `declared` port of the device, too. Another program may have that, so `listens_on` has to tell whether
+    /// this one does, and then whether on all addresses.
+    pub fn accept_declared(&mut self, declared: u16, listens_on: impl Fn(u16) -> Option<bool> + Send + Sync + 'static) {
+        self.probe = Some((declared, Arc::new(listens_on)));
+    }
+
+    /// Turns to the declared port if the program has begun to listen there.
+    pub(crate) async fn finds_declared(&mut self) -> bool {
+        let Some((declared, probe)) = self.probe.clone().filter(|_| self.declared_use.is_none()) else { return false };
+        self.declared_use = tokio::task::spawn_blocking(move || probe(declared)).await.ok().flatten();
+        self.number = if self.declared_use.is_some() { declared } else { self.number };
+        self.declared_use.is_some()
     }
 
     /// A port on which nothing listens in the device's network.

@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use mdns_sd::{DaemonEvent, IfKind, ServiceDaemon, ServiceInfo};
 use rc_node_base::text::strip_os_error_code;
-use rc_node_model::serve::{PUBLISHED_NOTE_PREFIX, PublicationState, published_host};
+use rc_node_model::serve::{ADDRESS_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX, PublicationState, published_host};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::forward::{ServiceDirectory, ServiceForwarder, listen};
+use crate::device_port::ServiceListener;
+use crate::forward::{ServiceDirectory, ServiceForwarder};
 use crate::hub::ReplicaHub;
 
 /// The library announces a host only with a service. Which protocol the port speaks is unknown.
@@ -34,18 +35,24 @@ pub struct ServicePublication {
 /// The state in this device's record, until it is dropped.
 struct PublicationNote {
     hub: ReplicaHub,
-    key: String,
+    service: Arc<str>,
 }
 
 impl PublicationNote {
     fn set(&self, state: &PublicationState) {
-        self.hub.set_note(self.key.clone(), Some(state.encode()));
+        let answers = matches!(state, PublicationState::Answers | PublicationState::NameTaken);
+        self.write(Some(state.encode()), answers.then(own_address).flatten());
+    }
+
+    fn write(&self, state: Option<String>, address: Option<String>) {
+        self.hub.set_note(format!("{ADDRESS_NOTE_PREFIX}{}", self.service), address);
+        self.hub.set_note(format!("{PUBLISHED_NOTE_PREFIX}{}", self.service), state);
     }
 }
 
 impl Drop for PublicationNote {
     fn drop(&mut self) {
-        self.hub.set_note(self.key.clone(), None);
+        self.write(None, None);
     }
 }
 
@@ -77,6 +84,10 @@ impl ServicePublication {
     }
 }
 
+fn own_address() -> Option<String> {
+    rc_p2p::lan_addresses().into_iter().next().map(|address| address.to_string())
+}
+
 fn pauses() -> impl Iterator<Item = Duration> {
     std::iter::successors(Some(PAUSE_MIN), |pause| Some(PAUSE_MAX.min(2 * *pause)))
 }
@@ -88,20 +99,29 @@ async fn publish(
     port: u16,
     choices: watch::Receiver<bool>,
 ) {
-    let note = PublicationNote { hub: forwarder.hub().clone(), key: format!("{PUBLISHED_NOTE_PREFIX}{service}") };
+    let note = PublicationNote { hub: forwarder.hub().clone(), service: Arc::clone(&service) };
     for pause in pauses() {
-        match listen((Ipv4Addr::UNSPECIFIED, port).into()) {
+        let claims = forwarder.hub().claims();
+        let open = || ServiceListener::shared(claims, &service, (Ipv4Addr::UNSPECIFIED, port).into());
+        let opened = match open() {
+            // A listener for the same service may have one of the addresses.
+            Err(_) => {
+                drop(claims.claim(&service, port).await);
+                open()
+            }
+            opened => opened,
+        };
+        match opened {
             Ok(listener) => {
                 let host = published_host(&service);
-                tokio::join!(
-                    forwarder.forward(listener, service, directory),
-                    answer_if_chosen(&host, port, choices, &note)
-                );
-                return;
+                tokio::select! {
+                    () = forwarder.clone().forward(listener, Arc::clone(&service), Arc::clone(&directory)) => {}
+                    () = answer_if_chosen(&host, port, choices.clone(), &note) => return,
+                }
             }
             Err(error) => {
                 note.set(&PublicationState::Failed(format!(
-                    "cannot open port {port}: {}",
+                    "cannot open port {port}: {}; --publish-port chooses another",
                     strip_os_error_code(&error)
                 )));
                 sleep(pause).await;
@@ -142,11 +162,13 @@ async fn keep_name(host: &str, port: u16, note: &PublicationNote) -> mdns_sd::Er
 /// The library would go on as `NAME-2.local`, which no client knows.
 async fn answer_until_conflict(host: &str, port: u16, note: &PublicationNote) -> mdns_sd::Result<()> {
     let responder = NameResponder(ServiceDaemon::new()?);
-    responder.0.disable_interface(vec![IfKind::IPv6, IfKind::LoopbackV4])?;
+    responder.0.disable_interface(vec![IfKind::LoopbackV4, IfKind::LoopbackV6])?;
     let events = responder.0.monitor()?;
 
     let instance = host.trim_end_matches(".local");
     let mut info = ServiceInfo::new(SERVICE_TYPE, instance, &format!("{host}."), (), port, None)?.enable_addr_auto();
+    // Android asks over IPv6 first. The answer has only IPv4 addresses: the Internet may reach the others.
+    info.set_interfaces(vec![IfKind::IPv4]);
     info.set_host_ttl(ADDRESS_TTL_SECONDS)?;
     responder.0.register(info)?;
 

@@ -118,6 +118,7 @@ impl LocalReplica {
 
     /// The program was stopped; `killed_after` is the time after which it had not ended.
     pub fn note_stop(&self, killed_after: Option<Duration>) {
+        self.slot.state.send_modify(|state| state.claim = None);
         let Some(replica) = ReplicaId::parse(&self.slot.key) else { return };
         let (hub, key) = (self.hub.clone(), format!("{KILLED_NOTE_PREFIX}{}", replica.service));
         hub.set_note(key.clone(), killed_after.map(show_duration));
@@ -154,10 +155,22 @@ impl LocalReplica {
         }
     }
 
+    /// Leaves the declared port to a program that is about to start in the device's network, if it may need that. Until
+    /// a start has shown it, a program that `names_port` is expected on the port that it is told.
+    pub async fn free_declared_port(&self, names_port: bool) {
+        let service = self.slot.service();
+        let known = self.hub.takes_port().get(service).copied();
+        let has_failed = self.slot.state.borrow().restarts.is_some() && self.slot.state.borrow().port.is_none();
+        if let Some(port) = self.slot.options.port.filter(|_| known.unwrap_or(!names_port) || has_failed) {
+            let claim = self.hub.claims().claim(service, port).await;
+            self.slot.state.send_modify(|state| state.claim = Some(claim));
+        }
+    }
+
     /// Watches a program that has just started, until it has to be stopped.
     pub async fn attend(&self, ctx: &TaskContext, port: Option<ProgramPort>) -> ReplicaStop {
         tokio::select! {
-            stop = self.watch(ctx, port.map(Arc::new)) => return stop,
+            stop = self.watch(ctx, port) => return stop,
             () = ctx.cancelled() => {}
         }
         self.enter(ReplicaPhase::Stopping);
@@ -172,16 +185,23 @@ impl LocalReplica {
         ReplicaStop::Cancelled
     }
 
-    async fn watch(&self, ctx: &TaskContext, port: Option<Arc<ProgramPort>>) -> ReplicaStop {
-        let Some(port) = port else {
+    async fn watch(&self, ctx: &TaskContext, port: Option<ProgramPort>) -> ReplicaStop {
+        let Some(mut port) = port else {
             sleep(SETTLE_TIME).await;
             self.enter(ReplicaPhase::Ready);
             return self.mature().await;
         };
-        if let Err(why) = self.until_ready(&port).await {
+        if let Err(why) = self.until_ready(&mut port).await {
             return ReplicaStop::NeverReady(why);
         }
-        self.slot.state.send_modify(|state| state.port = Some(Arc::clone(&port)));
+        let port = Arc::new(port);
+        let (service, declared) = (self.slot.service(), port.declared_use);
+        self.hub.takes_port().extend(port.probe.as_ref().map(|_| (service.to_owned(), declared.is_some())));
+        self.slot.state.send_modify(|state| {
+            state.claim = (declared == Some(true)).then(|| self.hub.claims().hold(service, port.number));
+            state.has_device_port = declared.is_some();
+            state.port = Some(Arc::clone(&port));
+        });
         self.enter(ReplicaPhase::Ready);
         tokio::select! {
             () = self.until_unused() => ReplicaStop::Unused,
@@ -205,9 +225,12 @@ impl LocalReplica {
         std::future::pending().await
     }
 
-    async fn until_ready(&self, port: &ProgramPort) -> Result<(), String> {
+    async fn until_ready(&self, port: &mut ProgramPort) -> Result<(), String> {
         let (options, begun) = (&self.slot.options, Instant::now());
         while let Err(why) = port.check(options.ready.as_deref(), sleep(ANSWER_TIME_MAX)).await {
+            if port.finds_declared().await {
+                continue;
+            }
             if begun.elapsed() >= options.start_timeout() {
                 let limit = show_duration(options.start_timeout());
                 return Err(format!("the program was not ready within {limit} (--start-timeout): {why}"));

@@ -49,6 +49,9 @@ pub struct ServeOptions {
     /// Hosts without a node reach the port at `NAME.local`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub publish: bool,
+    /// The port at which they do, if it is another one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub publish_port: Option<u16>,
 }
 
 impl ServeOptions {
@@ -211,6 +214,8 @@ pub const KILLED_NOTE_PREFIX: &str = "killed/";
 
 /// The beginning of the name of a note with a device's [`PublicationState`] for a service.
 pub const PUBLISHED_NOTE_PREFIX: &str = "published/";
+/// The same for the IP address of the device that answers for the name.
+pub const ADDRESS_NOTE_PREFIX: &str = "address/";
 
 /// The part of one device in publishing a service.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -215,6 +215,11 @@ impl TaskProcesses {
         Some(files)
     }
 
+    /// Whether a process listens on a TCP port of the device, and then whether on all addresses.
+    pub fn listens_on(&self, port: u16) -> Option<bool> {
+        crate::listening::on_port(|| self.pids(&self.reasons()), port)
+    }
+
     /// Whether any process has not ended.
     pub fn is_any_alive(&self) -> bool {
         if !Self::are_visible() {

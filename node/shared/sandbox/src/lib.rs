@@ -36,6 +36,8 @@ mod limits;
 ))]
 mod linux;
 #[cfg(unix)]
+mod listening;
+#[cfg(unix)]
 mod memory;
 #[cfg(unix)]
 mod own_network;

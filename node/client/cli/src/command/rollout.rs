@@ -57,7 +57,11 @@ pub(super) async fn until_published(client: &mut ApiClient, mut view: ServiceVie
 pub(super) fn how_to_connect(view: &ServiceView) -> String {
     let name = rc_scheduler::shell_word(&view.name);
     match (view.port, view.host.as_ref().filter(|_| view.published_by.is_some() || view.warnings.is_empty())) {
-        (Some(port), Some(host)) => format!("connect to {host}:{port}"),
+        (Some(port), Some(host)) => {
+            let port = view.publish_port.unwrap_or(port);
+            let address = view.published_address.as_ref().map(|it| format!(", or from an older phone to {it}:{port}"));
+            format!("connect to {host}:{port}{}", address.unwrap_or_default())
+        }
         (Some(port), None) => format!("to connect to 127.0.0.1:{port}, run: rc-node forward {name}"),
         (None, _) => format!("without --port it takes no connections; for its output, run: rc-node serve logs {name}"),
     }
@@ -83,7 +87,7 @@ pub(in crate::command) async fn wait(
         let stays = match (ready.is_empty(), has_older) {
             (false, _) => format!("the new revision runs on {ready}, and is tried again elsewhere"),
             (true, true) => "the earlier revision keeps running".to_owned(),
-            (true, false) => "it is tried again".to_owned(),
+            (true, false) => "it is tried again, or its earlier revision returns if it has one".to_owned(),
         };
         let hint = format!("{stays}; add the service again to change it, or remove it: rc-node serve rm {name}");
         let why = view.detail.clone().unwrap_or_default();

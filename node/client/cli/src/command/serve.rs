@@ -154,6 +154,9 @@ pub(super) struct ServeAddArgs {
     /// Let every host in your network reach the port at NAME.local, through a device that allows `publish`
     #[arg(long, requires = "port", help_heading = "Service")]
     publish: bool,
+    /// Publish it at this port in place of its own
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..), requires = "port", help_heading = "Service")]
+    publish_port: Option<u16>,
     #[command(flatten)]
     wait: DetachFlag,
     #[command(flatten)]
@@ -318,5 +321,11 @@ async fn request_of(place: &NodePaths, session: &NodeSession, args: &ServeAddArg
     request.start_timeout = args.start_timeout.map(|time| time.as_secs_f64());
     request.stop_timeout = args.stop_timeout.map(|time| time.as_secs_f64());
     request.publish = args.publish;
+    request.publish_port = args.publish_port;
+    if args.port.is_some() && args.task.allow_network == Some(true) {
+        ProgressReporter::stderr().notice(
+            "rc-node: with --allow-network, every host in your LAN can reach the program, unless it listens only on 127.0.0.1",
+        );
+    }
     Ok(request::to_json(&request))
 }

@@ -12,11 +12,10 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::serve::{OPTIONS_VARIABLE, OWN_NETWORK, ServiceKind};
 use rc_node_model::task_types::connect::ConnectedService;
-use rc_node_serve::ServiceConnector;
+use rc_node_serve::{ServiceConnector, ServiceListener};
 use rc_scheduler::NewTask;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 const FIELD: &str = "payload.connect";
@@ -27,7 +26,7 @@ impl ServiceConnector for NodeHandle {
         ClusterOperations::new(self.clone()).service_named(service).await.ok()?.metadata.options.port
     }
 
-    async fn forward(&self, listener: TcpListener, service: &str, ended: CancellationToken) {
+    async fn forward(&self, listener: ServiceListener, service: &str, ended: CancellationToken) {
         self.forwarder()
             .clone()
             .forward_until(listener, service.into(), Arc::new(self.clone()), ended.cancelled())

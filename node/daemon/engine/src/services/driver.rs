@@ -180,10 +180,13 @@ impl Driver {
             if !view.members().may_serve(newest.resolve().submitted?.by) && replicas.iter().any(leads_elsewhere) {
                 return None;
             }
-            // When 0.3.0 scales or restarts a service, only the payload keeps the option.
+            // When an older release scales or restarts a service, only the payload keeps the options.
             let is_published =
                 options.publish || replicas.iter().any(|it| !it.is_ending && options_of(view, it.task).publish);
-            options.port.filter(|_| is_published).map(|port| WantedPublication::of(view, name, port))
+            let of_replica = || replicas.iter().filter(|it| !it.is_ending).max_by_key(|it| it.id.revision);
+            let port =
+                options.publish_port.or_else(|| options_of(view, of_replica()?.task).publish_port).or(options.port);
+            port.filter(|_| is_published).map(|port| WantedPublication::of(view, name, port))
         };
         let kept = |(name, replicas): (_, &[ReplicaState<'_>])| {
             let live = || replicas.iter().filter(|it| !it.is_ending);

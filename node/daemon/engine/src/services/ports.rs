@@ -8,7 +8,7 @@ use rc_node_base::text::strip_os_error_code;
 use rc_node_model::api::InvalidRequest;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::serve::ForwardRule;
-use rc_node_serve::ServiceDirectory;
+use rc_node_serve::{ServiceDirectory, ServiceListener};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,12 +22,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 type OpenPort = (SocketAddr, BoxFuture<'static, ()>);
 
 fn open(node: &NodeHandle, service: &str, address: SocketAddr) -> Result<OpenPort, ApiProblem> {
-    let listening = rc_node_serve::listen(address).and_then(|listener| Ok((listener.local_addr()?, listener)));
-    let (address, listener) = listening.map_err(|error| {
+    let listener = ServiceListener::shared(node.forwarder().hub().claims(), service, address).map_err(|error| {
         let why = format!("cannot listen on {address}: {}", strip_os_error_code(&error));
         ApiProblem { title: "the port was not opened".into(), ..ApiProblem::new(ErrorCode::InvalidRequest, why) }
             .hint("choose another port with --listen")
     })?;
+    let address = listener.address().unwrap_or(address);
     Ok((address, Box::pin(node.forwarder().clone().forward(listener, service.into(), Arc::new(node.detached())))))
 }
 
@@ -56,7 +56,7 @@ pub(crate) async fn keep_port(node: NodeHandle, rule: ForwardRule) {
         match opened {
             Ok((address, serving)) => {
                 tracing::info!(service, %address, "forwarding connections");
-                return serving.await;
+                serving.await;
             }
             Err(problem) if pause == PAUSE_MIN || pause == PAUSE_MIN * 32 => {
                 tracing::warn!(service, error = %problem.detail, "cannot forward connections yet");

@@ -4,7 +4,7 @@
 use super::driver::{KeptServices, records};
 use crate::driver::NodeHandle;
 use rc_node_model::api::{DeviceNames, ServiceView};
-use rc_node_model::serve::{KILLED_NOTE_PREFIX, PUBLISH_PERMISSION, PublicationState};
+use rc_node_model::serve::{ADDRESS_NOTE_PREFIX, KILLED_NOTE_PREFIX, PUBLISH_PERMISSION, PublicationState};
 use rc_node_serve::ServicePublication;
 use rc_scheduler::{DeviceId, DeviceRecord, SchedulerView};
 use std::collections::BTreeMap;
@@ -65,6 +65,7 @@ pub(super) struct ServiceNotes {
     publishers: Vec<(DeviceId, Option<PublicationState>)>,
     /// The devices that have killed its program, each with the time that it had.
     kills: Vec<(DeviceId, String)>,
+    address: Option<String>,
 }
 
 impl ServiceNotes {
@@ -76,6 +77,8 @@ impl ServiceNotes {
                 publishers: publishers(view)
                     .map(|it| (it.device, PublicationState::of(&it.capacity, &service)))
                     .collect(),
+                address: publishers(view)
+                    .find_map(|it| it.capacity.notes.get(&format!("{ADDRESS_NOTE_PREFIX}{service}")).cloned()),
                 kills: records(view).filter_map(|it| Some((it.device, it.capacity.notes.get(&key)?.clone()))).collect(),
             }
         });
@@ -90,6 +93,7 @@ impl ServiceNotes {
         }
 
         let Some(host) = &view.host else { return };
+        view.published_address = self.address;
         if self.publishers.is_empty() {
             view.warnings.push(format!(
                 "no online device may publish {host}; on one that stays at home, run: rc-node allow publish"

@@ -24,7 +24,8 @@ type JsonFields = BTreeMap<String, Box<RawValue>>;
 
 /// The options of a request.
 pub(super) fn options(request: &ServiceRequest) -> Result<ServeOptions, InvalidRequest> {
-    let ServiceRequest { port, ready, idle, start_timeout, stop_timeout, publish, .. } = request.clone();
+    let ServiceRequest { port, ready, idle, start_timeout, stop_timeout, publish, publish_port, .. } = request.clone();
+    let publish = publish || publish_port.is_some();
     for (field, seconds) in [("idle", idle), ("start_timeout", start_timeout)] {
         if seconds.is_some_and(|seconds| !(1.0..=SECONDS_MAX).contains(&seconds)) {
             return Err(InvalidRequest::new(field, "must be 1s to 365d"));
@@ -53,11 +54,12 @@ pub(super) fn options(request: &ServiceRequest) -> Result<ServeOptions, InvalidR
     ];
     match (port, with_port.into_iter().find(|(_, is_set)| *is_set)) {
         (Some(0), _) => Err(InvalidRequest::new("port", "must be 1 to 65535")),
+        _ if publish_port == Some(0) => Err(InvalidRequest::new("publish_port", "must be 1 to 65535")),
         (None, Some((field, _))) => Err(InvalidRequest::new(field, "needs a `port` (--port)")),
         _ if !ready.iter().all(is_path) => {
             Err(InvalidRequest::new("ready", "must be the path of a URL, such as /health"))
         }
-        _ => Ok(ServeOptions { port, ready, idle, start_timeout, stop_timeout, publish }),
+        _ => Ok(ServeOptions { port, ready, idle, start_timeout, stop_timeout, publish, publish_port }),
     }
 }
 

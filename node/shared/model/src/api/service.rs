@@ -44,6 +44,10 @@ pub struct ServiceRequest {
     /// Hosts without a node reach the port at `NAME.local`, on a device that allows `publish`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub publish: bool,
+    /// The same at this port, in place of the service's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1)))]
+    pub publish_port: Option<u16>,
 }
 
 /// A request to change the number of replicas.
@@ -104,6 +108,12 @@ pub struct ServiceView {
     /// The device that answers for that name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published_by: Option<String>,
+    /// The IP address of that device, for clients that do not resolve the name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub published_address: Option<String>,
+    /// The port at which it is published, if that is not its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub publish_port: Option<u16>,
     /// Why it is not published, or that a program was killed before it had ended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

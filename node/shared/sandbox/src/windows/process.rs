@@ -79,6 +79,11 @@ impl ProcessExit {
 pub struct TaskProcesses(Arc<JobObject>);
 
 impl TaskProcesses {
+    /// Windows is not asked for the ports of processes.
+    pub const fn listens_on(&self, _port: u16) -> Option<bool> {
+        None
+    }
+
     /// Suspends the processes or lets them go on. Returns whether that worked.
     pub fn suspend(&self, suspend: bool) -> bool {
         self.0.suspend(suspend)

@@ -104,6 +104,8 @@ impl DetailCard for ServiceView {
         ];
         let published = self.host.iter().zip(&self.published_by);
         lines.extend(published.map(|(host, device)| ("published", StyledCell::new(format!("as {host}, by {device}")))));
+        let address = self.published_address.iter().zip(self.publish_port.or(self.port));
+        lines.extend(address.map(|(address, port)| ("address", StyledCell::new(format!("{address}:{port}")))));
         lines.extend(self.withdrawn.iter().chain(&self.warnings).map(|why| ("note", StyledCell::new(why))));
         let unsaved = rc_node_model::health::of_service_files(self);
         lines.extend(unsaved.map(|it| ("note", StyledCell::new(format!("{}; {}", it.cause, it.advice)))));

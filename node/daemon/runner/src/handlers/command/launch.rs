@@ -85,6 +85,9 @@ impl CommandHandler {
         let mut routes =
             ServiceRoutes::open(ctx, &self.replicas, (&payload.services, own_route), has_own_network).await?;
 
+        if hold.network && self.shelter.tier() == SandboxTier::Namespaces && joins.is_none() {
+            routes.add_names(ctx, &self.replicas, &payload.services, own_service.and_then(|own| own.port)).await;
+        }
         chosen.retain(|path| self.grants.paths.iter().any(|own| path != own && path.starts_with(own)));
         hold.read.extend(data.granted().chain(environment.granted()));
         hold.write.extend(payload.agent.as_ref().map(|_| self.work_root.join(AGENTS_DIR)));

@@ -164,14 +164,19 @@ impl CommandHandler {
     /// Runs the program until it ends, or has been stopped for the reason that is returned.
     async fn run_once(&self, run: &ReplicaRun<'_>) -> Result<(CommandEnd, Option<ReplicaStop>), TaskError> {
         let ReplicaRun { ctx, payload, inputs, given, replica, service, sandbox, stop_time } = run;
-        let port = service.as_ref().and_then(|service| service.port);
+        let declared = service.as_ref().and_then(|service| service.port);
         let has_own_network = ctx.limits().sandbox.allow_network != Some(true);
-        let port = port.map(|port| if has_own_network { Ok(port) } else { ProgramPort::free_number() }).transpose();
+        let port = declared.map(|port| if has_own_network { Ok(port) } else { ProgramPort::free_number() }).transpose();
         let port =
             port.map_err(|error| TaskError::new(ErrorClass::ResourceExhausted, format!("no free port: {error}")))?;
         let access = if has_own_network && port.is_some() { ProgramAccess::Sockets } else { ProgramAccess::Pipes };
         let adjust = |program: &mut ProgramSpec| port.into_iter().for_each(|port| name_port(program, port));
         let stdin = stdin_feed(ctx, payload.stdin.clone()).await?;
+        let of_device = declared.filter(|_| !has_own_network && cfg!(target_os = "linux"));
+        if of_device.is_some() {
+            let mut words = payload.argv.iter().chain(payload.env.iter().map(|(_, value)| value));
+            replica.free_declared_port(words.any(|word| word.contains("{port}") || word.contains("PORT"))).await;
+        }
         let site = LaunchSite { own_service: service.as_ref(), ..LaunchSite::new(inputs, *given) };
         let launched = self.launch(ctx, payload, site, access, adjust).await?;
         let LaunchedCommand { process, mut bounds, group, sockets, routes: _routes } = launched;
@@ -179,7 +184,11 @@ impl CommandHandler {
         #[cfg(target_os = "linux")]
         locked(sandbox).clone_from(&process.entrance());
 
-        let (port, mut stop) = (port.map(|number| ProgramPort::new(number, sockets)), None);
+        let (mut port, mut stop) = (port.map(|number| ProgramPort::new(number, sockets)), None);
+        if let Some((port, declared)) = port.as_mut().zip(of_device) {
+            let processes = process.processes();
+            port.accept_declared(declared, move |number| processes.listens_on(number));
+        }
         let attended = async { stop = Some(replica.attend(ctx, port).await) };
         let end = supervise((ctx, attended), process, stdin, None, bounds, None).await;
         *locked(sandbox) = None;
