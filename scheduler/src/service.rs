@@ -2,12 +2,14 @@
 //! [`SERVE_PERMISSION`] whose idempotency key is a [`ReplicaId`]. Knows nothing of ports and connections.
 
 mod keeper;
+mod scaling;
 mod stage;
 
 pub use keeper::{
     KeeperStep, ReplicaState, StoredService, is_on_standby, keeper_steps, keeper_turn, lacking_devices,
     may_be_well_elsewhere,
 };
+pub use scaling::{LOAD_NOTE_PREFIX, LOAD_WINDOW_MS, ReplicaLoad, ReplicaRange, SCALING_CAPABILITY, can_scale};
 pub use stage::{ReplicaStage, TRIAL_MS};
 
 use crate::device::Capacity;

@@ -2,6 +2,7 @@
 
 mod beside;
 mod failures;
+mod load;
 mod servers;
 
 use crate::trio::{NAMES, PATIENCE, Trio, device};

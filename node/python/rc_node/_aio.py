@@ -332,6 +332,8 @@ class AsyncClient:
         publish: bool | None = None,
         volume: str | None = None,
         failover: float | str | None = None,
+        publish_port: int | None = None,
+        replicas_max: int | None = None,
         **fields: Unpack[StoredTaskFields],
     ) -> Json:
         """Keeps a command running: a line for the shell, a list of words, or the payload of a ``command`` task.
@@ -342,16 +344,17 @@ class AsyncClient:
         payload = dict(command) if isinstance(command, Mapping) else {"argv": list(command)}
         task = _calls.task("command", {**payload, **given(volume=volume, failover=failover)}, **fields)
         terms = given(port=port, replicas=replicas, ready=ready, idle=idle, start_timeout=start_timeout)
-        terms.update(given(stop_timeout=stop_timeout, publish=publish))
+        terms.update(given(stop_timeout=stop_timeout, publish=publish, publish_port=publish_port))
+        terms.update(given(replicas_max=replicas_max))
         return await self._post("/v1/services", {"name": name, "task": task, **terms})
 
     async def services(self) -> list[Json]:
         """The cluster's services, with the status and the replicas of each."""
         return list(await self.get("/v1/services"))
 
-    async def scale_service(self, name: str, replicas: int) -> Json:
-        """Changes the number of replicas."""
-        return await self._post(f"/v1/services/{part(name)}/scale", {"replicas": replicas})
+    async def scale_service(self, name: str, replicas: int, replicas_max: int | None = None) -> Json:
+        """Changes the number of replicas. Up to ``replicas_max``, it follows the load."""
+        return await self._post(f"/v1/services/{part(name)}/scale", given(replicas=replicas, replicas_max=replicas_max))
 
     async def restart_service(self, name: str) -> Json:
         """Replaces the replicas, one at a time."""

@@ -3,7 +3,7 @@
 use super::{ENTRY_TYPES, EntryHistory, EntryVersion, surplus_removals};
 use crate::SchedulerView;
 use crate::id::TaskId;
-use crate::service::{DEFINITION_TYPE, KeeperStep, ReplicaState, StoredService, keeper_steps};
+use crate::service::{DEFINITION_TYPE, KeeperStep, ReplicaRange, ReplicaState, StoredService, keeper_steps};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -49,7 +49,7 @@ impl<'a> LocalCatalog<'a> {
     }
 
     /// The next steps. `count_of` reads the number of replicas from the task of a definition.
-    pub fn steps(&self, view: SchedulerView<'_>, count_of: impl Fn(TaskId) -> Option<usize>) -> Vec<KeeperStep> {
+    pub fn steps(&self, view: SchedulerView<'_>, count_of: impl Fn(TaskId) -> Option<ReplicaRange>) -> Vec<KeeperStep> {
         let mut steps: Vec<_> = self.histories.iter().flat_map(|((task_type, _), it)| it.steps(task_type)).collect();
         for task_type in ENTRY_TYPES {
             let of_type = self.histories.iter().filter(|((other, _), _)| *other == task_type).map(|(_, it)| it);
@@ -71,7 +71,7 @@ fn service_steps(
     view: SchedulerView<'_>,
     history: &EntryHistory,
     replicas: &[ReplicaState<'_>],
-    count_of: impl Fn(TaskId) -> Option<usize>,
+    count_of: impl Fn(TaskId) -> Option<ReplicaRange>,
 ) -> Vec<KeeperStep> {
     let stored = |it: &EntryVersion| {
         Some(StoredService { task: it.task, revision: it.stamps.revision, replicas: count_of(it.task)? })

@@ -1,6 +1,7 @@
 //! Decides which replicas of a service are submitted and cancelled, and which device does that (rules 33c to 33f).
 //! Reads only the records on this device, and changes nothing.
 
+use super::scaling::{self, ReplicaRange};
 use super::stage::is_ready_note;
 use super::{ReplicaId, ReplicaStage, SERVICES_CAPABILITY, could_run, is_available, listed_replicas};
 use crate::id::{DeviceId, TaskId};
@@ -24,7 +25,7 @@ pub struct StoredService {
     /// The revision of its replicas.
     pub revision: u64,
     /// How many of them run.
-    pub replicas: usize,
+    pub replicas: ReplicaRange,
 }
 
 /// A change to the tasks of a service, or of another entry of the catalog.
@@ -38,13 +39,23 @@ pub enum KeeperStep {
     CancelOrphan(TaskId),
     /// Store the definition that this task has again, with the latest setting (rule 34a).
     Merge(TaskId),
+    /// The same as `Start`, because of the load.
+    Grow(TaskId, u32),
+    /// After so many milliseconds, its holder gives a replica no further connections, and cancels it when it has none.
+    Shrink(TaskId, u64),
 }
 
 impl KeeperStep {
     /// How long a step must have been wanted before the device with this turn carries it out, in milliseconds.
     #[must_use]
     pub fn wait_ms(self, turn: usize) -> u64 {
-        (turn.min(TURN_MAX) as u64 + if matches!(self, Self::CancelOrphan(_)) { 2 } else { 0 }) * TURN_MS
+        let turns_ms = turn.min(TURN_MAX) as u64 * TURN_MS;
+        match self {
+            Self::Start(..) | Self::Cancel(_) | Self::Merge(_) => turns_ms,
+            Self::CancelOrphan(_) => turns_ms + 2 * TURN_MS,
+            Self::Grow(..) => turns_ms + scaling::BUSY_MS,
+            Self::Shrink(_, quiet_ms) => quiet_ms,
+        }
     }
 }
 
@@ -70,7 +81,7 @@ pub struct ReplicaState<'a> {
     is_own_failure: bool,
     /// It has lost a device, on which it may have been ready.
     has_moved: bool,
-    spec: &'a TaskSpec,
+    pub(super) spec: &'a TaskSpec,
 }
 
 impl<'a> ReplicaState<'a> {
@@ -117,13 +128,13 @@ impl<'a> ReplicaState<'a> {
     }
 }
 
-fn online(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRecord> {
+pub(super) fn online(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRecord> {
     let peers = view.peers().filter(|peer| matches!(peer.liveness, Liveness::Online | Liveness::NotResponding));
     peers.filter_map(|peer| peer.record).chain([view.own()])
 }
 
 /// The online devices that keep services.
-fn keepers(view: SchedulerView<'_>) -> impl Iterator<Item = DeviceId> {
+pub(super) fn keepers(view: SchedulerView<'_>) -> impl Iterator<Item = DeviceId> {
     let knows = |record: &&DeviceRecord| record.capacity.permissions.contains(SERVICES_CAPABILITY);
     let stores = move |device: &DeviceId| view.members().replica_hosts().any(|host| host == *device);
     online(view).filter(knows).map(|record| record.device).filter(stores)
@@ -183,12 +194,20 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
     for replicas in [&mut staying, &mut leaving] {
         replicas.sort_by_key(|it| (Reverse((it.is_ready, !it.is_draining())), it.holder.is_none(), it.id.number));
     }
+    // During an update, the highest number of an old replica tells how many the load has asked for. So it goes last.
+    let ReplicaRange { min, max, .. } = newest.replicas;
+    if min < max {
+        leaving.sort_by_key(|it| Reverse((it.is_ready, it.id.number)));
+    }
+    let earlier = leaving.iter().filter(|it| !is_new(it)).map(|it| it.id.number as usize + 1);
+    let count = earlier.fold(staying.len(), usize::max).min(max).max(min);
+
     let has_died = |it: &ReplicaState<'_>| it.stage == ReplicaStage::Died;
-    let (count, ready) = (newest.replicas, staying.iter().filter(|it| it.is_ready && !has_died(it)).count());
+    let ready = staying.iter().filter(|it| it.is_ready && !has_died(it)).count();
 
     let before = older.iter().rfind(|version| version.revision != newest.revision);
     let before = before.filter(|_| !may_be_well_elsewhere(view, all));
-    let is_short = before.is_some_and(|before| leaving.len() < before.replicas.min(count));
+    let is_short = before.is_some_and(|before| leaving.len() < before.replicas.min.min(count));
     let has_moved = staying.iter().any(|it| it.has_moved);
     let fails = |it: &&ReplicaState<'_>| has_died(it) || it.is_own_failure || it.failure.is_some() && !has_moved;
     if is_short && ready == 0 && staying.iter().any(fails) {
@@ -203,7 +222,9 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
 
     let wanted = count.min((ready + 1).max(count.saturating_sub(leaving.len())));
     let free = (0..).filter(|number| !all.iter().any(|it| is_new(it) && it.id.number == *number));
-    steps.extend(free.take(wanted.saturating_sub(staying.len())).map(|number| KeeperStep::Start(newest.task, number)));
+    steps.extend(
+        free.clone().take(wanted.saturating_sub(staying.len())).map(|number| KeeperStep::Start(newest.task, number)),
+    );
     let surplus = staying.iter().skip(count).chain(leaving.iter().skip(count.saturating_sub(ready)));
     steps.extend(surplus.map(|it| KeeperStep::Cancel(it.task)));
 
@@ -213,6 +234,9 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
     };
     let is_outdated = online(view).any(|record| listed_replicas(&record.capacity).any(|(id, _)| has_ended(id)));
     let is_calm = steps.is_empty() && !is_outdated && !all.iter().any(|it| it.is_ending);
+    if is_calm && leaving.is_empty() {
+        steps.extend(free.take(1).filter_map(|free| scaling::step(view, *newest, &staying, free)));
+    }
     let (waiting, others): (Vec<&ReplicaState<'_>>, Vec<_>) = staying.iter().partition(|it| !it.is_ready);
     let is_blocked = |it: &&ReplicaState<'_>| it.failure.is_none() && it.holder.is_none_or(|at| it.is_kept_from(at));
     if let Some(next) = waiting.first().filter(|_| is_calm && waiting.iter().all(is_blocked)) {

@@ -73,6 +73,7 @@ pub mod one_fault_at_a_time_never_two_holders_at_once;
 pub mod only_real_crashes_fail_a_task;
 pub mod only_reported_tasks_are_purged;
 pub mod reclaiming_devices_changes_no_result;
+pub mod replicas_follow_the_load_without_swinging;
 pub mod reports_name_disks_that_have_the_task;
 pub mod reservations_never_exceed_the_device;
 pub mod roles_bind_whatever_a_device_says;
@@ -241,6 +242,7 @@ pub(crate) fn a_run_begins(world: &mut SimWorld, device: usize, script: usize) {
 pub(crate) fn service_kept(world: &mut SimWorld) {
     require!(world, each_side_runs_the_count_of_the_newest_revision);
     require!(world, a_command_beside_a_replica_waits_for_no_slot);
+    require!(world, replicas_follow_the_load_without_swinging);
     require!(world, a_service_is_never_short_of_replicas_for_long);
 }
 

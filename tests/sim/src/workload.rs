@@ -173,6 +173,8 @@ pub enum ServiceRole {
     Drain(TrueMicros),
     /// No task: the script's device lists the volume between these times.
     VolumeHome(TrueMicros, TrueMicros),
+    /// No task: from this time on, clients need so many percent of one replica. The service may then use all devices.
+    Demand(TrueMicros, u64),
 }
 
 /// The part of a script in a schedule, other than a due time or its log.

@@ -23,7 +23,7 @@ use rc_node_model::api::{InvalidRequest, REPLICAS_MAX, ServiceRequest, ServiceSt
 use rc_node_model::capabilities::CONNECT_CAPABILITY;
 use rc_node_model::catalog::{CatalogEntry, NewEntry};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
-use rc_node_model::serve::{ReplicaTemplate, ServiceKind, ServiceSpec, checked_name};
+use rc_node_model::serve::{ReplicaTemplate, ServeOptions, ServiceKind, ServiceSpec, checked_name};
 use rc_scheduler::PAYLOAD_BYTES_MAX;
 use rc_scheduler::catalog::{EntryEdit, EntryStamps};
 use rc_scheduler::service::ReplicaId;
@@ -32,6 +32,8 @@ use rc_scheduler::volume::volume_permission;
 /// Most services of a cluster: a device lists its replicas in its record.
 const SERVICES_MAX: usize = 64;
 
+/// The least number of replicas, and the greatest if that is another one.
+type ReplicaCount = (u32, Option<u32>);
 type ServiceEntry = CatalogEntry<ServiceKind>;
 
 impl<N: NodeApi> ClusterOperations<N> {
@@ -54,7 +56,9 @@ impl<N: NodeApi> ClusterOperations<N> {
     pub async fn add_service(&self, request: ServiceRequest) -> Result<ServiceView, ApiProblem> {
         let invalid = |why| InvalidRequest::new("name", format!("{:?} is not a valid name: it {why}", request.name));
         let name = checked_name(&request.name).map_err(invalid)?;
-        let (options, replicas) = (template::options(&request)?, request.replicas.map(checked_count).transpose()?);
+        let options = template::options(&request)?;
+        let least = request.replicas.or(request.replicas_max.map(|_| 1));
+        let replicas = least.map(|least| checked_count((least, request.replicas_max))).transpose()?;
         let (template, what) = template::of(self, &name, &request.task, &options).await?;
         let edit = if replicas.is_some() { EntryEdit::DefineAndSet } else { EntryEdit::Define };
         clock::confirmed().await;
@@ -63,8 +67,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         if all.len() >= SERVICES_MAX {
             return Err(InvalidRequest::new("service", format!("is one too many; the limit is {SERVICES_MAX}")).into());
         }
-        let replicas = replicas.or(before.as_ref().map(|before| before.metadata.replicas)).unwrap_or(1);
-        check_replicas(&template, replicas)?;
+        let replicas = replicas.or(before.as_ref().map(count_of)).unwrap_or((1, None));
+        check_replicas((&template, &options), replicas)?;
         let task = template.task(ReplicaId { service: &name, revision: 0, number: 0 });
         task.iter().try_for_each(|task| connect::check_ports(task, &name, options.port, &all))?;
         let connects = task.iter().any(|task| task.spec.required_permissions.contains(CONNECT_CAPABILITY));
@@ -76,19 +80,20 @@ impl<N: NodeApi> ClusterOperations<N> {
         if let Some(before) = &before
             && self.catalog().payload(before).await.is_ok_and(|stored| stored == template)
         {
-            let is_same = before.metadata.replicas == replicas;
+            let is_same = count_of(before) == replicas;
             return if is_same { self.show_service(&name).await } else { self.scale_service(&name, replicas).await };
         }
 
         let (version, revision) = (next_version(before.as_ref()).max(stamps.defined), stamps.revision);
         let watched = template::is_watched(&request.task).then_some(revision);
-        let spec = ServiceSpec { version, revision, replicas, what, options, watched, before_0_3: false };
+        let (replicas, replicas_max) = replicas;
+        let spec = ServiceSpec { version, revision, replicas, replicas_max, what, options, watched, before_0_3: false };
         self.store_service(&name, (spec, stamps), &template, before).await
     }
 
     /// Changes the number of replicas.
     #[doc(hidden)]
-    pub async fn scale_service(&self, name: &str, replicas: u32) -> Result<ServiceView, ApiProblem> {
+    pub async fn scale_service(&self, name: &str, replicas: ReplicaCount) -> Result<ServiceView, ApiProblem> {
         let replicas = checked_count(replicas)?;
         self.change_service(name, EntryEdit::Set, Some(replicas)).await
     }
@@ -104,15 +109,17 @@ impl<N: NodeApi> ClusterOperations<N> {
         &self,
         name: &str,
         edit: EntryEdit,
-        replicas: Option<u32>,
+        replicas: Option<ReplicaCount>,
     ) -> Result<ServiceView, ApiProblem> {
         let (before, stamps) = self.edit_service(name, edit).await?;
         let (name, template) = (before.name.clone(), self.catalog().payload(&before).await?);
-        let (version, replicas) = (next_version(Some(&before)), replicas.unwrap_or(before.metadata.replicas));
+        let (version, replicas) = (next_version(Some(&before)), replicas.unwrap_or(count_of(&before)));
         if edit == EntryEdit::Set {
-            check_replicas(&template, replicas)?;
+            check_replicas((&template, &before.metadata.options), replicas)?;
         }
-        let spec = ServiceSpec { version, revision: stamps.revision, replicas, ..before.metadata.clone() };
+        let (replicas, replicas_max) = replicas;
+        let spec =
+            ServiceSpec { version, revision: stamps.revision, replicas, replicas_max, ..before.metadata.clone() };
         self.store_service(&name, (spec, stamps), &template, Some(before)).await
     }
 
@@ -186,16 +193,34 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 }
 
-fn check_replicas(template: &ReplicaTemplate, replicas: u32) -> Result<(), InvalidRequest> {
-    if replicas > 1 && template.spec().as_ref().and_then(volume_permission).is_some() {
+const fn count_of(service: &ServiceEntry) -> ReplicaCount {
+    (service.metadata.replicas, service.metadata.replicas_max)
+}
+
+fn check_replicas(
+    (template, options): (&ReplicaTemplate, &ServeOptions),
+    (least, most): ReplicaCount,
+) -> Result<(), InvalidRequest> {
+    if most.unwrap_or(least) > 1 && template.spec().as_ref().and_then(volume_permission).is_some() {
         return Err(InvalidRequest::new("replicas", "must be 0 or 1: one command at a time has a volume"));
+    } else if most.is_some() && options.port.is_none() {
+        return Err(InvalidRequest::new(
+            "replicas",
+            "can be a range only with a `port` (--port), whose load it follows",
+        ));
     }
     Ok(())
 }
 
-fn checked_count(replicas: u32) -> Result<u32, InvalidRequest> {
-    let why = || format!("{replicas} is out of range; it must be 0 to {REPLICAS_MAX}");
-    (replicas <= REPLICAS_MAX).then_some(replicas).ok_or_else(|| InvalidRequest::new("replicas", why()))
+fn checked_count((least, most): ReplicaCount) -> Result<ReplicaCount, InvalidRequest> {
+    let why = match most.unwrap_or(least) {
+        most if most > REPLICAS_MAX => format!("{most} is out of range; it must be 0 to {REPLICAS_MAX}"),
+        most if most < least => format!("{least}-{most} is not a range; write the smaller number first"),
+        most if most == least => return Ok((least, None)),
+        _ if least == 0 => "must begin at 1; `idle` (--idle) stops the last program while nobody needs it".to_owned(),
+        _ => return Ok((least, most)),
+    };
+    Err(InvalidRequest::new("replicas", why))
 }
 
 /// The version after those of a service. A change that keeps the command takes no later one, so that earlier releases

@@ -10,6 +10,8 @@ use tokio_util::sync::CancellationToken;
 
 /// A connection gives its place to a new one after it has been idle for this long.
 const IDLE_TIME_MIN: Duration = Duration::from_secs(3);
+/// After a longer pause, an answer is over.
+const STREAM_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The pause between two looks for such a connection.
 const LOOK_PAUSE: Duration = Duration::from_millis(100);
 
@@ -36,6 +38,8 @@ enum LastTraffic {
 pub(crate) struct WatchedConnection {
     opened: Instant,
     last: Mutex<LastTraffic>,
+    /// When the program began its latest answer.
+    answered: Mutex<Instant>,
     /// Cancelled when a new connection needs its place.
     pub(crate) displaced: CancellationToken,
 }
@@ -44,7 +48,12 @@ impl WatchedConnection {
     /// A connection that waits for a program.
     pub(crate) fn new() -> Arc<Self> {
         let last = Mutex::new(LastTraffic::Request);
-        Arc::new(Self { opened: Instant::now(), last, displaced: CancellationToken::new() })
+        Arc::new(Self {
+            opened: Instant::now(),
+            last,
+            answered: Instant::now().into(),
+            displaced: CancellationToken::new(),
+        })
     }
 
     /// The program has accepted it.
@@ -54,7 +63,11 @@ impl WatchedConnection {
 
     /// A side has sent so many bytes; 0 stands for its end.
     pub(crate) fn sent(&self, side: ConnectionSide, bytes: usize) {
-        *locked(&self.last) = match (side, bytes) {
+        let mut last = locked(&self.last);
+        if side == ConnectionSide::Program && matches!(*last, LastTraffic::Request) {
+            *locked(&self.answered) = Instant::now();
+        }
+        *last = match (side, bytes) {
             (ConnectionSide::Program, _) => LastTraffic::Answer(Instant::now()),
             (ConnectionSide::Client, 0) => LastTraffic::ClientEnd(Instant::now()),
             (ConnectionSide::Client, _) => LastTraffic::Request,
@@ -118,6 +131,15 @@ impl ConnectionSet {
         {
             connection.displaced.cancel();
         }
+    }
+
+    /// Whether a client waits for an answer, or is getting one that comes bit by bit, as from a language model.
+    pub(crate) fn is_working(&self) -> bool {
+        locked(&self.members).iter().any(|it| match *locked(&it.last) {
+            LastTraffic::Request => true,
+            LastTraffic::Answer(at) => at.elapsed() < STREAM_PAUSE_MAX.min(at - *locked(&it.answered)),
+            LastTraffic::ClientEnd(_) => false,
+        })
     }
 
     /// Whether the program may be working for a connection that was open at the time `at`: its client waits for an answer,

@@ -11,7 +11,8 @@ use rc_node_model::serve::{
 };
 use rc_scheduler::Capacity;
 use rc_scheduler::service::{
-    BESIDE_PREFIX, PORT_NOTE_PREFIX, REPLICA_PREFIX, ReplicaId, ReplicaStage, listed_replicas,
+    BESIDE_PREFIX, LOAD_NOTE_PREFIX, PORT_NOTE_PREFIX, REPLICA_PREFIX, ReplicaId, ReplicaLoad, ReplicaStage,
+    listed_replicas,
 };
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -38,6 +39,10 @@ pub(crate) struct SlotState {
     pub(crate) connections: usize,
     /// Commands that run in the sandbox of its program.
     pub(crate) visits: usize,
+    /// `None` unless the number of replicas follows it.
+    pub(crate) load: Option<ReplicaLoad>,
+    /// It gets no further connections, because the load is low.
+    is_retiring: bool,
     /// The number of all connections so far.
     pub(crate) uses: u64,
     /// A file that its program has written outside of a volume.
@@ -67,6 +72,7 @@ impl ReplicaSlot {
             ("", Some(ReplicaNote { phase: state.phase, task: &self.task, stage: state.stage, crash_loop }.encode())),
             (UNSAVED_NOTE_PREFIX, state.unsaved_file.clone()),
             (RESTARTS_NOTE_PREFIX, state.restarts.clone().map(|(_, text)| text)),
+            (LOAD_NOTE_PREFIX, state.load.and_then(ReplicaLoad::note).map(str::to_owned)),
             (PORT_NOTE_PREFIX, state.has_device_port.then(String::new)),
         ];
         notes.into_iter().filter_map(|(prefix, text)| Some((format!("{prefix}{}", self.key), text?)))
@@ -127,6 +133,8 @@ impl ReplicaHub {
             claim: None,
             connections: 0,
             visits: 0,
+            load: None,
+            is_retiring: false,
             uses: 0,
             unsaved_file: None,
             restarts: None,
@@ -184,7 +192,8 @@ impl ReplicaHub {
 
     /// Replaces the notes about replicas in this device's record.
     pub fn apply(&self, capacity: &mut Capacity) {
-        let of_replicas = [REPLICA_PREFIX, RESTARTS_NOTE_PREFIX, UNSAVED_NOTE_PREFIX, PORT_NOTE_PREFIX];
+        let of_replicas =
+            [REPLICA_PREFIX, RESTARTS_NOTE_PREFIX, UNSAVED_NOTE_PREFIX, PORT_NOTE_PREFIX, LOAD_NOTE_PREFIX];
         let of_services = [KILLED_NOTE_PREFIX, PUBLISHED_NOTE_PREFIX, ADDRESS_NOTE_PREFIX];
         capacity.notes.retain(|key, _| !of_replicas.iter().chain(&of_services).any(|prefix| key.starts_with(prefix)));
         capacity.notes.extend(locked(&self.0.slots).iter().flat_map(|slot| slot.notes()));
@@ -201,6 +210,25 @@ impl ReplicaHub {
         let slots = locked(&self.0.slots);
         let own = slots.iter().filter(|slot| slot.service() == service);
         Some(own.max_by_key(|slot| slot.state.borrow().phase.takes_connections())?.task.clone())
+    }
+
+    /// Names the services whose load is measured, and the tasks of the replicas that get no further connections.
+    pub fn follow_load(&self, services: &[&str], retiring: &[String]) {
+        for slot in locked(&self.0.slots).iter() {
+            slot.state.send_if_modified(|state| {
+                state.is_retiring = retiring.contains(&slot.task);
+                let load = services.contains(&slot.service()).then(|| state.load.unwrap_or_default());
+                std::mem::replace(&mut state.load, load) != load
+            });
+        }
+    }
+
+    /// Whether cancelling this task breaks no connection here.
+    pub fn is_retired(&self, task: &str) -> bool {
+        locked(&self.0.slots).iter().filter(|slot| slot.task == task).all(|slot| {
+            let state = slot.state.borrow();
+            state.is_retiring && state.connections + state.visits == 0
+        })
     }
 
     /// Lets the programs that wait to wake start, if `has_room` for their task. Returns whether any goes on waiting.
@@ -222,7 +250,9 @@ impl ReplicaHub {
     ) -> Option<(TcpStream, CountedConnection)> {
         let revision = |slot: &Arc<ReplicaSlot>| {
             let id = ReplicaId::parse(&slot.key).filter(|id| id.service == service)?;
-            (slot.options.port.is_some() && slot.state.borrow().phase.takes_connections()).then_some(id.revision)
+            let state = slot.state.borrow();
+            (slot.options.port.is_some() && state.phase.takes_connections() && !state.is_retiring)
+                .then_some(id.revision)
         };
         let slot =
             locked(&self.0.slots).iter().filter(|it| revision(it).is_some()).max_by_key(|it| revision(it)).cloned()?;

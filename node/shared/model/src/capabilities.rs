@@ -9,7 +9,7 @@ use crate::software_request::SoftwareRequest;
 use crate::task_types::checkpoint;
 use rc_node_base::shell::is_shell_or_script;
 use rc_node_base::text::mentions;
-use rc_scheduler::service::SERVICES_CAPABILITY;
+use rc_scheduler::service::{SCALING_CAPABILITY, SERVICES_CAPABILITY};
 use rc_scheduler::{Capacity, NewTask};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -123,6 +123,7 @@ const CAPABILITIES: &[Capability] = {
         V0_4 All  Rule(COMPRESSION_CAPABILITY)     => ;
         V0_5 Unix Rule(PACKAGES_CAPABILITY)        => ;
         V0_5 Unix Field(SERVICE_CAPABILITY)        => "/payload/service";
+        V0_5 All  Rule(SCALING_CAPABILITY)         => ;
     }
 };
 

@@ -7,7 +7,7 @@ use crate::catalog::CatalogKind;
 use crate::request::number::InvalidRequest;
 use crate::task_metadata::TaskMetadata;
 use data_encoding::BASE64;
-use rc_scheduler::service::{READY_WORDS, ReplicaId, ReplicaStage};
+use rc_scheduler::service::{READY_WORDS, ReplicaId, ReplicaRange, ReplicaStage};
 use rc_scheduler::{NewTask, TEXT_BYTES_MAX, TaskSpec, wire};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -94,6 +94,7 @@ impl CatalogKind for ServiceKind {
 
     fn take_setting(metadata: &mut ServiceSpec, from: &ServiceSpec) {
         metadata.replicas = from.replicas;
+        metadata.replicas_max = from.replicas_max;
     }
 }
 
@@ -106,6 +107,9 @@ pub struct ServiceSpec {
     pub revision: u64,
     /// The number of replicas.
     pub replicas: u32,
+    /// The number up to which the load adds replicas.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replicas_max: Option<u32>,
     /// The command, for people.
     pub what: String,
     /// See [`ServeOptions`].
@@ -119,6 +123,12 @@ pub struct ServiceSpec {
 }
 
 impl ServiceSpec {
+    /// The numbers of replicas that it allows.
+    pub fn range(&self) -> ReplicaRange {
+        let quiet_ms = self.options.idle().unwrap_or(Duration::from_mins(5)).as_millis() as u64;
+        ReplicaRange { min: self.replicas as usize, max: self.replicas_max.unwrap_or(self.replicas) as usize, quiet_ms }
+    }
+
     /// The name and the metadata of the service that a task stores.
     pub fn of(spec: &TaskSpec) -> Option<(String, Self)> {
         let extra = (spec.task_type == ServiceKind::TASK_TYPE).then(|| TaskMetadata::of(spec))?;

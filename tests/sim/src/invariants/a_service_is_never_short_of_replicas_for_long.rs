@@ -15,12 +15,12 @@ pub fn check(world: &mut SimWorld) -> CheckResult {
         FaultClass::PowerOne => 7 * SECOND + PROGRAM_START,
         _ => return Ok(()),
     };
-    let counts = world.definitions().map(|(script, it)| if world.is_removed(script) { 0 } else { it.replicas });
+    let counts = world.definitions().map(|(script, it)| if world.is_removed(script) { 0 } else { it.replicas.min });
     let Some(count) = counts.min() else { return Ok(()) };
     let cannot_share = world.scripts.iter().any(|script| {
         script.spec.required_permissions.contains("write_files") || script.spec.requirements.min_memory_bytes.is_some()
     });
-    let ready = (0..world.n()).flat_map(|device| world.ready_revisions(device)).count();
+    let ready = world.ready_count();
     match world.service.complete_at {
         _ if ready >= count => world.service.complete_at = Some(world.now),
         _ if cannot_share && ready + 1 == count => {}

@@ -12,7 +12,7 @@ pub const SETTLES_WITHIN: TrueMicros = 60 * SECOND;
 
 /// Checks whenever a device has looked at the service.
 pub fn check(world: &SimWorld) -> CheckResult {
-    if world.now < world.service.changes.1 + SETTLES_WITHIN {
+    if world.now < world.service.changes.1 + SETTLES_WITHIN || world.demand().is_some() {
         return Ok(());
     }
     let awake = || (0..world.n()).filter(|device| world.devices[*device].is_awake() && !world.older[*device]);
@@ -38,7 +38,7 @@ pub fn check(world: &SimWorld) -> CheckResult {
         let is_able = |device: &&usize| world.devices[**device].capacity.blocked.is_empty() && unable != Some(**device);
         let able = side.iter().filter(is_able).count();
         let newest = newest.filter(|(script, _)| !world.is_removed(*script));
-        let wanted = newest.map_or_else(Vec::new, |(_, it)| vec![it.revision; it.replicas.min(able)]);
+        let wanted = newest.map_or_else(Vec::new, |(_, it)| vec![it.revision; it.replicas.min.min(able)]);
         let mut ready: Vec<_> = side.iter().flat_map(|device| world.ready_revisions(*device)).collect();
         // An old replica stays in place of one that cannot run.
         ready.retain(|ready| unable.is_none() || Some(*ready) == revision);

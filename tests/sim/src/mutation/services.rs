@@ -4,6 +4,15 @@ use super::HuntTarget::Scene;
 use super::mutations;
 
 mutations! {
+    "a replica that is not busy counts as quiet" breaks "33k" in Scene("service-load") => {
+        "service/scaling.rs": "const fn of_percent(percent: u64) -> Self {"
+            => "fn of_percent(percent: u64) -> Self { let percent = if MUTANT && percent < 75 { 0 } else { percent };";
+    }
+
+    "a busy service gets no further replica" breaks "33k" in Scene("service-load") => {
+        "service/scaling.rs": "let grows = is_busy" => "let grows = !MUTANT && is_busy";
+    }
+
     "a command beside a replica waits for a credit" breaks "33j" in Scene("beside-a-replica") => {
         "coordinator/place.rs": "self.place_beside();" => "if !MUTANT { self.place_beside(); }";
     }

@@ -407,6 +407,7 @@ pub const ALL: &[Scene] = &[
     Scene { name: "service-dying-update", about: "a new revision dies on trial", draw: services::dying_update },
     Scene { name: "service-asleep", about: "a task takes the room of a sleeping replica", draw: services::sleeping },
     Scene { name: "beside-a-replica", about: "a command runs on a full device", draw: services::beside },
+    Scene { name: "service-load", about: "replicas follow a changing demand", draw: services::load },
     Scene { name: "an-old-service", about: "a service only requires its memory", draw: services::of_an_old_release },
     Scene { name: "service-scaling", about: "a service grows, shrinks and is removed", draw: services::scaling },
     Scene { name: "service-losses", about: "replicas are lost again and again", draw: services::losses },

@@ -268,3 +268,12 @@ pub(super) fn beside(seed: u64) -> Scenario {
     scenario.scripts.insert(scenario.scripts.len(), task);
     scenario
 }
+
+/// The demand for a service with a range of replicas changes three times.
+pub(super) fn load(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = service(seed, FaultClass::None, 2 + seed as usize % 3, 1, 7);
+    for (at, percent) in [(1, rng.between(60, 320)), (3, rng.between(0, 160)), (5, rng.between(0, 80))] {
+        add(&mut scenario, ServiceRole::Demand(step(at), percent), Scenario::nothing());
+    }
+    scenario
+}

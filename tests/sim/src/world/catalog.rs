@@ -100,7 +100,7 @@ impl SimWorld {
         }
 
         let shares = lacking_devices(view, open.into_iter());
-        let count_of = |task| Some(self.version_in(task)?.1?.setting);
+        let count_of = |task| Some(self.version_in(task)?.1?.setting.into());
         let steps = if view.is_synced() { self.local_catalog(view).steps(view, count_of) } else { Vec::new() };
         let turn = keeper_turn(view);
         for (task, to) in shares {
@@ -118,6 +118,8 @@ impl SimWorld {
     fn take_step(&mut self, device: usize, step: KeeperStep) {
         match step {
             KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => self.client(ClientOp::Cancel(task, device)),
+            // These services have no range.
+            KeeperStep::Grow(..) | KeeperStep::Shrink(..) => {}
             KeeperStep::Merge(task) => {
                 let is_of = |kind: &usize| self.history_on(device, *kind).all().iter().any(|it| it.task == task);
                 let Some(kind) = (0..ENTRY_TYPES.len()).find(is_of) else { return };

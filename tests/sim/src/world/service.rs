@@ -10,8 +10,9 @@ use crate::invariants;
 use crate::scenes::VOLUME;
 use crate::workload::{AttemptPattern, ClientOp, ServiceRole};
 use rc_scheduler::service::{
-    BESIDE_CAPABILITY, KeeperStep, READY_WORDS, ReplicaId, ReplicaStage, ReplicaState, SERVE_PERMISSION,
-    SERVICES_CAPABILITY, StoredService, TRIAL_MS, keeper_steps, keeper_turn, lacking_devices,
+    BESIDE_CAPABILITY, KeeperStep, LOAD_NOTE_PREFIX, LOAD_WINDOW_MS, READY_WORDS, ReplicaId, ReplicaLoad, ReplicaRange,
+    ReplicaStage, ReplicaState, SCALING_CAPABILITY, SERVE_PERMISSION, SERVICES_CAPABILITY, StoredService, TRIAL_MS,
+    keeper_steps, keeper_turn, lacking_devices,
 };
 use rc_scheduler::{Blocked, SchedulerView, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +33,10 @@ pub struct SimService {
     pub(crate) changes: (u64, TrueMicros),
     /// The last time at which enough replicas were ready.
     pub(crate) complete_at: Option<TrueMicros>,
+    /// The load that each device has measured last, and when it measures again.
+    loads: BTreeMap<usize, (ReplicaLoad, TrueMicros)>,
+    /// For the beginning of each demand, the numbers of ready replicas since.
+    pub(crate) counts: BTreeMap<TrueMicros, Vec<usize>>,
 }
 
 impl SimWorld {
@@ -84,10 +89,36 @@ impl SimWorld {
         ready.filter_map(|run| Some(self.replica_of(run)?.revision))
     }
 
+    pub(crate) fn ready_count(&self) -> usize {
+        (0..self.n()).flat_map(|device| self.ready_revisions(device)).count()
+    }
+
+    /// The beginning and the size of the current [demand](ServiceRole::Demand).
+    pub(crate) fn demand(&self) -> Option<(TrueMicros, u64)> {
+        self.scripts.iter().rev().find_map(|script| match script.in_service? {
+            ServiceRole::Demand(since, percent) if since <= self.now => Some((since, percent)),
+            _ => None,
+        })
+    }
+
+    /// The note with the load of the replica on a device. It lags by up to a window.
+    fn load_note(&mut self, device: usize) -> Option<(String, String)> {
+        let percent = self.demand()?.1 / self.ready_count().max(1) as u64;
+        let (load, next) = self.service.loads.entry(device).or_default();
+        if self.now >= *next {
+            (*load, *next) = (ReplicaLoad::of_percent(percent), self.now + LOAD_WINDOW_MS * MS);
+        }
+        let note = load.note()?.to_owned();
+        let id = self.devices[device].executor.runs.values().find_map(|run| self.replica_of(run))?;
+        Some((format!("{LOAD_NOTE_PREFIX}{id}"), note))
+    }
+
     /// The scripts of the definitions with their revisions and counts, the oldest first.
     pub(crate) fn definitions(&self) -> impl DoubleEndedIterator<Item = (usize, StoredService)> {
         self.tasks.iter().filter_map(|(script, task)| match self.scripts[*script].in_service? {
             ServiceRole::Definition { revision, replicas } => {
+                let max = if self.demand().is_some() { self.n() } else { replicas };
+                let replicas = ReplicaRange { max, ..replicas.into() };
                 Some((*script, StoredService { task: *task, revision, replicas }))
             }
             _ => None,
@@ -105,8 +136,11 @@ impl SimWorld {
             Some((self.replica_of(run)?.to_string(), format!("{word} - {}", self.stage(device, run).word())))
         };
         has.notes = self.devices[device].executor.runs.values().filter_map(note).collect();
-        has.permissions
-            .extend([SERVE_PERMISSION, SERVICES_CAPABILITY, BESIDE_CAPABILITY, "write_files"].map(str::to_owned));
+        has.notes.extend(self.load_note(device));
+        has.permissions.extend(
+            [SERVE_PERMISSION, SERVICES_CAPABILITY, BESIDE_CAPABILITY, SCALING_CAPABILITY, "write_files"]
+                .map(str::to_owned),
+        );
         let drains = |role| matches!(role, Some(ServiceRole::Drain(at)) if at <= self.now);
         if self.has_service() && self.scripts.iter().any(|script| script.device == device && drains(script.in_service))
         {
@@ -141,12 +175,12 @@ impl SimWorld {
         let mut starts = Vec::new();
         for step in self.due_steps(device, steps, turn) {
             match step {
-                KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => {
+                KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) | KeeperStep::Shrink(task, _) => {
                     requests.push(ClientOp::Cancel(task, device))
                 }
                 // These definitions have no stamps.
                 KeeperStep::Merge(_) => {}
-                KeeperStep::Start(definition, number) => {
+                KeeperStep::Start(definition, number) | KeeperStep::Grow(definition, number) => {
                     starts.extend(self.script_of_replica(definition, number));
                 }
             }

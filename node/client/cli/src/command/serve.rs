@@ -15,7 +15,7 @@ use crate::progress::{ProgressReporter, transfers};
 use crate::request;
 use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
-use rc_node_model::api::{REPLICAS_MAX, ServiceRequest, ServiceView};
+use rc_node_model::api::{REPLICAS_MAX, ScaleRequest, ServiceRequest, ServiceView};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::health::of_service_files;
 use rc_node_model::request::TaskRequest;
@@ -99,9 +99,9 @@ The command needs no task slot, and ends when the program does. `schedule add --
     Scale {
         /// The service's name
         service: String,
-        /// The number of replicas; 0 stops the service and keeps it
-        #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(REPLICAS_MAX)))]
-        replicas: u32,
+        /// The number of replicas, or a range such as 1-3; 0 stops the service and keeps it
+        #[arg(value_parser = replica_count)]
+        replicas: (u32, Option<u32>),
         #[command(flatten)]
         wait: DetachFlag,
     },
@@ -136,9 +136,9 @@ pub(super) struct ServeAddArgs {
     /// The TCP port of the service; without one, it takes no connections
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..), help_heading = "Service")]
     port: Option<u16>,
-    /// The number of replicas, each on another device [default: as before, or 1]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(..=i64::from(REPLICAS_MAX)), help_heading = "Service")]
-    replicas: Option<u32>,
+    /// The number of replicas, each on another device; within a range such as 1-3, it follows the load [default: as before, or 1]
+    #[arg(long, value_name = "N", value_parser = replica_count, help_heading = "Service")]
+    replicas: Option<(u32, Option<u32>)>,
     /// A replica is ready while GET of this path answers with 2xx [default: when the port accepts connections]
     #[arg(long, value_name = "PATH", requires = "port", help_heading = "Service")]
     ready: Option<String>,
@@ -166,6 +166,16 @@ pub(super) struct ServeAddArgs {
     /// The command and its arguments; options of rc-node stand before it
     #[arg(value_name = "CMD", last = true, required_unless_present = "script")]
     pub(super) argv: Vec<String>,
+}
+
+/// Reads `N` or `MIN-MAX`.
+fn replica_count(text: &str) -> Result<(u32, Option<u32>), String> {
+    let invalid = || format!("write a number from 0 to {REPLICAS_MAX}, or a range such as 1-3");
+    let number = |text: &str| text.trim().parse().ok().filter(|number| *number <= REPLICAS_MAX).ok_or_else(invalid);
+    match text.split_once(['-', '–']) {
+        Some((least, most)) => Ok((number(least)?, Some(number(most)?))),
+        None => Ok((number(text)?, None)),
+    }
 }
 
 impl ServeArgs {
@@ -196,7 +206,7 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
         }
         ServeVerb::Restart { service, .. }
         | ServeVerb::Rm { service }
-        | ServeVerb::Scale { service, replicas: 0, .. } => {
+        | ServeVerb::Scale { service, replicas: (0, None), .. } => {
             confirm_loss(&mut session, service).await?;
         }
         _ => {}
@@ -210,7 +220,9 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
             (ADD_SERVICE.call().body(body), args.wait)
         }
         ServeVerb::Scale { service, replicas, wait } => {
-            (SCALE_SERVICE.of(&service).body(serde_json::json!({ "replicas": replicas }).to_string().into()), wait)
+            let mut request = ScaleRequest::default();
+            (request.replicas, request.replicas_max) = replicas;
+            (SCALE_SERVICE.of(&service).body(request::to_json(&request)), wait)
         }
         ServeVerb::Restart { service, wait } => (RESTART_SERVICE.of(&service), wait),
         ServeVerb::Rm { service } => (REMOVE_SERVICE.of(&service), DetachFlag { detach: true }),
@@ -314,7 +326,8 @@ async fn request_of(place: &NodePaths, session: &NodeSession, args: &ServeAddArg
     let mut request = ServiceRequest::default();
     request.name = args.service.clone();
     request.task = request::to_raw(&task(args, &files)?.into());
-    request.replicas = args.replicas;
+    request.replicas = args.replicas.map(|(least, _)| least);
+    request.replicas_max = args.replicas.and_then(|(_, most)| most);
     request.port = args.port;
     request.ready = args.ready.clone();
     request.idle = args.idle.map(|time| time.as_secs_f64());

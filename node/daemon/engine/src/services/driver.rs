@@ -16,8 +16,8 @@ use rc_node_model::serve::{
 use rc_node_serve::{ListedReplica, ServiceDirectory};
 use rc_scheduler::catalog::{ENTRY_TYPES, EntryVersion, LocalCatalog};
 use rc_scheduler::service::{
-    DEFINITION_TYPE, KeeperStep, ReplicaStage, ReplicaState, could_run, is_replica, keeper_turn, lacking_devices,
-    listed_replicas, may_be_well_elsewhere,
+    DEFINITION_TYPE, KeeperStep, ReplicaRange, ReplicaStage, ReplicaState, could_run, is_replica, keeper_turn,
+    lacking_devices, listed_replicas, may_be_well_elsewhere,
 };
 use rc_scheduler::volume::without_volume;
 use rc_scheduler::{BlobRef, DeviceId, DeviceRecord, Fact, Liveness, NewTask, SchedulerView, TaskId, TaskSpec};
@@ -88,7 +88,7 @@ impl ServiceIndex {
 pub(crate) struct KeptService {
     pub(crate) name: String,
     /// The number of replicas that should run; `None` without a definition.
-    pub(crate) wanted: Option<usize>,
+    pub(crate) wanted: Option<ReplicaRange>,
     pub(crate) ready: usize,
     /// All replicas that have a device are ready.
     pub(crate) is_steady: bool,
@@ -166,7 +166,7 @@ impl Driver {
         }
 
         let spec_of = |task| Some(ServiceSpec::of(view.spec(task)?)?.1);
-        let count_of = |task| Some(spec_of(task)?.replicas as usize);
+        let count_of = |task| Some(spec_of(task)?.range());
         let newest_of = |name| spec_of(catalog.history(DEFINITION_TYPE, name)?.standing().last()?.task);
         index.latest.retain(|name, _| catalog.services().any(|(other, _)| other == name));
         let publication = |name, replicas: &[ReplicaState<'_>]| {

@@ -14,6 +14,7 @@ use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{ServiceKind, ServiceSpec};
 use rc_node_model::task_types::volume::reads_volume;
 use rc_node_notify::TroubleReport;
+use rc_node_serve::ReplicaHub;
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::catalog::EntryEdit;
 use rc_scheduler::service::{KeeperStep, ReplicaId};
@@ -88,7 +89,7 @@ pub(crate) async fn keep_services(cluster: ClusterOperations<NodeHandle>) {
         for service in judged() {
             keeper.report(&cluster, service).await;
         }
-        for step in keeper.due_steps(&here, turn) {
+        for step in keeper.due_steps(&here, turn, node.forwarder().hub()) {
             if let Ok(Err(problem)) = timeout(STEP_TIME_MAX, carry_out(&cluster, step)).await {
                 tracing::warn!(?step, error = %problem.detail, "cannot update a service or the catalog now");
             }
@@ -104,8 +105,12 @@ async fn carry_out(cluster: &ClusterOperations<NodeHandle>, step: KeeperStep) ->
     let node = cluster.node();
     match step {
         KeeperStep::Merge(newest) => merge(cluster, newest).await,
-        KeeperStep::Start(definition, number) => start(cluster, definition, number).await,
-        KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) => Ok(node.cancel(task).await.map(drop)?),
+        KeeperStep::Start(definition, number) | KeeperStep::Grow(definition, number) => {
+            start(cluster, definition, number).await
+        }
+        KeeperStep::Cancel(task) | KeeperStep::CancelOrphan(task) | KeeperStep::Shrink(task, _) => {
+            Ok(node.cancel(task).await.map(drop)?)
+        }
     }
 }
 
@@ -171,13 +176,23 @@ impl ServiceKeeper {
         }
     }
 
-    fn due_steps(&mut self, here: &KeptServices, turn: usize) -> Vec<KeeperStep> {
+    fn due_steps(&mut self, here: &KeptServices, turn: usize, hub: &ReplicaHub) -> Vec<KeeperStep> {
         let (now, mut due) = (Instant::now(), Vec::new());
         let steps = &here.steps;
         self.wanted.retain(|step, _| steps.contains(step));
         self.done.retain(|_, (at, _)| at.elapsed() < 2 * PAUSE_MAX);
+        let mut retired = Vec::new();
         for step in steps.iter().copied() {
             let turn_at = *self.wanted.entry(step).or_insert(now) + Duration::from_millis(step.wait_ms(turn));
+            if let KeeperStep::Shrink(task, _) = step
+                && self.has_come(turn_at)
+            {
+                retired.push(task.to_string());
+                if !hub.is_retired(&task.to_string()) {
+                    self.has_come(now + PAUSE_MIN);
+                    continue;
+                }
+            }
             let last = self.done.get(&step).copied();
             if self.has_come(turn_at) && last.is_none_or(|(at, pause)| self.has_come(at + pause)) {
                 let pause = last.map_or(PAUSE_MIN, |(_, pause)| PAUSE_MAX.min(2 * pause));
@@ -186,6 +201,9 @@ impl ServiceKeeper {
                 due.push(step);
             }
         }
+
+        let is_elastic = |it: &&KeptService| it.wanted.is_some_and(|range| range.min < range.max);
+        hub.follow_load(&Vec::from_iter(here.services.iter().filter(is_elastic).map(|it| &*it.name)), &retired);
         due
     }
 
@@ -210,7 +228,7 @@ impl ServiceKeeper {
             let trouble = trouble(format!("the service {name} fails on {device}"), &failure.error);
             notifier.raise(&key, trouble.device(&device).output(&output).field("task_id", report.id.to_string()));
         }
-        let is_steady = match (wanted > 0 && service.ready == 0, service.is_steady) {
+        let is_steady = match (wanted.min > 0 && service.ready == 0, service.is_steady) {
             (true, _) => false,
             (false, true) => true,
             (false, false) => {

@@ -66,6 +66,7 @@ pub(super) struct ServiceNotes {
     /// The devices that have killed its program, each with the time that it had.
     kills: Vec<(DeviceId, String)>,
     address: Option<String>,
+    cannot_scale: bool,
 }
 
 impl ServiceNotes {
@@ -79,6 +80,7 @@ impl ServiceNotes {
                     .collect(),
                 address: publishers(view)
                     .find_map(|it| it.capacity.notes.get(&format!("{ADDRESS_NOTE_PREFIX}{service}")).cloned()),
+                cannot_scale: !rc_scheduler::service::can_scale(view),
                 kills: records(view).filter_map(|it| Some((it.device, it.capacity.notes.get(&key)?.clone()))).collect(),
             }
         });
@@ -92,6 +94,9 @@ impl ServiceNotes {
             view.warnings.push(format!("on {device}, its program had not ended {time} after SIGTERM, and was killed; --stop-timeout gives it longer"));
         }
 
+        if self.cannot_scale && view.replicas_max.is_some() {
+            view.warnings.push("no replica is added while a device with a version before 0.5.0 is online".to_owned());
+        }
         let Some(host) = &view.host else { return };
         view.published_address = self.address;
         if self.publishers.is_empty() {

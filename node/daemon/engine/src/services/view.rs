@@ -171,6 +171,7 @@ pub(super) async fn of<N: NodeApi>(
     view.detail = failure.or(waits.pop().and_then(|(_, words)| words)).or(progress);
     if let Some(node) = cluster.node().driver_handle() {
         view.host = spec.options.publish.then(|| published_host(name));
+        view.replicas_max = spec.replicas_max;
         view.publish_port = spec.options.publish_port;
         ServiceNotes::read(node, name).await.describe(&mut view, &names);
         let failure = node.withdrawal(name).await;

@@ -49,7 +49,7 @@ async fn add<N: NodeApi>(
 
 async fn scale<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>, body: Body) -> ServiceAnswer {
     let request: ScaleRequest = parse_json(&body::read_short(body).await?)?;
-    Ok(Json(app.scale_service(&name, request.replicas).await?))
+    Ok(Json(app.scale_service(&name, (request.replicas, request.replicas_max)).await?))
 }
 
 async fn restart<N: NodeApi>(State(app): State<AppState<N>>, Path(name): Path<String>) -> ServiceAnswer {

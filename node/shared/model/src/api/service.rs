@@ -22,6 +22,10 @@ pub struct ServiceRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(range(max = REPLICAS_MAX)))]
     pub replicas: Option<u32>,
+    /// The number up to which further replicas run while all are busy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(max = REPLICAS_MAX)))]
+    pub replicas_max: Option<u32>,
     /// The TCP port of the service. The program listens on the one that it gets in `{port}` and `PORT`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(range(min = 1)))]
@@ -59,6 +63,10 @@ pub struct ScaleRequest {
     /// The number of replicas; 0 stops the service and keeps it.
     #[cfg_attr(test, schemars(range(max = REPLICAS_MAX)))]
     pub replicas: u32,
+    /// The number up to which further replicas run while all are busy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(max = REPLICAS_MAX)))]
+    pub replicas_max: Option<u32>,
 }
 
 /// The state of a service as a whole.
@@ -119,6 +127,10 @@ pub struct ServiceView {
     pub warnings: Vec<String>,
     /// The number of replicas that should run.
     pub replicas: u32,
+    /// The number up to which further replicas run while all are busy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(max = REPLICAS_MAX)))]
+    pub replicas_max: Option<u32>,
     /// The number of replicas that take connections, of any revision.
     pub ready_replicas: u32,
     /// Grows with each replacement and restart.

@@ -61,6 +61,10 @@ pub(super) async fn logs(client: &mut ApiClient, service: &str, follow: bool) ->
     Ok(ExitKind::Ok.code())
 }
 
+fn wanted(view: &ServiceView) -> String {
+    view.replicas_max.map_or(view.replicas.to_string(), |most| format!("{}-{most}", view.replicas))
+}
+
 fn status(view: &ServiceView) -> StyledCell {
     let cell = StyledCell::new(serde_json::json!(view.status).as_str().unwrap_or_default());
     let is_bad = matches!(view.status, ServiceStatus::Failing | ServiceStatus::Waiting);
@@ -77,7 +81,7 @@ impl TableRow for ServiceView {
         vec![
             StyledCell::new(&self.name),
             status(self),
-            StyledCell::new(format!("{}/{}", self.ready_replicas, self.replicas)),
+            StyledCell::new(format!("{}/{}", self.ready_replicas, wanted(self))),
             StyledCell::some(self.port.map(|port| port.to_string())),
             StyledCell::new(devices(self)),
             StyledCell::new(&self.command),
@@ -95,7 +99,7 @@ impl DetailCard for ServiceView {
         let mut lines = vec![
             ("service", StyledCell::new(&self.name)),
             ("status", status(self)),
-            ("ready", StyledCell::new(format!("{} of {}", self.ready_replicas, self.replicas))),
+            ("ready", StyledCell::new(format!("{} of {}", self.ready_replicas, wanted(self)))),
             ("command", StyledCell::new(&self.command)),
             ("port", StyledCell::some(self.port.map(|port| port.to_string()))),
             ("check", StyledCell::some(self.ready.as_ref())),
