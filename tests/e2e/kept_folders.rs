@@ -96,6 +96,54 @@ fn a_schedule_keeps_its_folder_and_neither_side_loses_a_change() {
 }
 
 #[test]
+fn every_verb_sees_the_same_files_at_each_sandbox_level() {
+    const LISTED: &str = ".rc-node-home\nd\nlog\n";
+    for (node, dir) in [2, 1, 0].map(alone) {
+        let through = |flag| format!("rc-node exec {flag} job:v -- sh -c 'ls -A v/; cat v/.rc-node-home/seen >&2'");
+        let old = |flag| format!("rc-node exec {flag} job:v -- cat v/log v/.rc-node-folder/log");
+        check(
+            &node,
+            dir.path(),
+            &[
+                (
+                    "mkdir d; add 'echo x >>~/seen; echo y >>log; echo $(cat ~/seen log)'; run; run",
+                    "x y\nx x y y\n",
+                    "",
+                ),
+                (&through("--volume"), LISTED, "x\nx\n"),
+                (&through("--snapshot"), LISTED, "x\nx\n"),
+                ("get ../copy; LC_ALL=C ls -A ../copy", LISTED, ""),
+                ("rc-node exec --volume job:v -- sh -c 'echo z >v/log'", "", ""),
+                (&old("--volume"), "z\nz\n", ""),
+                (&old("--snapshot"), "z\nz\n", ""),
+                ("run; get; ls -A", "x x x z y\nd\nlog\n", ""),
+                ("rc-node volume put job ../copy; run", "x x x y y y\n", ""),
+                ("echo put >log; rc-node volume put job .; run", "x x x x put y\n", ""),
+                ("rc-node exec --volume 'two:a,~/.b/c' -- sh -c 'echo 1 >a/f; echo 2 >~/.b/c/f'", "", ""),
+                ("rc-node exec --volume two:v -- cat v/a/f v/.b/c/f", "1\n2\n", ""),
+                ("fails rc-node exec --max-retries 0 --volume two:x,./y -- true", "", "none of its files is in a part"),
+                ("fails rc-node exec --volume two:a,./a/b -- true", "", "overlaps"),
+            ],
+        );
+    }
+}
+
+#[test]
+fn parts_have_absolute_paths_at_level_2() {
+    let (node, dir) = alone(2);
+    let write = "rc-node exec --volume job:/config,/var/lib/app -- sh -c 'echo 1 | tee /config/f >/var/lib/app/f'";
+    check(
+        &node,
+        dir.path(),
+        &[
+            (write, "", ""),
+            ("rc-node exec --volume job:/data -- cat /data/config/f /data/var/lib/app/f", "1\n1\n", ""),
+            ("fails rc-node exec --volume job:/usr -- true", "", "a path of the system"),
+        ],
+    );
+}
+
+#[test]
 fn state_that_is_hidden_or_forgotten_is_named() {
     let (node, dir) = alone(2);
     check(

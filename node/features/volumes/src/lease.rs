@@ -28,8 +28,6 @@ const MOVE_PAUSE: Duration = Duration::from_secs(120);
 pub struct VolumeLease {
     volume: Arc<Volume>,
     dir: PathBuf,
-    /// The subdirectory that the command works in; empty for the whole volume.
-    pub part: PathBuf,
     /// Keeps snapshots away while the processes of a task start or end.
     pauses: Mutex<BTreeMap<String, OwnedMutexGuard<()>>>,
 }
@@ -87,12 +85,7 @@ impl VolumeRegistry {
             }
         };
 
-        let lease = VolumeLease {
-            dir: volume.path(id).await?,
-            part: PathBuf::new(),
-            volume: Arc::clone(&volume),
-            pauses: Mutex::default(),
-        };
+        let lease = VolumeLease { dir: volume.path(id).await?, volume: Arc::clone(&volume), pauses: Mutex::default() };
         volume.data().user = Some(ActiveUser { kind, label: label.to_owned(), running: BTreeMap::new() });
         volume.data().open_task = label.parse().ok().filter(|_| kind == VolumeUser::Task);
         volume.node.offer_changed.notify_one();
@@ -122,10 +115,10 @@ impl VolumeLease {
         }
     }
 
-    /// Lets snapshots go on. `running` has the processes, if there are any, and the path under which they see the directory.
-    pub fn resume_snapshots(&self, task: &str, running: Option<(TaskProcesses, PathBuf)>) {
+    /// Lets snapshots go on. `running` has the processes, if there are any, and the paths under which they see its parts.
+    pub fn resume_snapshots(&self, task: &str, running: Option<(TaskProcesses, Vec<(PathBuf, PathBuf)>)>) {
         if let Some(user) = &mut self.volume.data().user {
-            let running = running.map(|(processes, seen)| RunningCommand { processes, seen, part: self.part.clone() });
+            let running = running.map(|(processes, seen)| RunningCommand { processes, seen });
             user.running.remove(task);
             user.running.extend(running.map(|running| (task.to_owned(), running)));
         }

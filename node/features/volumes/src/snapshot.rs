@@ -17,13 +17,12 @@ const LOOK_PAUSE: Duration = Duration::from_millis(20);
 const SLOW_PAUSE: Duration = Duration::from_secs(2);
 const FROZEN_SHARE: u32 = 20;
 
-/// A command, and the path under which it sees the directory.
+/// A command that has the directory.
 #[derive(Clone)]
 pub(crate) struct RunningCommand {
     pub(crate) processes: TaskProcesses,
-    pub(crate) seen: PathBuf,
-    /// The subdirectory that `seen` stands for; empty for the whole volume.
-    pub(crate) part: PathBuf,
+    /// Paths in the volume, each with a path under which the command sees it. An inner mount comes later.
+    pub(crate) seen: Vec<(PathBuf, PathBuf)>,
 }
 
 impl std::fmt::Debug for RunningCommand {
@@ -43,9 +42,7 @@ struct FrozenCommand {
 impl RunningCommand {
     /// Whether it has a file open that it neither appends to nor updates in place. Blocks.
     fn is_saving(&self) -> bool {
-        self.processes
-            .written_files(&self.seen)
-            .is_some_and(|files| files.iter().any(|it| it.access == WriteAccess::Write))
+        self.open_as(WriteAccess::Write).is_some_and(|files| !files.is_empty())
     }
 
     /// Freezes it, if possible while it saves no file. Blocks.
@@ -57,18 +54,20 @@ impl RunningCommand {
                 let since = Instant::now();
                 let guard = self.processes.freeze().ok_or_else(|| io::Error::other("a process does not stop"))?;
                 if is_late || !self.is_saving() {
-                    return Ok(FrozenCommand { _guard: guard, since, mapped: self.mapped() });
+                    return Ok(FrozenCommand { _guard: guard, since, mapped: self.open_as(WriteAccess::Mapped) });
                 }
             }
             std::thread::sleep(LOOK_PAUSE);
         }
     }
 
-    fn mapped(&self) -> Option<BTreeSet<PathBuf>> {
-        let files = self.processes.written_files(&self.seen)?.into_iter().filter(|it| it.access == WriteAccess::Mapped);
-        Some(
-            files.filter_map(|file| file.path.strip_prefix(&self.seen).map(|path| self.part.join(path)).ok()).collect(),
-        )
+    /// The files of the volume that it has open in this way; `None` if the system does not tell.
+    fn open_as(&self, access: WriteAccess) -> Option<BTreeSet<PathBuf>> {
+        let files = self.processes.written_files("/".as_ref())?.into_iter().filter(|file| file.access == access);
+        let in_volume = |path: PathBuf| {
+            self.seen.iter().rev().find_map(|(part, seen)| Some(part.join(path.strip_prefix(seen).ok()?)))
+        };
+        Some(files.filter_map(|file| in_volume(file.path)).collect())
     }
 }
 

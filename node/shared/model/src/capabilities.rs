@@ -7,6 +7,7 @@ use crate::compat::NodeRelease;
 use crate::request::TaskRequest;
 use crate::software_request::SoftwareRequest;
 use crate::task_types::checkpoint;
+use crate::task_types::volume::VolumeUse;
 use rc_node_base::shell::is_shell_or_script;
 use rc_node_base::text::mentions;
 use rc_scheduler::service::{SCALING_CAPABILITY, SERVICES_CAPABILITY};
@@ -51,6 +52,8 @@ pub const BESIDE_CAPABILITY: &str = rc_scheduler::service::BESIDE_CAPABILITY;
 /// The capability of a device that runs a command beside any replica of a service.
 pub const SERVICE_CAPABILITY: &str = "service";
 
+/// The capability of a device that gives a command the parts of a volume, and absolute paths for them.
+pub const PARTS_CAPABILITY: &str = "volume_parts";
 /// The capability of a device that replaces the files of a volume.
 pub const RESTORE_CAPABILITY: &str = "restore";
 
@@ -123,6 +126,7 @@ const CAPABILITIES: &[Capability] = {
         V0_4 All  Rule(COMPRESSION_CAPABILITY)     => ;
         V0_5 Unix Rule(PACKAGES_CAPABILITY)        => ;
         V0_5 Unix Field(SERVICE_CAPABILITY)        => "/payload/service";
+        V0_5 Unix Rule(PARTS_CAPABILITY)           => ;
         V0_5 All  Rule(SCALING_CAPABILITY)         => ;
     }
 };
@@ -218,6 +222,11 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
         && SoftwareRequest::of_payload(payload).is_ok_and(|software| !software.further().is_empty())
     {
         required.push(PACKAGES_CAPABILITY);
+    }
+    if required.contains(&VOLUME_CAPABILITY)
+        && VolumeUse::of(&CommandPayload::decode(payload)).is_some_and(|it| it.has_parts())
+    {
+        required.push(PARTS_CAPABILITY);
     }
     required.extend(required.contains(&SERVICE_CAPABILITY).then_some(BESIDE_CAPABILITY));
     if required.contains(&CHECKPOINT_CAPABILITY) && checkpoint::names_file(&CommandPayload::decode(payload)) {

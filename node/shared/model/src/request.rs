@@ -283,8 +283,10 @@ impl TaskRequest {
             // Each checkpoint was a directory.
             capabilities.retain(|name| *name != crate::capabilities::VOLUME_CAPABILITY);
         }
+        let mut needs_mounts = false;
         if capabilities.contains(&crate::capabilities::VOLUME_CAPABILITY) {
             let volume = crate::task_types::volume::VolumeUse::of(&CommandPayload::decode(payload.get().as_bytes()));
+            needs_mounts = volume.iter().flat_map(|volume| volume.dirs()).any(|dir| dir.has_root());
             permissions.extend(volume.map(|volume| volume.permission()));
         }
         if capabilities.contains(&crate::capabilities::SERVICE_CAPABILITY) {
@@ -303,7 +305,9 @@ impl TaskRequest {
         let (metadata, batch_id) = (metadata(self.metadata)?, word_of("batch_id", self.batch_id)?);
         let sandbox = self.sandbox.map(SandboxRequest::checked).transpose()?;
         let needs = sandbox.as_ref().map(SandboxOptions::needs).unwrap_or_default();
-        let needs_own_network = connects && sandbox.as_ref().is_none_or(|it| it.allow_network != Some(true));
+        // Both come with sandbox level 2.
+        let needs_own_network =
+            needs_mounts || connects && sandbox.as_ref().is_none_or(|it| it.allow_network != Some(true));
         let extra = TaskMetadata {
             cores_milli: self.requirements.cores_milli()?.into(),
             name: name.into(),

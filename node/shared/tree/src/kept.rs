@@ -6,10 +6,12 @@
 mod disk;
 mod homeward;
 mod update;
+mod view;
 
 pub use disk::read_json;
 pub use homeward::{HomewardReport, bring_home};
 pub use update::{FolderUpdate, find_conflicts, provide_links};
+pub use view::{close_view, flatten, make_part, open_view, provide_home, unflatten};
 
 use crate::system;
 use rc_node_base::file_details::BytePath;
@@ -19,6 +21,8 @@ use std::path::{Component, Path, PathBuf};
 
 /// The directory of the volume that has the folder. A command with `here` keeps its folder if its volume has this path.
 pub const FILES_DIR: &str = ".rc-node-folder";
+/// The directory of the volume that is the home of the program.
+pub const HOME_DIR: &str = ".rc-node-home";
 /// The file of the volume that has the record.
 pub const RECORD_FILE: &str = ".rc-node-sent";
 /// The input of the command that has the [`FetchedFiles`].
@@ -86,6 +90,10 @@ struct FolderRecord {
     written: BTreeSet<FolderPath>,
     /// The links to the command's other inputs.
     links: BTreeSet<FolderPath>,
+    /// A release after 0.4.0 has made the folder.
+    hides_old_path: bool,
+    /// The files that commands of 0.4.0 have put beside the folder are in it now.
+    is_gathered: bool,
 }
 
 /// The program's files that were brought to one directory of the user: for each, the version that was sent, and the one

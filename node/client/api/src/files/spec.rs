@@ -281,7 +281,8 @@ impl CommandSpec {
     /// The directories that the device provides: the caches and the volume.
     pub(super) fn kept_dirs(&self) -> impl Iterator<Item = PathBuf> {
         let caches = self.caches.iter().filter_map(|entry| Some(CacheUse::parse(entry).ok()?.dir));
-        caches.chain(self.volume.iter().filter_map(|entry| Some(VolumeUse::parse(entry).ok()?.dir)))
+        let volumes = self.volume.iter().flat_map(|entry| VolumeUse::parse(entry));
+        caches.chain(volumes.flat_map(|volume| volume.further.into_iter().chain([volume.dir])))
     }
 
     /// All that has to be stored.

@@ -209,6 +209,15 @@ pub(super) async fn is_kept(paths: &NodePaths, snapshot: &str) -> bool {
         .is_ok_and(|found| !found.is_empty())
 }
 
+/// Makes a directory with the volume that has the stored `files` in place of the folder of a `snapshot`.
+pub(super) async fn with_files(paths: &NodePaths, snapshot: &str, files: &str) -> Result<tempfile::TempDir, CliError> {
+    let dir = paths.data_dir.join(FOLDERS_DIR);
+    let scratch = fs::create_dir_all(&dir).and_then(|()| tempfile::tempdir_in(&dir));
+    let scratch = scratch.map_err(|error| CliError::file("write to", dir.display(), &error))?;
+    kept::unflatten(&NodeBlobs(paths), hash_of(files)?, hash_of(snapshot)?, scratch.path()).await?;
+    Ok(scratch)
+}
+
 /// Fetches a snapshot if it has a kept folder, and returns whether it has. Only one that `is_current` may change a
 /// directory with files.
 pub(super) async fn fetch(
@@ -283,12 +292,17 @@ pub(super) async fn confirm_choice(
 
     if let Some((name, dir)) = wanted.as_ref().zip(dir.as_ref())
         && !is_known
+        && dir.is_relative()
         && dir.read_dir().is_ok_and(|mut entries| entries.next().is_some())
     {
         ProgressReporter::stderr().notice(&format!(
             "rc-node: the new volume {name} starts empty, without the files that {0}/ has here; `rc-node volume put {name} {0}` brings them, and so does --here in place of --volume",
             dir.display()
         ));
+    }
+
+    if let Some((first, second)) = dir.as_ref().and_then(|dir| dir.to_str()?.split_once(',')) {
+        notice(&format!("{first},{second} is one directory; for several parts, write {first},./{second}"));
     }
 
     let user = service.map(|name| format!("service {name}"));

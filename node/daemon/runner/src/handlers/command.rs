@@ -66,6 +66,8 @@ mod volume;
 #[cfg(unix)]
 mod volume_move;
 #[cfg(unix)]
+mod volume_parts;
+#[cfg(unix)]
 mod warm;
 mod watch;
 mod workdir;

@@ -16,27 +16,59 @@ const EVERY_SECONDS_DEFAULT: f64 = 60.0;
 /// A shorter silence is a hiccup of the network, or a restart of the node.
 const FAILOVER_SECONDS_MIN: f64 = 1.0;
 
+const PARTS_MAX: usize = 16;
+
 /// A directory that lasts from one command to the next, on whatever device.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct VolumeUse {
     /// Commands with the same name get the same directory.
     pub name: String,
-    /// Its path below the work directory.
+    /// Its path, or that of its first part: below the work directory, or absolute.
     pub dir: PathBuf,
+    /// The paths of its other parts.
+    pub further: Vec<PathBuf>,
 }
 
 impl VolumeUse {
-    /// Reads `NAME:DIR`.
+    /// Reads `NAME:DIR`, or `NAME:DIR,DIR` for parts. A directory may have a comma in its name, so a further part begins
+    /// with `/`, `./` or `~/`.
     pub fn parse(entry: &str) -> Result<Self, String> {
         let (name, dir) = entry.split_once(':').ok_or("write NAME:DIR, e.g. notes:data")?;
         if name.contains('/') {
             return Err("write NAME:DIR, e.g. notes:data; a directory of the device is an --allowed-path".to_owned());
         }
         let name = checked_name(name).map_err(|why| format!("the name {why}"))?;
-        let dir = relative_path(dir.trim_start_matches("~/").trim_start_matches("./").trim_end_matches('/'));
-        let why = "the directory must be below the command's own, such as data; tell the program to use that one";
-        Ok(Self { name, dir: dir.filter(|dir| dir != Path::new("~")).ok_or(why)? })
+        let is_list = dir.starts_with('/') || [",/", ",./", ",~/"].iter().any(|mark| dir.contains(mark));
+        let paths = dir.split(|letter| is_list && letter == ',').map(|it| if is_list { it.trim() } else { it });
+        let why = "the directory must be below the command's own, such as data, or absolute, such as /data";
+        let mut further = paths.map(part_path).collect::<Option<Vec<_>>>().ok_or(why)?;
+        let volume = Self { name, dir: further.remove(0), further };
+
+        if volume.further.len() >= PARTS_MAX {
+            return Err(format!("it has more than {PARTS_MAX} parts"));
+        }
+        let within = |outer: &Path| volume.parts().filter(|(inner, _)| inner.starts_with(outer)).count();
+        let overlapping = volume.parts().find(|(inner, _)| within(inner) > 1).map(|(_, dir)| dir.display().to_string());
+        overlapping.map_or(Ok(volume), |dir| Err(format!("the part {dir} overlaps with another one")))
+    }
+
+    /// The paths at which the command finds it.
+    pub fn dirs(&self) -> impl Iterator<Item = &PathBuf> {
+        std::iter::once(&self.dir).chain(&self.further)
+    }
+
+    /// The same, each after its path in the volume. A single one is the whole volume.
+    pub fn parts(&self) -> impl Iterator<Item = (&Path, &Path)> {
+        self.dirs().map(|dir| match self.further.is_empty() {
+            true => (Path::new(""), dir.as_path()),
+            false => (dir.strip_prefix("/").unwrap_or(dir), dir.as_path()),
+        })
+    }
+
+    /// Whether it has several paths or an absolute one, which releases before 0.5.0 cannot provide.
+    pub fn has_parts(&self) -> bool {
+        self.dir.has_root() || !self.further.is_empty()
     }
 
     /// The volume that a payload names.
@@ -47,6 +79,14 @@ impl VolumeUse {
     /// The permission that only the volume's home lists.
     pub fn permission(&self) -> String {
         format!("{VOLUME_PREFIX}{}", self.name)
+    }
+}
+
+fn part_path(text: &str) -> Option<PathBuf> {
+    let text = text.trim_end_matches('/');
+    match text.strip_prefix('/') {
+        Some(rest) => Some(Path::new("/").join(relative_path(rest)?)),
+        None => relative_path(text.trim_start_matches("~/").trim_start_matches("./")).filter(|it| it != Path::new("~")),
     }
 }
 
@@ -92,14 +132,18 @@ pub(super) fn volume_of(fields: &PayloadFields<'_>, command: &CheckedCommand) ->
     };
     interval(fields)?;
 
-    let dir = &volume.dir;
-    match overlap(dir, command) {
-        Some(other) => invalid(&format!(
+    let overlapping = volume.dirs().find_map(|dir| Some((dir, overlap(dir, command)?)));
+    match overlapping {
+        Some((dir, other)) => invalid(&format!(
             "{} overlaps with {}, which the command gets, too; `rc-node volume put` fills a volume",
             dir.display(),
             other.display()
         )),
-        None if command.output_globs.iter().any(|pattern| Path::new(pattern).starts_with(dir)) => {
+        None if command
+            .output_globs
+            .iter()
+            .any(|pattern| volume.dirs().any(|dir| Path::new(pattern).starts_with(dir))) =>
+        {
             invalid("`out` (--out) does not reach into it; `rc-node volume get` fetches its files")
         }
         None if command.checkpoint.is_some() => {
@@ -128,6 +172,9 @@ pub(super) fn snapshot_of(
             snapshot.dir.display(),
             other.display()
         ))),
+        None if snapshot.has_parts() => Err(invalid(
+            "name one directory below the command's own, such as data; only --volume takes /data".to_owned(),
+        )),
         None if command.warm.is_some() => Err(invalid("a warm process cannot have it".to_owned())),
         None => Ok(Some(snapshot)),
     }
@@ -139,7 +186,7 @@ fn overlap<'a>(dir: &Path, command: &'a CheckedCommand) -> Option<&'a PathBuf> {
         .chain(command.data.iter().map(|data| &data.path))
         .chain(command.secrets.iter().flat_map(|secret| &secret.file))
         .chain(command.caches.iter().map(|cache| &cache.dir))
-        .chain(command.volume.iter().map(|volume| &volume.dir));
+        .chain(command.volume.iter().flat_map(VolumeUse::dirs));
     let mut trees = command.input_trees.iter().map(|tree| &tree.path);
     taken
         .find(|other| other.starts_with(dir) || dir.starts_with(other))

@@ -216,7 +216,7 @@ impl PreparedLaunch {
             write = write.iter().map(|path| mounted_at(path)).collect();
             write.push(if self.launch.is_installing { "/" } else { "/dev" }.into());
             write.extend(self.launch.directories().map(PathBuf::from));
-            write.extend(self.launch.alias_path().map(PathBuf::from));
+            write.extend(self.launch.outer_mounts().chain(self.launch.alias_path()).map(PathBuf::from));
             write.extend(site.own_tmp.then(|| "/tmp".into()));
             write.extend(self.launch.writes_proc.then(|| "/proc".into()));
         } else {

@@ -75,10 +75,12 @@ pub(super) fn granted(launch: &LaunchMessage) -> impl Iterator<Item = (&Path, Pa
     all.filter(|(_, seen)| !is_system(seen) || launch.system.is_some() && seen.starts_with("/opt"))
 }
 
-/// The paths at which the program sees its grants, its alias and its links.
+/// The paths at which the program sees its grants, its alias, its links and its outer mounts.
 fn mount_points(launch: &LaunchMessage) -> impl Iterator<Item = PathBuf> {
     let links = launch.links.iter().map(|(path, _)| path_of(path));
-    granted(launch).map(|(_, seen)| seen).chain(links.chain(launch.alias_path()).map(Path::to_owned))
+    granted(launch)
+        .map(|(_, seen)| seen)
+        .chain(links.chain(launch.alias_path()).chain(launch.outer_mounts()).map(Path::to_owned))
 }
 
 /// Opens a granted path. Fails if a task has chosen it, and it now leads elsewhere.
@@ -150,7 +152,7 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
     for (path, target) in &launch.links {
         make_link(path_of(path), path_of(target), own_tmp)?;
     }
-    launch.alias_path().map_or(Ok(()), |path| make_alias_point(path, own_tmp))
+    launch.outer_mounts().chain(launch.alias_path()).try_for_each(|path| make_alias_point(path, own_tmp))
 }
 
 /// Writes the files of `/etc` that describe the cell into `dir`.

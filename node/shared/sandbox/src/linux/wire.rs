@@ -59,7 +59,7 @@ pub(super) struct LaunchMessage {
     pub(super) work: OsBytes,
     /// `work` holds the work, home and temporary directories.
     pub(super) is_nested: bool,
-    /// Granted paths as the program sees them, each with a path below the work directory to mount it on.
+    /// Granted paths as the program sees them, each with a path to mount it on: below the work directory, or absolute.
     pub(super) mounts: Vec<(OsBytes, OsBytes)>,
     /// A path below the work directory, and an absolute one to mount it on.
     pub(super) alias: Option<(OsBytes, OsBytes)>,
@@ -97,7 +97,13 @@ impl LaunchMessage {
     /// Whether its cell may serve earlier and later programs.
     pub(super) fn shares_cell(&self) -> bool {
         self.hosts.is_empty()
+            && self.outer_mounts().next().is_none()
             && !(self.sockets || self.writes_proc || self.is_installing || self.is_spared || self.joins)
+    }
+
+    /// The absolute mount points among [`Self::mounts`].
+    pub(super) fn outer_mounts(&self) -> impl Iterator<Item = &std::path::Path> {
+        self.mounts.iter().map(|(_, path)| super::root::path_of(path)).filter(|path| path.is_absolute())
     }
 
     /// The mount point of [`Self::alias`].

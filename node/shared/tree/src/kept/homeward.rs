@@ -1,7 +1,7 @@
 //! Brings the program's changes of a kept folder to a directory of the user.
 
 use super::disk::{self, obstacle, read_json, unwritten, version_at};
-use super::{EntryVersion, FILES_DIR, FetchedFiles, FolderPath, FolderRecord, RECORD_FILE};
+use super::{EntryVersion, FILES_DIR, FetchedFiles, FolderPath, FolderRecord, HOME_DIR, RECORD_FILE};
 use crate::error::TreeError;
 use crate::{BACKUP_DIR, TreeEntry, marks_itself, system};
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,6 +94,9 @@ pub fn bring_home(
     report.fetched.0.retain(|path, (sent, fetched)| sent != fetched && sent == record.sent(path));
 
     disk::transfer(&top, home, &moved, None)?;
+    if is_new && super::view::has_home(copy) && !home.join(HOME_DIR).exists() {
+        std::fs::rename(copy.join(HOME_DIR), home.join(HOME_DIR)).map_err(unwritten(HOME_DIR.as_ref()))?;
+    }
     disk::remove_all(copy).map_err(unwritten(copy))?;
     Ok(report)
 }

@@ -54,7 +54,7 @@ fn empty_staging(volume: &Path) -> std::io::Result<PathBuf> {
 }
 
 /// Copies the wanted entries of a tree, with all directories.
-async fn unpack_where<S: BlobSource>(
+pub(super) async fn unpack_where<S: BlobSource>(
     source: &S,
     tree: &TreeListing,
     dir: &Path,
@@ -69,7 +69,7 @@ async fn unpack_where<S: BlobSource>(
 
 impl FolderRecord {
     /// Reads the record of a volume, or begins one. Takes the links of the last command out of the folder. Blocks.
-    fn open(volume: &Path, owner: Option<FileOwner>) -> Result<Self, TreeError> {
+    pub(super) fn open(volume: &Path, owner: Option<FileOwner>) -> Result<Self, TreeError> {
         let top = volume.join(FILES_DIR);
         let mut record: Self = read_json(&volume.join(RECORD_FILE))?.unwrap_or_default();
         let is_foreign = |entry: fs::DirEntry| !entry.file_name().as_encoded_bytes().starts_with(b".rc-node-");
@@ -81,12 +81,14 @@ impl FolderRecord {
             record = Self::default();
         }
 
+        record.hides_old_path |= record.trees.is_empty();
+        super::close_view(volume)?;
         let mut links = record.links.iter().filter(|link| top.join(&link.0).is_symlink());
         links.try_for_each(|link| disk::remove(&top, &link.0))?;
         Ok(record)
     }
 
-    fn save(&self, volume: &Path, owner: Option<FileOwner>) -> Result<(), TreeError> {
+    pub(super) fn save(&self, volume: &Path, owner: Option<FileOwner>) -> Result<(), TreeError> {
         let write = || {
             let draft = empty_staging(volume)?.join(RECORD_FILE);
             let mut file = system::create_private(&draft)?;

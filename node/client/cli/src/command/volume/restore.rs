@@ -11,7 +11,7 @@ use rc_node_base::time_zone;
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_client::FilesError;
 use rc_node_model::api::{SnapshotView, VolumeRestoreRequest, VolumeView};
-use rc_node_model::routes::{RESTORE_VOLUME, VOLUME};
+use rc_node_model::routes::{RESTORE_VOLUME, SNAPSHOT_VOLUME, VOLUME};
 use rc_node_tree::{LocalTree, WalkOptions};
 use rc_scheduler::shell_word;
 use std::path::Path;
@@ -49,37 +49,48 @@ pub(super) async fn put(paths: &NodePaths, session: &mut NodeSession, name: &str
     if !dir.metadata().map_err(|error| CliError::file("read", dir.display(), &error))?.is_dir() {
         return Err(CliError::usage(format!("{} is not a directory", dir.display()), "name the directory that has it"));
     }
-    // As in a snapshot, so that the volume's next one has few new pieces.
-    let mut options = WalkOptions::default();
-    (options.is_confirmed, options.is_exact, options.keeps_all_links, options.cuts_files) = (true, true, true, true);
-    options.data_dir = Some(paths.data_dir.clone());
-    let source = LocalSource::Directory(LocalTree::walk(dir, &options).map_err(FilesError::from)?);
-
-    match session.client.call(VOLUME.of(name)).await.map_err(CliError::from) {
-        Ok(before) => confirm_put(paths, &before).await?,
-        Err(error) if error.exit == ExitKind::NotFound => notice(&format!("{name} is a new volume")),
+    let source = listed(dir, Some(paths))?;
+    let replaced = match session.client.call(VOLUME.of(name)).await.map_err(CliError::from) {
+        Ok(before) => confirm_put(session, before).await?,
+        Err(error) if error.exit == ExitKind::NotFound => {
+            notice(&format!("{name} is a new volume"));
+            None
+        }
         Err(error) => return Err(error),
-    }
+    };
+
     let stored = async { Ok::<_, CliError>(source.store(paths, String::new()).await?) };
-    let stored = transfers::storing(&ProgressReporter::stderr().with_bars(true), source.bytes(), stored).await?;
+    let mut blob = transfers::storing(&ProgressReporter::stderr().with_bars(true), source.bytes(), stored).await?.blob;
+    if let Some(snapshot) = replaced
+        && kept_folder::is_kept(paths, &snapshot).await
+        && !kept_folder::is_kept(paths, &blob).await
+    {
+        let volume = kept_folder::with_files(paths, &snapshot, &blob).await?;
+        blob = listed(volume.path(), None)?.store(paths, String::new()).await?.blob;
+    }
 
     let mut request = VolumeRestoreRequest::default();
-    request.blob = Some(stored.blob);
+    request.blob = Some(blob);
     replace(session, name, &request, &dir.display().to_string()).await
 }
 
-/// Asks at a terminal before files are replaced; a script goes on.
-async fn confirm_put(paths: &NodePaths, volume: &VolumeView) -> Result<(), CliError> {
-    let Some(newest) = volume.snapshots.iter().find(|it| !it.set_aside && it.bytes > 0) else { return Ok(()) };
-    if kept_folder::is_kept(paths, &newest.blob).await {
-        let what = format!("the volume {} keeps a folder of --here", volume.name);
-        return Err(CliError::usage(what, "put the files into your folder, and add its service or schedule again"));
-    }
+/// Lists a directory as a snapshot does, so that the volume's next one has few new pieces.
+fn listed(dir: &Path, left_out: Option<&NodePaths>) -> Result<LocalSource, FilesError> {
+    let mut options = WalkOptions::default();
+    (options.is_confirmed, options.is_exact, options.keeps_all_links, options.cuts_files) = (true, true, true, true);
+    options.data_dir = left_out.map(|paths| paths.data_dir.clone());
+    Ok(LocalSource::Directory(LocalTree::walk(dir, &options)?))
+}
 
+/// Asks at a terminal before files are replaced; a script goes on. Returns their snapshot.
+async fn confirm_put(session: &mut NodeSession, volume: VolumeView) -> Result<Option<String>, CliError> {
+    // The restore reports a device that does not answer.
+    let volume = session.client.call(SNAPSHOT_VOLUME.of(&volume.name)).await.unwrap_or(volume);
+    let Some(newest) = volume.snapshots.iter().find(|it| !it.set_aside && it.bytes > 0) else { return Ok(None) };
     notice(&format!("this replaces all files of {}", volume.name));
     breakage::ask()?;
-    tell_of_task(volume);
-    Ok(())
+    tell_of_task(&volume);
+    Ok(Some(newest.blob.clone()))
 }
 
 async fn replace(

@@ -95,6 +95,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) cache_dirs: Vec<PathBuf>,
     /// Its path is among the `data_paths`.
     pub(super) volume: Option<std::sync::Arc<super::volume::CommandVolume>>,
+    /// The home directory in that volume, if it is not mounted.
+    pub(super) kept_home: Option<PathBuf>,
     /// The folder of `--here`, its copy, and its absolute path.
     pub(super) folder: Option<CommandFolder>,
     pub(super) lent_folder: Option<std::sync::Arc<LentFolder>>,
@@ -269,6 +271,7 @@ impl WorkDirSnapshot {
             secret_files: BTreeSet::new(),
             cache_dirs: Vec::new(),
             volume: None,
+            kept_home: None,
             folder: None,
             lent_folder: None,
             alias: None,

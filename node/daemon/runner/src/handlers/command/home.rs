@@ -140,7 +140,7 @@ pub(super) fn link_inputs(inputs: &WorkDirSnapshot, payload: &CheckedCommand) ->
     let named = files.chain(payload.input_trees.iter().map(|tree| &tree.path)).chain(&inputs.data_paths);
     // A program may keep its state in the home directory.
     let named = named.chain(payload.checkpoint.iter().map(|checkpoint| &checkpoint.dir));
-    let named = named.chain(payload.volume.iter().map(|volume| &volume.dir));
+    let named = named.chain(payload.volume.iter().flat_map(|volume| volume.dirs()).filter(|dir| dir.is_relative()));
     let named = named.filter_map(|path| Some(path.iter().next()?.to_owned()));
     let others = names_in(&dirs.work).filter(|name| !is_hidden(name) || dirs.work.join(name).is_file());
 

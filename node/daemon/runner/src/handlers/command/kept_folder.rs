@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_tree::kept::{FETCHED_FILE, FILES_DIR, FolderUpdate, named, provide_links, read_json};
+use rc_node_tree::kept::{FETCHED_FILE, FILES_DIR, FolderUpdate, named, provide_home, provide_links, read_json};
 use rc_node_tree::{TreeError, TreeFailure};
 use rc_scheduler::BlobHash;
 
@@ -18,6 +18,8 @@ pub(super) struct KeptFolder {
     pub(super) root: BlobHash,
     volume: String,
     other_inputs: Vec<PathBuf>,
+    /// The files among them that the home directory has, too.
+    secrets: Vec<PathBuf>,
 }
 
 impl KeptFolder {
@@ -33,7 +35,13 @@ impl KeptFolder {
             .chain(payload.data.iter().map(|data| &data.path))
             .chain(payload.caches.iter().map(|cache| &cache.dir))
             .filter(|path| *path != Path::new(FETCHED_FILE));
-        Some(Self { root: tree.root, volume: volume.name.clone(), other_inputs: other_inputs.cloned().collect() })
+        let secrets = payload.secrets.iter().filter_map(|secret| secret.file.clone()).collect();
+        Some(Self {
+            root: tree.root,
+            volume: volume.name.clone(),
+            other_inputs: other_inputs.cloned().collect(),
+            secrets,
+        })
     }
 
     /// Brings the user's changes into the volume at `dir`. The command sees its work directory as `work_seen`.
@@ -45,7 +53,7 @@ impl KeptFolder {
         dir: PathBuf,
         work_seen: PathBuf,
     ) -> Result<(), TaskError> {
-        let Self { root, volume, other_inputs } = self;
+        let Self { root, volume, other_inputs, secrets } = self;
         let failed = |error: TreeError| {
             TaskError::new(ErrorClass::ResourceExhausted, format!("cannot update the volume {volume}: {error}"))
         };
@@ -65,7 +73,11 @@ impl KeptFolder {
             )));
         }
 
-        let linked = tokio::task::spawn_blocking(move || provide_links(&dir, &work_seen, other_inputs, owner)).await;
+        let link = move || {
+            provide_home(&dir, &work_seen, &secrets, owner)?;
+            provide_links(&dir, &work_seen, other_inputs, owner)
+        };
+        let linked = tokio::task::spawn_blocking(link).await;
         update.spared.extend(linked.map_err(|_| TaskError::stopped())?.map_err(failed)?);
         if !update.spared.is_empty() {
             let notice = format!("rc-node: the folder keeps its own {}\n", named(&update.spared));

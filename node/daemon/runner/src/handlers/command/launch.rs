@@ -69,7 +69,8 @@ impl CommandHandler {
         adjust: impl FnOnce(&mut ProgramSpec),
     ) -> Result<LaunchedCommand, TaskError> {
         let dirs = &inputs.dirs;
-        let seen = self.dirs_seen(dirs);
+        let mut seen = self.dirs_seen(dirs);
+        seen.home = inputs.kept_home.clone().unwrap_or(seen.home);
         let terminal = if let ProgramAccess::Terminal(it) = access
             && !payload.has_pipes
         {

@@ -9,14 +9,14 @@ use rc_node_base::units::show_estimate;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_sandbox::directory::{FileKind, OpenDirectory};
-use rc_node_sandbox::removal::remove_path;
-use rc_node_sandbox::{ProgramSpec, SandboxTier, TaskProcesses};
+use rc_node_sandbox::{ProgramSpec, SandboxTier, TaskProcesses, can_alias};
+use rc_node_tree::kept::{FILES_DIR, close_view, flatten};
 use rc_node_volumes::{VolumeLease, VolumeRegistry};
-use rustix::fs::{CWD, RenameFlags, renameat, renameat_with, symlinkat};
 
 use super::files::WorkDirSnapshot;
 use super::kept_folder::KeptFolder;
+use super::missing::input_texts;
+use super::volume_parts::{VolumePart, VolumeSite, adopt_replacement, vacate};
 use super::{CommandHandler, replica, sole_writer, system};
 
 /// The volumes of a node, which exist only after its handlers.
@@ -27,10 +27,11 @@ pub type VolumeSlot = Arc<OnceLock<VolumeRegistry>>;
 pub(super) struct CommandVolume {
     name: String,
     lease: VolumeLease,
-    /// The path under which the system shows the files that the command has open there.
-    seen: PathBuf,
-    /// The work directory, and the path in it of the link to the volume; `None` if that is mounted.
-    link: Option<(PathBuf, PathBuf)>,
+    /// Its parts, each with the path under which the system shows the files that the command has open there.
+    seen: Vec<(PathBuf, PathBuf)>,
+    work: PathBuf,
+    /// The parts for which the command has links, which it may replace.
+    linked: Vec<VolumePart>,
 }
 
 fn unprovided(name: &str, cause: &str) -> TaskError {
@@ -65,13 +66,17 @@ impl CommandHandler {
 
         let copied = ctx.cancel_token().run_until_cancelled(Box::pin(volumes.copy_files(&wanted.name, &dir))).await;
         let copy = copied.ok_or_else(TaskError::stopped)?.map_err(|cause| unprovided(&wanted.name, &cause))?;
+        let (names_old_path, owner) = (names_old_path(payload, &inputs), inputs.user.map(|user| (user.uid, user.gid)));
+        let flattened = tokio::task::spawn_blocking(move || flatten(&dir, names_old_path, owner)).await;
+        let names =
+            flattened.map_err(|_| TaskError::stopped())?.map_err(|it| unprovided(&wanted.name, &it.to_string()))?;
         if let Some(age) = copy.age.map(show_estimate) {
             let notice =
                 format!("rc-node: the device of {} makes no snapshot now; this one is {age} old\n", wanted.name);
             ctx.output(OutputStream::Stderr, notice.as_bytes());
         }
-        inputs.data_usage.bytes = inputs.data_usage.bytes.saturating_add(copy.bytes);
-        inputs.data_usage.files += copy.entries;
+        inputs.data_usage.bytes = inputs.data_usage.bytes.saturating_add(names * copy.bytes);
+        inputs.data_usage.files += names * copy.entries;
         inputs.snapshot_dir = Some(wanted.dir.clone());
         Ok(inputs)
     }
@@ -91,84 +96,69 @@ impl CommandHandler {
             let why = "`volume` must be known when the task is submitted, and the task must not be a guest's";
             return Err(TaskError::new(ErrorClass::PermissionDenied, why));
         };
+        let is_mounted = self.shelter.tier() == SandboxTier::Namespaces;
+        let granted = self.granted_paths(ctx, payload)?;
+        let is_refused = |place: &&Path| place.has_root() && !(is_mounted && can_alias(place, &granted));
+        if let Some(place) = wanted.parts().map(|(_, place)| place).find(is_refused) {
+            ctx.set_device_fault(None);
+            return Err(TaskError::invalid(format!(
+                "`volume` (--volume): {} is a path of the system",
+                place.display()
+            )));
+        }
+
         let lent = volumes.lend(&wanted.name, replica::key_of(ctx).unwrap_or(ctx.task()), command, inputs.user);
         let lent = ctx.cancel_token().run_until_cancelled(lent).await.ok_or_else(TaskError::stopped)?;
-        let mut lease = lent.map_err(|cause| unprovided(&wanted.name, &cause))?;
+        let lease = lent.map_err(|cause| unprovided(&wanted.name, &cause))?;
 
-        let is_mounted = self.shelter.tier() == SandboxTier::Namespaces;
-        let (mut source, path) = (self.shelter.read_seen(lease.dir()), wanted.dir.clone());
-        let link = (!is_mounted && kept_folder.is_none()).then(|| (inputs.dirs.work.clone(), path.clone()));
+        lease.pause_snapshots(ctx.task()).await;
+
         let work_seen = self.dirs_seen(&inputs.dirs).work;
+        let keeps_folder = kept_folder.is_some();
         if let Some(folder) = kept_folder {
-            lease.pause_snapshots(ctx.task()).await;
             Box::pin(folder.update(ctx, &inputs, lease.dir().to_owned(), work_seen.clone())).await?;
-            source.push(&path);
-            lease.part.clone_from(&path);
-            inputs.alias.iter_mut().for_each(|alias| alias.below.clone_from(&path));
+            inputs.alias.iter_mut().for_each(|alias| alias.below.clone_from(&wanted.dir));
         }
 
-        let aliased = inputs.alias.as_ref().and_then(|alias| alias.seen(&path));
-        let seen = if is_mounted { aliased.unwrap_or_else(|| work_seen.join(&path)) } else { source.clone() };
-        let place = move || place(&mut inputs, source, path, is_mounted).map(|has_hidden| (inputs, has_hidden));
+        let dir = lease.dir().to_owned();
+        let mut site = VolumeSite { seen: self.shelter.read_seen(&dir), dir, is_mounted, hidden: Vec::new() };
+        let (named, names_old_path) = (wanted.clone(), !keeps_folder && names_old_path(payload, &inputs));
+        let place = move || {
+            let parts = match keeps_folder {
+                true => site.place_folder(&mut inputs)?,
+                false => site.place_parts(&mut inputs, &named, names_old_path)?,
+            };
+            Ok((inputs, site, parts))
+        };
         let placed = tokio::task::spawn_blocking(place).await.map_err(io::Error::other).flatten();
-        let (mut inputs, has_hidden) =
+        let (mut inputs, site, parts) =
             placed.map_err(|error| unprovided(&wanted.name, &strip_os_error_code(&error)))?;
-
-        if has_hidden {
-            let notice = format!("rc-node: the volume takes the place of the input {}\n", wanted.dir.display());
+        for input in site.hidden {
+            let notice = format!("rc-node: the volume takes the place of the input {}\n", input.display());
             ctx.output(OutputStream::Stderr, notice.as_bytes());
         }
+
+        let mut seen = vec![(PathBuf::new(), site.seen)];
+        for VolumePart { inner, place } in parts.iter().filter(|_| is_mounted) {
+            let aliased = inputs.alias.as_ref().and_then(|alias| alias.seen(place));
+            let plain =
+                place.strip_prefix("..").map_or_else(|_| work_seen.join(place), |it| work_seen.with_file_name(it));
+            seen.extend(aliased.into_iter().chain([plain]).map(|path| (inner.clone(), path)));
+        }
+        let linked = if is_mounted || keeps_folder { Vec::new() } else { parts };
+        let work = inputs.dirs.work.clone();
         ctx.set_saves_on_stop(true);
-        inputs.volume = Some(Arc::new(CommandVolume { name: wanted.name.clone(), lease, seen, link }));
+        inputs.volume = Some(Arc::new(CommandVolume { name: wanted.name.clone(), lease, seen, work, linked }));
         Ok(inputs)
     }
 }
 
-/// Makes the directories above a path, and removes the inputs there. Returns whether there were files. Blocks.
-fn vacate(inputs: &mut WorkDirSnapshot, path: &Path) -> io::Result<bool> {
-    inputs.make_directories(path.parent().unwrap_or(path), None)?;
-    let place = inputs.dirs.work.join(path);
-    let has_hidden = inputs.files.extract_if(.., |file, _| file.starts_with(path)).count() > 0;
-    inputs.directories.retain(|dir, _| !dir.starts_with(path));
-    if place.symlink_metadata().is_ok() {
-        remove_path(&place)?;
-    }
-    Ok(has_hidden)
-}
-
-/// Makes a mount point or a link for the volume. Returns whether an input was there. Blocks.
-fn place(inputs: &mut WorkDirSnapshot, source: PathBuf, path: PathBuf, is_mounted: bool) -> io::Result<bool> {
-    let has_hidden = vacate(inputs, &path)?;
-    let place = inputs.dirs.work.join(&path);
-    if is_mounted {
-        fs::create_dir(&place)?;
-        system::set_mode(&place, 0o555)?;
-        inputs.data_mounts.push((source, path.clone()));
-    } else {
-        std::os::unix::fs::symlink(source, place)?;
-    }
-    inputs.data_paths.insert(path);
-    Ok(has_hidden)
-}
-
-/// Makes a directory that a command has put in the place of its link the volume. Follows no link of the command. Blocks.
-fn adopt_replacement((work, path): &(PathBuf, PathBuf), volume: &Path) -> io::Result<()> {
-    let (mut parents, name) = (path.parent().unwrap_or(path).iter(), path.file_name().unwrap_or_default());
-    let parent = OpenDirectory::open(work).and_then(|top| parents.try_fold(top, |dir, name| dir.directory(name)));
-    let is_replaced = |parent: &OpenDirectory| parent.status(name).is_ok_and(|it| it.kind == FileKind::Directory);
-    let Some(parent) = parent.ok().filter(is_replaced) else { return Ok(()) };
-
-    let earlier = volume.with_extension("earlier");
-    drop(remove_path(&earlier));
-    if renameat_with(&parent, name, CWD, volume, RenameFlags::EXCHANGE).is_ok() {
-        renameat(&parent, name, CWD, &earlier)?;
-    } else {
-        // Linux before 3.15, as on a Synology NAS, and some file systems cannot do it in one step.
-        fs::rename(volume, &earlier)?;
-        renameat(&parent, name, CWD, volume).inspect_err(|_| drop(fs::rename(&earlier, volume)))?;
-    }
-    symlinkat(volume, &parent, name)?;
-    remove_path(&earlier)
+/// Whether a command, or a file that it names, has the path at which 0.4.0 showed a kept folder.
+fn names_old_path(payload: &CheckedCommand, inputs: &WorkDirSnapshot) -> bool {
+    let words = payload.argv.iter().flat_map(|word| word.split([' ', '/', ';', '\n'])).map(str::to_owned);
+    let scripts = input_texts(inputs, &words.collect());
+    let mut texts = payload.argv.iter().chain(payload.env.iter().map(|(_, value)| value)).chain(&scripts);
+    texts.any(|text| text.contains(FILES_DIR)) || payload.cwd.iter().flatten().any(|name| name == FILES_DIR)
 }
 
 impl CommandVolume {
@@ -212,9 +202,9 @@ impl CommandVolume {
 
     /// The last process has ended.
     pub(super) async fn processes_ended(&self, ctx: &TaskContext) -> Result<(), TaskError> {
-        let (link, dir) = (self.link.clone(), self.granted());
-        let adopted =
-            tokio::task::spawn_blocking(move || link.map_or(Ok(()), |link| adopt_replacement(&link, &dir))).await;
+        let (work, dir, linked) = (self.work.clone(), self.granted(), self.linked.clone());
+        let adopt = move || linked.iter().try_for_each(|part| adopt_replacement(&work, &dir, part));
+        let adopted = tokio::task::spawn_blocking(adopt).await;
         self.forget_processes(ctx);
 
         adopted.map_err(io::Error::other).flatten().map_err(|error| {
@@ -228,6 +218,8 @@ impl CommandVolume {
     /// Gives the volume back after the command's end.
     pub(super) async fn give_back(this: Option<Arc<Self>>) {
         if let Some(this) = this.and_then(Arc::into_inner) {
+            // The next command tries again.
+            drop(close_view(this.lease.dir()));
             this.lease.give_back().await;
         }
     }
