@@ -129,6 +129,37 @@ fn every_verb_sees_the_same_files_at_each_sandbox_level() {
 }
 
 #[test]
+fn a_restore_takes_back_the_update_of_a_schedule_or_a_service() {
+    let (node, dir) = alone(2);
+    let deploy = |name, flags| {
+        format!(
+            r#"for step in 'echo good >>d/rows' 'echo bad >d/rows'; do echo "$step; exec sleep 999" >go
+            rc-node serve add {name} {flags} -- sh go; done; rc-node blob prune >&2
+            number=$(rc-node volume ls {name} | grep 'before an update' | cut -d ' ' -f 1)"#
+        )
+    };
+    let rows = |name| format!("rc-node serve scale {name} 1; rc-node serve exec {name} -- cat d/rows");
+    let restore = |name, flag| format!("rc-node volume restore {name} --snapshot $number {flag}; {}", rows(name));
+    let [here, plain] = [deploy("app", "--here"), deploy("db", "--in go --volume db:d")];
+    check(
+        &node,
+        dir.path(),
+        &[
+            ("mkdir d; echo 'echo good >>log' >go; add 'sh go; cat log'; run", "good\n", ""),
+            ("echo 'echo bad >log' >go; add 'sh go; echo new'; run", "new\n", ""),
+            ("rc-node volume restore job --snapshot 1; run", "good\ngood\n", "the files and the revision"),
+            ("rc-node volume restore job --snapshot 2; run", "new\n", ""),
+            (&format!("{here}; {}; {}", restore("app", "--files-only"), restore("app", "")), "bad\ngood\ngood\n", ""),
+            (
+                &format!("{plain}; {}; {}", restore("db", ""), restore("db", "--revision")),
+                "bad\ngood\ngood\n",
+                "with --revision",
+            ),
+        ],
+    );
+}
+
+#[test]
 fn parts_have_absolute_paths_at_level_2() {
     let (node, dir) = alone(2);
     let write = "rc-node exec --volume job:/config,/var/lib/app -- sh -c 'echo 1 | tee /config/f >/var/lib/app/f'";

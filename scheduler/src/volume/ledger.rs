@@ -138,6 +138,9 @@ pub struct VolumeSnapshot {
     pub made_ms: u64,
     /// The blob of the directory.
     pub root: BlobRef,
+    /// The blob with the definition of the service or schedule that had the files last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<BlobRef>,
     /// The length of all its files.
     pub bytes: u64,
     /// How often each device has stored it or lost it; only that device counts on.
@@ -260,6 +263,7 @@ impl VolumeLedger {
                     *own = count.max(*own);
                 }
                 known.born = known.born.max(snapshot.born);
+                known.revision = known.revision.max(snapshot.revision);
                 known.is_before_update |= snapshot.is_before_update;
                 known.is_before_restore |= snapshot.is_before_restore;
                 known.fate = known.fate.max(snapshot.fate);
@@ -358,6 +362,7 @@ mod tests {
                 made_ms: number * HOUR_MS / 3,
                 root: BlobRef { hash: crate::BlobHash([0; 32]), bytes: 1 },
                 bytes,
+                revision: None,
                 holdings: BTreeMap::new(),
                 is_before_update: false,
                 is_before_restore: false,

@@ -37,6 +37,9 @@ pub struct LocalDirectory {
     pub last: Option<VolumeSnapshot>,
     /// A command has had it since.
     pub is_dirty: bool,
+    /// See [`VolumeSnapshot::revision`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<BlobRef>,
 }
 
 /// A directory that was stored: its blob, and the length of its files.
@@ -199,7 +202,8 @@ impl VolumeState {
     pub fn kept_roots(&self) -> impl Iterator<Item = BlobRef> {
         let listed = self.ledger.snapshots.iter().filter(|it| it.fate != SnapshotFate::Removed);
         let own = self.directory.iter().filter(|it| it.stage != DirectoryStage::Spent).flat_map(|it| &it.last);
-        listed.chain(own).map(|snapshot| snapshot.root)
+        let roots = listed.chain(own).flat_map(|snapshot| snapshot.revision.into_iter().chain([snapshot.root]));
+        roots.chain(self.current().and_then(|directory| directory.revision))
     }
 
     /// Notes which snapshots this device has.
@@ -232,7 +236,7 @@ impl VolumeState {
         let Some(mut directory) = self.directory.take() else { return };
         let newest = self.ledger.history().next();
         let is_known = directory.last.as_ref().is_some_and(|last| {
-            last.root == root
+            (last.root, last.revision) == (root, directory.revision)
                 && (directory.stage != DirectoryStage::Current || newest.map(VolumeSnapshot::key) == Some(last.key()))
         });
 
@@ -263,6 +267,7 @@ impl VolumeState {
             made_ms: here.wall_ms,
             root,
             bytes,
+            revision: directory.revision,
             holdings: [(here.me.device, 1)].into(),
             is_before_update: false,
             is_before_restore: false,
@@ -329,7 +334,8 @@ impl VolumeState {
         let stage = if self.is_current_term(&note) { DirectoryStage::Current } else { DirectoryStage::Spent };
         self.whole_in = None;
         self.inherit_uses(last.as_ref().map(|last| last.by), note.home);
-        self.directory = Some(LocalDirectory { id, stage, note, last, is_dirty: false });
+        let revision = last.as_ref().and_then(|last| last.revision);
+        self.directory = Some(LocalDirectory { id, stage, note, last, is_dirty: false, revision });
     }
 
     fn is_current_term(&self, note: &HomeNote) -> bool {
@@ -343,7 +349,8 @@ impl VolumeState {
         let newest = Vec::from_iter(self.ledger.history().take(NEWEST_KEPT).cloned());
         newest.into_iter().for_each(|it| self.ledger.add(VolumeSnapshot { is_before_restore: true, ..it }));
 
-        let start = self.new_snapshot(&directory, content, here);
+        let mut start = self.new_snapshot(&directory, content, here);
+        start.revision = self.ledger.snapshots.iter().find(|it| it.root == start.root).unwrap_or(&start).revision;
         self.ledger.note = Some(self.next_note(&directory.note, Some(&start), here));
         self.ledger.add(start);
         self.directory.iter_mut().for_each(|directory| directory.stage = DirectoryStage::Spent);

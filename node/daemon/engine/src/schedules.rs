@@ -13,6 +13,7 @@ use crate::catalog::take_entry;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
+use crate::volumes::revision::ScheduleRevision;
 use log::{ScheduleLog, logs};
 use rc_node_base::suggest::did_you_mean;
 use rc_node_base::timestamp::{known, rfc3339};
@@ -147,6 +148,28 @@ impl<N: NodeApi> ClusterOperations<N> {
     pub(crate) async fn merge_schedule(&self, name: &str) -> Result<(), ApiProblem> {
         let (schedule, stamps) = self.edit_schedule(name, EntryEdit::Merge).await?;
         self.store_again(&schedule, &schedule.metadata, stamps).await.map(drop)
+    }
+
+    /// Gives a schedule an earlier command, and then restores its `files`, which the present one must not see.
+    pub(crate) async fn revert_schedule(
+        &self,
+        name: &str,
+        revision: ScheduleRevision,
+        files: impl Future<Output = Result<(), ApiProblem>>,
+    ) -> Result<(), ApiProblem> {
+        let present = self.swap_work(name, revision).await?;
+        match files.await {
+            Err(problem) => self.swap_work(name, present).await.and(Err(problem)),
+            restored => restored,
+        }
+    }
+
+    async fn swap_work(&self, name: &str, new: ScheduleRevision) -> Result<ScheduleRevision, ApiProblem> {
+        let (schedule, stamps) = self.edit_schedule(name, EntryEdit::Define).await?;
+        let work = self.catalog().payload(&schedule).await?;
+        let spec = ScheduleSpec { what: new.what, ..schedule.metadata.clone() };
+        store(self, name, (&spec, stamps), &new.work, &new.blobs, Some(&schedule)).await?;
+        Ok(ScheduleRevision { what: schedule.metadata.what, work, blobs: schedule.blobs })
     }
 
     /// Adds the mark that 0.3.0 has left out, without which older members refuse or misread the runs of a schedule.

@@ -18,6 +18,7 @@ use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::volumes::StandingUser;
+use crate::volumes::revision::ServiceRevision;
 use rc_node_base::clock;
 use rc_node_model::api::{InvalidRequest, REPLICAS_MAX, ServiceRequest, ServiceStatus, ServiceView};
 use rc_node_model::capabilities::CONNECT_CAPABILITY;
@@ -41,7 +42,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         self.node().driver_handle().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node has no services"))
     }
 
-    async fn service_named(&self, name: &str) -> Result<ServiceEntry, ApiProblem> {
+    pub(crate) async fn service_named(&self, name: &str) -> Result<ServiceEntry, ApiProblem> {
         take_entry(self.catalog().list().await?, name, ApiProblem::service_not_found)
     }
 
@@ -102,6 +103,44 @@ impl<N: NodeApi> ClusterOperations<N> {
     #[doc(hidden)]
     pub async fn restart_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
         self.change_service(name, EntryEdit::Restart, None).await
+    }
+
+    /// Stops a service while its `files` are restored, and starts an earlier revision on them. The present one must not
+    /// see those files, not even for a moment.
+    pub(crate) async fn revert_service(
+        &self,
+        name: &str,
+        ServiceRevision { what, options, before_0_3, template }: ServiceRevision,
+        files: impl Future<Output = Result<(), ApiProblem>>,
+    ) -> Result<(), ApiProblem> {
+        let replicas = self.service_named(name).await?.metadata.replicas;
+        self.scale_service(name, (0, None)).await?;
+        if let Err(problem) = async {
+            self.cancel_replicas(name).await?;
+            files.await
+        }
+        .await
+        {
+            return self.scale_service(name, (replicas, None)).await.and(Err(problem));
+        }
+
+        let task = template.task(ReplicaId { service: name, revision: 0, number: 0 });
+        self.declare_standing(StandingUser::Service(name.to_owned()), task.as_slice()).await?;
+        let (before, stamps) = self.edit_service(name, EntryEdit::DefineAndSet).await?;
+        let (version, revision) = (next_version(Some(&before)).max(stamps.defined), stamps.revision);
+        let spec =
+            ServiceSpec { version, revision, replicas, replicas_max: None, what, options, watched: None, before_0_3 };
+        let replaced = before.versions().map(|it| it.stored_as).collect();
+        self.store_service(name, (spec, stamps), &template, None).await?;
+        self.catalog().remove_versions(replaced).await
+    }
+
+    async fn cancel_replicas(&self, name: &str) -> Result<(), ApiProblem> {
+        let node = self.serving_node()?;
+        for (task, _) in node.seen_replicas().await?.into_iter().filter(|(_, it)| it.service == name) {
+            node.cancel(task).await?;
+        }
+        Ok(())
     }
 
     /// Stores a service again with the command that it has.
@@ -173,9 +212,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     pub async fn remove_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
         let ((newest, stamps), node) = (self.edit_service(name, EntryEdit::Remove).await?, self.serving_node()?);
         self.catalog().remove(&newest, stamps).await?;
-        for (task, _) in node.seen_replicas().await?.into_iter().filter(|(_, it)| it.service == newest.name) {
-            node.cancel(task).await?;
-        }
+        self.cancel_replicas(&newest.name).await?;
         node.notifier().end(&keeper::trouble_key(&newest.name), &format!("{} was removed", newest.name));
         let mut view = view::of(self, &newest.name, newest.metadata, &node.seen_replicas().await?).await;
         (view.status, view.detail) = (ServiceStatus::Stopped, None);

@@ -2,6 +2,7 @@
 //! the volumes that tasks name.
 
 mod operations;
+pub(crate) mod revision;
 
 pub(crate) use operations::StandingUser;
 
@@ -76,6 +77,10 @@ impl VolumeHost for VolumeNode {
     async fn devices_changed(&self) {
         // The handle has the sender.
         drop(self.changes.lock().await.changed().await);
+    }
+
+    async fn revision(&self, volume: &str, label: &str) -> Option<rc_scheduler::BlobRef> {
+        crate::operations::ClusterOperations::new(self.node.clone()).store_revision(volume, label).await
     }
 
     fn report(&self, volume: &str, event: VolumeEvent) {

@@ -22,6 +22,8 @@ pub trait VolumeHost: Send + Sync {
     async fn picture(&self, demands: BTreeMap<String, VolumeDemand>) -> Option<ClusterPicture>;
     /// Waits until a device may have changed.
     async fn devices_changed(&self);
+    /// Stores the definition of the service or schedule whose command, with this label, is about to get a volume.
+    async fn revision(&self, volume: &str, label: &str) -> Option<rc_scheduler::BlobRef>;
     /// Tells the user about a volume.
     fn report(&self, volume: &str, event: VolumeEvent);
 }

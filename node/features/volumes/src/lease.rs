@@ -57,7 +57,7 @@ impl VolumeRegistry {
     }
 
     /// Waits until this device may give a volume to a command. `label` is the key of its replica, or the id of its task;
-    /// `command` is a hash of its payload.
+    /// `command` is a hash of its payload. A task that `keeps_folder` is the run of a schedule.
     ///
     /// # Errors
     /// The volume is unknown, or the disk fails.
@@ -65,12 +65,17 @@ impl VolumeRegistry {
         &self,
         name: &str,
         label: &str,
-        command: u64,
+        (command, keeps_folder): (u64, bool),
         owner: Option<TaskUser>,
     ) -> Result<VolumeLease, String> {
         let volume = self.get(name).ok_or("it was removed")?;
         let kind =
             ReplicaId::parse(label).map_or(VolumeUser::Task, |replica| VolumeUser::Replica(replica.revision, command));
+        let revision = match self.host.get().and_then(std::sync::Weak::upgrade) {
+            Some(host) if keeps_folder || kind != VolumeUser::Task => Some(host.revision(name, label).await),
+            _ => None,
+        };
+
         // The last command's snapshot comes first: this one may be an update that changes the files for good.
         let is_free = |plan: &VolumePlan| {
             plan.may_start && !plan.due.contains(&VolumeStep::Snapshot) && volume.data().user.is_none()
@@ -89,7 +94,11 @@ impl VolumeRegistry {
         volume.data().user = Some(ActiveUser { kind, label: label.to_owned(), running: BTreeMap::new() });
         volume.data().open_task = label.parse().ok().filter(|_| kind == VolumeUser::Task);
         volume.node.offer_changed.notify_one();
-        volume.change(ChangeOrigin::Own, move |state, _| state.begin_use(kind)).await?;
+        let begin = move |state: &mut VolumeState, _: &_| {
+            state.begin_use(kind);
+            state.directory.iter_mut().zip(revision).for_each(|(directory, revision)| directory.revision = revision);
+        };
+        volume.change(ChangeOrigin::Own, begin).await?;
         if volume.data().state.current().is_none() {
             return Err("another device has it now".to_owned());
         }

@@ -23,15 +23,20 @@ pub struct VolumeCopy {
 }
 
 impl VolumeRegistry {
-    /// The directory of the snapshot with this number.
+    /// The directory and the revision of the snapshot with this number.
     ///
     /// # Errors
     /// The volume has no such snapshot.
-    pub async fn root_of(&self, host: &dyn VolumeHost, name: &str, number: u64) -> Result<BlobRef, ApiProblem> {
+    pub async fn root_of(
+        &self,
+        host: &dyn VolumeHost,
+        name: &str,
+        number: u64,
+    ) -> Result<(BlobRef, Option<BlobRef>), ApiProblem> {
         let (volume, _) = self.find(host, name).await?;
         let ledger = &volume.data().state.ledger;
         let found = ledger.set_aside().chain(ledger.history()).find(|it| it.number == number);
-        found.map(|it| it.root).ok_or_else(|| {
+        found.map(|it| (it.root, it.revision)).ok_or_else(|| {
             ApiProblem::volume_not_found(format!("the volume {name} has no snapshot {number}"))
                 .hint(format!("`rc-node volume ls {name}` lists them"))
         })

@@ -193,11 +193,19 @@ impl StepRunner {
             return Err(format!("another device has no room for its {}, or the transfer fails", show_size(bytes)));
         }
 
+        if let Some(revision) = self.revision_of(root).filter(|it| blobs.is_whole(&it.hash)) {
+            // The files are worth having without it.
+            blobs.replicate_to(&[revision], &[to], copy_time(revision.bytes)).await;
+        }
         let told = self.registry.exchange(&*self.host, to, &self.volume, None).await;
         told.map_err(|cause| format!("another device does not take its snapshot: {cause}"))?;
         let data = self.volume.data();
         let is_lacking = data.state.ledger.snapshots.iter().any(|it| it.root == root && !it.is_on(to));
         if is_lacking { Err("another device does not keep its snapshot".to_owned()) } else { Ok(()) }
+    }
+
+    fn revision_of(&self, root: BlobRef) -> Option<BlobRef> {
+        self.volume.data().state.ledger.snapshots.iter().find(|it| it.root == root)?.revision
     }
 
     async fn fetch(&self, root: BlobRef) -> Result<(), String> {

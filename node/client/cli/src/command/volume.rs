@@ -82,6 +82,12 @@ Its service stops meanwhile, and starts again with those files.")]
         /// This snapshot of `volume ls NAME`
         #[arg(long, value_name = "N")]
         snapshot: Option<u64>,
+        /// Return the service to the command and software that it had then, too [default with --here, parts or an absolute path]
+        #[arg(long)]
+        revision: bool,
+        /// Keep the current command of the service or schedule
+        #[arg(long, conflicts_with = "revision")]
+        files_only: bool,
     },
     /// Move a volume and its command to another device, without losing a write
     #[command(after_help = "Example:\n  rc-node volume move notes nas")]
@@ -112,7 +118,9 @@ pub(super) async fn volume(paths: &NodePaths, VolumeArgs { verb }: VolumeArgs) -
         VolumeVerb::Ls { volume, output } => list(&mut session, volume, output.output).await,
         VolumeVerb::Get { volume, dir, snapshot } => get(paths, &mut session, &volume, &dir, snapshot).await,
         VolumeVerb::Put { volume, dir } => restore::put(paths, &mut session, &volume, &dir).await,
-        VolumeVerb::Restore { volume, at, snapshot } => restore::restore(&mut session, &volume, at, snapshot).await,
+        VolumeVerb::Restore { volume, at, snapshot, revision, files_only } => {
+            restore::restore(&mut session, &volume, at, snapshot, (revision || files_only).then_some(revision)).await
+        }
         VolumeVerb::Move { volume, device, force } => move_to(&mut session, &volume, device, force).await,
         VolumeVerb::Rm { volume, snapshot } => remove(&mut session, &volume, snapshot).await,
     };

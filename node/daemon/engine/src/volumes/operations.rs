@@ -155,19 +155,22 @@ impl<N: NodeApi> ClusterOperations<N> {
     pub async fn restore_volume(&self, name: &str, request: VolumeRestoreRequest) -> Result<VolumeView, ApiProblem> {
         let node = self.volume_node().await?;
         let name = checked_name(name).map_err(|why| InvalidRequest::new("name", why))?;
-        let root = match (request.snapshot, request.blob) {
+        let source = match (request.snapshot, request.blob) {
             (Some(number), None) => node.volumes().root_of(&node.volume_host(), &name, number).await?,
             (None, Some(blob)) => {
                 let stored = blob.parse().ok().and_then(|hash| node.blobs().here(&hash));
                 let root = stored.ok_or_else(|| InvalidRequest::new("blob", "is not stored on this device"))?;
                 self.create_volume(node, &name).await?;
-                root
+                (root, None)
             }
             _ => return Err(InvalidRequest::new("snapshot", "give `snapshot` or `blob`, and not both").into()),
         };
 
-        node.volumes().restore(&node.volume_host(), &self.names().await, &name, root).await?;
-        self.show_volume(&name).await
+        let restored =
+            ClusterOperations::new(node.detached()).restore_with(name.clone(), source, request.revision).await?;
+        let mut view = self.show_volume(&name).await?;
+        view.revision_restored = restored;
+        Ok(view)
     }
 
     /// Creates a volume that any command may use, unless it exists.
@@ -207,7 +210,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         Ok(view)
     }
 
-    async fn standing_users(&self, volume: &str) -> Result<Vec<StandingUser>, ApiProblem> {
+    pub(super) async fn standing_users(&self, volume: &str) -> Result<Vec<StandingUser>, ApiProblem> {
         let mut users = Vec::new();
         for (name, entry) in self.catalog().list::<ServiceKind>().await? {
             let spec = self.catalog().payload(&entry).await?.spec();

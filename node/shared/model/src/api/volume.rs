@@ -60,6 +60,9 @@ pub struct VolumeView {
     pub pause_ms: Option<u64>,
     /// The snapshots that were set aside, then the others; the newest first.
     pub snapshots: Vec<SnapshotView>,
+    /// After the restore of a snapshot from another revision: whether its service or schedule has returned to that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision_restored: Option<bool>,
 }
 
 /// The files of a volume at one moment.
@@ -88,7 +91,7 @@ pub struct SnapshotView {
     pub before_restore: bool,
 }
 
-/// A request to replace the files of a volume. It has one of the two fields.
+/// A request to replace the files of a volume. It has `snapshot` or `blob`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
@@ -98,6 +101,10 @@ pub struct VolumeRestoreRequest {
     pub snapshot: Option<u64>,
     /// The hash of a stored directory. The volume is created if it does not exist.
     pub blob: Option<String>,
+    /// Whether its service or schedule returns to the revision that it had at the snapshot. By default it does if it keeps
+    /// its folder, or names parts or an absolute path.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<bool>,
 }
 
 /// A request to move a volume.

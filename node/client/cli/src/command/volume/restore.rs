@@ -21,6 +21,7 @@ pub(super) async fn restore(
     name: &str,
     at: Option<String>,
     number: Option<u64>,
+    revision: Option<bool>,
 ) -> Result<(), CliError> {
     let until = at
         .as_ref()
@@ -41,6 +42,7 @@ pub(super) async fn restore(
 
     let mut request = VolumeRestoreRequest::default();
     request.snapshot = Some(snapshot.number);
+    request.revision = revision;
     tell_of_task(&before);
     replace(session, name, &request, &format!("snapshot {}, made {} ago", snapshot.number, age(snapshot))).await
 }
@@ -100,12 +102,19 @@ async fn replace(
     source: &str,
 ) -> Result<(), CliError> {
     let view = session.client.call(RESTORE_VOLUME.of(name).body(crate::request::to_json(request))).await?;
-    notice(&format!("{} has the files of {source}", view.name));
+    let parts = if view.revision_restored == Some(true) { "files and the revision" } else { "files" };
+    notice(&format!("{} has the {parts} of {source}", view.name));
+    if view.revision_restored == Some(false) {
+        notice(
+            "its service was updated since, and keeps that update; to take it back, too, repeat this with --revision",
+        );
+    }
     if let Some(earlier) = view.snapshots.iter().find(|it| it.before_restore) {
         notice(&format!(
-            "to undo that, run: rc-node volume restore {} --snapshot {}",
+            "to undo that, run: rc-node volume restore {} --snapshot {}{}",
             shell_word(&view.name),
-            earlier.number
+            earlier.number,
+            if request.revision == Some(true) { " --revision" } else { "" }
         ));
     }
     Ok(())

@@ -107,14 +107,19 @@ impl CommandHandler {
             )));
         }
 
-        let lent = volumes.lend(&wanted.name, replica::key_of(ctx).unwrap_or(ctx.task()), command, inputs.user);
+        let keeps_folder = kept_folder.is_some();
+        let lent = volumes.lend(
+            &wanted.name,
+            replica::key_of(ctx).unwrap_or(ctx.task()),
+            (command, keeps_folder),
+            inputs.user,
+        );
         let lent = ctx.cancel_token().run_until_cancelled(lent).await.ok_or_else(TaskError::stopped)?;
         let lease = lent.map_err(|cause| unprovided(&wanted.name, &cause))?;
 
         lease.pause_snapshots(ctx.task()).await;
 
         let work_seen = self.dirs_seen(&inputs.dirs).work;
-        let keeps_folder = kept_folder.is_some();
         if let Some(folder) = kept_folder {
             Box::pin(folder.update(ctx, &inputs, lease.dir().to_owned(), work_seen.clone())).await?;
             inputs.alias.iter_mut().for_each(|alias| alias.below.clone_from(&wanted.dir));
