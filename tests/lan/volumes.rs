@@ -313,7 +313,7 @@ fn a_volume_follows_the_program_of_its_command() {
     // One of the two is created on the wrong device.
     for (program, expected) in [("tac", "12"), ("rev", "21")] {
         let printed = host.run(&format!(
-            "mkdir {program}; cd {program}; echo 12 >a; echo '{program} a' >job.sh
+            "mkdir {program}; cd {program}; echo 12 >a; echo 'while :; do {program} a; break; done' >job.sh
             rc-node schedule add {program} @yearly --here -- sh job.sh >&2
             rc-node attach $(rc-node schedule run {program})"
         ));

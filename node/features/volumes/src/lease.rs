@@ -33,6 +33,17 @@ pub struct VolumeLease {
 }
 
 impl VolumeRegistry {
+    /// Whether the last command with a volume has not failed on this device; without one, whether it has had any.
+    #[must_use]
+    pub fn is_settled(&self, name: &str) -> bool {
+        self.get(name).is_some_and(|volume| {
+            let data = volume.data();
+            let mut history = data.state.ledger.history();
+            let is_used = history.next().is_some_and(|it| it.revision.is_some()) || history.any(|it| it.bytes > 0);
+            data.has_failed.map_or(is_used, |has_failed| !has_failed)
+        })
+    }
+
     /// Hands a volume over to the best of these devices that would do as a successor, and waits for the end of that.
     pub async fn move_to_any(&self, name: &str, devices: &[DeviceId]) {
         let Some(volume) = self.get(name) else { return };
@@ -145,8 +156,9 @@ impl VolumeLease {
 
     /// Gives the directory back after the last process has ended, and waits until another device has what they wrote.
     /// A replica that is only replaced does not wait, because its service is down meanwhile.
-    pub async fn give_back(self) {
+    pub async fn give_back(self, has_failed: bool) {
         let volume = Arc::clone(&self.volume);
+        volume.data().has_failed = Some(has_failed);
         let here = volume.situation();
         drop(self);
         if here.user != Some(VolumeUser::Task) && here.me.condition != DeviceCondition::Stopping {

@@ -70,6 +70,8 @@ pub(crate) struct VolumeData {
     /// The term in which a command has last asked for a move, and when.
     #[cfg(unix)]
     pub(crate) sent_away: Option<(u64, Instant)>,
+    /// Whether its last command here has failed.
+    pub(crate) has_failed: Option<bool>,
     /// Why steps fail, and since when.
     pub(crate) problems: BTreeMap<StepKind, (String, Instant)>,
     pub(crate) restore_failure: Option<String>,

@@ -420,7 +420,7 @@ impl TaskHandler for CommandHandler {
             Err(error) => Err(error),
         };
 
-        Box::pin(volume::CommandVolume::give_back(volume)).await;
+        Box::pin(volume::CommandVolume::give_back(volume, done.is_err() && !ctx.is_cancelled())).await;
         caches.keep(&dir.dirs).await;
         borrowed.give_back().await;
         may_keep = match lent.and_then(Arc::into_inner) {

@@ -221,11 +221,11 @@ impl CommandVolume {
     }
 
     /// Gives the volume back after the command's end.
-    pub(super) async fn give_back(this: Option<Arc<Self>>) {
+    pub(super) async fn give_back(this: Option<Arc<Self>>, has_failed: bool) {
         if let Some(this) = this.and_then(Arc::into_inner) {
             // The next command tries again.
             drop(close_view(this.lease.dir()));
-            this.lease.give_back().await;
+            this.lease.give_back(has_failed).await;
         }
     }
 }

@@ -57,7 +57,11 @@ impl CommandHandler {
         let needs = needs_of(ctx, &command.argv, files).await;
         let is_of_device = |name: &&str| is_program_name(name) && !environment.has(name);
         // A program that may never be started must not move the volume of a command that works.
-        let names = Vec::from_iter(needs.certain().filter(is_of_device));
+        let mut names = BTreeSet::from_iter(needs.certain());
+        if !volumes.is_settled(name) {
+            names.extend(needs.programs());
+        }
+        let names = Vec::from_iter(names.into_iter().filter(is_of_device));
         let own = Vec::from_iter(names.iter().copied().filter(|name| self.programs.has(name)));
         if own.len() < names.len() {
             let better = self.better_equipped(homes.clone(), &names, &own).await;

@@ -95,7 +95,7 @@ impl CommandVolume {
         Ok(())
     }
 
-    pub(super) async fn give_back(_: Option<Arc<Self>>) {}
+    pub(super) async fn give_back(_: Option<Arc<Self>>, _: bool) {}
 }
 
 /// The pool that stays empty.
