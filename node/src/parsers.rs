@@ -37,6 +37,8 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("software_sources", rc_node_software::fuzz_sources),
     #[cfg(unix)]
     ("activation", rc_node_software::fuzz_activation),
+    #[cfg(unix)]
+    ("image_layer", rc_node_software::fuzz_layer),
     ("log_frames", rc_node_store::storage::fuzz_decode),
     #[cfg(any(feature = "python", feature = "wasm"))]
     ("worker_reply", rc_node_runner::handlers::workers::fuzz_frames),

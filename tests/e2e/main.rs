@@ -40,6 +40,7 @@ mod here_copy;
 mod hints;
 mod hosts;
 mod identity;
+mod images;
 mod input;
 mod invitation;
 mod jobs;

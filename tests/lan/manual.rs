@@ -12,7 +12,8 @@ use rc_rig::manual;
 /// Lists in which readers look something up. They need no example.
 const LISTS: [&str; 7] = ["README", "commands", "cookbook", "figures", "glossary", "limits", "systems"];
 /// Pages whose first example needs more than three hosts, each with the test that runs it.
-const RUN_ELSEWHERE: [(&str, &str); 5] = [
+const RUN_ELSEWHERE: [(&str, &str); 6] = [
+    ("images", "tests/e2e/images.rs"),
     ("away-from-home", "tests/lan/away.rs"),
     ("celery", "node/python/tests/test_celery.py"),
     ("temporal", "node/python/tests/test_temporal.py"),

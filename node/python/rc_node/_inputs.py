@@ -55,16 +55,16 @@ def name_of(source: str | os.PathLike[str]) -> str:
 
 def is_local(entry: str) -> bool:
     """Whether only this device can read an entry of ``software``."""
-    return entry.startswith(("@", "local:"))
+    return re.match(r"@|local:|image:([./~]|(docker|oci)-archive:|.*\.(tar|tar\.gz|tgz)$)", entry) is not None
 
 
 def with_files(software: list[str], options: StoreOptions) -> list[str]:
-    """The entries of ``software``, with the packages of each ``@FILE`` and ``local:PROGRAM`` in its place."""
+    """The entries of ``software``, with the packages of each local one in its place."""
     listed = []
     for entry in software:
         if entry.startswith("@"):
             listed += _ask_program(Path(entry[1:]).expanduser(), options, "--as-software")["with"]
-        elif entry.startswith("local:"):
+        elif is_local(entry):
             listed += _ask_program(Path(), options, f"--as-entry={entry}")["with"]
         else:
             listed.append(entry)

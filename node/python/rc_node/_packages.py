@@ -81,7 +81,7 @@ def pinned(software: Iterable[str], verbatim: Iterable[str] = ()) -> tuple[list[
             words.append(word)
     if not words and not named:
         return [], []
-    if not any(re.match(r"python\s*[=<>~!]", word) for word in words):
+    if not any(re.match(r"python\s*[=<>~!]|image:", word) for word in words):
         words = ["python={}.{}".format(*sys.version_info), *(word for word in words if word != "python")]
     local, direct = [], {name.partition("[")[0]: name for name in named}
     for name, distribution in _required(named).items():

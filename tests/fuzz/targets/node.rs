@@ -311,7 +311,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
                 [&b"\0\0\x01a\0\0\x01\xa4\0c"[..], &300_000_u64.to_be_bytes(), &[7; 64], &[0]].concat(),
             ]
         },
-        "tree_tar" => || {
+        "tree_tar" | "image_layer" => || {
             let entry = |kind: u8, path: &str, content: &[u8]| {
                 let mut block = vec![0; 512];
                 let length = format!("{:o}", content.len());

@@ -13,14 +13,15 @@ pub use local::{find_program, is_in_every_system};
 pub use project::ProjectChoice;
 pub use version::version_by_git;
 
-use rc_node_base::durable::{self, PRIVATE, Survives};
+use rc_node_base::durable::{self, Survives};
 use rc_node_base::file_lock::FileLock;
 use rc_node_base::file_system::directory_builder;
+use rc_node_base::image_name::{ARCHIVE_BYTES_MAX, IMAGE};
 use rc_node_base::pip_files::{PIP_FILES_BYTES_MAX, PIP_FILES_DIR, PipFiles};
 use rc_node_base::text::{self, NotText, strip_os_error_code};
 use rc_node_model::software_request::{BYTES_MAX, CONSTRAINT, InvalidSoftware, PIP, PIP_FILES, SoftwareRequest};
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Cursor, Read, Seek};
 use std::path::{Path, PathBuf};
 
 /// Longest file, in bytes. Requirements with all hashes have some hundred kilobytes.
@@ -39,6 +40,8 @@ pub struct ListedSoftware {
     files: PipFiles,
     /// The contents of the programs that travel as files.
     programs: Vec<Vec<u8>>,
+    /// The archive of an image.
+    archive: Option<PathBuf>,
 }
 
 /// The files and variables of this device.
@@ -84,9 +87,19 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+fn hash_of(mut content: impl Read) -> io::Result<String> {
+    let (mut hasher, mut buffer) = (blake3::Hasher::new(), vec![0; 1 << 16]);
+    loop {
+        match content.read(&mut buffer)? {
+            0 => return Ok(hasher.finalize().to_string()),
+            read => _ = hasher.update(&buffer[..read]),
+        }
+    }
+}
+
 /// Leaves a file for the node, and returns its hash.
-fn store(data_dir: &Path, content: &[u8]) -> io::Result<String> {
-    let (dir, hash) = (data_dir.join(PIP_FILES_DIR), blake3::hash(content).to_string());
+fn store(data_dir: &Path, mut content: impl Read + Seek) -> io::Result<String> {
+    let (dir, hash) = (data_dir.join(PIP_FILES_DIR), hash_of(&mut content)?);
     let mut private = directory_builder(0o700);
     private.recursive(true).create(&dir)?;
     for old in names_in(&dir).iter().map(|name| dir.join(name)) {
@@ -99,11 +112,14 @@ fn store(data_dir: &Path, content: &[u8]) -> io::Result<String> {
         }
     }
 
-    if !std::fs::read(dir.join(&hash)).is_ok_and(|stored| stored == content) {
+    if !File::open(dir.join(&hash)).and_then(hash_of).is_ok_and(|stored| stored == hash) {
         // Another command may store the same files at this moment.
         let turn = File::create(dir.join("lock"))?;
         FileLock::lock(&turn)?;
-        durable::replace(&dir.join(&hash), content, PRIVATE, Survives::PowerCut)?;
+        content.rewind()?;
+        durable::replace_with(&dir.join(&hash), &[], Survives::PowerCut, |mut file| {
+            io::copy(&mut content, &mut file).map(drop)
+        })?;
     }
     Ok(hash)
 }
@@ -149,6 +165,23 @@ impl ListedSoftware {
                 git_version: || None,
             },
         )
+    }
+
+    /// The image in an archive, as `docker save` writes it.
+    ///
+    /// # Errors
+    /// The file cannot be read, or is too large.
+    pub fn of_image_archive(path: &Path) -> Result<Self, InvalidSoftware> {
+        let why = match path
+            .metadata()
+            .and_then(|about| about.is_file().then(|| File::open(path).map(|_| about.len())).transpose())
+        {
+            Ok(Some(..=ARCHIVE_BYTES_MAX)) => return Ok(Self { archive: Some(path.to_owned()), ..Self::default() }),
+            Ok(Some(_)) => format!("it is larger than {} GiB", ARCHIVE_BYTES_MAX >> 30),
+            Ok(None) => "it is not a file; make one with `docker save -o FILE.tar IMAGE`".to_owned(),
+            Err(error) => strip_os_error_code(&error).to_lowercase(),
+        };
+        Err(InvalidSoftware(format!("cannot read {}: {why}", path.display())))
     }
 
     /// Reads the header of a Python script (PEP 723).
@@ -200,7 +233,10 @@ impl ListedSoftware {
             let wheels = self.entries.extract_if(.., |entry| entry.starts_with(PIP));
             self.files.requirements.extend(wheels.map(|entry| entry[PIP.len()..].to_owned()));
         }
-        self.programs.iter().try_for_each(|program| store(data_dir, program).map(drop))?;
+        self.programs.iter().try_for_each(|program| store(data_dir, Cursor::new(program)).map(drop))?;
+        if let Some(archive) = &self.archive {
+            self.entries.push(format!("{IMAGE}@{}", store(data_dir, File::open(archive)?)?));
+        }
         if self.files == PipFiles::default() {
             return Ok(self.entries);
         }
@@ -209,7 +245,7 @@ impl ListedSoftware {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
 
-        self.entries.push([PIP_FILES, &store(data_dir, &json)?].concat());
+        self.entries.push([PIP_FILES, &store(data_dir, Cursor::new(json))?].concat());
         Ok(self.entries)
     }
 
@@ -254,7 +290,10 @@ pub fn fuzz_requirements(bytes: &[u8]) {
         let entries = request.entries();
         let is_plain =
             |entry: &String| !entry.starts_with('-') && !entry.contains(['\n', '\r', '/', '\\', '#', '@', '$']);
-        assert!(entries.iter().filter(|entry| !entry.starts_with("npm:")).all(is_plain), "{entries:?}");
+        assert!(
+            entries.iter().filter(|entry| !entry.starts_with("npm:") && !entry.starts_with(IMAGE)).all(is_plain),
+            "{entries:?}"
+        );
         assert_eq!(SoftwareRequest::parse(entries), Ok(request));
     }
 }

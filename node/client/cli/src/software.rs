@@ -15,6 +15,7 @@ use crate::files::{input_name, is_below};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use rc_node_base::further_packages::LOCAL;
+use rc_node_base::image_name::archive_path;
 use rc_node_base::pip_files::PROJECT_VERSION_VARIABLE;
 use rc_node_base::shell::programs::{programs_in, version_of};
 use rc_node_base::text::mentions;
@@ -79,17 +80,23 @@ pub(super) fn expanded(values: &[String], place: &NodePaths) -> Result<Vec<Strin
 pub(super) enum OwnValue<'a> {
     File(&'a str),
     Program(&'a str),
+    ImageArchive(&'a str),
 }
 
 impl<'a> OwnValue<'a> {
     pub(super) fn of(value: &'a str) -> Option<Self> {
-        value.strip_prefix('@').map(Self::File).or_else(|| value.trim().strip_prefix(LOCAL).map(Self::Program))
+        value
+            .strip_prefix('@')
+            .map(Self::File)
+            .or_else(|| value.trim().strip_prefix(LOCAL).map(Self::Program))
+            .or_else(|| archive_path(value).map(Self::ImageArchive))
     }
 }
 
 pub(super) fn listed(value: OwnValue<'_>) -> Result<ListedSoftware, InvalidSoftware> {
     match value {
         OwnValue::File(file) => ListedSoftware::of_file(&in_home(file)),
+        OwnValue::ImageArchive(file) => ListedSoftware::of_image_archive(&in_home(file)),
         OwnValue::Program(name) => ListedSoftware::of_local_program(&in_home(name.trim()).to_string_lossy()),
     }
 }

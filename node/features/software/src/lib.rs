@@ -3,9 +3,11 @@
 
 #![forbid(unsafe_code)]
 
+mod compression;
 #[cfg(unix)]
 mod environments;
 mod error;
+mod image;
 mod lock;
 mod npm_lock;
 mod platform;
@@ -15,9 +17,11 @@ mod sources;
 
 #[cfg(unix)]
 pub use environments::{
-    EnvironmentGuard, EnvironmentSettings, EnvironmentStore, InstallError, InstalledEnvironment, fuzz_activation,
+    EnvironmentGuard, EnvironmentSettings, EnvironmentStore, InstallError, InstalledEnvironment, InstalledImage,
+    fuzz_activation, fuzz_layer,
 };
 pub use error::SoftwareError;
+pub use image::{ImageSettings, LockedImage};
 pub use lock::{LockSection, LockedPackage, PACK_MICROMAMBA, SoftwareLock, provided_name};
 pub use platform::{MinorVersion, SoftwarePlatform};
 pub use progress::{ProgressSink, SoftwareProgress, SoftwareStep};

@@ -1,5 +1,5 @@
 //! The packages of a request for each platform, and their places in a pack. A lock names files and their SHA-256 sums,
-//! never a host: each device that packs uses its owner's mirrors.
+//! and no host but an image's: each device that packs uses its owner's mirrors.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};
@@ -11,12 +11,14 @@ use rc_node_base::pip_files::{PipFiles, ProjectBuild};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256, Sha512};
 
-use crate::{MinorVersion, SoftwareError, SoftwarePlatform};
+use crate::{LockedImage, MinorVersion, SoftwareError, SoftwarePlatform};
 
 /// The path of the program micromamba in a pack that has conda packages.
 pub const PACK_MICROMAMBA: &str = "micromamba";
 /// The directory in a pack with the programs that unpack Debian's packages.
 pub(crate) const PACK_TOOLS: &str = "bin";
+/// The directory in a pack with the layers of an image.
+pub(crate) const PACK_LAYERS: &str = "layers";
 /// The directories of Debian's packages: those of these programs, the others that every system has, and the rest.
 pub(crate) const DEBIAN_STAGES: [&str; 3] = ["tools", "base", "rest"];
 
@@ -96,6 +98,9 @@ pub struct LockSection {
     /// The programs that travel as files. Their names have their hashes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub programs: Vec<LockedPackage>,
+    /// The container image, in place of all packages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<LockedImage>,
 }
 
 /// The source of a [`LockedPackage`].
@@ -106,6 +111,7 @@ pub(crate) enum PackageKind {
     Debian,
     Npm,
     Program,
+    Layer,
 }
 
 /// One file of a pack.
@@ -146,9 +152,9 @@ impl SoftwareLock {
         Self { further, ..self }.with_new_id()
     }
 
-    /// Whether the section for a platform has a Debian system.
+    /// Whether the section for a platform has a Debian system or an image.
     pub(crate) fn has_system_for(&self, platform: &SoftwarePlatform) -> bool {
-        !self.further.apt.is_empty() && platform.debian_arch().is_some()
+        (!self.further.apt.is_empty() || self.further.image.is_some()) && platform.debian_arch().is_some()
     }
 
     pub(crate) fn with_new_id(mut self) -> Self {
@@ -205,6 +211,7 @@ impl LockSection {
             npm,
             npm_lock,
             programs,
+            image: None,
         }
     }
 
@@ -228,7 +235,12 @@ impl LockSection {
         let npm = self.npm.iter().map(|package| (PathBuf::from("npm"), package));
         let programs = self.programs.iter().map(|program| (Path::new("programs").join(&program.name), program));
         let all = conda.chain(wheels).chain(pip).chain(backends).chain(debian).chain(npm).chain(programs);
-        all.map(|(dir, package)| (dir.join(&package.file), package))
+        let layers = self.layers().iter().map(|layer| (PathBuf::from(PACK_LAYERS), layer));
+        all.chain(layers).map(|(dir, package)| (dir.join(&package.file), package))
+    }
+
+    pub(crate) fn layers(&self) -> &[LockedPackage] {
+        self.image.as_ref().map_or(&[], |image| &image.layers)
     }
 
     pub(crate) fn packages(&self) -> impl Iterator<Item = &LockedPackage> {
@@ -245,6 +257,7 @@ impl LockSection {
         self.conda.iter().chain(&self.micromamba).try_for_each(|package| package.check(PackageKind::Conda))?;
         self.debian.iter().try_for_each(|package| package.check(PackageKind::Debian))?;
         self.npm.iter().try_for_each(|package| package.check(PackageKind::Npm))?;
+        self.layers().iter().try_for_each(|layer| layer.check(PackageKind::Layer))?;
         self.programs.iter().try_for_each(|program| program.check(PackageKind::Program))?;
         self.wheels.iter().chain(&self.pip).chain(&self.backends).try_for_each(|wheel| wheel.check(PackageKind::Wheel))
     }
@@ -257,6 +270,7 @@ impl LockedPackage {
             Some("deb") => PackageKind::Debian,
             Some("tgz") => PackageKind::Npm,
             Some("program") => PackageKind::Program,
+            _ if self.file == self.sha256 => PackageKind::Layer,
             _ => PackageKind::Conda,
         }
     }
@@ -280,6 +294,7 @@ impl LockedPackage {
                 are_plain(&words) && is_plain(subdir) && [".conda", ".tar.bz2"].iter().any(|end| file.ends_with(end))
             }
             PackageKind::Debian => DEBIAN_STAGES.contains(&&**subdir) && words.iter().all(|it| is_word(it, "._+-:~%")),
+            PackageKind::Layer => true,
             PackageKind::Npm => is_npm_name(name) && are_plain(&words[1..]) && subdir.is_empty(),
             PackageKind::Wheel | PackageKind::Program => are_plain(&words) && subdir.is_empty(),
         };

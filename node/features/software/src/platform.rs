@@ -109,7 +109,10 @@ impl SoftwarePlatform {
     #[must_use]
     pub fn for_lock(&self, lock: &SoftwareLock) -> Self {
         let plain = Self { own_python: None, cuda: None, ..self.clone() };
-        if lock.uses_own_python && self.has_packages() {
+        if lock.further.image.is_some() {
+            // An image has its own C library.
+            Self::new(if self.system == "musl" { "linux" } else { &self.system }, &self.arch, None)
+        } else if lock.uses_own_python && self.has_packages() {
             Self { python: self.own_python, is_bare: true, ..plain }
         } else if lock.is_for_gpu {
             Self { cuda: self.cuda, ..plain }

@@ -1,5 +1,5 @@
-//! Resolves and packs on a device that reaches the package sources. micromamba, uv, pip, apt and npm are called,
-//! with the owner's mirrors, proxies and certificates. Code of a requested package runs only in the sandbox.
+//! Resolves and packs on a device that reaches the package sources. micromamba, uv, pip, apt, npm and skopeo are
+//! called, with the owner's mirrors, proxies and certificates. Code of a requested package runs only in the sandbox.
 
 mod builds;
 mod cache;
@@ -14,6 +14,7 @@ mod projects;
 mod pylock;
 mod python_tools;
 mod settings;
+mod skopeo;
 mod solver;
 mod tool;
 mod wheels;
@@ -288,7 +289,13 @@ impl PackageSources {
             let installed = npm::install(&session).await;
             session.lane.finish(installed).await?;
         }
-        let session = ToolSession::open(self, CacheLane::DOWNLOADING, progress).await?;
+        if lock.further.image.as_ref().is_some_and(|name| name.archive().is_none()) && skopeo::find(self).is_none() {
+            let session = ToolSession::open(self, CacheLane::RESOLVING, progress).await?;
+            let installed = skopeo::install(&session).await;
+            session.lane.finish(installed).await?;
+        }
+        let sources = self.clone().with_further(lock.further.clone());
+        let session = ToolSession::open(&sources, CacheLane::DOWNLOADING, progress).await?;
         let packed = fill_pack(&session, section, dir).await;
         session.lane.finish(packed).await
     }
@@ -341,6 +348,6 @@ pub fn fuzz_sources(bytes: &[u8]) {
     drop((conda::read_solution(&text), conda::messages(&text), failure::unbuilt_release(&text)));
     wheels::fuzz(&text);
     drop((debian::read_solution(&text), crate::npm_lock::NpmLock::read(&text).packages(&platform)));
-    drop((failure::of_conda_solver(&text, &platform), failure::of_uv(&text)));
+    drop((failure::of_conda_solver(&text, &platform), failure::of_uv(&text), skopeo::layers_in(&text)));
     drop(failure::of_tool("uv", &text, "here", Path::new("")));
 }

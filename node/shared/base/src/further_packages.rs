@@ -1,7 +1,8 @@
 //! The entries of a request for software beyond conda packages and wheels. Devices before 0.5.0 know none of them.
 //!
-//! Entries become arguments of apt and npm, so none can name a host, a path or an option.
+//! Entries become arguments of apt and npm, so none of theirs can name a host, a path or an option.
 
+use crate::image_name::{IMAGE, ImageName};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -32,6 +33,8 @@ pub struct FurtherPackages {
     pub programs: BTreeSet<ProgramFile>,
     /// Versions by names such as `hugo` and `apt:hugo`.
     pub preferred: BTreeMap<String, String>,
+    /// The container image, which excludes all packages.
+    pub image: Option<ImageName>,
 }
 
 /// A program that travels as one file: `program:NAME:PLATFORM:HASH`.
@@ -115,6 +118,12 @@ impl FurtherPackages {
             APT => _ = self.apt.insert(debian_package(text)?),
             NPM => _ = self.npm.insert(npm_package(text)?),
             PROGRAM => _ = self.programs.insert(program_file(text).ok_or("for a program, write local:NAME")?),
+            IMAGE => {
+                let name = ImageName::parse(text)?;
+                if *self.image.get_or_insert_with(|| name.clone()) != name {
+                    return Err("a command has one image; run the other one as a service, and use --connect".to_owned());
+                }
+            }
             PREFER => {
                 let is_valid = |(name, version): &(&str, &str)| {
                     is_word(name.strip_prefix(APT).unwrap_or(name), "._+-") && is_word(version, "._+-:~!")
@@ -135,7 +144,7 @@ impl FurtherPackages {
 
     /// Whether it has at most preferences.
     pub fn installs_nothing(&self) -> bool {
-        self.apt.is_empty() && self.npm.is_empty() && self.programs.is_empty()
+        self.apt.is_empty() && self.npm.is_empty() && self.programs.is_empty() && self.image.is_none()
     }
 
     /// The entries for `with`.
@@ -143,7 +152,10 @@ impl FurtherPackages {
         let [apt, npm] = [(APT, &self.apt), (NPM, &self.npm)]
             .map(|(kind, packages)| packages.iter().map(move |package| format!("{kind}{package}")));
         let preferred = self.preferred.iter().map(|(name, version)| format!("{PREFER}{name}={version}"));
-        apt.chain(npm).chain(self.programs.iter().map(ToString::to_string)).chain(preferred)
+        apt.chain(npm)
+            .chain(self.programs.iter().map(ToString::to_string))
+            .chain(preferred)
+            .chain(self.image.iter().map(ToString::to_string))
     }
 }
 

@@ -15,6 +15,7 @@ pub mod file_details;
 pub mod file_lock;
 pub mod file_system;
 pub mod further_packages;
+pub mod image_name;
 pub mod isolation;
 pub mod local;
 pub mod names;

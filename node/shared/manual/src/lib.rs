@@ -110,6 +110,7 @@ pub static PAGES: &[ManualPage] = pages! {
         "files": "inputs and results of commands, directories, data, caches"
         "undoing": "restore the files that a run has changed"
         "software": "programs and Python packages that go where the task goes"
+        "images": "commands and services in a container image, without Docker"
         "many-files": "a command for each of them, with map"
         "map-jobs": "a map that goes on without you, and the files of a NAS"
         "new-files": "a command for each new file of a directory, with watch"

@@ -77,6 +77,9 @@ impl SoftwareRequest {
             request.constraints.clear();
         }
         let entries = request.entries();
+        if request.has_image() && entries.len() > 1 + usize::from(request.is_for_gpu) {
+            return Err(InvalidSoftware("an image is a whole system, so no package can be added to it".to_owned()));
+        }
         let (count, bytes) = (entries.len(), entries.iter().map(String::len).sum::<usize>());
         if count > ENTRIES_MAX || bytes > BYTES_MAX {
             let limit = format!("the limit is {ENTRIES_MAX} packages with {BYTES_MAX} bytes");
@@ -159,6 +162,11 @@ impl SoftwareRequest {
     /// Whether its commands see Debian's system, and not the programs of their device.
     pub fn has_system(&self) -> bool {
         !self.further.apt.is_empty()
+    }
+
+    /// Whether its commands run in a container image.
+    pub const fn has_image(&self) -> bool {
+        self.further.image.is_some()
     }
 
     /// Whether it asks for builds with CUDA.

@@ -247,7 +247,7 @@ impl TaskProcesses {
 
     /// Sends SIGTERM to each process. The init process of a namespace would kill them all when the first one has ended,
     /// so it stands still until [`Self::kill`]. `by_spawner`: the spawner was told to signal the group and to let it go on.
-    pub(super) fn terminate(&self, by_spawner: bool) {
+    pub(super) fn terminate(&self, by_spawner: bool, stop_signal: Option<Signal>) {
         if by_spawner {
             let until = Instant::now() + FREEZE_TIME_MAX;
             while is_alive(self.leader) && !is_running(self.leader) && Instant::now() < until {
@@ -264,7 +264,15 @@ impl TaskProcesses {
         let group = |pid: &i32| ProcessStat::read(&proc().join(pid.to_string())).map(|stat| stat.group);
         let is_missed =
             |pid: &&i32| self.tier == SandboxTier::Namespaces || group(pid).is_some_and(|it| it != self.leader);
-        pids.iter().filter(is_missed).for_each(|pid| send(*pid, Signal::TERM));
+        let is_top =
+            |group: i32| state_of(&proc().join(group.to_string())).is_none_or(|(_, parent)| parent == self.leader);
+        // A program with its own signal ends its helpers in other groups by itself. The cell's group has the joined commands.
+        let signal_for = |pid: &i32| match stop_signal.filter(|_| group(pid) != group(&self.leader)) {
+            Some(own) => group(pid).is_some_and(is_top).then_some(own),
+            None => Some(Signal::TERM),
+        };
+        let signals = Vec::from_iter(pids.iter().filter(is_missed).filter_map(|pid| Some((*pid, signal_for(pid)?))));
+        signals.into_iter().for_each(|(pid, signal)| send(pid, signal));
         reasons.terminated = pids;
     }
 

@@ -360,15 +360,28 @@ pub struct SystemRoot {
     pub path: PathBuf,
     /// The program may change it, and seems to be root: it has no capabilities, and changes of owner do nothing.
     pub is_installing: bool,
+    /// The directory is a whole root. The program's changes go to this existing directory in [`Self::OVERLAYS`], and its
+    /// changes of owner do nothing.
+    pub overlay: Option<String>,
 }
 
 impl SystemRoot {
     /// The file in which a program with network access finds the certificates that the device trusts.
     pub const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
+    /// The directory beside the [`TASK_DIRS`] that has the overlays. Programs do not see into it.
+    pub const OVERLAYS: &str = "overlays";
+    /// The directory in an overlay with the files that the program has written.
+    pub const CHANGED_FILES: &str = "files";
 
     /// The read-only system in this directory.
     pub const fn new(path: PathBuf) -> Self {
-        Self { path, is_installing: false }
+        Self { path, is_installing: false, overlay: None }
+    }
+
+    /// The same as a container image. The name has only letters and digits.
+    #[must_use]
+    pub fn with_overlay(self, name: &str) -> Self {
+        Self { overlay: Some(name.to_owned()), ..self }
     }
 
     /// The same for its package manager.

@@ -12,6 +12,7 @@ mod client;
 mod joined;
 mod landlock;
 mod loopback;
+mod overlay;
 mod own_system;
 mod pool;
 mod privilege;

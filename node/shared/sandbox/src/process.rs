@@ -58,6 +58,9 @@ pub struct SandboxedProcess {
     lifeline: Option<GroupLifeline>,
     /// The other processes are not killed when the leader ends.
     is_spared: bool,
+    /// Takes the place of SIGTERM in [`Self::terminate`], at [`SandboxTier::Namespaces`].
+    #[doc(hidden)]
+    pub stop_signal: Option<Signal>,
     /// The master of its pseudo-terminal, if it has one.
     terminal: Option<OwnedFd>,
     /// The way into its network, if that was asked for.
@@ -110,6 +113,7 @@ impl SandboxedProcess {
             parent,
             lifeline: None,
             is_spared: false,
+            stop_signal: None,
             terminal: None,
             sockets: None,
             stdin,
@@ -136,6 +140,7 @@ impl SandboxedProcess {
             parent,
             lifeline: None,
             is_spared: false,
+            stop_signal: None,
             terminal: None,
             sockets: None,
             stdin: None,
@@ -238,9 +243,9 @@ impl SandboxedProcess {
         for signal in [SPARE_GROUP, libc::SIGTERM, libc::SIGCONT] {
             spawned.inspect(|program| program.signal(signal));
         }
-        let (by_spawner, processes) = (spawned.is_some(), processes.clone());
+        let (by_spawner, processes, signal) = (spawned.is_some(), processes.clone(), self.stop_signal);
         // An error means that the runtime is shutting down.
-        let _ = spawn_blocking(move || processes.terminate(by_spawner)).await;
+        let _ = spawn_blocking(move || processes.terminate(by_spawner, signal)).await;
     }
 
     /// Waits until no process is left after [`terminate`](Self::terminate).

@@ -29,7 +29,7 @@ fn percent(text: &str) -> Result<f64, units::UnitError> {
 #[command(group = clap::ArgGroup::new("lasting").args(["volume", "here"]).multiple(true))]
 #[command(group = clap::ArgGroup::new("copied").args(["checkpoint", "volume", "here"]).multiple(true))]
 pub(crate) struct CommandFlags {
-    /// Install this for the command: local: and a program of this shell such as local:hugo, a conda-forge package such as ffmpeg or python=3.13, a Debian package such as apt:latexmk, a wheel such as pip:pillow, an npm package such as npm:prettier, or @ and a file: requirements.txt, pyproject.toml, uv.lock, pylock.toml, environment.yml; may be repeated
+    /// Install this for the command: local: and a program of this shell such as local:hugo, a conda-forge package such as ffmpeg or python=3.13, a Debian package such as apt:latexmk, a wheel such as pip:pillow, an npm package such as npm:prettier, or @ and a file: requirements.txt, pyproject.toml, uv.lock, pylock.toml, environment.yml; may be repeated. Or a container image alone, such as image:python:3.13 or image:./saved.tar (experimental: no published image has been tried); without a command its entrypoint runs, and `-- {entrypoint} ARGS` gives that arguments
     #[arg(long, value_name = "PACKAGE|local:PROGRAM|@FILE", help_heading = "Software")]
     pub(crate) with: Vec<String>,
     /// Send the current directory, and install its Python project with the locked packages, as `uv run` does
@@ -85,7 +85,7 @@ pub(crate) struct CommandFlags {
     /// Keep copies of this directory or file, in which the command saves its state; it is there again when the task starts anew, also on another device
     #[arg(long, value_name = "DIR|FILE", group = "state", help_heading = "Files of a command")]
     pub(crate) checkpoint: Option<String>,
-    /// Give the command the volume NAME as this directory, e.g. notes:data; it lasts from one command to the next, and is created when it is first named
+    /// Give the command the volume NAME as this directory, e.g. notes:data; it lasts from one command to the next, and is created when it is first named. app:/config,/data or app:db,./uploads gives it several parts, each at its path
     #[arg(long, value_name = "NAME:DIR", group = "state", help_heading = "Files of a command")]
     pub(crate) volume: Option<String>,
     /// Give the command a copy of the files that the volume NAME has now, also while a service uses it, e.g. notes:data

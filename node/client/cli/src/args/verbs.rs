@@ -260,7 +260,7 @@ pub(crate) struct ExecArgs {
     #[command(flatten)]
     pub(crate) backup: BackupFlag,
     /// The command and its arguments; options of rc-node stand before it
-    #[arg(value_name = "CMD", required_unless_present = "script", trailing_var_arg = true)]
+    #[arg(value_name = "CMD", required_unless_present_any = ["script", "with"], trailing_var_arg = true)]
     pub(crate) argv: Vec<String>,
 }
 

@@ -8,6 +8,7 @@ use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use crate::software::{NamedPrograms, expand_script};
 use rc_node_base::further_packages::APT;
+use rc_node_base::image_name::{ENTRYPOINT, IMAGE};
 use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_model::data_entry::url_secret;
 use rc_node_model::secrets::looks_secret;
@@ -42,7 +43,7 @@ pub(super) async fn expand_flags(
             ));
         }
         CliVerb::Submit(args) | CliVerb::Plan(args) => (&mut args.files, Vec::new()),
-        CliVerb::Exec(args) => with_script(&mut args.files, &mut args.argv, place)?,
+        CliVerb::Exec(args) => with_command(&mut args.files, &mut args.argv, place)?,
         CliVerb::Map(args) => {
             // As in `map --script resize.py *.jpg`, which has no command.
             if args.each.files.script.is_some() && Path::new(&args.command).exists() {
@@ -59,11 +60,14 @@ pub(super) async fn expand_flags(
             _ => return Ok(SOFTWARE),
         },
         CliVerb::Schedule(args) => match &mut args.verb {
+            ScheduleVerb::Add(args) if has_image(&args.files) && args.payload.is_none() && args.file.is_none() => {
+                with_command(&mut args.files, &mut args.argv, place)?
+            }
             ScheduleVerb::Add(args) => with_script(&mut args.files, &mut args.argv, place)?,
             _ => return Ok(SOFTWARE),
         },
         CliVerb::Serve(args) => match args.added() {
-            Some(args) => with_script(&mut args.files, &mut args.argv, place)?,
+            Some(args) => with_command(&mut args.files, &mut args.argv, place)?,
             None => return Ok(SOFTWARE),
         },
         _ => return Ok(SOFTWARE),
@@ -90,6 +94,24 @@ pub(super) async fn expand_flags(
         }
         _ => SOFTWARE,
     })
+}
+
+fn has_image(flags: &CommandFlags) -> bool {
+    flags.with.iter().any(|value| value.trim().starts_with(IMAGE))
+}
+
+/// For a verb that needs a command, unless a script or an image brings one.
+fn with_command<'a>(
+    flags: &'a mut CommandFlags,
+    argv: &mut Vec<String>,
+    place: Option<&NodePaths>,
+) -> Result<(&'a mut CommandFlags, Vec<String>), CliError> {
+    if argv.is_empty() && flags.script.is_none() {
+        let missing =
+            || CliError::usage("the command is missing", "write it after --; only --with image:NAME brings one");
+        argv.push(has_image(flags).then(|| ENTRYPOINT.to_owned()).ok_or_else(missing)?);
+    }
+    with_script(flags, argv, place)
 }
 
 fn with_script<'a>(

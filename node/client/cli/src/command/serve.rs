@@ -164,7 +164,7 @@ pub(super) struct ServeAddArgs {
     #[command(flatten)]
     pub(super) files: CommandFlags,
     /// The command and its arguments; options of rc-node stand before it
-    #[arg(value_name = "CMD", last = true, required_unless_present = "script")]
+    #[arg(value_name = "CMD", last = true, required_unless_present_any = ["script", "with"])]
     pub(super) argv: Vec<String>,
 }
 

@@ -1,11 +1,11 @@
-//! The files of a lock that no package source has: the `PipFiles` and the programs of its request, and the wheels
-//! that were built for it. Its entry in the catalog keeps them as blobs.
+//! The files of a lock that no package source has: the `PipFiles`, programs and archive of its request, and the
+//! wheels and layers that were made for it. Its entry in the catalog keeps them as blobs.
 
 use super::LocalSoftware;
 use super::packs::ScratchDir;
 use super::wire::SoftwareFailure;
 use crate::driver::NodeHandle;
-use rc_node_base::further_packages::PROGRAM_BYTES_MAX;
+use rc_node_base::image_name::{ARCHIVE_BYTES_MAX, ARCHIVE_SUFFIX};
 use rc_node_base::pip_files::PIP_FILES_BYTES_MAX;
 use rc_node_model::software_request::SoftwareRequest;
 use rc_node_software::{PackageSources, SoftwareLock};
@@ -19,14 +19,16 @@ pub(crate) type LockAttachments = BTreeMap<String, BlobHash>;
 
 pub(super) fn of_request(request: &SoftwareRequest) -> LockAttachments {
     let programs = request.further().programs.iter().filter_map(|it| Some((it.file(), it.hash.parse().ok()?)));
-    request.files().map(|hash| (format!("{hash}.json"), hash)).chain(programs).collect()
+    let archive = request.further().image.as_ref().and_then(|image| image.archive());
+    let archive = archive.and_then(|hash| Some(([hash, ARCHIVE_SUFFIX].concat(), hash.parse().ok()?)));
+    request.files().map(|hash| (format!("{hash}.json"), hash)).chain(programs).chain(archive).collect()
 }
 
 /// Makes blobs of the files that the command line has left for a request. The source reports one that nobody has.
 pub(crate) async fn publish(node: &NodeHandle, request: &SoftwareRequest) -> Result<(), BlobError> {
     for hash in of_request(request).into_values() {
         if let Ok(file) = fs::File::open(node.software().pip_files_dir.join(hash.to_string())).await {
-            node.blobs().put(file, None, PROGRAM_BYTES_MAX).await?;
+            node.blobs().put(file, None, ARCHIVE_BYTES_MAX).await?;
         }
     }
     Ok(())
@@ -49,7 +51,7 @@ impl AttachedSources {
         for (name, hash) in attachments.iter().filter(|(name, _)| !name.contains(['/', '\\'])) {
             let missing = |error| {
                 SoftwareFailure::of_device(format!(
-                    "cannot get a program, the project's files or a wheel that was built for it: {error}"
+                    "cannot get a program, an archive, the project's files or a wheel that was built for it: {error}"
                 ))
             };
             let blob = blobs.ensure_for_task(*hash, None).await.map_err(|failed| missing(failed.error))?;

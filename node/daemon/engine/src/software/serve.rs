@@ -9,6 +9,7 @@ use crate::driver::NodeHandle;
 use futures_util::future::BoxFuture;
 use rc_node_base::clock;
 use rc_node_base::further_packages::APT;
+use rc_node_base::image_name::ARCHIVE_SUFFIX;
 use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
 use rc_node_model::catalog::LockRecord;
@@ -43,6 +44,9 @@ pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> Bo
                 let lock = if is_trusted { lock } else { stored(&node, &lock.id).await?.reference() };
                 pack(&node, lock, platform).await
             }
+            SoftwareCall::Resolve { with, .. } if with.has_image() && !is_trusted => Err(SoftwareFailure::of_device(
+                "it does not use its owner's logins and network for the image of a guest",
+            )),
             SoftwareCall::Resolve { with, replaces, from_debian } if peers::may_submit(&node, from) => {
                 may_download(&node, from == software.me).await?;
                 let name = locks::name_of(&with);
@@ -260,7 +264,7 @@ async fn pack(node: &NodeHandle, from: LockRef, platform: SoftwarePlatform) -> C
         if let Some(root) = local.shelf.root_of(&digest) {
             return Ok(SoftwareAnswer::Pack(root));
         }
-        attachments.retain(|name, _| !name.ends_with(".json"));
+        attachments.retain(|name, _| !name.ends_with(".json") && !name.ends_with(ARCHIVE_SUFFIX));
         let attached = AttachedSources::fetch(local, own.blobs(), attachments).await?;
         progress.name(with.entries(), Some(&from.id));
         let (dir, report) = (local.shelf.scratch().await?, |step| progress.report(step));

@@ -31,6 +31,7 @@ pub(crate) async fn ask_sources(
         }
         _ => (false, false),
     };
+    let has_archive = matches!(call, SoftwareCall::Resolve { with, .. } if with.further().image.iter().any(|it| it.archive().is_some()));
     loop {
         let members = peers::members(node).await?;
         let mut devices = peers::survey(node, &members).await;
@@ -39,7 +40,8 @@ pub(crate) async fn ask_sources(
         devices.sort_by_cached_key(|(peer, status)| {
             // The user's own sources of apt have the packages and versions that the user knows.
             let may_serve = |status: &DeviceSoftware| status.has_apt == Some(true) && status.has_reached != Some(false);
-            let is_first = needs_apt && peer.id == node.software().me() && status.as_ref().is_some_and(may_serve);
+            let is_first = peer.id == node.software().me()
+                && (has_archive || (needs_apt && status.as_ref().is_some_and(may_serve)));
             (!is_first, Reverse(status.as_ref().map(|status| promise(status, key))), place(peer, key))
         });
         for (peer, status) in devices {
@@ -48,7 +50,7 @@ pub(crate) async fn ask_sources(
                     Err(SoftwareFailure::of_device("its rc-node is too old for lock files, hashes and projects"))
                 }
                 Some(DeviceSoftware { has_apt: None, .. }) if is_further || needs_apt => {
-                    Err(SoftwareFailure::of_device("its rc-node is too old for apt:, npm: and local:"))
+                    Err(SoftwareFailure::of_device("its rc-node is too old for apt:, npm:, image: and local:"))
                 }
                 Some(status) => {
                     if !has_pack(&status, key) && status.cannot_download.is_none() {

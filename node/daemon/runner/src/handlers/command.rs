@@ -34,6 +34,8 @@ mod folder;
 mod granted_paths;
 mod hardware;
 mod home;
+#[cfg(unix)]
+mod image;
 mod kept_folder;
 mod launch;
 mod launch_error;
@@ -364,7 +366,9 @@ impl TaskHandler for CommandHandler {
             checkpoint.is_file &= !ctx.settings().scope.has_old_checkpoint;
         }
         self.add_secrets(&ctx, &mut payload)?;
-        software::choose_shell(&mut payload.argv, &self.path);
+        if !payload.software.has_image() {
+            software::choose_shell(&mut payload.argv, &self.path);
+        }
         if let Some(task) = payload.beside.clone() {
             return Box::pin(self.run_beside(ctx, &task, payload)).await;
         }
@@ -377,6 +381,8 @@ impl TaskHandler for CommandHandler {
         // Until the program runs, only this device can be at fault.
         ctx.set_device_fault(Some(DeviceFault::Unable));
         let environment = self.environment(&ctx, &payload)?;
+        #[cfg(unix)]
+        let image_dir = environment.image().map_or(Ok(None), |image| image::apply(&ctx, &image, &mut payload))?;
         let data = self.data.acquire(&ctx, &payload.data).await?;
         #[cfg(unix)]
         if let Some(task) = self.warm_task(&ctx, (&json, &payload), &data, &environment) {
@@ -400,6 +406,10 @@ impl TaskHandler for CommandHandler {
             caches.place(files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await).await;
         let mut borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
         inputs.iter_mut().for_each(|inputs| inputs.alias = self.alias(&ctx, &payload));
+        #[cfg(unix)]
+        if let Ok(inputs) = &mut inputs {
+            (inputs.image, inputs.image_dir) = (environment.image(), image_dir);
+        }
         let lent = inputs.as_ref().ok().and_then(|inputs| inputs.lent_folder.clone());
         let command = payload.volume.as_ref().map_or(0, |_| short_hash(json.to_string().as_bytes()));
         let mut state = None;

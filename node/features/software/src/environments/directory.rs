@@ -3,7 +3,7 @@
 //! | entry | holds |
 //! |---|---|
 //! | `NAME/env` | the packages; `NAME` has 32 random hex digits |
-//! | `NAME/system` | Debian's system, if they have one |
+//! | `NAME/system` | Debian's system or an image, if they have one |
 //! | `NAME.json` | the record, which says that they are complete; its date is that of their last use |
 //! | `LOCK` | a symbolic link to `NAME`, for each lock that uses them |
 //!
@@ -128,6 +128,9 @@ pub(super) struct EnvironmentRecord {
     pub(super) has_projects: bool,
     #[serde(default)]
     pub(super) has_system: bool,
+    /// The system is an image.
+    #[serde(default)]
+    pub(super) image: Option<crate::ImageSettings>,
 }
 
 /// A complete environment.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use rc_node_sandbox::SystemRoot;
 
 use super::directory::{PREFIX, PROJECTS_DIR, SYSTEM, SYSTEM_PATH, StoredEnvironment};
-use super::{EnvironmentStore, blocking};
+use super::{EnvironmentStore, InstalledImage, blocking};
 
 /// The time of use is saved at most this often, to spare the flash memory.
 const SAVE_INTERVAL: Duration = Duration::from_secs(3600);
@@ -31,6 +31,11 @@ impl EnvironmentGuard {
         Some(SystemRoot::new(stored.dir.path().join(SYSTEM)))
     }
 
+    /// That system, if it is a container image.
+    pub fn image(&self) -> Option<InstalledImage> {
+        Some(InstalledImage { settings: self.0.as_ref()?.record.image.clone()?, root: self.system()?.path })
+    }
+
     /// Whether the software has a program of this name.
     pub fn has(&self, program: &str) -> bool {
         let Some(prefix) = self.granted().map(|dir| dir.join(PREFIX)) else { return false };
@@ -49,6 +54,9 @@ impl EnvironmentGuard {
     /// The variables for a command that has this `PATH` and `HOME` without software.
     pub fn variables(&self, path: &OsStr, home: &Path) -> Vec<(OsString, OsString)> {
         let Some(stored) = &self.0 else { return Vec::new() };
+        if let Some(image) = &stored.record.image {
+            return image.variables().map(|(name, value)| (name.into(), value.into())).collect();
+        }
         // No activation adds `sbin`, although servers such as mosquitto are there.
         let sbin = stored.dir.path().join(PREFIX).join("sbin").is_dir().then(|| stored.record.prefix.join("sbin"));
         let of_system = stored.record.has_system.then_some(OsStr::new(SYSTEM_PATH));

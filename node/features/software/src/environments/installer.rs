@@ -17,7 +17,7 @@ use super::directory::{EnvironmentRecord, OwnedDirectory, PREFIX, SYSTEM, Stored
 use super::error::{InstallError, InstallStop};
 use super::plan::{DeviceNeed, InstallPlan};
 use super::steps::InstallSteps;
-use super::{EnvironmentStore, blocking, files};
+use super::{EnvironmentStore, blocking, files, installed_image};
 use crate::lock::PACK_TOOLS;
 use crate::{PACK_MICROMAMBA, ProgressSink, SoftwareLock, SoftwarePlatform, SoftwareProgress, SoftwareStep};
 
@@ -143,6 +143,12 @@ impl EnvironmentStore {
         let has_other_user = self.sandbox.other_user().is_some();
         let (abort, aborted) = watch::channel(false);
         let steps = async {
+            if let Some(image) = section.image.clone() {
+                let (dir, user) = (dirs.target.path().to_owned(), self.sandbox.other_user());
+                let is_stopped = move || aborted.has_changed().unwrap_or(true);
+                blocking(move || installed_image::unpack(&image, &from, &dir, user, &is_stopped)).await?;
+                return Ok(ActivationVariables::default());
+            }
             blocking(move || names.iter().try_for_each(|name| stage(&from, &to, name, has_other_user))).await?;
             InstallSteps::new(self, dirs, plan.uses_own_python(), aborted).run(plan).await
         };
@@ -185,9 +191,13 @@ impl EnvironmentStore {
     ) -> Result<StoredEnvironment, InstallStop> {
         let (path, sandbox) = (dir.path().to_owned(), Arc::clone(&self.sandbox));
         let others: Vec<_> = self.table().ready.values().map(|ready| ready.stored.dir.path().to_owned()).collect();
+        let image = plan.section.image.as_ref().map(|image| image.settings.clone());
+        let is_image = image.is_some();
         let seal = move || {
-            files::seal(&path, &sandbox)?;
-            super::sharing::share_files(&path, &others)?;
+            if !is_image {
+                files::seal(&path, &sandbox)?;
+                super::sharing::share_files(&path, &others)?;
+            }
             Ok((files::summarize(&path)?, files::inodes(&path)?))
         };
         let (files, inodes) = blocking(seal).await?;
@@ -201,7 +211,8 @@ impl EnvironmentStore {
             provides: plan.builds_on_device.then(|| rc_node_base::locks::locked(&self.own).recorded()),
             files,
             variables,
-            has_system: !plan.section.debian.is_empty(),
+            has_system: is_image || !plan.section.debian.is_empty(),
+            image,
             has_projects: !plan.section.projects.is_empty(),
         };
         let stored = StoredEnvironment { dir, record, inodes };

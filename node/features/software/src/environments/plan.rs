@@ -8,8 +8,10 @@ use rc_node_base::package_manager::{PackageManager, SYSTEM_PACKAGES_PERMISSION};
 
 use super::system_packages::{SystemPackages, comparable};
 use crate::python_version::{admits, admits_release};
-use crate::{LockSection, SoftwareLock, SoftwarePlatform};
+use crate::{LockSection, MinorVersion, SoftwareLock, SoftwarePlatform};
 
+/// The first Linux on which a user may mount an overlay.
+const IMAGE_KERNEL_MIN: MinorVersion = MinorVersion(5, 11);
 const PYTHON: &str = "python";
 /// The longest text that a device record carries, bytes.
 const REASON_BYTES_MAX: usize = 256;
@@ -130,10 +132,20 @@ impl OwnSoftware {
             DeviceNeed::Environment(Box::new(InstallPlan { digest, section, is_virtual, builds_on_device }))
         };
         let unmet = Vec::from_iter(debian.iter().filter(|package| !has(package)).map(String::as_str));
-        if let Some(first) = unmet.first() {
+        if !unmet.is_empty() || lock.further.image.is_some() {
+            let can_mount = self.mounts_systems && lock.has_system_for(device);
+            let kernel = MinorVersion::at_start_of(&rustix::system::uname().release().to_string_lossy());
             return match lock.section(device) {
-                _ if !self.mounts_systems || !lock.has_system_for(device) => {
+                _ if let [first, ..] = unmet[..]
+                    && !can_mount =>
+                {
                     Err(shortened(&format!("{first} needs Linux with sandbox level 2"), &self.remedy(&unmet, device)))
+                }
+                _ if !can_mount => {
+                    Err("an image needs Linux with sandbox level 2; see `rc-node doctor` there".to_owned())
+                }
+                _ if unmet.is_empty() && kernel < Some(IMAGE_KERNEL_MIN) => {
+                    Err(format!("an image needs Linux {IMAGE_KERNEL_MIN} or later"))
                 }
                 None => Ok(DeviceNeed::Section),
                 Some(LockSection { unsolved: Some(why), .. }) => Err(shortened(why, "")),

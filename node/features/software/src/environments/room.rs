@@ -111,7 +111,8 @@ impl EnvironmentStore {
     fn room_needed(&self, plan: &InstallPlan) -> RoomNeeded {
         let packages = [&plan.section.conda, &plan.section.wheels, &plan.section.debian, &plan.section.programs]
             .into_iter()
-            .flatten();
+            .flatten()
+            .chain(plan.section.layers());
         let kept = packages.fold(0, |sum: u64, package| sum.saturating_add(package.bytes));
         let known = self.table().learned.get(&plan.digest).copied();
         known.unwrap_or(RoomNeeded { kept, peak: plan.section.bytes() })

@@ -4,7 +4,7 @@
 //! | path | holds |
 //! |---|---|
 //! | `packages/SHA256` | downloaded files; the least recently used go first |
-//! | `tools`, `npm` | an environment with uv and pip, and one with npm |
+//! | `tools`, `npm`, `skopeo` | an environment with uv and pip, and one for each other tool |
 //! | `LANE.lock` | the lock of a lane |
 //! | `LANE/work` | the files of the current call; if it exists at a start, a call was interrupted |
 //! | `LANE/lists` | the lists of packages that micromamba, uv and apt have downloaded |

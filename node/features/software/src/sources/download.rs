@@ -8,6 +8,7 @@ use rc_node_base::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
 use rc_node_base::units::show_size;
 
 use super::cache::{self, blocking};
+use super::skopeo::ImageFetcher;
 use super::tool::ToolSession;
 use super::{conda, debian, npm, wheels};
 use crate::lock::PackageKind;
@@ -126,6 +127,9 @@ async fn download(
         match (batch[0].kind(), section) {
             (PackageKind::Wheel, Some(section)) => wheels::download(session, batch, section.python(), dir).await,
             (PackageKind::Debian, Some(section)) => debian::download(session, &section.platform, batch, dir).await,
+            (_, Some(LockSection { image: Some(image), .. })) if let Some(name) = &session.sources.further.image => {
+                ImageFetcher { session, name }.download(image, batch, dir).await
+            }
             (PackageKind::Npm, _) => npm::download(session, batch, dir).await,
             _ => conda::download(session, batch, dir).await,
         }

@@ -1,9 +1,10 @@
 //! Finds the section of one platform from all kinds of packages: Debian's system, the conda packages and wheels inside
-//! it, npm's packages, and single programs.
+//! it, npm's packages, and single programs; or from an image alone.
 
 use rc_node_base::further_packages::{APT, ProgramFile};
 
 use super::conda::name_of;
+use super::skopeo::ImageFetcher;
 use super::tool::ToolSession;
 use super::{debian, npm, solver};
 use crate::npm_lock::NpmLock;
@@ -29,6 +30,10 @@ async fn solve(
     lock: &SoftwareLock,
     platform: &SoftwarePlatform,
 ) -> Result<(LockSection, Vec<String>), SoftwareError> {
+    if let Some(name) = &lock.further.image {
+        let image = Some(Box::pin(ImageFetcher { session, name }.solve(lock, platform)).await?);
+        return Ok((LockSection { image, ..LockSection::new(platform.clone()) }, Vec::new()));
+    }
     let debian = if lock.has_system_for(platform) { system(session, lock, platform).await? } else { Vec::new() };
     let inner = platform.inside(&debian);
     let programs = lock.further.programs.iter().map(|file| program(session, file, &inner)).collect::<Result<_, _>>()?;

@@ -70,7 +70,7 @@ pub struct SoftwarePackageView {
     pub version: String,
     /// Whether it is a wheel.
     pub pip: bool,
-    /// `apt`, `npm` or `program`; absent for a conda package and a wheel.
+    /// `apt`, `npm`, `program` or `image`; absent for a conda package and a wheel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
 }

@@ -32,7 +32,7 @@ pub fn normalised(entry: &str) -> Result<String, String> {
             None => Err(format!("the version is not valid; write e.g. {name}=1.2 or {name}>=1.2,<2")),
         },
         Some('[' | ';') => Err(format!("extras and markers are for wheels; write pip:{entry}")),
-        Some(':') => Err("the prefixes are local:, apt:, pip: and npm:; conda-forge has none".to_owned()),
+        Some(':') => Err("the prefixes are local:, apt:, pip:, npm: and image:; conda-forge has none".to_owned()),
         Some('+') => Err(format!("conda-forge has no names with a plus; for Debian's package, write apt:{entry}")),
         Some('@' | '0'..='9') => Err(format!("a version follows `=`, as in {name}=1.2")),
         Some(_) => Err("each package needs an entry of its own: --with A --with B".to_owned()),

@@ -1,5 +1,6 @@
 //! Reads and checks the payload of `command`.
 
+use rc_node_base::image_name::{ENTRYPOINT, IMAGE};
 use rc_node_base::parse_error::{json_cause, reworded, without_place};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -193,6 +194,9 @@ impl CheckedCommand {
         let argv = match (fields.string("command")?, fields.words("argv")?) {
             (Some(_), Some(_)) => {
                 return Err(TaskError::invalid("give `command` or `argv`, not both"));
+            }
+            (None, None) if fields.words("with")?.iter().flatten().any(|entry| entry.starts_with(IMAGE)) => {
+                vec![ENTRYPOINT.into()]
             }
             (None, None) => {
                 return Err(TaskError::invalid("payload field `argv` (or `command`) is missing"));

@@ -161,7 +161,7 @@ impl PreparedLaunch {
             return Err((LaunchStep::Landlock, io::Error::from_raw_os_error(libc::EOPNOTSUPP)));
         }
         let filter = if launch.namespaces {
-            SeccompProfile::InCell { fakes_owners: launch.is_installing }
+            SeccompProfile::InCell { fakes_owners: launch.owns_system() }
         } else {
             SeccompProfile::Command {
                 internet: launch.network,
@@ -214,7 +214,7 @@ impl PreparedLaunch {
             // Its file system contains nothing else.
             read.push("/".into());
             write = write.iter().map(|path| mounted_at(path)).collect();
-            write.push(if self.launch.is_installing { "/" } else { "/dev" }.into());
+            write.push(if self.launch.owns_system() { "/" } else { "/dev" }.into());
             write.extend(self.launch.directories().map(PathBuf::from));
             write.extend(self.launch.outer_mounts().chain(self.launch.alias_path()).map(PathBuf::from));
             write.extend(site.own_tmp.then(|| "/tmp".into()));
@@ -296,8 +296,9 @@ fn default_signals() -> io::Result<()> {
         let mut none: libc::sigset_t = std::mem::zeroed();
         libc::sigemptyset(&mut none);
         check(libc::sigprocmask(libc::SIG_SETMASK, &none, std::ptr::null_mut()))?;
-        libc::signal(libc::SIGPIPE, libc::SIG_DFL);
-        libc::signal(libc::SIGTERM, libc::SIG_DFL);
+        for signal in [libc::SIGPIPE, libc::SIGTERM, libc::SIGINT, libc::SIGQUIT] {
+            libc::signal(signal, libc::SIG_DFL);
+        }
     }
     Ok(())
 }

@@ -31,10 +31,14 @@ impl OpenSystem {
         Ok(Self(rustix::fs::open(path, flags, Mode::empty())?))
     }
 
+    pub(super) fn path(&self) -> PathBuf {
+        format!("/proc/self/fd/{}", self.0.as_raw_fd()).into()
+    }
+
     /// A path for one of its directories, if no link is on the way.
     fn directory(&self, below: &Path) -> Option<PathBuf> {
         let enter = |dir: PathBuf, name| Some(dir.join(name)).filter(|it| !it.is_symlink() && it.is_dir());
-        below.iter().try_fold(format!("/proc/self/fd/{}", self.0.as_raw_fd()).into(), enter)
+        below.iter().try_fold(self.path(), enter)
     }
 
     /// Mounts its directories in the new file system.

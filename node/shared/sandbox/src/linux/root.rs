@@ -14,8 +14,9 @@ use rustix::fs::{Mode, OFlags};
 use super::super::own_paths::PathGuard;
 use super::super::sys::check;
 use super::super::user::TaskUser;
-use super::super::{WORK, mounted_at};
+use super::super::{SystemRoot, WORK, mounted_at};
 use super::child::{LaunchFailure, LaunchSite, at};
+use super::overlay;
 use super::own_system::{self, OpenSystem};
 use super::remount::remount;
 use super::shm::SHM_DIR;
@@ -54,9 +55,18 @@ pub(super) fn map_user(user: TaskUser, is_installing: bool) -> io::Result<()> {
 pub(super) fn build(site: &LaunchSite, launch: &LaunchMessage) -> Result<BuiltRoot, LaunchFailure> {
     // If paths below /tmp are granted, /tmp must be a directory of its own, or they would be mounted in the work
     // directory.
-    let own_tmp = mount_points(launch).any(|seen| seen.starts_with("/tmp"))
+    let own_tmp = launch.overlay.is_none()
+        && mount_points(launch).any(|seen| seen.starts_with("/tmp"))
         && granted(launch).all(|(_, seen)| !Path::new("/tmp").starts_with(seen));
-    assemble(site, launch, own_tmp).map_err(at(LaunchStep::Root))?;
+    let assembled = match (open_sources(launch).map_err(at(LaunchStep::Root))?, &launch.overlay) {
+        ((granted, Some(image)), Some(name)) => {
+            overlay::mount_image(&image, &Path::new(SystemRoot::OVERLAYS).join(name))
+                .map_err(at(LaunchStep::Overlay))?;
+            furnish_image(site, launch, granted)
+        }
+        (sources, _) => assemble(site, launch, sources, own_tmp),
+    };
+    assembled.map_err(at(LaunchStep::Root))?;
     let (proc, flags) = (staged("/proc"), libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC);
     make_dir(&proc).map_err(at(LaunchStep::Proc))?;
     let hides_init = mount(c"proc", &proc, Some(c"proc"), flags, Some(c"hidepid=ptraceable")).is_ok();
@@ -93,21 +103,47 @@ pub(super) fn open_granted(launch: &LaunchMessage, path: &Path) -> io::Result<Ow
     Ok(file)
 }
 
-fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Result<()> {
-    mount(c"none", Path::new("/"), None, libc::MS_REC | libc::MS_PRIVATE, None)?;
-    // Opens the granted paths first, because mounting on the staging directory may hide them.
-    let open = |(path, seen): (&Path, PathBuf)| open_granted(launch, path).map(|file| (seen, file));
-    let mut granted: Vec<_> = granted(launch).map(open).collect::<Result<_, _>>()?;
-    let system = launch.system.as_ref().map(|path| OpenSystem::open(path_of(path))).transpose()?;
-    mount(c"tmpfs", Path::new(STAGING), Some(c"tmpfs"), libc::MS_NOSUID | libc::MS_NODEV, Some(c"mode=0755,size=4m"))?;
+/// The open paths of [`granted`], by the paths at which the program sees them.
+type OpenGrants = Vec<(PathBuf, OwnedFd)>;
 
+/// Opens all that is to be mounted, because mounting on the staging directory may hide it.
+fn open_sources(launch: &LaunchMessage) -> io::Result<(OpenGrants, Option<OpenSystem>)> {
+    mount(c"none", Path::new("/"), None, libc::MS_REC | libc::MS_PRIVATE, None)?;
+    let open = |(path, seen): (&Path, PathBuf)| open_granted(launch, path).map(|file| (seen, file));
+    let system = launch.system.as_ref().map(|path| OpenSystem::open(path_of(path))).transpose()?;
+    Ok((granted(launch).map(open).collect::<Result<_, _>>()?, system))
+}
+
+fn mount_work(launch: &LaunchMessage) -> io::Result<()> {
     let work = staged(launch.mount_point());
     make_dir(&work)?;
     bind(OsStr::new("."), &work, 0)?;
-    let [task, _, tmp] = launch.directories();
     if launch.is_nested {
-        std::os::unix::fs::symlink(task, staged(WORK))?;
+        std::os::unix::fs::symlink(&launch.directories()[0], staged(WORK))?;
     }
+    Ok(())
+}
+
+/// Completes the file system of an image.
+fn furnish_image(site: &LaunchSite, launch: &LaunchMessage, granted: OpenGrants) -> io::Result<()> {
+    overlay::make_room(granted.iter().map(|(seen, _)| seen))?;
+    mount_work(launch)?;
+    mount_memory(&staged(launch.mount_point()).join(SystemRoot::OVERLAYS))?;
+    let generated = staged("/dev/.etc");
+    write_settings(site, launch, &generated).and_then(|()| overlay::add_settings(&generated, launch.network))?;
+    make_devices()?;
+    mount_grants(launch, granted)
+}
+
+fn assemble(
+    site: &LaunchSite,
+    launch: &LaunchMessage,
+    (granted, system): (OpenGrants, Option<OpenSystem>),
+    own_tmp: bool,
+) -> io::Result<()> {
+    mount_memory(STAGING.as_ref())?;
+    mount_work(launch)?;
+    let [_, _, tmp] = launch.directories();
     if own_tmp {
         make_dir(&staged("/tmp"))?;
         let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOATIME;
@@ -142,17 +178,31 @@ fn assemble(site: &LaunchSite, launch: &LaunchMessage, own_tmp: bool) -> io::Res
     }
     make_devices()?;
 
-    // A guard comes after the grants around it, and before those inside it.
-    for (path, guard) in &launch.guards {
-        let path = path_of(path);
-        granted.extract_if(.., |(seen, _)| path.starts_with(seen)).try_for_each(mount_granted)?;
-        unless_closed(launch, mount_guard(&staged_path(path), *guard))?;
-    }
-    granted.into_iter().try_for_each(mount_granted)?;
+    mount_grants(launch, granted)?;
     for (path, target) in &launch.links {
         make_link(path_of(path), path_of(target), own_tmp)?;
     }
     launch.outer_mounts().chain(launch.alias_path()).try_for_each(|path| make_alias_point(path, own_tmp))
+}
+
+/// The node's own paths that the program could see. An image has them only in granted directories.
+fn guards(launch: &LaunchMessage) -> impl Iterator<Item = (&Path, PathGuard)> {
+    let all = launch.guards.iter().map(|(path, guard)| (path_of(path), *guard));
+    all.filter(|(path, _)| launch.overlay.is_none() || granted(launch).any(|(_, seen)| path.starts_with(seen)))
+}
+
+fn mount_grants(launch: &LaunchMessage, mut granted: OpenGrants) -> io::Result<()> {
+    // A guard comes after the grants around it, and before those inside it.
+    for (path, guard) in guards(launch) {
+        granted.extract_if(.., |(seen, _)| path.starts_with(seen)).try_for_each(mount_granted)?;
+        unless_closed(launch, mount_guard(&staged_path(path), guard))?;
+    }
+    granted.into_iter().try_for_each(mount_granted)
+}
+
+/// Covers a directory with a small one in memory.
+pub(super) fn mount_memory(dir: &Path) -> io::Result<()> {
+    mount(c"tmpfs", dir, Some(c"tmpfs"), libc::MS_NOSUID | libc::MS_NODEV, Some(c"mode=0755,size=4m"))
 }
 
 /// Writes the files of `/etc` that describe the cell into `dir`.
@@ -203,7 +253,7 @@ fn make_alias_point(path: &Path, own_tmp: bool) -> io::Result<()> {
 /// Covers a directory of the device, such as `/opt`, with one in memory that has all its entries but one.
 fn rebuild_without(dir: &Path, left_out: &OsStr) -> io::Result<()> {
     let covered = fs::File::open(dir)?;
-    mount(c"tmpfs", dir, Some(c"tmpfs"), libc::MS_NOSUID | libc::MS_NODEV, Some(c"mode=0755,size=4m"))?;
+    mount_memory(dir)?;
     let entries = fs::read_dir(format!("/proc/self/fd/{}", covered.as_raw_fd()))?;
     for entry in entries.flatten().filter(|entry| entry.file_name() != left_out) {
         let target = dir.join(entry.file_name());
@@ -286,6 +336,10 @@ fn enter(launch: &LaunchMessage) -> io::Result<()> {
     if launch.is_installing {
         own_system::installed_mounts().try_for_each(|path| set_attributes(&path, 0, ATTR_RDONLY, false))?;
     }
+    if launch.overlay.is_some() {
+        set_attributes(Path::new("/"), 0, ATTR_RDONLY, false)?;
+        overlay::make_mount_points(launch)?;
+    }
     if launch.writes_proc {
         set_attributes(Path::new("/proc"), 0, ATTR_RDONLY, false)?;
     }
@@ -294,8 +348,8 @@ fn enter(launch: &LaunchMessage) -> io::Result<()> {
             set_attributes(&path, 0, ATTR_RDONLY, true)?;
         }
     }
-    for (path, guard) in launch.guards.iter().filter(|(_, guard)| *guard != PathGuard::Pinned) {
-        unless_closed(launch, set_attributes(path_of(path), ATTR_RDONLY, 0, *guard == PathGuard::ReadOnly))?;
+    for (path, guard) in guards(launch).filter(|(_, guard)| *guard != PathGuard::Pinned) {
+        unless_closed(launch, set_attributes(path, ATTR_RDONLY, 0, guard == PathGuard::ReadOnly))?;
     }
     mount_in_work(launch)?;
     // SAFETY: a text and its length.
@@ -387,7 +441,7 @@ pub(super) fn staged(path: &str) -> PathBuf {
 }
 
 /// The path in the staging directory for a path that the program will see.
-fn staged_path(path: &Path) -> PathBuf {
+pub(super) fn staged_path(path: &Path) -> PathBuf {
     Path::new(STAGING).join(path.strip_prefix("/").unwrap_or(path))
 }
 
@@ -406,7 +460,7 @@ fn make_mount_point(target: &Path, dir: bool) -> io::Result<()> {
     fs::File::create(target).map(drop)
 }
 
-fn make_dir(path: &Path) -> io::Result<()> {
+pub(super) fn make_dir(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o755).create(path)
 }
 

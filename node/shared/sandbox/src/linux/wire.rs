@@ -67,6 +67,7 @@ pub(super) struct LaunchMessage {
     /// The fields of its [`SystemRoot`](crate::SystemRoot).
     pub(super) system: Option<OsBytes>,
     pub(super) is_installing: bool,
+    pub(super) overlay: Option<String>,
     /// Absolute, or relative to the work directory.
     pub(super) cwd: OsBytes,
     pub(super) stdin: bool,
@@ -98,7 +99,12 @@ impl LaunchMessage {
     pub(super) fn shares_cell(&self) -> bool {
         self.hosts.is_empty()
             && self.outer_mounts().next().is_none()
-            && !(self.sockets || self.writes_proc || self.is_installing || self.is_spared || self.joins)
+            && !(self.sockets || self.writes_proc || self.owns_system() || self.is_spared || self.joins)
+    }
+
+    /// Whether the program may change all files of its system, and seems to change their owners.
+    pub(super) const fn owns_system(&self) -> bool {
+        self.is_installing || self.overlay.is_some()
     }
 
     /// The absolute mount points among [`Self::mounts`].
@@ -257,10 +263,11 @@ pub(super) enum LaunchStep {
     Execute,
     Terminal,
     Network,
+    Overlay,
 }
 
 impl LaunchStep {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
         Self::Clone,
         Self::Identity,
         Self::ControlGroup,
@@ -274,6 +281,7 @@ impl LaunchStep {
         Self::Execute,
         Self::Terminal,
         Self::Network,
+        Self::Overlay,
     ];
 
     pub(super) fn of(number: u32) -> Option<Self> {
@@ -296,6 +304,7 @@ impl LaunchStep {
             Self::Execute => "run the program",
             Self::Terminal => "open a pseudo-terminal",
             Self::Network => "give it a network of its own",
+            Self::Overlay => "mount an overlay for the image on the file system of its work directory",
         }
     }
 }

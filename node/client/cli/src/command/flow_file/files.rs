@@ -71,6 +71,7 @@ pub(super) fn expand_software(node: &mut DocumentNode, file: &str, place: Option
             if entries.iter().any(|entry| OwnValue::of(entry).is_some()) {
                 let read = |value: OwnValue<'_>| match value {
                     OwnValue::File(name) => ListedSoftware::of_file(&directory_of(file).join(name)),
+                    OwnValue::ImageArchive(name) => ListedSoftware::of_image_archive(&directory_of(file).join(name)),
                     program => crate::software::listed(program),
                 };
                 let all = crate::software::with_files(&entries, place, read)?;

@@ -39,10 +39,16 @@ impl AllowedFolders {
 
     /// Reads a list of packages. The files that it includes have to be below the directories, too.
     pub(super) fn software_in(&self, value: OwnValue<'_>) -> Result<ListedSoftware, InvalidSoftware> {
-        let OwnValue::File(file) = value else {
-            return Err(InvalidSoftware(
-                "local: reads files outside of the allowed directories; name a package".to_owned(),
-            ));
+        let file = match value {
+            OwnValue::File(file) => file,
+            OwnValue::ImageArchive(file) => {
+                let found = self.find(file).map_err(|error| InvalidSoftware(error.in_one_line()))?;
+                return ListedSoftware::of_image_archive(&found.0);
+            }
+            OwnValue::Program(_) => {
+                let why = "local: reads files outside of the allowed directories; name a package";
+                return Err(InvalidSoftware(why.to_owned()));
+            }
         };
         ListedSoftware::of_allowed_file(Path::new(file), |path| {
             let found = self.find(&path.to_string_lossy()).map_err(|error| io::Error::other(error.in_one_line()))?;

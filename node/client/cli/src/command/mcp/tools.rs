@@ -145,7 +145,8 @@ fn running() -> [Tool; 3] {
                 },
                 "with": texts(
                     "Software to install for the command: conda-forge packages such as ffmpeg or python=3.13, apt:NAME, \
-                     npm:NAME, wheels such as pip:pillow>=10, or @requirements.txt for a local file. Where a \
+                     npm:NAME, wheels such as pip:pillow>=10, or @requirements.txt for a local file; or only \
+                     image:NAME:TAG, a container image. Where a \
                      message suggests --with local:X, name the package of X here"
                 ),
                 "secrets": texts("Secrets that the user has allowed: NAME for a variable, NAME:FILE for a file"),

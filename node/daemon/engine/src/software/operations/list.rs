@@ -66,6 +66,11 @@ fn platform(section: &LockSection) -> SoftwarePlatformView {
             view
         }));
     }
+    view.packages.extend(section.image.iter().map(|image| {
+        let mut view = SoftwarePackageView::default();
+        (view.name, view.version, view.source) = ("digest".to_owned(), image.digest.clone(), Some("image".to_owned()));
+        view
+    }));
     view
 }
 

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -22,6 +23,9 @@ use super::memory::SystemKills;
 use super::replica::ReplicaRun;
 use super::supervise::supervise;
 use super::{CommandHandler, TerminalSession, stdin_feed, terminal};
+
+/// The time for which a command waits for a replica that is starting.
+const START_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// A command that waits for a replica to run it.
 struct BesideRequest {
@@ -51,9 +55,17 @@ impl CommandHandler {
             return Err(refused("a guest's command cannot run beside a service"));
         }
 
-        let gone = || TaskError::task("the replica does not run on this device any more");
-        let of_service = task.strip_prefix(BESIDE_PREFIX).and_then(|service| self.replicas.task_of(service));
-        let host = locked(&self.beside.0).get(of_service.as_deref().unwrap_or(task)).cloned().ok_or_else(gone)?;
+        let gone = || TaskError::task("the replica does not run on this device now");
+        let began = Instant::now();
+        let host = loop {
+            let of_service = task.strip_prefix(BESIDE_PREFIX).and_then(|service| self.replicas.task_of(service));
+            let host = locked(&self.beside.0).get(of_service.as_deref().unwrap_or(task)).cloned();
+            match host.filter(|host| !host.is_closed()) {
+                Some(host) => break host,
+                None if began.elapsed() > START_TIME_MAX => return Err(gone()),
+                None => tokio::time::sleep(START_TIME_MAX / 50).await,
+            }
+        };
         let session = self.accept_terminal(&ctx, &payload).await?;
         let (done, result) = oneshot::channel();
         host.send(BesideRequest { ctx, payload, session, done }).await.map_err(|_| gone())?;
@@ -134,6 +146,7 @@ impl CommandHandler {
         payload.env.splice(..0, run.payload.env.iter().cloned());
         payload.cwd.clone_from(&run.payload.cwd);
         payload.folder.clone_from(&run.payload.folder);
+        payload.software.clone_from(&run.payload.software);
         payload.services.clone_from(&run.payload.services);
 
         let site = LaunchSite {

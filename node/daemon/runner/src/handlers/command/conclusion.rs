@@ -132,7 +132,10 @@ impl CommandHandler {
         let of_sandbox = |text| surroundings::sandbox_hint(self.shelter.tier(), has_network, text);
         let likely = || {
             let of_layout = layout_hints::hint(&inputs, payload.checkpoint.as_ref(), stderr);
-            of_layout.or_else(|| of_sandbox(stderr).or_else(|| of_sandbox(stdout)).map(str::to_owned))
+            let of_image =
+                payload.software.has_image().then(|| surroundings::image_hint(stderr)).flatten();
+            of_layout
+                .or_else(|| of_image.or_else(|| of_sandbox(stderr)).or_else(|| of_sandbox(stdout)).map(str::to_owned))
         };
         let hint = hint.map(str::to_owned).or_else(|| layout_hints::backslash_hint(&payload.argv, &inputs));
         let hint = hint.or_else(|| cause.is_none().then(likely)?);

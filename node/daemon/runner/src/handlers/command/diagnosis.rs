@@ -109,7 +109,8 @@ pub(super) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
         return failure(None, exited());
     };
     let missing = Some(MissingSoftware::Module(module.name().to_owned()));
-    Some(ExitDiagnosis { missing, ..failure(cause, module.message())? })
+    let message = if software.has_image() { module.message_with("the image lacks it") } else { module.message() };
+    Some(ExitDiagnosis { missing, ..failure(cause, message)? })
 }
 
 #[cfg(test)]

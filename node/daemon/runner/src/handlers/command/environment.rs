@@ -43,7 +43,7 @@ impl CommandHandler {
         }
     }
 
-    /// Whether a command sees Debian's system, and not the device's.
+    /// Whether a command sees a system of its own, and not the device's.
     pub(super) fn has_own_system(&self, ctx: &TaskContext) -> bool {
         let lock = ctx.env().iter().find(|(name, _)| name == SOFTWARE_VARIABLE);
         lock.and_then(|(_, lock)| self.environments.as_ref()?.acquire(lock)?.system()).is_some()
@@ -52,7 +52,9 @@ impl CommandHandler {
     /// Begins the advice about a missing program, if the command's software may be the cause.
     pub(super) fn software_remark(&self, ctx: &TaskContext, payload: &CheckedCommand) -> String {
         let Some(environments) = &self.environments else { return String::new() };
-        if self.has_own_system(ctx) {
+        if payload.software.has_image() {
+            return super::missing::NOT_IN_IMAGE.to_owned();
+        } else if self.has_own_system(ctx) {
             return "with Debian's packages, a command has none of the device's programs; ".to_owned();
         }
         let own = environments.stand_ins(&payload.software.entries()).join(", ");

@@ -97,6 +97,10 @@ pub(super) struct WorkDirSnapshot {
     pub(super) volume: Option<std::sync::Arc<super::volume::CommandVolume>>,
     /// The home directory in that volume, if it is not mounted.
     pub(super) kept_home: Option<PathBuf>,
+    #[cfg(unix)]
+    pub(super) image: Option<rc_node_software::InstalledImage>,
+    /// The directory of that image, if the command starts there.
+    pub(super) image_dir: Option<PathBuf>,
     /// The folder of `--here`, its copy, and its absolute path.
     pub(super) folder: Option<CommandFolder>,
     pub(super) lent_folder: Option<std::sync::Arc<LentFolder>>,
@@ -272,6 +276,9 @@ impl WorkDirSnapshot {
             cache_dirs: Vec::new(),
             volume: None,
             kept_home: None,
+            #[cfg(unix)]
+            image: None,
+            image_dir: None,
             folder: None,
             lent_folder: None,
             alias: None,

@@ -104,9 +104,8 @@ impl CommandHandler {
         let mut program = self.program(ctx, payload, &seen, grouped);
         // Before the payload's variables, which override all others.
         let at = program.env.len() - payload.env.len();
-        if let Some(cwd) =
-            inputs.alias.as_ref().filter(|_| program.cwd.is_relative()).and_then(|alias| alias.seen(&program.cwd))
-        {
+        let alias = inputs.alias.as_ref().filter(|_| program.cwd.is_relative());
+        if let Some(cwd) = inputs.image_dir.clone().or_else(|| alias?.seen(&program.cwd)) {
             program.env.insert(at, ("PWD".into(), cwd.clone().into()));
             program.cwd = cwd;
         }
@@ -138,6 +137,15 @@ impl CommandHandler {
         let sockets = matches!(access, ProgramAccess::Sockets) || !listeners.is_empty();
         let (is_replica, mounts) = (replica::key_of(ctx).is_some(), inputs.data_mounts.clone());
         let writes_proc = self.gpu(ctx).is_some_and(|gpu| gpu.maker == "nvidia");
+        let system = match environment.system() {
+            #[cfg(unix)]
+            Some(root) if inputs.image.is_some() => {
+                let owner = if joins.is_some() { permitted } else { ctx };
+                let root = super::image::with_changes(owner, inputs, root);
+                Some(root.map_err(|error| not_started(LaunchError::Hold(error.to_string()), ""))?)
+            }
+            other => other,
+        };
         let channels = ProgramChannels {
             terminal: terminal.map(TerminalSession::size),
             sockets,
@@ -153,7 +161,7 @@ impl CommandHandler {
             chosen,
             guards: Vec::new(),
             lock,
-            system: environment.system(),
+            system,
         };
         let mut process =
             self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;
@@ -167,6 +175,10 @@ impl CommandHandler {
             ctx.set_device_fault(None);
         }
         let mut process = process.map_err(|error| not_started(error, &self.software_remark(ctx, payload)))?;
+        #[cfg(unix)]
+        if let Some(image) = inputs.image.as_ref().filter(|_| is_replica) {
+            process.stop_signal = image.settings.stop_signal();
+        }
         let sockets = process.take_sockets();
         let routes = routes.serve(sockets.as_ref()).await?;
         ctx.set_device_fault(None);

@@ -25,7 +25,10 @@ pub(super) const SCRIPTS_MAX: usize = 16;
 const MISSING_HERE: &str = "the file is missing, or the program that its first line names; in a script that was saved on \
                             Windows, that line ends with a CR: convert it with `dos2unix`";
 
-/// The same on Windows.
+/// The remark about an image, to which no package can be added.
+pub(super) const NOT_IN_IMAGE: &str =
+    "the image lacks it; arguments for the image's entrypoint follow the word {entrypoint}";
+/// The advice on Windows.
 const ON_WINDOWS: &str = "the device runs Windows: put `cmd /c` before `dir`, `echo` and their like, write `.exe` after \
                           `sort` and `find`, or send the program with --in";
 /// The exit code of `cmd` for a program that is not there, and of the placeholder that Windows has in place of Python.
@@ -39,6 +42,7 @@ pub(super) fn hint(program: &str, remark: &str) -> String {
         _ if dir.ends_with("env/bin") => VIRTUAL_ENVIRONMENT_ADVICE.to_owned(),
         _ if program.starts_with('.') => MISSING_HERE.to_owned(),
         _ if !is_program_name(name) || !dir.is_empty() && !dir.starts_with('/') => "send it with --in".to_owned(),
+        _ if remark == NOT_IN_IMAGE => remark.to_owned(),
         "" => format!("{remark}if your shell has it, add --with local:{name}; if not, name its package with --with"),
         _ => format!("{remark}if your device has it, add --with local:{program}, and call it without its directory"),
     }

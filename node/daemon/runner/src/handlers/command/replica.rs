@@ -66,6 +66,11 @@ impl ReplicaRun<'_> {
         std::future::pending().await
     }
 
+    fn image_hint(&self) -> Option<&'static str> {
+        let stderr = self.payload.software.has_image().then(|| self.ctx.captured().1.text())?;
+        super::surroundings::image_hint(&stderr)
+    }
+
     fn report_stop(&self, end: &CommandEnd) {
         self.replica.note_stop(end.killed_after);
         if let Some(time) = end.killed_after.map(show_duration) {
@@ -146,6 +151,7 @@ impl CommandHandler {
                 // It could not be suspended.
                 (_, CommandEndCause::Stopped, _) => break,
                 (_, _, Some(signal)) => format!("was killed by signal {signal}"),
+                _ if let Some(hint) = run.image_hint() => format!("exited with code {} ({hint})", end.exit.code()),
                 _ => format!("exited with code {}", end.exit.code()),
             };
             run.replica.restarts(begun.elapsed(), &how);

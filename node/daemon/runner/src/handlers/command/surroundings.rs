@@ -119,6 +119,16 @@ fn ends_with_any(output: &str, words: &[&str]) -> bool {
     output.lines().rev().take(LAST_LINES).any(|line| words.iter().any(|word| line.contains(word)))
 }
 
+/// The advice for the program of an image that has failed with these errors.
+pub(super) fn image_hint(stderr: &str) -> Option<&'static str> {
+    const OF_USERS: [&str; 8] =
+        ["su: ", "sudo: ", "runuser: ", "superuser priv", "be root", "as root", "only root", "are you root"];
+    let said = stderr.to_ascii_lowercase();
+    OF_USERS.iter().any(|words| said.contains(words)).then_some(
+        "an image runs as one ordinary user, and this one needs root or several users; write the command of its program after --",
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

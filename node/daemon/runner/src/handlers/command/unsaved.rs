@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rc_node_handler::{OutputStream, TaskContext};
+use rc_node_sandbox::SystemRoot;
 use rc_node_sandbox::directory::{FileKind, OpenDirectory};
 use rc_node_serve::LocalReplica;
 use tokio::time::{Instant, sleep, timeout};
@@ -17,6 +18,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Searches take at most one part in this many of the time.
 const SEARCH_SHARE: u32 = 100;
+/// The directories of an image that its entrypoint fills at each start.
+const MADE_AT_START: [&str; 3] = ["/etc", "/run", "/var/run"];
 const DEPTH_MAX: usize = 32;
 /// Most bytes of the name that is published.
 const NAME_BYTES_MAX: usize = 200;
@@ -38,7 +41,7 @@ fn find(dir: &OpenDirectory, path: &Path, inputs: Option<&WorkDirSnapshot>) -> O
             is_same || inputs.is_data(&path, &status) || inputs.secret_files.contains(&path)
         });
         let found = match status.kind {
-            _ if is_given => None,
+            _ if is_given || MADE_AT_START.iter().any(|dir| path == Path::new(dir)) => None,
             FileKind::Regular => Some(path),
             FileKind::Directory if path.iter().count() < DEPTH_MAX => {
                 dir.directory(&name).ok().and_then(|dir| find(&dir, &path, inputs))
@@ -52,10 +55,13 @@ fn find(dir: &OpenDirectory, path: &Path, inputs: Option<&WorkDirSnapshot>) -> O
     None
 }
 
-/// A file that the program has made or changed in its work directory or its home. Blocks.
-fn written_file(inputs: &WorkDirSnapshot) -> Option<PathBuf> {
+/// A file that the program has made or changed in its work directory, its home or its image. Blocks.
+fn written_file(inputs: &WorkDirSnapshot, task: &str) -> Option<PathBuf> {
+    let changes = inputs.dirs.top.join(SystemRoot::OVERLAYS).join(task).join(SystemRoot::CHANGED_FILES);
     let in_work = find(&OpenDirectory::open(&inputs.dirs.work).ok()?, Path::new(""), Some(inputs));
-    in_work.or_else(|| find(&OpenDirectory::open(&inputs.dirs.home).ok()?, Path::new("~"), None))
+    in_work
+        .or_else(|| find(&OpenDirectory::open(&inputs.dirs.home).ok()?, Path::new("~"), None))
+        .or_else(|| find(&OpenDirectory::open(&changes).ok()?, Path::new("/"), None))
 }
 
 /// Searches until it finds such a file, and says so in the replica's note and output. Never returns.
@@ -65,8 +71,8 @@ pub(super) async fn watch(ctx: &TaskContext, inputs: &Arc<WorkDirSnapshot>, repl
     let file = loop {
         // Activity during the rest counts, too.
         let (activity, ()) = tokio::join!(timeout(pause, replica.until_active()), sleep(rest));
-        let (began, inputs) = (Instant::now(), Arc::clone(inputs));
-        if let Ok(Some(file)) = tokio::task::spawn_blocking(move || written_file(&inputs)).await {
+        let (began, inputs, task) = (Instant::now(), Arc::clone(inputs), ctx.task().to_owned());
+        if let Ok(Some(file)) = tokio::task::spawn_blocking(move || written_file(&inputs, &task)).await {
             break file;
         }
         rest = (began.elapsed() * SEARCH_SHARE).clamp(PAUSE_MIN, PAUSE_MAX);

@@ -98,7 +98,11 @@ impl CommandHandler {
         };
         let is_mounted = self.shelter.tier() == SandboxTier::Namespaces;
         let granted = self.granted_paths(ctx, payload)?;
-        let is_refused = |place: &&Path| place.has_root() && !(is_mounted && can_alias(place, &granted));
+        let is_refused = |place: &&Path| match &inputs.image {
+            _ if place.is_relative() => false,
+            Some(image) => !super::image::can_cover(image, place, &granted),
+            None => !(is_mounted && can_alias(place, &granted)),
+        };
         if let Some(place) = wanted.parts().map(|(_, place)| place).find(is_refused) {
             ctx.set_device_fault(None);
             return Err(TaskError::invalid(format!(
@@ -148,7 +152,8 @@ impl CommandHandler {
             let aliased = inputs.alias.as_ref().and_then(|alias| alias.seen(place));
             let plain =
                 place.strip_prefix("..").map_or_else(|_| work_seen.join(place), |it| work_seen.with_file_name(it));
-            seen.extend(aliased.into_iter().chain([plain]).map(|path| (inner.clone(), path)));
+            let real = |path: PathBuf| inputs.image.as_ref().map(|image| image.real_path(&path)).unwrap_or(path);
+            seen.extend(aliased.into_iter().chain([plain]).map(real).map(|path| (inner.clone(), path)));
         }
         let linked = if is_mounted || keeps_folder { Vec::new() } else { parts };
         let work = inputs.dirs.work.clone();

@@ -69,6 +69,9 @@ impl VolumeSite {
         }
         for part in &parts {
             make_part(&self.dir, &part.inner, owner)?;
+            if let Some(image) = &inputs.image {
+                super::image::fill_part(image, &self.dir, &part.inner, &part.place)?;
+            }
             self.place(inputs, part)?;
         }
 

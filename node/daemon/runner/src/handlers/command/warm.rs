@@ -92,7 +92,12 @@ impl CommandHandler {
         environment: &EnvironmentGuard,
     ) -> Option<WarmTask<'_>> {
         let settings = self.warm.as_ref()?;
-        let idle_time = settings.own_program.as_ref().map(|(time, _)| *time).or(payload.warm);
+        let idle_time = settings
+            .own_program
+            .as_ref()
+            .map(|(time, _)| *time)
+            .or(payload.warm)
+            .filter(|_| !payload.software.has_image());
         let scope = &ctx.settings().scope;
         let affinity = scope.warm.as_ref().map(|(affinity, _)| *affinity);
         let task = idle_time.zip(affinity).map(|(idle_time, affinity)| {
