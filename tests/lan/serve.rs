@@ -134,6 +134,18 @@ fn a_program_in_the_devices_network_keeps_its_port_and_its_name() {
     }
     phone.run(&format!("python3 android.py {address} || python3 android.py {address}"));
 
+    // `web` has port 8000 of the device, and only root could have port 80.
+    for (name, port, flag, address) in [("db", 8000, "", "0.0.0.0"), ("low", 80, "--allow-network", "::")] {
+        let line = format!("echo {name} >word; exec python3 -m http.server {port} -b {address}");
+        nas.run(&format!("rc-node serve add {name} --port {port} {flag} -- sh -c '{line}'"));
+        assert_eq!(
+            nas.run(&format!("rc-node exec --connect {name} --allow-network -- curl -fsS {name}:{port}/word")),
+            name
+        );
+        assert_eq!(nas.run(&format!("rc-node serve exec {name} -- curl -fsS localhost:{port}/word")), name);
+        nas.run(&format!("rc-node serve rm {name} >&2"));
+    }
+
     let other = nas.say("rc-node serve add other --port 8000 --allow-network --start-timeout 2s -- sleep 99");
     assert!(other.err.contains("not ready"), "the port of another program does not count: {other:?}");
 }

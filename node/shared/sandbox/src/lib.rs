@@ -317,6 +317,8 @@ pub struct ProgramChannels {
     pub listeners: Vec<std::net::SocketAddrV4>,
     /// Further host names. Needs [`SandboxTier::Namespaces`].
     pub hosts: Vec<(String, std::net::Ipv4Addr)>,
+    /// Needs [`SandboxTier::Namespaces`], and that they [are possible](PortDetours::are_possible).
+    pub detours: PortDetours,
     /// It runs in the namespaces of another program, and has that one's files and network.
     pub joins: Option<SandboxEntrance>,
     /// Its other processes outlive the first one, until `SandboxedProcess::stop` ends them. Not on Windows.
@@ -341,6 +343,26 @@ pub struct ProgramChannels {
     pub lock: Option<std::sync::Arc<std::fs::File>>,
     /// The system that it sees in place of the device's. Needs [`SandboxTier::Namespaces`].
     pub system: Option<SystemRoot>,
+}
+
+/// The addresses that stand for free ports, for a program in the device's network.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PortDetours {
+    /// Each TCP connection to one of these addresses goes to its port on 127.0.0.1.
+    pub services: Vec<(std::net::Ipv4Addr, u16)>,
+    /// A port that it seems to listen on, and the real one.
+    pub own: Option<(u16, u16)>,
+}
+
+impl PortDetours {
+    /// Whether this system can make them.
+    pub fn are_possible() -> bool {
+        #[cfg(unix)]
+        return platform::has_detours();
+        #[cfg(windows)]
+        false
+    }
 }
 
 /// The way into the namespaces of a running program that [is spared](ProgramChannels::is_spared).

@@ -9,6 +9,7 @@ mod broker;
 mod cell;
 mod child;
 mod client;
+mod detours;
 mod joined;
 mod landlock;
 mod loopback;
@@ -29,6 +30,7 @@ mod worker;
 
 pub(super) use self::landlock::guards_signals;
 pub(super) use client::{SpawnedProgram, SpawnerClient};
+pub(crate) use detours::has_detours;
 pub(super) use refusals::survive;
 pub(crate) use remount::other_mounts;
 pub(super) use server::serve;

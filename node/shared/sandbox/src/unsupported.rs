@@ -87,3 +87,7 @@ pub fn restrict_worker(grants: &WorkerGrants) -> io::Result<WorkerRestrictions> 
 pub(crate) fn other_mounts() -> impl Fn(&std::path::Path) -> Vec<std::path::PathBuf> {
     |_| Vec::new()
 }
+
+pub(crate) const fn has_detours() -> bool {
+    false
+}

@@ -17,7 +17,7 @@
 //!
 //! The broker also lets a program schedule its own threads, which a filter cannot tell from others. ZeroMQ aborts otherwise.
 
-mod listener;
+pub(super) mod listener;
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
@@ -135,6 +135,7 @@ impl CallBroker {
         let done = match call {
             HeldCall::Open(path, flags) => return Some(self.open(thread, path, *flags)?.map(Some)),
             HeldCall::Schedule(id) if *id == 0 || self.family.has(format!("/proc/{id}").as_ref()) => return None,
+            HeldCall::Socket { .. } => return None,
             HeldCall::Schedule(_) => Err(Errno::PERM),
             HeldCall::Link(from, to) => linkat(tmp?, self.shm_name(from)?, tmp?, self.shm_name(to)?, AtFlags::empty()),
             HeldCall::Unlink(path) => unlinkat(tmp?, self.shm_name(path)?, AtFlags::empty()),
@@ -233,7 +234,7 @@ fn file_with(text: &str) -> Result<OwnedFd, Errno> {
     rustix::io::pwrite(&file, text.as_bytes(), 0).map(|_| file)
 }
 
-fn process_of(thread: u32) -> Option<u32> {
+pub(super) fn process_of(thread: u32) -> Option<u32> {
     let status = std::fs::read(format!("/proc/{thread}/status")).ok()?;
     String::from_utf8_lossy(&status).lines().find_map(|line| line.strip_prefix("Tgid:")?.trim().parse().ok())
 }

@@ -21,7 +21,7 @@ use super::super::{WORK, WindowSize, mounted_at, pty};
 use super::landlock::{LandlockSupport, confine, forbids_moves};
 use super::privilege::{die_with_parent, no_new_privileges};
 use super::root::{open_granted, path_of};
-use super::seccomp::{SeccompProfile, install, install_listener};
+use super::seccomp::{SeccompProfile, hold_socket_calls, install, install_listener};
 use super::view::{self, SystemView};
 use super::wire::{LaunchLimits, LaunchMessage, LaunchStep, OsBytes, send};
 
@@ -63,7 +63,7 @@ pub(super) struct PreparedLaunch {
     stdin: Option<OwnedFd>,
     /// The node asks the cell for sockets here.
     pub(super) sockets: Option<OwnedFd>,
-    /// Leads to the broker of a program without namespaces.
+    /// Leads to the broker of a program without namespaces, or to the node that makes its detours.
     pub(super) broker: Option<UnixStream>,
     groups: Vec<OwnedFd>,
     /// Paths to try for the program, in this order.
@@ -79,7 +79,8 @@ impl PreparedLaunch {
         let mut next = || files.next().ok_or_else(|| io::Error::other("a file is missing"));
         let (exec_pipe, stdout, stderr, work) = (next()?, next()?, next()?, Some(next()?));
         let stdin = (launch.stdin || launch.terminal.is_some()).then(&mut next).transpose()?;
-        let sockets = launch.sockets.then(next).transpose()?;
+        let sockets = launch.sockets.then(&mut next).transpose()?;
+        let broker = launch.has_detours.then(next).transpose()?.map(UnixStream::from);
         let (argv, env) = (StringList::new(&launch.argv)?, StringList::new(&launch.env)?);
         let program = launch.argv.first().ok_or_else(|| io::Error::other("no program"))?;
         let candidates = candidates(program, &launch.env)?;
@@ -91,7 +92,7 @@ impl PreparedLaunch {
             work,
             stdin,
             sockets,
-            broker: None,
+            broker,
             groups: files.collect(),
             candidates,
             argv,
@@ -161,6 +162,10 @@ impl PreparedLaunch {
             return Err((LaunchStep::Landlock, io::Error::from_raw_os_error(libc::EOPNOTSUPP)));
         }
         let filter = if launch.namespaces {
+            if let Some(node) = &self.broker {
+                let sent = hold_socket_calls().and_then(|it| send(&mut node.try_clone()?, &(), &[it.as_fd()]));
+                sent.map_err(at(LaunchStep::Filter))?;
+            }
             SeccompProfile::InCell { fakes_owners: launch.owns_system() }
         } else {
             SeccompProfile::Command {

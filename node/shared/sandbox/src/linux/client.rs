@@ -123,6 +123,7 @@ impl SpawnerClient {
             guards,
             system,
             joins,
+            detours,
             ..
         }: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
@@ -148,6 +149,7 @@ impl SpawnerClient {
             overlay: system.as_ref().and_then(|system| system.overlay.clone()),
             is_installing: system.is_some_and(|system| system.is_installing),
             joins: joins.is_some(),
+            has_detours: detours != crate::PortDetours::default(),
             chosen: chosen.iter().map(bytes).collect(),
             guards: guards.iter().map(|(path, guard)| (bytes(path), *guard)).collect(),
             ..launch_message(id, program, hold, tier, processes_max, umask)
@@ -160,6 +162,8 @@ impl SpawnerClient {
             theirs.extend(their_socket.map(OwnedFd::from));
             let (source, their_source) = sockets.then(UnixStream::pair).transpose().map_err(failed)?.unzip();
             theirs.extend(their_source.map(OwnedFd::from));
+            let (calls, their_calls) = launch.has_detours.then(UnixStream::pair).transpose().map_err(failed)?.unzip();
+            theirs.extend(their_calls.map(OwnedFd::from));
             let mut files: Vec<_> = theirs.iter().chain(&hold.groups).map(AsFd::as_fd).collect();
             files.insert(3, work.as_fd());
             let idle = self.cells.take(&launch);
@@ -198,7 +202,10 @@ impl SpawnerClient {
             }
             let pid =
                 spawned.pid().await.map_err(|error| if launch.joins { failed(error) } else { LaunchError::Gone })?;
-            let master = master_socket.map(receive_master).transpose().map_err(failed)?;
+            if let Some(calls) = calls {
+                receive_file(calls).and_then(|listener| super::detours::serve(listener, detours)).map_err(failed)?;
+            }
+            let master = master_socket.map(receive_file).transpose().map_err(failed)?;
             let mut process =
                 SandboxedProcess::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed)?;
             process.sockets = source.map(SocketSource::new).transpose().map_err(failed)?;
@@ -228,10 +235,10 @@ impl SpawnerClient {
 }
 
 /// Takes the master of a pseudo-terminal, which the program has sent before it started.
-fn receive_master(mut socket: UnixStream) -> io::Result<OwnedFd> {
+fn receive_file(mut socket: UnixStream) -> io::Result<OwnedFd> {
     socket.set_nonblocking(true)?;
-    let master = receive::<()>(&mut socket)?.and_then(|((), mut files)| files.pop());
-    master.ok_or_else(|| io::Error::other("the program has no terminal"))
+    let file = receive::<()>(&mut socket)?.and_then(|((), mut files)| files.pop());
+    file.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
 }
 
 /// Waits until the program has started. `Some` says which step failed, and why.
@@ -277,6 +284,7 @@ fn launch_message(
         listeners: Vec::new(),
         hosts: Vec::new(),
         joins: false,
+        has_detours: false,
         is_spared: false,
         writes_proc: false,
         is_nested: false,

@@ -136,6 +136,22 @@ pub(super) fn install_listener(launch: &LaunchMessage) -> io::Result<OwnedFd> {
     load_filter(out.0, flags).map(|listener| unsafe { OwnedFd::from_raw_fd(listener as libc::c_int) })
 }
 
+/// Holds the calls of `connect` and `bind` for the returned listener.
+pub(super) fn hold_socket_calls() -> io::Result<OwnedFd> {
+    let mut out = BpfProgram::default();
+    out.load(NUMBER);
+    for call in [libc::SYS_connect, libc::SYS_bind] {
+        out.if_equal(call as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF));
+    }
+    out.answer(libc::SECCOMP_RET_ALLOW);
+
+    let load = |more| load_filter(out.0.clone(), libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | more);
+    // That flag needs Linux 5.19.
+    let listener = load(libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV).or_else(|_| load(0))?;
+    // SAFETY: the result is a new file, which nothing else owns.
+    Ok(unsafe { OwnedFd::from_raw_fd(listener as libc::c_int) })
+}
+
 fn load_filter(mut program: Vec<sock_filter>, flags: libc::c_ulong) -> io::Result<c_long> {
     let length = u16::try_from(program.len()).map_err(|_| io::Error::other("the filter is too long"))?;
     let handed = libc::sock_fprog { len: length, filter: program.as_mut_ptr() };

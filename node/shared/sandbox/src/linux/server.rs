@@ -215,7 +215,7 @@ impl SpawnerServer {
             self.site.view = SystemView::find(self.network);
         }
         let (broker, to_broker) = (!namespaces).then(UnixStream::pair).and_then(Result::ok).unzip();
-        start.broker = to_broker;
+        start.broker = to_broker.or(start.broker);
 
         match clone_process(&start) {
             Ok(0) if namespaces => {

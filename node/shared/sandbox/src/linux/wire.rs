@@ -78,6 +78,8 @@ pub(super) struct LaunchMessage {
     /// The cell sends a listening socket for each of these on that file, unasked.
     pub(super) listeners: Vec<std::net::SocketAddrV4>,
     pub(super) hosts: Vec<(String, std::net::Ipv4Addr)>,
+    /// The program sends the listener for its [detours](super::detours) on the next attached file.
+    pub(super) has_detours: bool,
     /// It is sent to the cell of a spared program, with a socket for reports.
     pub(super) joins: bool,
     /// Its end is reported without killing the other processes; the node ends them.

@@ -132,8 +132,7 @@ impl CommandHandler {
         let of_sandbox = |text| surroundings::sandbox_hint(self.shelter.tier(), has_network, text);
         let likely = || {
             let of_layout = layout_hints::hint(&inputs, payload.checkpoint.as_ref(), stderr);
-            let of_image =
-                payload.software.has_image().then(|| surroundings::image_hint(stderr)).flatten();
+            let of_image = payload.software.has_image().then(|| surroundings::image_hint(stderr)).flatten();
             of_layout
                 .or_else(|| of_image.or_else(|| of_sandbox(stderr)).or_else(|| of_sandbox(stdout)).map(str::to_owned))
         };

@@ -1,5 +1,5 @@
 //! Lets a command reach the services that it names. In a network of its own, each has a host name and its own port there.
-//! In the device's network, each gets a free port, and at sandbox level 2 also its name with its own port.
+//! In the device's network, each gets a free port, and at sandbox level 2 its name leads there.
 
 use std::ffi::OsString;
 use std::io;
@@ -7,12 +7,11 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rc_node_base::text::strip_os_error_code;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::connect::ConnectedService;
-use rc_node_sandbox::{ProgramSpec, SocketSource};
-use rc_node_serve::{ReplicaHub, ServiceConnector, ServiceListener, listen};
+use rc_node_sandbox::{PortDetours, ProgramSpec, SocketSource};
+use rc_node_serve::{ReplicaHub, ServiceConnector, listen};
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -25,8 +24,8 @@ struct ServiceRoute {
     address: SocketAddrV4,
     /// `None` if the sandbox makes it.
     listener: Option<TcpListener>,
-    /// The address of its name in the device's network.
-    named: Option<(Ipv4Addr, ServiceListener)>,
+    /// The address of its name.
+    host: Ipv4Addr,
 }
 
 /// The routes of a command that is about to start.
@@ -80,39 +79,18 @@ impl ServiceRoutes {
                 let listener = listen((Ipv4Addr::LOCALHOST, 0).into()).map_err(failed)?;
                 (SocketAddrV4::new(Ipv4Addr::LOCALHOST, listener.local_addr().map_err(failed)?.port()), Some(listener))
             };
-            routes.push(ServiceRoute { service: name.clone(), address, listener, named: None });
+            routes.push(ServiceRoute { service: name.clone(), address, listener, host: ip });
         }
         Ok(Self { routes, connector: Some(connector) })
     }
 
-    /// Gives the services their names in the device's network. A command has addresses of its own there, so that its end
-    /// closes no connection of another one. `own_port` is left to the program.
-    pub(super) async fn add_names(
-        &mut self,
-        ctx: &TaskContext,
-        hub: &ReplicaHub,
-        services: &[ConnectedService],
-        own_port: Option<u16>,
-    ) {
-        let Some(connector) = &self.connector else { return };
-        for (route, service) in self.routes.iter_mut().rev().zip(services.iter().rev()) {
-            let port = if service.port.is_some() { service.port } else { connector.port(&service.name).await };
-            let Some(port) = port.filter(|port| Some(*port) != own_port) else { continue };
-            // No other route on this device has the same free port.
-            let [high, low] = route.address.port().to_be_bytes();
-            let address = Ipv4Addr::new(127, 1, high, low);
-
-            match ServiceListener::shared(hub.claims(), &service.name, (address, port).into()) {
-                Ok(listener) => route.named = Some((address, listener)),
-                Err(error) => {
-                    let (name, cause) = (&service.name, strip_os_error_code(&error));
-                    let notice = format!(
-                        "rc-node: the name {name} is not available, because of port {port} on this device: {cause}; write {{{name}}}, or --connect {name}:PORT\n"
-                    );
-                    ctx.output(OutputStream::Stderr, notice.as_bytes());
-                }
-            }
-        }
+    /// The detours that give the services their names in the device's network. A port below 1024 needs one, too.
+    pub(super) fn detours(&self, own_port: Option<(u16, u16)>) -> PortDetours {
+        let mut detours = PortDetours::default();
+        let others = self.routes.iter().filter(|route| route.host != Ipv4Addr::LOCALHOST);
+        detours.services.extend(others.map(|route| (route.host, route.address.port())));
+        detours.own = own_port.filter(|(declared, _)| *declared < 1024);
+        detours
     }
 
     /// The port of the first route.
@@ -123,10 +101,7 @@ impl ServiceRoutes {
     /// The host names that the sandbox has to provide. The `own` service is on the loopback unless it has a route.
     pub(super) fn hosts(&self, own: Option<&ConnectedService>) -> Vec<(String, Ipv4Addr)> {
         let own = own.filter(|own| self.routes.iter().all(|route| route.service != own.name));
-        let hosts = self.routes.iter().filter_map(|route| {
-            let address = if route.listener.is_none() { *route.address.ip() } else { route.named.as_ref()?.0 };
-            Some((route.service.clone(), address))
-        });
+        let hosts = self.routes.iter().map(|route| (route.service.clone(), route.host));
         hosts.chain(own.map(|own| (own.name.clone(), Ipv4Addr::LOCALHOST))).collect()
     }
 
@@ -149,16 +124,14 @@ impl ServiceRoutes {
         let Some(connector) = self.connector else { return Ok(None) };
         let ended = CancellationToken::new();
         let guard = ended.clone().drop_guard();
-        for ServiceRoute { service, listener, named, .. } in self.routes {
+        for ServiceRoute { service, listener, .. } in self.routes {
             let listener = match (listener, sockets) {
                 (Some(listener), _) => listener,
                 (None, Some(sockets)) => sockets.listener().await.map_err(failed)?,
                 (None, None) => return Err(failed(io::Error::from(io::ErrorKind::Unsupported))),
             };
-            for listener in named.map(|(_, named)| named).into_iter().chain([listener.into()]) {
-                let (connector, service, ended) = (Arc::clone(&connector), service.clone(), ended.clone());
-                tokio::spawn(async move { connector.forward(listener, &service, ended).await });
-            }
+            let (connector, ended) = (Arc::clone(&connector), ended.clone());
+            tokio::spawn(async move { connector.forward(listener.into(), &service, ended).await });
         }
         Ok(Some(guard))
     }

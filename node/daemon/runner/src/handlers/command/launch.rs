@@ -8,7 +8,8 @@ use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::connect::ConnectedService;
 use rc_node_sandbox::{
-    LaunchError, ProgramChannels, ProgramSpec, SandboxEntrance, SandboxTier, SandboxedProcess, SocketSource, TaskCgroup,
+    LaunchError, PortDetours, ProgramChannels, ProgramSpec, SandboxEntrance, SandboxTier, SandboxedProcess,
+    SocketSource, TaskCgroup,
 };
 use tokio_util::sync::DropGuard;
 
@@ -26,6 +27,8 @@ pub(super) enum ProgramAccess<'a> {
     Terminal(&'a TerminalSession),
     /// Its pipes, and sockets in its own network.
     Sockets,
+    /// Its pipes, and this free port of the device.
+    DevicePort(u16),
 }
 
 /// The files and the software with which a program starts.
@@ -86,9 +89,6 @@ impl CommandHandler {
         let mut routes =
             ServiceRoutes::open(ctx, &self.replicas, (&payload.services, own_route), has_own_network).await?;
 
-        if hold.network && self.shelter.tier() == SandboxTier::Namespaces && joins.is_none() {
-            routes.add_names(ctx, &self.replicas, &payload.services, own_service.and_then(|own| own.port)).await;
-        }
         chosen.retain(|path| self.grants.paths.iter().any(|own| path != own && path.starts_with(own)));
         hold.read.extend(data.granted().chain(environment.granted()));
         hold.write.extend(payload.agent.as_ref().map(|_| self.work_root.join(AGENTS_DIR)));
@@ -132,7 +132,13 @@ impl CommandHandler {
             // The replica serves the same addresses.
             routes = ServiceRoutes::default();
         }
-        let hosts = routes.hosts(own_service.filter(|_| has_own_network));
+        let real_port =
+            if let ProgramAccess::DevicePort(port) = access { Some(port) } else { own_route.and(routes.first_port()) };
+        let detours = Some(routes.detours(own_service.and_then(|own| own.port).zip(real_port))).filter(|wanted| {
+            let is_needed = hold.network && *wanted != PortDetours::default();
+            is_needed && self.shelter.tier() == SandboxTier::Namespaces && PortDetours::are_possible()
+        });
+        let hosts = if has_own_network || detours.is_some() { routes.hosts(own_service) } else { Vec::new() };
         let listeners = routes.listeners();
         let sockets = matches!(access, ProgramAccess::Sockets) || !listeners.is_empty();
         let (is_replica, mounts) = (replica::key_of(ctx).is_some(), inputs.data_mounts.clone());
@@ -151,6 +157,7 @@ impl CommandHandler {
             sockets,
             listeners,
             hosts,
+            detours: detours.unwrap_or_default(),
             joins: joins.cloned(),
             is_spared: is_replica,
             writes_proc,

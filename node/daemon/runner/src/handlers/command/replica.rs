@@ -175,7 +175,10 @@ impl CommandHandler {
         let port = declared.map(|port| if has_own_network { Ok(port) } else { ProgramPort::free_number() }).transpose();
         let port =
             port.map_err(|error| TaskError::new(ErrorClass::ResourceExhausted, format!("no free port: {error}")))?;
-        let access = if has_own_network && port.is_some() { ProgramAccess::Sockets } else { ProgramAccess::Pipes };
+        let access = match port {
+            Some(_) if has_own_network => ProgramAccess::Sockets,
+            port => port.map_or(ProgramAccess::Pipes, ProgramAccess::DevicePort),
+        };
         let adjust = |program: &mut ProgramSpec| port.into_iter().for_each(|port| name_port(program, port));
         let stdin = stdin_feed(ctx, payload.stdin.clone()).await?;
         let of_device = declared.filter(|_| !has_own_network && cfg!(target_os = "linux"));

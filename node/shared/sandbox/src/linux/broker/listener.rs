@@ -2,6 +2,7 @@
 
 use std::ffi::CStr;
 use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 
 use rustix::fs::OFlags;
@@ -16,29 +17,35 @@ const PATH_BYTES_MAX: usize = 272;
 const SYNC_WAKE_UP: libc::c_ulong = 1;
 
 /// A call with copies of its paths.
-pub(super) enum HeldCall {
+pub(in crate::linux) enum HeldCall {
     Open(String, OFlags),
     Link(String, String),
     Unlink(String),
     /// Changes the scheduling of the thread with this id; 0 is the caller.
     Schedule(u32),
+    /// `bind` or `connect`, for the open file with this number.
+    Socket {
+        number: RawFd,
+        address: SocketAddr,
+        binds: bool,
+    },
 }
 
 /// The result of a call, with the file that it has opened.
-pub(super) type CallReply = Result<Option<OwnedFd>, Errno>;
+pub(in crate::linux) type CallReply = Result<Option<OwnedFd>, Errno>;
 
 /// The receiving end of a filter.
-pub(super) struct CallListener(OwnedFd);
+pub(in crate::linux) struct CallListener(OwnedFd);
 
 impl CallListener {
-    pub(super) fn new(listener: OwnedFd) -> Self {
+    pub(in crate::linux) fn new(listener: OwnedFd) -> Self {
         // SAFETY: plain integers. It only saves time, and fails before Linux 6.6.
         unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS, SYNC_WAKE_UP) };
         Self(listener)
     }
 
     /// Answers the call that waits. `decide` gets the calling thread, and returns `None` to let the call go on.
-    pub(super) fn answer_next(&self, decide: impl FnOnce(u32, HeldCall) -> Option<CallReply>) {
+    pub(in crate::linux) fn answer_next(&self, decide: impl FnOnce(u32, HeldCall) -> Option<CallReply>) {
         // SAFETY: plain data, which the kernel wants zeroed and fills in.
         let held = unsafe {
             let mut held: libc::seccomp_notif = std::mem::zeroed();
@@ -95,6 +102,9 @@ fn read_call(held: &libc::seccomp_notif) -> Option<HeldCall> {
     let number = libc::c_long::from(held.data.nr);
     if SCHEDULING.contains(&number) {
         return Some(HeldCall::Schedule(value(0) as u32));
+    } else if [libc::SYS_bind, libc::SYS_connect].contains(&number) {
+        let address = read_address(held.pid, value(1))?;
+        return Some(HeldCall::Socket { number: value(0) as RawFd, address, binds: number == libc::SYS_bind });
     }
 
     let (_, arguments) = BROKERED.iter().find(|(call, _)| *call == number)?;
@@ -117,12 +127,27 @@ fn with_directory(thread: u32, dir: RawFd, path: String) -> Option<String> {
 }
 
 fn read_path(thread: u32, address: u64) -> Option<String> {
-    let mut bytes = [0_u8; PATH_BYTES_MAX];
+    let mut bytes = [0; PATH_BYTES_MAX];
+    CStr::from_bytes_until_nul(read_memory(thread, address, &mut bytes)?).ok()?.to_str().ok().map(str::to_owned)
+}
+
+/// Reads a `sockaddr_in` or a `sockaddr_in6`.
+fn read_address(thread: u32, address: u64) -> Option<SocketAddr> {
+    let mut bytes = [0; 24];
+    let (family, rest) = read_memory(thread, address, &mut bytes)?.split_first_chunk()?;
+    let (port, rest) = rest.split_first_chunk()?;
+    let ip = match u16::from_ne_bytes(*family).into() {
+        libc::AF_INET => IpAddr::from(*rest.first_chunk::<4>()?),
+        libc::AF_INET6 => IpAddr::from(*rest.get(4..)?.first_chunk::<16>()?),
+        _ => return None,
+    };
+    Some((ip, u16::from_be_bytes(*port)).into())
+}
+
+fn read_memory(thread: u32, address: u64, bytes: &mut [u8]) -> Option<&[u8]> {
     let local = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
     let remote = libc::iovec { iov_base: std::ptr::without_provenance_mut(address as usize), iov_len: bytes.len() };
     // SAFETY: writes only to `bytes`. The kernel checks the other address, and stops at the end of its mapping.
     let count = unsafe { libc::process_vm_readv(thread.cast_signed(), &local, 1, &remote, 1, 0) };
-
-    let path = CStr::from_bytes_until_nul(&bytes[..usize::try_from(count).ok()?]).ok()?;
-    path.to_str().ok().map(str::to_owned)
+    bytes.get(..usize::try_from(count).ok()?)
 }
