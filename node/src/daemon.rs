@@ -51,6 +51,10 @@ impl NodeLauncher for DaemonLauncher {
         rc_node_engine::node::check_allowed(&settings.node).map_err(|error| error.to_string())
     }
 
+    fn copy_log_to(&self, file: &Path) {
+        rc_node_engine::telemetry::copy_log_to(file);
+    }
+
     fn start_logging(&self, format: LogFormat) {
         rc_node_engine::telemetry::init(format);
     }

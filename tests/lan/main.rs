@@ -30,6 +30,7 @@ mod manual;
 mod movement;
 mod net;
 mod newcomer;
+mod node_control;
 mod old_version;
 mod outage;
 mod own_files;

@@ -15,7 +15,7 @@ pub(super) mod stored;
 mod task;
 mod verbs;
 
-pub(super) use autostart::{AutostartArgs, AutostartVerb, InstallArgs, UnitScope};
+pub(super) use autostart::{AutostartArgs, AutostartVerb, InstallArgs, RunArgs, UnitScope};
 pub(super) use batch::{BatchArgs, BatchSubmitArgs, BatchVerb, ResultsFormat, SubmissionFlags, TaskSelection};
 pub(super) use blob::{BlobArgs, BlobVerb, RmArgs};
 pub(super) use cluster::{

@@ -37,6 +37,7 @@ mod join;
 mod joining;
 mod kept_folder;
 mod kept_work_dir;
+mod last_run;
 mod leave;
 mod logs;
 mod manpages;
@@ -48,6 +49,7 @@ mod members;
 mod metrics;
 mod name;
 mod name_lists;
+mod node_control;
 mod notify;
 mod open;
 mod orders;
@@ -89,6 +91,7 @@ mod undo;
 mod upload;
 mod volume;
 mod wait;
+mod with_sudo;
 mod workdir;
 
 #[cfg(feature = "mcp")]
@@ -96,8 +99,8 @@ use super::args::McpArgs;
 use super::args::{
     AttachArgs, AutostartArgs, BatchArgs, BlobArgs, CancelArgs, DemoArgs, DoctorArgs, EventsArgs, ExecArgs, FlowArgs,
     GlobalFlags, IdArgs, InviteArgs, JoinArgs, LeaveArgs, LogsArgs, MapArgs, NameArgs, OpenArgs, PeersArgs, PolicyArgs,
-    PsArgs, ResultArgs, RmArgs, SchedArgs, ScheduleArgs, ScheduleVerb, StatusArgs, SubmitArgs, TaskArgs, TemplateArgs,
-    WaitArgs, WatchArgs,
+    PsArgs, ResultArgs, RmArgs, RunArgs, SchedArgs, ScheduleArgs, ScheduleVerb, StatusArgs, SubmitArgs, TaskArgs,
+    TemplateArgs, WaitArgs, WatchArgs,
 };
 use super::error::CliError;
 use super::launcher::{NodeLauncher, no_runtime};
@@ -135,7 +138,7 @@ pub(super) struct CliArgs {
     #[command(flatten)]
     pub(super) global: GlobalFlags,
     #[command(flatten)]
-    pub(super) run: SettingsLayer,
+    pub(super) run: RunArgs,
     #[command(subcommand)]
     pub(super) verb: Option<CliVerb>,
 }
@@ -162,17 +165,30 @@ impl From<FrequentCliArgs> for CliArgs {
             FrequentVerb::Submit(args) => CliVerb::Submit(args),
             FrequentVerb::Exec(args) => CliVerb::Exec(args),
         };
-        Self { global, run: SettingsLayer::default(), verb: Some(verb) }
+        Self { global, run: RunArgs::default(), verb: Some(verb) }
     }
 }
 
 #[derive(Subcommand, Debug)]
 pub(super) enum CliVerb {
-    /// Run a node on this device until it is stopped (the default without a command)
+    /// Run a node in this terminal until it is stopped (the default without a command)
     #[command(
         after_help = "Examples:\n  rc-node run --name attic --tag nas --allow command\n  RC_NODE_HTTP=off rc-node"
     )]
-    Run(Box<SettingsLayer>),
+    Run(Box<RunArgs>),
+    /// Start the node: as a service if one is installed, or else in the background with its last options
+    #[command(after_help = "Example:\n  rc-node start")]
+    Start,
+    /// Stop the node, however it was started; its running tasks start again elsewhere or later
+    #[command(after_help = "Example:\n  rc-node stop")]
+    Stop,
+    /// Restart the node with its present settings and program, when its running tasks have ended
+    #[command(after_help = "Examples:\n  rc-node restart\n  rc-node restart --now")]
+    Restart {
+        /// Do not wait; the running tasks start again
+        #[arg(long)]
+        now: bool,
+    },
     /// Set this device up: join, permissions, start at boot
     #[command(after_help = setup::EXAMPLES)]
     Setup(setup::SetupArgs),
@@ -339,7 +355,7 @@ pub(super) fn dispatch(
     pages: &dyn ManualText,
 ) -> Result<u8, CliError> {
     let CliArgs { global, run, mut verb } = cli;
-    if run != SettingsLayer::default() && !matches!(verb, None | Some(CliVerb::Run(_))) {
+    if run.layer != SettingsLayer::default() && !matches!(verb, None | Some(CliVerb::Run(_))) {
         return Err(CliError::usage(
             "an option of `run` stands before another command",
             "put options after the command; `rc-node COMMAND --help` lists them",
@@ -349,6 +365,7 @@ pub(super) fn dispatch(
 
     let place = NodePaths::of(&global, launcher);
     let place = place.map(|place| place.with_software(flag_expansion::SOFTWARE));
+    verb.iter().zip(&place).try_for_each(|(verb, place)| with_sudo::check(verb, place))?;
     let mut permissions = &[][..];
     if let Some(verb) = verb.as_mut().filter(|verb| !matches!(verb, CliVerb::Run(_))) {
         let expanded = flag_expansion::expand_flags(verb, place.as_ref().ok(), false);
@@ -365,7 +382,11 @@ pub(super) fn dispatch(
 
     match verb {
         None => run::run(&place?, run),
-        Some(CliVerb::Run(layer)) => run::run(&place?, (*layer).over(run)),
+        Some(CliVerb::Run(args)) => run::run(&place?, args.over(run)),
+        Some(CliVerb::Start) => block(node_control::start(&place?)),
+        Some(CliVerb::Stop) => block(node_control::stop(&place?)),
+        Some(CliVerb::Restart { now }) => block(node_control::restart(&place?, now)),
+        Some(CliVerb::Logs(LogsArgs { node: true, follow, .. })) => node_control::print_log(&place?, follow, 200),
         Some(CliVerb::Setup(args)) => block(setup::setup(&place?, args)),
         Some(CliVerb::Demo(args)) => block(demo::demo(args)),
         Some(CliVerb::Invite(args)) => block(invite::invite(&place?, args)),

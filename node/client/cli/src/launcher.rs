@@ -26,6 +26,9 @@ pub trait NodeLauncher: std::fmt::Debug + Sync {
     /// Sends the log of this process to stderr.
     fn start_logging(&self, format: LogFormat);
 
+    /// Appends that log to a file, too.
+    fn copy_log_to(&self, file: &Path);
+
     /// Checks that a WebAssembly module has this function, and as many parameters as `fields` if there are any. A
     /// program without the interpreter accepts every module.
     fn check_module(&self, module: &mut dyn io::Read, function: Option<&str>, fields: usize) -> Result<(), String>;
@@ -110,7 +113,7 @@ impl NodeLaunchError {
                 failed(&format!("cannot create the node's socket in {dir}"), why, hint)
             }
             Self::Engine(EngineError::InUse(why)) => {
-                let hint = "use or stop that node, or choose another directory with --data-dir";
+                let hint = "use that node, stop it with `rc-node stop`, or choose another directory with --data-dir";
                 failed(&format!("a node is already running with {dir}"), why, hint)
             }
             Self::Engine(EngineError::Failed(why)) => not_started(strip_os_error_code(&why)),

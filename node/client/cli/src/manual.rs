@@ -19,11 +19,11 @@ const HELP_COLUMNS_MAX: usize = 100;
 const PURPOSES: [(&str, &str); 7] = [
     ("Start here", "setup peers submit exec map"),
     ("Every day", "batch ps logs result cancel status open doctor"),
-    ("Devices", "demo run invite join allow service config policy name leave"),
+    ("Devices", "demo start stop restart invite join allow config policy name leave"),
     ("More work", "watch schedule flow template serve forward mcp"),
     ("Examine", "show wait attach retry workdir history explain plan sched"),
     ("Data", "undo software secret volume task blob rm"),
-    ("Other", "notify events stats metrics completions"),
+    ("Other", "service run notify events stats metrics completions"),
 ];
 
 pub(super) enum ManualRequest {

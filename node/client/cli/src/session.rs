@@ -84,7 +84,7 @@ impl NodePaths {
         Self { software_permissions, ..self }
     }
 
-    /// The command that starts the node of this directory.
+    /// The beginning of a command for the node of this directory.
     pub(super) fn start(&self) -> String {
         let dir = || format!(" --data-dir {}", rc_scheduler::shell_word(&self.data_dir.to_string_lossy()));
         format!("rc-node{}", if self.by_flag { dir() } else { String::new() })
@@ -108,8 +108,17 @@ impl NodePaths {
 
     /// The settings in effect with these flags.
     pub(super) fn settings(&self, flags: SettingsLayer) -> Result<DaemonConfig, CliError> {
+        self.settings_with(flags, &env)
+    }
+
+    /// The same with other variables.
+    pub(super) fn settings_with(
+        &self,
+        flags: SettingsLayer,
+        env: paths::EnvLookup<'_>,
+    ) -> Result<DaemonConfig, CliError> {
         let host_name = system::host_name();
-        load_config(flags, &env, self.config(), self.data_dir.clone(), host_name.as_deref()).map_err(|error| {
+        load_config(flags, env, self.config(), self.data_dir.clone(), host_name.as_deref()).map_err(|error| {
             let hint = match error {
                 LoadError::Variable(_) => "correct or unset the variable",
                 LoadError::File(_) => "see `rc-node help configuration`",
@@ -126,7 +135,7 @@ static HAS_NODE: AtomicBool = AtomicBool::new(false);
 /// Advice to run a command next, with a note. If no node outlives this process, the user has to start one first.
 pub(super) fn next(command: &str, note: &str) -> String {
     match (HAS_NODE.load(Ordering::Relaxed), note) {
-        (true, _) => format!("start a node with `rc-node`, then: {command}"),
+        (true, _) => format!("start a node with `rc-node start`, then: {command}"),
         (false, "") => command.to_owned(),
         (false, note) => format!("{command} ({note})"),
     }

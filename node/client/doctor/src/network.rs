@@ -42,7 +42,8 @@ fn listens(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let is_alone = facts.checkup.devices.is_empty();
     (is_alone && all.all(|address| address.ip().is_loopback())).then(|| {
         let cause = "the node listens only for programs on this device, so that no other device can connect to it";
-        let advice = "connect the device to the network, or start the node without a --listen that names 127.0.0.1";
+        let advice =
+            "connect the device to the network, or if `listen` names 127.0.0.1, run `rc-node config unset listen`";
         DoctorFinding::problem("listening", cause, advice)
     })
 }
@@ -75,7 +76,7 @@ fn ports(facts: &DoctorInputs) -> Option<DoctorFinding> {
     if let (Some(address), None) = (seen_as, own) {
         let cause =
             format!("{} cannot connect to this device at {address}: the node does not listen there", first.device);
-        let advice = "start the node with a --listen that names only a port";
+        let advice = "name only a port: `rc-node config set listen 4001`";
         let problem = sockets(facts).all(|own| own.ip().is_loopback());
         return Some(DoctorFinding { problem, ..DoctorFinding::note("listening", cause, advice) });
     }
@@ -163,8 +164,8 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
             (false, _) => "they are off, or not found, because the node was started with --no-mdns",
         };
         let cause = format!("this device cannot reach any other device of its cluster ({who}): {why}");
-        let mut advice = "start their nodes; if they run, start this one with an address that `rc-node status` shows \
-                          there: `rc-node --peer ADDRESS:PORT`"
+        let mut advice = "start their nodes; if they run, give this one an address that `rc-node status` shows \
+                          there: `rc-node config set peers ADDRESS:PORT`"
             .to_owned();
         // Nobody could try whether it is open.
         if let (Some(firewall), Some(own)) = (facts.firewall, sockets(facts).next()) {
@@ -213,7 +214,7 @@ fn unreached(facts: &DoctorInputs, given: &BTreeMap<String, String>) -> DoctorFi
         let cause = format!("this device has not reached the cluster that it was told to join: {tried}{refusing}");
         let advice = "the other device may be off, have another address, or be in another network; or a firewall or the \
                       \"client isolation\" of a Wi-Fi is in the way. `rc-node status` shows its addresses there: \
-                      try one with `rc-node --peer ADDRESS:PORT`";
+                      try one with `rc-node config set peers ADDRESS:PORT`";
         DoctorFinding::problem("connection", cause, advice)
     })
 }

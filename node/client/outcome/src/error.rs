@@ -159,7 +159,7 @@ impl CliError {
     #[must_use]
     #[doc(hidden)]
     pub fn with_start(self, start: &str) -> Self {
-        Self { hint: self.hint.replace("`rc-node`", &format!("`{start}`")), ..self }
+        Self { hint: self.hint.replace("`rc-node start`", &format!("`{start} start`")), ..self }
     }
 
     /// The same error for a client that was waiting for an accepted task: if the node is gone, the hint says that the
@@ -251,9 +251,8 @@ fn software_refusal(problem: &ApiProblem) -> Option<CliError> {
     {
         return Some(CliError::new(ExitKind::Usage, "cannot install this software", invalid.message, SOFTWARE_HELP));
     }
-    compat::knows_no_software(problem).then(|| {
-        CliError::usage(NO_SOFTWARE, "restart it with this version of rc-node, and with --allow command,software")
-    })
+    compat::knows_no_software(problem)
+        .then(|| CliError::usage(NO_SOFTWARE, "rc-node restart && rc-node allow command,software"))
 }
 
 impl From<ApiProblem> for CliError {
@@ -306,7 +305,7 @@ impl From<ClientError> for CliError {
                 ExitKind::NoDaemon,
                 "no node is running on this device",
                 format!("nothing answers at {}: {}", path.display(), system_reason(&source)),
-                "start it with `rc-node`, or name another node's directory with --data-dir",
+                "start it with `rc-node start`, or name another node's directory with --data-dir",
             ),
             ClientError::Broken(why) => Self::new(
                 ExitKind::NoDaemon,
@@ -318,7 +317,7 @@ impl From<ClientError> for CliError {
                 ExitKind::Failed,
                 "cannot understand the node's answer",
                 why,
-                "the node may run another version: restart it with this one",
+                "the node may run another version: `rc-node restart` starts this one",
             ),
         }
     }

@@ -2,9 +2,12 @@
 //! is logged.
 
 mod json;
+mod log_copy;
 pub mod otlp;
 mod target;
 
+use log_copy::CopiedStderr;
+pub use log_copy::copy_log_to;
 use rc_node_config::LogFormat;
 
 use std::io::IsTerminal;
@@ -36,10 +39,10 @@ fn instance_id(device: &str, boots: u32) -> String {
 pub fn init(format: LogFormat) {
     let chosen = std::env::var("RC_NODE_LOG").ok().and_then(|said| EnvFilter::try_new(target::in_crates(&said)).ok());
     let filter = chosen.unwrap_or_else(|| EnvFilter::new(FILTER));
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| CopiedStderr);
     let started = match format {
         LogFormat::Json => {
-            let lines = json::NumberedLines::new(std::io::stderr());
+            let lines = json::NumberedLines::new(CopiedStderr);
             builder.with_ansi(false).event_format(json::JsonFormatter).with_writer(lines).finish().try_init()
         }
         LogFormat::Text => {

@@ -43,11 +43,11 @@ impl WebPage {
         let open = self.0.get().filter(|open| open.reach != PageReach::Off);
         let open = open.ok_or_else(|| {
             ApiProblem::new(ErrorCode::NoRoute, "this node serves no page")
-                .hint("start it without `--page off` and `--http off`")
+                .hint("rc-node config unset page; rc-node config unset http")
         })?;
         if !is_near && open.reach != PageReach::Lan {
             return Err(ApiProblem::new(ErrorCode::Forbidden, "the page is only for browsers on this device")
-                .hint("its owner can start it with `--page lan`"));
+                .hint("its owner can run `rc-node config set page lan`"));
         }
         Ok(open)
     }
@@ -88,7 +88,7 @@ impl OpenPage {
         let ip = self.address.ip();
         if self.reach != PageReach::Lan || ip.is_loopback() {
             return Err(ApiProblem::new(ErrorCode::Forbidden, "the page is only for browsers on this device")
-                .hint("start the node with `--page lan`"));
+                .hint("rc-node config set page lan"));
         }
         let served = listening.iter().filter_map(|address| ip_of(address)).filter(|own| own.is_ipv4() || ip.is_ipv6());
         let found = if ip.is_unspecified() { served.min_by_key(IpAddr::is_ipv6) } else { Some(ip) };

@@ -93,6 +93,15 @@ pub(crate) struct RunArgs {
     pub(crate) words: Vec<String>,
 }
 
+impl RunArgs {
+    /// Adds the `lower` options that these lack.
+    pub(crate) fn over(self, mut lower: Self) -> Self {
+        let is_same = |a: &str, b: &str| a.split('=').next() == b.split('=').next() && !a.starts_with("--policy=");
+        lower.words.retain(|word| !self.words.iter().any(|own| is_same(own, word)));
+        Self { layer: self.layer.over(lower.layer), words: [lower.words, self.words].concat() }
+    }
+}
+
 impl Args for RunArgs {
     fn augment_args(command: Command) -> Command {
         SettingsLayer::augment_args(command)
@@ -150,7 +159,7 @@ mod tests {
     fn run(words: &[String]) -> SettingsLayer {
         let words = ["rc-node", "run"].into_iter().chain(words.iter().map(String::as_str));
         match CliArgs::try_parse_from(words).expect("it is accepted").verb {
-            Some(CliVerb::Run(layer)) => *layer,
+            Some(CliVerb::Run(args)) => args.layer,
             other => panic!("{other:?}"),
         }
     }

@@ -171,7 +171,7 @@ pub(crate) struct TaskFlags {
     #[command(flatten)]
     pub(crate) requirements: RequirementsRequest,
     /// Permissions that the device's owner must have granted, separated by commas: read_files, write_files,
-    /// network_access, system_commands (which `rc-node --allow command` grants)
+    /// network_access, system_commands (which `rc-node allow command` grants)
     #[arg(
         long,
         visible_alias = "permission",
@@ -189,7 +189,7 @@ pub(crate) struct TaskFlags {
     #[arg(long, value_name = "BOOL", value_parser = parse_switch, num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Sandbox")]
     pub(crate) allow_filesystem: Option<bool>,
     /// Files and directories that the task uses, separated by commas. The device's owner must allow them, too: `rc-node
-    /// --allow command,read_files --allowed-path /srv`. Changing files also needs --required-permissions write_files
+    /// allow command,read_files --path /srv`. Changing files also needs --required-permissions write_files
     #[arg(long, visible_alias = "allowed-path", value_name = "PATH", value_delimiter = ',', help_heading = "Sandbox")]
     pub(crate) allowed_paths: Vec<String>,
     /// Largest file that the task may write, e.g. 10MB [default: no limit]

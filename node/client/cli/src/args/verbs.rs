@@ -135,7 +135,11 @@ Examples:
 The task's standard output goes to standard output, everything else to standard error.
 If a task ran more than once, logs prints the attempt that counts. With -f or JSON, it prints all attempts.
 With -f, exits with 1 if the task did not complete, and with 9 if only a part of a job did.")]
+#[command(mut_arg("id", |arg| arg.required(false).required_unless_present("node").default_value_if("node", "true", "last")))]
 pub(crate) struct LogsArgs {
+    /// Print the log of this device's node instead
+    #[arg(long, conflicts_with = "id")]
+    pub(crate) node: bool,
     /// Follow the output until the task ends
     #[arg(short, long)]
     pub(crate) follow: bool,

@@ -1,7 +1,9 @@
 //! `service`: starts a node at boot with the system's own service manager. One file and that manager's commands do all
 //! of it; `rc-node-autostart` says which.
 
-use super::boot_unit::{InstalledUnit, denied, installed, needs, remove, report_boot, restart, write_and_start};
+use super::boot_unit::{installed, needs, remove, report_boot, restart, write_and_start};
+use super::last_run::LastRun;
+use super::node_control;
 use crate::args::{AutostartArgs, AutostartVerb, InstallArgs, UnitScope};
 use crate::error::{CliError, ExitKind};
 use crate::output::{DetailCard, FormatPrinter, OutputStyle, StyledCell};
@@ -12,6 +14,10 @@ use serde::Serialize;
 
 pub(super) async fn service(place: &NodePaths, args: AutostartArgs) -> Result<u8, CliError> {
     let host = AutostartHost::new().ok_or_else(|| CliError::usage("there is no home directory", "set HOME"))?;
+    let runs_otherwise = |whose| {
+        installed(&host, whose).is_err()
+            && LastRun::load(&place.data_dir).is_some_and(|run| run.log != super::last_run::LogPlace::Manager)
+    };
     match args.verb {
         AutostartVerb::Install(args) => install(place, &host, *args).await,
         AutostartVerb::Status { whose, output } => {
@@ -20,7 +26,13 @@ pub(super) async fn service(place: &NodePaths, args: AutostartArgs) -> Result<u8
             FormatPrinter::stdout(output.output).one(&state)?;
             Ok(exit.code())
         }
-        AutostartVerb::Logs { whose, follow, lines } => logs(&installed(&host, whose)?, follow, lines),
+        AutostartVerb::Logs { whose, follow, lines } if runs_otherwise(whose) => {
+            node_control::print_log(place, follow, lines)
+        }
+        AutostartVerb::Restart { whose } if runs_otherwise(whose) => node_control::restart(place, true).await,
+        AutostartVerb::Logs { whose, follow, lines } => {
+            node_control::print_unit_log(&installed(&host, whose)?, follow, lines)
+        }
         AutostartVerb::Restart { whose } => restart(place, &host, whose).await,
         AutostartVerb::Remove { whose, force } => remove(&host, whose, force).await,
     }
@@ -30,7 +42,7 @@ async fn install(place: &NodePaths, host: &AutostartHost, args: InstallArgs) -> 
     let (autostart, other_node) = write_and_start(place, host, args).await?;
     if other_node {
         let (what, why) = ("the service is installed, but its node cannot start", "another node runs here");
-        let hint = "stop that node, and the service's node takes its place within 10 seconds";
+        let hint = "run `rc-node stop`, and the service's node takes its place within 10 seconds";
         return Err(CliError::new(ExitKind::Failed, what, why, hint));
     }
     autostart.wait_for_node(None).await?;
@@ -76,21 +88,4 @@ async fn state(host: &AutostartHost, whose: UnitScope) -> Result<UnitStatus, Cli
     };
     let (file, changed) = (unit.file.display().to_string(), found == UnitFileState::Changed);
     Ok(UnitStatus { manager: unit.manager, file, changed, running, needs: needs(unit) })
-}
-
-fn logs(autostart: &InstalledUnit, follow: bool, lines: u32) -> Result<u8, CliError> {
-    if let Some(file) = autostart.log_file() {
-        std::fs::File::open(&file).map_err(|error| denied("read", &file, &error))?;
-    }
-    #[cfg(windows)]
-    if let Some(file) = autostart.log_file() {
-        let printed = rc_node_autostart::supervisor::tail(&file, lines, follow, &mut std::io::stdout());
-        return printed.map(|()| ExitKind::Ok.code()).map_err(|error| denied("read", &file, &error));
-    }
-    let mut words = autostart.log_command(lines);
-    words.splice(3..3, follow.then(|| "-f".to_owned()));
-    let ended = std::process::Command::new(&words[0]).args(&words[1..]).status();
-    let ended = ended.map_err(|error| CliError::file("run", &words[0], &error).with_exit(ExitKind::Failed))?;
-    let exit = if ended.success() { ExitKind::Ok } else { ExitKind::Failed };
-    Ok(exit.code())
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod installed;
 
+use super::last_run::{LastRun, LogPlace};
 use crate::args::{InstallArgs, UnitScope};
 use crate::error::{CliError, ExitKind};
 use crate::progress::ProgressReporter;
@@ -16,7 +17,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// The data directory and the configuration file of a node that is given none, below the home directory of its user.
-const DEFAULT_DATA_DIR: &str = ".local/share/rc-node";
+pub(super) const DEFAULT_DATA_DIR: &str = ".local/share/rc-node";
 const DEFAULT_CONFIG: &str = ".config/rc-node/config.toml";
 /// The log in the data directory, where the service manager keeps none.
 pub(super) const LOG_FILE: &str = "service.log";
@@ -51,7 +52,7 @@ pub(super) async fn write_and_start(
     }
     file::write(&unit, found).map_err(|error| denied("write", &unit.file, &error))?;
     let autostart = InstalledUnit::read(host, unit.clone())?.ok_or_else(not_installed)?;
-    let other_node = autostart.answering().await.is_some();
+    let mut other_node = autostart.answering().await.is_some();
     if let Err(why) = run_all(&unit.start) {
         if found == UnitFileState::Nothing {
             let _ = run_all(&unit.stop);
@@ -61,6 +62,13 @@ pub(super) async fn write_and_start(
         let hint = "log in as this user (not with su), or install for the system: sudo rc-node service install";
         let hint = if is_system || cfg!(windows) { "see `rc-node service logs`" } else { hint };
         return Err(CliError::new(ExitKind::Failed, "the service cannot be started", why, hint));
+    }
+    if other_node && LastRun::load(&autostart.data_dir).is_some_and(|run| run.log == LogPlace::File) {
+        // The node in the background has only stood in for the service.
+        super::node_control::shut_down(&paths::recorded_socket(&autostart.data_dir)).await?;
+        other_node = false;
+        // Otherwise the manager tries again after a pause.
+        let _ = run_all(&unit.restart);
     }
     // The service manager has made links of its own, and owners unplug a board right after setting it up.
     #[cfg(unix)]
@@ -87,7 +95,7 @@ pub(super) fn report_boot(autostart: &InstalledUnit) {
         std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(|name| is_setting(name)).collect();
     if !ignored.is_empty() {
         let names = ignored.join(", ");
-        progress.notice(&format!("the service does not get this shell's {names}: use the options of `rc-node run`"));
+        progress.notice(&format!("the service does not get this shell's {names}: use `rc-node config set`"));
     }
 }
 
@@ -150,7 +158,7 @@ pub(super) fn drop_options(autostart: &InstalledUnit, is_dropped: impl Fn(&str) 
 }
 
 /// A variable with a setting of the node, other than those that are passed on or only serve tests.
-fn is_setting(name: &str) -> bool {
+pub(super) fn is_setting(name: &str) -> bool {
     name.starts_with("RC_NODE_") && !["RC_NODE_DATA_DIR", "RC_NODE_CONFIG", "RC_NODE_SENSORS"].contains(&name)
 }
 
@@ -279,7 +287,7 @@ pub(super) fn denied(verb: &str, file: &Path, error: &io::Error) -> CliError {
 }
 
 /// How to repeat the command as root. Names the whole path, because sudo often does not search the directory.
-fn as_root() -> String {
+pub(super) fn as_root() -> String {
     if cfg!(windows) {
         return "run it in a terminal that you have opened with \"Run as administrator\"".to_owned();
     }

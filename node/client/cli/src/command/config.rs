@@ -1,6 +1,8 @@
 //! `config`: reads and changes the configuration file.
 
 use super::boot_unit::drop_options;
+use super::last_run::LastRun;
+use super::node_control;
 use super::stored_settings::{StoredSettings, change, invalid};
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
@@ -26,7 +28,7 @@ pub(crate) struct ConfigArgs {
 
 #[derive(Subcommand, Debug)]
 enum ConfigVerb {
-    /// Write a setting into the configuration file; a list is replaced as a whole
+    /// Write a setting into the configuration file, and apply it; a list is replaced as a whole
     Set {
         /// The key, or KEY=VALUE
         key: String,
@@ -64,6 +66,8 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
     if let Some(autostart) = &autostart {
         drop_options(autostart, |word| key.value_in(word).is_some())?;
     }
+    LastRun::drop_overrides(place, &key)?;
+    let last = LastRun::load(&place.data_dir);
     let mut node = NodeSession::daemon(place).await.ok();
     if let Some(node) = &mut node {
         if apply_permissions(place, path, &key, node).await? {
@@ -77,13 +81,21 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
             progress.notice(&format!("{name}={value} overrides it until you run: rc-node policy set {name}=default"));
         }
     }
-    progress.notice(match autostart {
-        Some(autostart) if autostart.needs_root => "to apply it, run: sudo rc-node service restart",
-        Some(_) => "to apply it, run: rc-node service restart",
-        None if node.is_some() => {
-            "to apply it, stop the node and start it again; its flags and variables override the file"
+    let is_read_once = key.value_in("--log-format").is_some();
+    progress.notice(match (&mut node, last) {
+        (None, _) => "it applies when the node starts",
+        (_, Some(last)) if last.config() != std::path::absolute(path).ok() => {
+            "the running node reads another file; name that with --config"
         }
-        None => "it applies when the node starts",
+        _ if is_read_once => "to apply it, run: rc-node stop; rc-node start",
+        (Some(node), Some(last)) if last.has_this_program() => {
+            if !node_control::is_busy(node).await? {
+                return node_control::restart(place, true).await;
+            }
+            node_control::restart_later(place)?;
+            "the node applies it when its running tasks have ended; to interrupt them: rc-node restart --now"
+        }
+        _ => "to apply it, run: rc-node restart",
     });
     Ok(ExitKind::Ok.code())
 }

@@ -81,7 +81,7 @@ async fn ask(place: &NodePaths) -> Result<DoctorInputs, CliError> {
 
 fn stopped(place: &NodePaths) -> DoctorFinding {
     let start = place.start();
-    let advice = format!("start it with `{start}`, or at every boot with `rc-node setup`");
+    let advice = format!("start it with `{start} start`, or at every boot with `rc-node setup`");
     DoctorFinding::problem(
         "node",
         "no node runs on this device, so the others do not see it and it gets no work",

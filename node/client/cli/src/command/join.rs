@@ -21,11 +21,11 @@ pub(super) async fn join(place: &NodePaths, args: &JoinArgs) -> Result<u8, CliEr
     };
     let notice = match enter(place, args, method).await? {
         JoinOutcome::Saved { runs_tasks: true } => format!(
-            "{what}: {} --allow command,software\n\
+            "{what}: {0} allow command,software; {0} start\n\
              `command` lets the device run commands, and `software` lets it install what they ask for with --with",
             place.start()
         ),
-        JoinOutcome::Saved { .. } => format!("{what}: {}\nit may submit tasks, but runs none", place.start()),
+        JoinOutcome::Saved { .. } => format!("{what}: {} start\nit may submit tasks, but runs none", place.start()),
         JoinOutcome::Restarted => format!("joined; this device is in a cluster with {}", meet_members(place).await?),
         JoinOutcome::Before => "this device is a member of that cluster already, and its node is running".to_owned(),
     };

@@ -52,7 +52,7 @@ pub(super) async fn enter(place: &NodePaths, args: &JoinArgs, method: JoinMethod
 
     if let Some(node) = node {
         identity::pending::save(&place.data_dir, &credentials).map_err(|error| refused(error.into()))?;
-        if running::restart(place, node).await? {
+        if super::node_control::restart_in_place(place, node).await? {
             return Ok(JoinOutcome::Restarted);
         }
     } else {
@@ -231,7 +231,7 @@ pub(super) fn refused(error: JoinError) -> CliError {
             ExitKind::Failed,
             "a node is running on this device, so it cannot join now",
             format!("{} is in use by {holder}", data_dir.display()),
-            "stop the node (Ctrl-C where it runs; if it is a service, `rc-node service remove`), join, and start it again\n\
+            "run `rc-node stop`, join, and run `rc-node start`\n\
              to be in both clusters, join with another --data-dir",
         ),
         JoinError::AlreadyMember { .. } => CliError::new(

@@ -1,17 +1,29 @@
 //! `run`: runs a node until it is stopped.
 
+use super::boot_unit::{LOG_FILE, serving};
+use super::last_run::{LastRun, LogPlace};
+use super::node_control::IN_BACKGROUND;
+use crate::args::RunArgs;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
 use crate::launcher::{RunningNode, no_runtime};
 use crate::output::{FormatPrinter, OutputFormat, address as shown};
 use crate::session::{NodePaths, NodeSession};
-use rc_node_config::{DaemonConfig, LogFormat, SettingsLayer, paths, unknown_variables};
+use rc_node_config::{DaemonConfig, LogFormat, paths, unknown_variables};
 use std::io::IsTerminal;
 use std::ops::ControlFlow;
 
-pub(super) fn run(place: &NodePaths, flags: SettingsLayer) -> Result<u8, CliError> {
-    let mut settings = place.settings(flags)?;
-    settings.can_restart = true;
+pub(super) fn run(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Result<u8, CliError> {
+    let mut settings = place.settings(layer)?;
+    let log = match std::env::var_os(IN_BACKGROUND) {
+        Some(_) => LogPlace::File,
+        None if !std::io::stderr().is_terminal() && serving(place).is_some() => LogPlace::Manager,
+        None => LogPlace::Copied,
+    };
+    let (mut record, mut fallback) = (LastRun::new(place, words, log), None);
+    let given = record.options.iter().chain(record.variables.keys());
+    let has_own_permissions =
+        given.into_iter().any(|word| word.starts_with("--allow") || word.starts_with("RC_NODE_ALLOW"));
     place.launcher.start_logging(settings.log_format);
     for unknown in unknown_variables(std::env::vars_os().map(|(name, _)| name)) {
         tracing::warn!("{unknown}");
@@ -32,13 +44,48 @@ pub(super) fn run(place: &NodePaths, flags: SettingsLayer) -> Result<u8, CliErro
         // wake a second one for nothing. Disk, hashing, handlers and workers have threads of their own.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.map_err(|error| no_runtime(&error))?;
-        let done = runtime.block_on(serve(place, &mut settings));
+        settings.can_restart = true;
+        let done = runtime.block_on(serve(place, &mut settings, &record));
         // A handler that does not return must not keep the process alive.
         runtime.shutdown_timeout(std::time::Duration::from_secs(2));
-        if let ControlFlow::Break(exit) = done? {
-            return Ok(exit.code());
+        match (done, fallback.take()) {
+            (Ok(ControlFlow::Break(exit)), _) => return Ok(exit.code()),
+            (Ok(ControlFlow::Continue(())), _) => {
+                record = LastRun::load(&place.data_dir).unwrap_or(record);
+                let read = record.settings(place);
+                record.refusal = read.as_ref().err().map(CliError::in_one_line);
+                if let Ok(mut next) = read {
+                    // `allow` and `name` have changed the running node, and options must not undo that.
+                    if has_own_permissions {
+                        next.node.set_permissions(settings.node.permissions());
+                    }
+                    if record.options.iter().any(|word| word.starts_with("--name=")) {
+                        next.node.name.clone_from(&settings.node.name);
+                    }
+                    fallback = Some(std::mem::replace(&mut settings, next));
+                }
+            }
+            (Err(error), Some(earlier)) => (record.refusal, settings) = (Some(error.in_one_line()), earlier),
+            (Err(error), None) => return Err(error),
         }
+        record.refusal.iter().for_each(|why| tracing::error!("keeping the earlier settings: {why}"));
+        // The client that has asked reads this as soon as the node answers.
+        drop(record.save(place));
     }
+}
+
+/// The commands that give the running node these options.
+fn as_commands(options: &[String]) -> String {
+    let pairs = Vec::from_iter(options.iter().map(|word| word[2..].split_once('=').unwrap_or((&word[2..], "true"))));
+    let line = |group: &[(&str, &str)]| {
+        let value = rc_scheduler::shell_word(&Vec::from_iter(group.iter().map(|(_, value)| *value)).join(","));
+        match group[0].0 {
+            "allow" => format!("rc-node allow {value}\n"),
+            "policy" => format!("rc-node policy set {value}\n"),
+            key => format!("rc-node config set {key} {value}\n"),
+        }
+    };
+    pairs.chunk_by(|a, b| a.0 == b.0 && a.0 != "policy").map(line).collect()
 }
 
 /// Raises the limit on open files as far as the system allows, up to `OPEN_FILES`: links, clients and blobs take one
@@ -54,19 +101,31 @@ fn raise_open_files() {
 }
 
 /// Runs the node once. If it is to start again, `settings` gets what has changed while it ran.
-async fn serve(place: &NodePaths, settings: &mut DaemonConfig) -> Result<ControlFlow<ExitKind>, CliError> {
+async fn serve(
+    place: &NodePaths,
+    settings: &mut DaemonConfig,
+    record: &LastRun,
+) -> Result<ControlFlow<ExitKind>, CliError> {
     if NodeSession::daemon(place).await.is_ok() {
         return Err(CliError::new(
             ExitKind::Failed,
             "a node is already running on this device",
             format!("it answers at {}", place.socket.display()),
-            "use the running node, or start this one with another --data-dir",
+            match as_commands(&record.options).trim_end() {
+                "" => "use the running node, or start this one with another --data-dir".to_owned(),
+                lines => format!("{lines}\nor start a second node with another --data-dir"),
+            },
         ));
     }
     // Handle signals before anything starts, so that none can interrupt the start half-way.
     let mut interrupt = InterruptListener::arm()?;
+    if record.log == LogPlace::Copied && paths::make_private_dir(&place.data_dir).is_ok() {
+        place.launcher.copy_log_to(&place.data_dir.join(LOG_FILE));
+    }
     let started = place.launcher.start(settings, &place.socket).await;
     let mut daemon = started.map_err(|error| error.explain(&place.data_dir))?;
+    // A full disk must not keep the node from running.
+    drop(record.save(place));
     #[cfg(target_os = "linux")]
     rc_node_sandbox::keep_pages_small();
     match settings.log_format {

@@ -63,9 +63,6 @@ fn say(text: &str) {
 
 pub(super) async fn setup(paths: &NodePaths, args: SetupArgs) -> Result<u8, CliError> {
     let host = AutostartHost::new().ok_or_else(|| CliError::usage("there is no home directory", "set HOME"))?;
-    if host.sudo_user.is_some() {
-        return Err(CliError::usage("with sudo, this would set up a node for root", "run it without sudo"));
-    }
     let questions = SetupQuestions { asks: is_interactive() && !args.yes };
     if args.undo {
         return undo::undo(paths, &host, questions, args.join.force).await;

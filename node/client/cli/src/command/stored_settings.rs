@@ -3,7 +3,6 @@
 use super::boot_unit::{InstalledUnit, drop_options, serving};
 use crate::error::{CliError, ExitKind};
 use crate::session::NodePaths;
-use rc_node_autostart::host::AutostartHost;
 use rc_node_config::edit::{ConfigFile, ConfigText, SettingKey};
 use rc_node_config::paths;
 use std::path::{Path, PathBuf};
@@ -18,10 +17,6 @@ impl StoredSettings {
     pub(super) fn find(place: &NodePaths) -> Result<Self, CliError> {
         let autostart = serving(place);
         let named = place.config().or_else(|| autostart.as_ref()?.launch.option("--config").map(Path::new));
-        if named.is_none() && AutostartHost::new().is_some_and(|host| host.sudo_user.is_some()) {
-            let what = "with sudo, this would be the configuration file of root";
-            return Err(CliError::usage(what, "run it without sudo, or name the node's file with --config"));
-        }
         let path = named.map(PathBuf::from).or_else(|| paths::config_file(&|name| std::env::var_os(name)));
         let path = path.ok_or_else(|| CliError::usage("there is no home directory", "name a file with --config"))?;
         Ok(Self { path, autostart })
@@ -48,6 +43,7 @@ impl StoredSettings {
         let key = SettingKey::find(name).map_err(invalid)?;
         let value = key.to_toml(entries).map_err(invalid)?;
         change(place, &self.path, &key, (!entries.is_empty()).then_some(&value))?;
+        super::last_run::LastRun::drop_overrides(place, &key)?;
 
         if let Some(autostart) = &self.autostart {
             drop_options(autostart, |word| key.value_in(word).is_some())?;

@@ -253,7 +253,7 @@ async fn stay(
                 let start = paths.start();
                 let id = &view.task_id;
                 progress.notice(&format!(
-                    "the task has ended ({}); to see its result, start a node with `{start}`, then: \
+                    "the task has ended ({}); to see its result, start a node with `{start} start`, then: \
                      {start} result {id}\nwith --wait, `submit` prints the result itself",
                     ended.status
                 ));

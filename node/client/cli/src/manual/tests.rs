@@ -123,9 +123,10 @@ fn refused(command: &mut Command, words: &[String], is_named: bool) -> Option<St
             return (!is_fine).then(|| error.to_string());
         }
     };
+    let run = run.layer;
     let layer = match verb {
         None => run,
-        Some(CliVerb::Run(layer)) => layer.over(run),
+        Some(CliVerb::Run(args)) => args.layer.over(run),
         Some(_) if run != SettingsLayer::default() => {
             return Some("a flag of `run` stands before another verb".to_owned());
         }
@@ -236,6 +237,6 @@ fn help_searches_the_manual() {
     let asked = asked_for(["help", "--search", "stolen", "device"].map(OsString::from).into_iter());
     let Some(ManualRequest::Search(query)) = asked else { panic!("no search") };
     let listed = hits(&query, &CheckoutManual, 100).unwrap();
-    assert!(listed.contains("(rc-node help security)\n"), "{listed}");
+    assert!(listed.contains("(rc-node help security#a-device-was-stolen)\n"), "{listed}");
     assert_eq!(["xyzzy", ""].map(|query| hits(query, &CheckoutManual, 100).unwrap_err().exit.code()), [3, 2]);
 }

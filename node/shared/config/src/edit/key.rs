@@ -7,7 +7,7 @@ use rc_node_base::switch::parse_switch;
 use rc_node_device::policy::LimitKey;
 use std::any::TypeId;
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ValueKind {
     Text,
     List,
@@ -18,7 +18,7 @@ enum ValueKind {
 }
 
 /// A key of the configuration file.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SettingKey {
     pub(super) path: Vec<String>,
     /// The option that overrides it, up to its value: `--tag`, `--policy=cpu.max`.

@@ -1,19 +1,16 @@
-//! Lets a node that runs alone join another cluster: asks about all that this could cost, and restarts the node.
+//! Lets a node that runs alone join another cluster: asks about all that this could cost.
 
 use crate::command::catalog;
 use crate::dialog::StderrDialog;
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_client::UserDialog;
-use rc_node_config::paths;
 use rc_node_device::identity::JoinError;
 use rc_node_model::catalog::{ModuleKind, TemplateKind};
-use rc_node_model::routes::{CLUSTER, NEARBY, PEERS, RESTART, SCHEDULES, SECRETS, SERVICES, VOLUMES};
+use rc_node_model::routes::{CLUSTER, NEARBY, PEERS, SCHEDULES, SECRETS, SERVICES, VOLUMES};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// A node that stops waits up to 80 s for checkpoints.
-const RESTART_TIME_MAX: Duration = Duration::from_secs(120);
 const MEET_TIME_MAX: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -58,24 +55,6 @@ async fn stored_names(node: &mut NodeSession) -> Result<Vec<String>, CliError> {
     all.extend(catalog::list::<TemplateKind>(node).await?.iter().map(|it| format!("template {}", it.name)));
     all.extend(catalog::list::<ModuleKind>(node).await?.iter().map(|it| format!("task type {}", it.name)));
     Ok(all)
-}
-
-/// Restarts the node and waits for it. `false` if it is the temporary node of another command, which goes on.
-pub(super) async fn restart(place: &NodePaths, mut node: NodeSession) -> Result<bool, CliError> {
-    let before = paths::started_at(&place.data_dir);
-    if node.call_if_known(RESTART.call()).await?.is_none() {
-        return Ok(false);
-    }
-
-    let began = Instant::now();
-    while paths::started_at(&place.data_dir) == before || NodeSession::daemon(place).await.is_err() {
-        if began.elapsed() > RESTART_TIME_MAX {
-            let what = "the membership is saved, but the node has not started again";
-            return Err(CliError::new(ExitKind::Failed, what, "", "read its log, and start it"));
-        }
-        sleep(LOOK_EVERY).await;
-    }
-    Ok(true)
 }
 
 /// Waits until another member is online, and returns the names of all that are.

@@ -3,15 +3,13 @@
 use super::say;
 use super::undo::SetupRecord;
 use crate::args::{InstallArgs, UnitScope};
-use crate::command::boot_unit::{self, LOG_FILE};
-use crate::error::{CliError, ExitKind};
+use crate::command::last_run::LastRun;
+use crate::command::{boot_unit, node_control};
+use crate::error::CliError;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_autostart::host::{AutostartHost, run};
 use rc_scheduler::shell_word;
-use std::io;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 pub(super) async fn start(paths: &NodePaths, host: &AutostartHost, state: &mut SetupRecord) -> Result<(), CliError> {
     let program = rc_node_base::own_program::path().map_err(|error| CliError::file("find", "this program", &error))?;
@@ -29,7 +27,7 @@ pub(super) async fn start(paths: &NodePaths, host: &AutostartHost, state: &mut S
     }
 
     if NodeSession::if_running(paths).await?.is_none() {
-        in_background(paths, &program).await?;
+        node_control::in_background(paths, &LastRun::default()).await?;
     }
     Ok(())
 }
@@ -60,7 +58,7 @@ async fn install(
     match boot_unit::write_and_start(paths, host, InstallArgs::default()).await {
         Ok((unit, other_node)) => {
             if other_node {
-                say("the service takes over when you stop the node that runs here now");
+                say("the service takes over after `rc-node stop` has ended the node that runs here now");
             } else {
                 unit.wait_for_node(None).await?;
             }
@@ -85,41 +83,4 @@ async fn install(
 /// Whether systemd has accepted this verb of `loginctl`.
 pub(super) fn set_linger(host: &AutostartHost, verb: &str) -> bool {
     run(&["loginctl", "--no-ask-password", verb, &host.uid.to_string()]).is_ok()
-}
-
-async fn in_background(paths: &NodePaths, program: &Path) -> Result<(), CliError> {
-    let log = paths.data_dir.join(LOG_FILE);
-    let mut node = spawn(paths, program, &log)
-        .map_err(|error| CliError::file("start a node that writes to", log.display(), &error))?;
-    while NodeSession::daemon(paths).await.is_err() {
-        if !matches!(node.try_wait(), Ok(None)) {
-            let why = std::fs::read_to_string(&log).unwrap_or_default();
-            return Err(CliError::new(
-                ExitKind::Failed,
-                "the node did not start",
-                why.trim(),
-                "fix the cause, and run setup again",
-            ));
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    say(&format!("the node runs in the background, as process {}; its log is {}", node.id(), log.display()));
-    Ok(())
-}
-
-/// Starts a node that outlives this terminal.
-fn spawn(paths: &NodePaths, program: &Path, log: &Path) -> io::Result<Child> {
-    let mut command = Command::new(if cfg!(unix) { Path::new("nohup") } else { program });
-    #[cfg(unix)]
-    std::os::unix::process::CommandExt::process_group(command.arg(program), 0);
-    // CREATE_NO_WINDOW
-    #[cfg(windows)]
-    std::os::windows::process::CommandExt::creation_flags(&mut command, 0x0800_0000);
-
-    command.args(["run", "--data-dir"]).arg(&paths.data_dir);
-    if let Some(config) = paths.config() {
-        command.arg("--config").arg(std::path::absolute(config)?);
-    }
-    let log = std::fs::File::create(log)?;
-    command.current_dir(&paths.data_dir).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()
 }

@@ -5,15 +5,14 @@ use super::{has_members, say, start};
 use crate::args::{LeaveArgs, UnitScope};
 use crate::command::permissions::{self, PermissionChange};
 use crate::command::stored_settings::StoredSettings;
-use crate::command::{boot_unit, departure, renaming};
+use crate::command::{boot_unit, departure, node_control, renaming};
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_autostart::host::AutostartHost;
 use rc_node_device::identity::{make_dir, write_private};
-use rc_node_model::routes::{END_INVITATION, NEARBY, SHUTDOWN};
+use rc_node_model::routes::{END_INVITATION, NEARBY};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 const FILE: &str = "setup.json";
 
@@ -101,11 +100,5 @@ async fn stop_node(paths: &NodePaths, host: &AutostartHost) -> Result<(), CliErr
     if boot_unit::serving(paths).is_some() {
         boot_unit::remove(host, UnitScope::default(), false).await?;
     }
-    if let Some(mut node) = NodeSession::if_running(paths).await? {
-        node.client.call(SHUTDOWN.call()).await?;
-    }
-    while NodeSession::daemon(paths).await.is_ok() {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    Ok(())
+    node_control::shut_down(&paths.socket).await
 }

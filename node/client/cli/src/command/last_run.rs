@@ -1,0 +1,113 @@
+//! The way in which the node of a data directory was last started. `start` and `restart` repeat it.
+
+use crate::error::CliError;
+use crate::session::NodePaths;
+use clap::{Args, Command, FromArgMatches};
+use rc_node_base::durable::{self, PRIVATE, Survives};
+use rc_node_base::file_details::BytePath;
+use rc_node_config::edit::SettingKey;
+use rc_node_config::{DaemonConfig, SettingsLayer, paths};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::SystemTime;
+
+const FILE: &str = "last-run.json";
+const VARIABLE_PREFIX: &str = "RC_NODE_";
+
+/// Where the log of a node goes.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum LogPlace {
+    /// To its service manager.
+    #[default]
+    Manager,
+    /// Only to the [file](super::boot_unit::LOG_FILE), because it runs in the background.
+    File,
+    /// Elsewhere, with a copy in that file.
+    Copied,
+}
+
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct LastRun {
+    /// The options of `run`, each as one word.
+    pub(super) options: Vec<String>,
+    pub(super) variables: BTreeMap<String, String>,
+    /// The configuration file that it reads, which need not exist.
+    config: Option<BytePath>,
+    /// The current directory, from which the paths in its options start.
+    pub(super) dir: Option<BytePath>,
+    pub(super) log: LogPlace,
+    /// The date of the program's file, which changes with an upgrade.
+    program: Option<SystemTime>,
+    /// Why the node has kept its earlier settings in the last restart.
+    pub(super) refusal: Option<String>,
+}
+
+fn program_date() -> Option<SystemTime> {
+    rc_node_base::own_program::path().ok()?.metadata().ok()?.modified().ok()
+}
+
+impl LastRun {
+    /// The run of this process.
+    pub(super) fn new(place: &NodePaths, options: Vec<String>, log: LogPlace) -> Self {
+        let texts =
+            std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        let config = place.config().map(PathBuf::from).or_else(|| paths::config_file(&std::env::var_os));
+        Self {
+            options,
+            variables: texts.filter(|(name, _)| super::boot_unit::is_setting(name)).collect(),
+            config: config.and_then(|file| Some(BytePath::of(&std::path::absolute(file).ok()?))),
+            dir: std::env::current_dir().ok().map(|dir| BytePath::of(&dir)),
+            log,
+            program: program_date(),
+            refusal: None,
+        }
+    }
+
+    /// `None` before the first run of a version since 0.5.0.
+    pub(super) fn load(data_dir: &std::path::Path) -> Option<Self> {
+        serde_json::from_slice(&std::fs::read(data_dir.join(FILE)).ok()?).ok()
+    }
+
+    pub(super) fn save(&self, place: &NodePaths) -> Result<(), CliError> {
+        let (file, json) = (place.data_dir.join(FILE), serde_json::to_vec(self).unwrap_or_default());
+        durable::replace(&file, &json, PRIVATE, Survives::Crash)
+            .map_err(|error| CliError::file("write", file.display(), &error))
+    }
+
+    pub(super) fn config(&self) -> Option<PathBuf> {
+        self.config.as_ref().map(BytePath::to_path)
+    }
+
+    pub(super) fn has_this_program(&self) -> bool {
+        self.program == program_date()
+    }
+
+    /// The settings that the same start would have now.
+    pub(super) fn settings(&self, place: &NodePaths) -> Result<DaemonConfig, CliError> {
+        let words =
+            SettingsLayer::augment_args(Command::new("run").no_binary_name(true)).try_get_matches_from(&self.options);
+        let flags = words.and_then(|words| SettingsLayer::from_arg_matches(&words));
+        let variable = |name: &'static str| match name.starts_with(VARIABLE_PREFIX) {
+            true => self.variables.get(name).map(Into::into),
+            false => std::env::var_os(name),
+        };
+        place.settings_with(flags.map_err(super::stored_settings::invalid)?, &variable)
+    }
+
+    /// Forgets the options and the variable that would override a setting of the file.
+    pub(super) fn drop_overrides(place: &NodePaths, key: &SettingKey) -> Result<(), CliError> {
+        let Some(before) = Self::load(&place.data_dir) else { return Ok(()) };
+        let mut run = before.clone();
+        run.options.retain(|word| key.value_in(word).is_none());
+        let key_of = |name: &str| SettingKey::find(&name.trim_start_matches(VARIABLE_PREFIX).to_lowercase());
+        run.variables.retain(|name, _| key_of(name).as_ref() != Ok(key));
+        if run == before {
+            return Ok(());
+        }
+        place.user.notice("it replaces the value that the node was started with");
+        run.save(place)
+    }
+}

@@ -1,0 +1,235 @@
+//! Starts, stops and restarts the node and prints its log: in a terminal, in the background, or as a service.
+
+use super::boot_unit::{self, LOG_FILE, denied};
+use super::last_run::{LastRun, LogPlace};
+use crate::args::UnitScope;
+use crate::client::ApiClient;
+use crate::error::{CliError, ExitKind};
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession};
+use rc_node_autostart::host::{AutostartHost, run};
+use rc_node_config::paths;
+use rc_node_device::identity::{self, JoinError};
+use rc_node_model::routes::{CLUSTER, JOBS, RESTART, SHUTDOWN};
+use std::io;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+/// A node that stops waits up to 80 s for checkpoints.
+const STOP_TIME_MAX: Duration = Duration::from_secs(120);
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+const BUSY_PAUSE: Duration = Duration::from_secs(2);
+const SEE_LOG: &str = "rc-node logs --node";
+
+fn done(text: &str) -> u8 {
+    ProgressReporter::stderr().notice(text);
+    ExitKind::Ok.code()
+}
+
+async fn wait_while(what: &str, mut holds: impl AsyncFnMut() -> bool) -> Result<(), CliError> {
+    let began = Instant::now();
+    while holds().await {
+        if began.elapsed() > STOP_TIME_MAX {
+            return Err(CliError::new(ExitKind::Failed, what, "", SEE_LOG));
+        }
+        sleep(LOOK_EVERY).await;
+    }
+    Ok(())
+}
+
+pub(super) async fn start(place: &NodePaths) -> Result<u8, CliError> {
+    if NodeSession::if_running(place).await?.is_some() {
+        return Ok(done("the node is running already"));
+    }
+    match boot_unit::serving(place).zip(AutostartHost::new()) {
+        Some((unit, _)) if unit.needs_root => {
+            let hint = boot_unit::as_root().replace('…', "restart");
+            Err(CliError::new(ExitKind::NotAllowed, "the node is a service of the system", "", hint))
+        }
+        Some((_, host)) => boot_unit::restart(place, &host, UnitScope::default()).await,
+        None => in_background(place, &LastRun::load(&place.data_dir).unwrap_or_default()).await,
+    }
+}
+
+/// Starts a node that outlives this terminal, in the way of an `earlier` one.
+pub(super) async fn in_background(place: &NodePaths, earlier: &LastRun) -> Result<u8, CliError> {
+    let log = place.data_dir.join(LOG_FILE);
+    let spawned = paths::make_private_dir(&place.data_dir).and_then(|()| {
+        drop(std::fs::rename(&log, log.with_added_extension("old")));
+        spawn(place, "run", earlier)
+    });
+    let mut node = spawned.map_err(|error| CliError::file("start a node that writes to", log.display(), &error))?;
+    while NodeSession::daemon(place).await.is_err() {
+        if !matches!(node.try_wait(), Ok(None)) {
+            let why = std::fs::read_to_string(&log).unwrap_or_default();
+            return Err(CliError::new(ExitKind::Failed, "the node did not start", why.trim(), ""));
+        }
+        sleep(LOOK_EVERY).await;
+    }
+
+    // The values may be secret.
+    let mut names =
+        Vec::from_iter(earlier.options.iter().chain(earlier.variables.keys()).flat_map(|it| it.split('=').next()));
+    names.dedup();
+    let with =
+        if names.is_empty() { String::new() } else { format!(", with the {} of its last start", names.join(" ")) };
+    Ok(done(&format!("the node runs in the background{with}; `rc-node stop` stops it")))
+}
+
+fn spawn(place: &NodePaths, verb: &str, earlier: &LastRun) -> io::Result<Child> {
+    let program = rc_node_base::own_program::path()?;
+    let mut command = Command::new(if cfg!(unix) { Path::new("nohup") } else { &program });
+    #[cfg(unix)]
+    std::os::unix::process::CommandExt::process_group(command.arg(&program), 0);
+    // CREATE_NO_WINDOW
+    #[cfg(windows)]
+    std::os::windows::process::CommandExt::creation_flags(&mut command, 0x0800_0000);
+
+    command.args([verb, "--data-dir"]).arg(&place.data_dir).args(&earlier.options);
+    command.envs(earlier.variables.iter().filter(|(name, _)| std::env::var_os(name).is_none()));
+    if let Some(config) = place.config().map(Path::to_owned).or_else(|| earlier.config().filter(|file| file.exists())) {
+        command.arg("--config").arg(std::path::absolute(config)?);
+    }
+    let dir = earlier.dir.as_ref().map(|dir| dir.to_path()).filter(|dir| dir.is_dir());
+    let log = std::fs::File::options().create(true).append(true).open(place.data_dir.join(LOG_FILE))?;
+    command.current_dir(dir.as_ref().unwrap_or(&place.data_dir)).env(IN_BACKGROUND, "1");
+    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()
+}
+
+/// The variable that tells a node that its output is the log file.
+pub(super) const IN_BACKGROUND: &str = "RC_IN_BACKGROUND";
+
+pub(super) async fn stop(place: &NodePaths) -> Result<u8, CliError> {
+    let unit = boot_unit::serving(place);
+    let was_running = NodeSession::if_running(place).await?.is_some();
+    // The other managers restart only a node that has failed.
+    if unit.as_ref().is_some_and(|unit| unit.unit.manager == "OpenRC") {
+        let refused = |why| {
+            CliError::new(ExitKind::Failed, "the service cannot be stopped", why, "as root: rc-service rc-node stop")
+        };
+        run(&["rc-service", "rc-node", "stop"]).map_err(refused)?;
+    }
+    shut_down(&place.socket).await?;
+    let is_in_use = async || was_running && matches!(identity::may_join(&place.data_dir), Err(JoinError::InUse { .. }));
+    wait_while("the node does not stop", is_in_use).await?;
+    Ok(done(match unit {
+        _ if !was_running => "no node was running",
+        Some(_) => "stopped until `rc-node start` or the next boot",
+        None => "stopped until `rc-node start`",
+    }))
+}
+
+/// Stops the node behind a socket, if there is one.
+pub(super) async fn shut_down(socket: &Path) -> Result<(), CliError> {
+    let answers = async || ApiClient::new(socket).connect().await.is_ok();
+    if answers().await {
+        ApiClient::new(socket).call(SHUTDOWN.call()).await?;
+    }
+    wait_while("the node does not stop", answers).await
+}
+
+/// Whether a restart would stop a task. The replicas of services never end, so they do not count.
+pub(super) async fn is_busy(node: &mut NodeSession) -> Result<bool, CliError> {
+    let me = node.client.call(CLUSTER.call()).await?;
+    // A node that is too old to list its jobs does not delay a restart.
+    let jobs = node.client.call(JOBS.call()).await.unwrap_or_default();
+    Ok(me.running > 0 && jobs.iter().any(|job| job.devices.contains(&me.name)))
+}
+
+/// Leaves a `restart` behind, which waits for the running tasks.
+pub(super) fn restart_later(place: &NodePaths) -> Result<(), CliError> {
+    spawn(place, "restart", &LastRun::default())
+        .map(drop)
+        .map_err(|error| CliError::file("start", "rc-node restart", &error))
+}
+
+/// Applies the present settings and program. Unless it is wanted `now`, that waits for the running tasks.
+pub(super) async fn restart(place: &NodePaths, now: bool) -> Result<u8, CliError> {
+    let Some(mut node) = NodeSession::if_running(place).await? else { return start(place).await };
+    let mut notice = Some("waiting for the tasks that run here; with --now, they start again instead");
+    while !now && is_busy(&mut node).await? {
+        notice.take().map(done);
+        sleep(BUSY_PAUSE).await;
+    }
+
+    let (unit, last) = (boot_unit::serving(place).zip(AutostartHost::new()), LastRun::load(&place.data_dir));
+    match (unit, last) {
+        (_, Some(last)) if last.has_this_program() => {
+            if !restart_in_place(place, node).await? {
+                return Err(CliError::new(
+                    ExitKind::Failed,
+                    "the node belongs to another command, and ends with it",
+                    "",
+                    "",
+                ));
+            }
+            match LastRun::load(&place.data_dir).and_then(|run| run.refusal) {
+                Some(why) => Err(CliError::new(
+                    ExitKind::Failed,
+                    "the node runs with its earlier settings",
+                    why,
+                    "rc-node config get",
+                )),
+                None => Ok(done("restarted; the node answers")),
+            }
+        }
+        (Some((_, host)), _) => boot_unit::restart(place, &host, UnitScope::default()).await,
+        (None, last) => {
+            if last.is_none() {
+                done("this older node has not recorded its options, so the new one has only the configuration file");
+            }
+            place.check(&last.unwrap_or_default().settings(place)?)?;
+            stop(place).await?;
+            start(place).await
+        }
+    }
+}
+
+/// Restarts the node in its process, and waits for it. `false` if it is the temporary node of another command, which goes on.
+pub(super) async fn restart_in_place(place: &NodePaths, mut node: NodeSession) -> Result<bool, CliError> {
+    let before = paths::started_at(&place.data_dir);
+    if node.call_if_known(RESTART.call()).await?.is_none() {
+        return Ok(false);
+    }
+    let is_away = async || {
+        paths::started_at(&place.data_dir) == before
+            || ApiClient::new(&place.socket).call(CLUSTER.call()).await.is_err()
+    };
+    wait_while("the node has not started again", is_away).await.map(|()| true)
+}
+
+/// Prints the last lines of the log, and with `follow` all later ones.
+pub(super) fn print_log(place: &NodePaths, follow: bool, lines: u32) -> Result<u8, CliError> {
+    let is_managed = LastRun::load(&place.data_dir).is_none_or(|run| run.log == LogPlace::Manager);
+    match boot_unit::serving(place).filter(|_| is_managed) {
+        Some(unit) => print_unit_log(&unit, follow, lines),
+        None => print_file(&place.data_dir.join(LOG_FILE), follow, lines),
+    }
+}
+
+pub(super) fn print_unit_log(unit: &boot_unit::InstalledUnit, follow: bool, lines: u32) -> Result<u8, CliError> {
+    if let Some(file) = unit.log_file() {
+        return print_file(&file, follow, lines);
+    }
+    let mut words = unit.log_command(lines);
+    words.splice(3..3, follow.then(|| "-f".to_owned()));
+    print_with(Command::new(&words[0]).args(&words[1..]))
+}
+
+fn print_file(file: &Path, follow: bool, lines: u32) -> Result<u8, CliError> {
+    let unread = |error| denied("read", file, &error);
+    std::fs::File::open(file).map_err(unread)?;
+    #[cfg(windows)]
+    return rc_node_autostart::supervisor::tail(file, lines, follow, &mut io::stdout()).map(|()| 0).map_err(unread);
+    #[cfg(unix)]
+    print_with(Command::new("tail").args(["-n", &lines.to_string()]).args(follow.then_some("-f")).arg(file))
+}
+
+fn print_with(tool: &mut Command) -> Result<u8, CliError> {
+    let ended = tool
+        .status()
+        .map_err(|error| CliError::file("run", tool.get_program().display(), &error).with_exit(ExitKind::Failed))?;
+    Ok(if ended.success() { ExitKind::Ok } else { ExitKind::Failed }.code())
+}
