@@ -60,7 +60,7 @@ fn setup_asks_a_phone_for_the_address_and_can_be_repeated_and_undone() {
     assert!(shown.contains("no member has it") && shown.contains("&& chmod +x ~/.local/bin/micromamba"), "{shown}");
     let line = format!("rc-node setup {}", users.shown_after(0, "  rc-node setup "));
     let address = users.shown_after(0, "if it asks for an address: ");
-    users.type_line(1, &format!("ANDROID_ROOT=/system {line}"), &["pixel", "y", "n", "y", "", "", &address]);
+    users.type_line(1, &format!("ANDROID_ROOT=/system {line}"), &[&address, "n", "pixel", "y", "n", "y", "", ""]);
 
     let allowed = || phone.say("rc-node allow --json").json()["allow"].clone();
     let started = phone.say("rc-node status --json").json()["incarnation"].clone();
@@ -167,4 +167,28 @@ fn root_keeps_software_on_the_disk_of_its_data() {
         rc-node --allow command,software >/dev/null 2>&1 &
         timeout 60 sh -c 'until rc-node status; do sleep 0.1; done'; ls -d /srv/rc-node-software-*",
     );
+}
+
+#[test]
+#[ignore = "needs root, the tools of a LAN and tmux"]
+fn setup_asks_once_and_sees_a_cluster_a_namesake_and_a_missing_sandbox() {
+    let users = Newcomers::new(2);
+    let (attic, barn) = (&users.lan.hosts[0], &users.lan.hosts[1]);
+    let shown = users.type_line(0, "rc-node setup --no-boot", &[]);
+    assert!(shown.matches("[Y/n]").count() == 1 && !shown.contains("no sandbox"), "{shown}");
+    let words = users.shown_after(0, "  rc-node setup ");
+    let shown = users.type_line(1, "rc-node setup --no-boot", &[&words]);
+    assert!(shown.contains("a cluster is nearby") && shown.contains("in a cluster with attic"), "{shown}");
+
+    barn.run("rc-node stop && rm -r .local/share/rc-node");
+    let wrapper =
+        rc_rig::sandbox_level::at_level(0).into_iter().map(|word| format!("'{}' ", word.replace('\'', r"'\''")));
+    barn.write("bare.sh", format!("exec {}\"$@\"", String::from_iter(wrapper)));
+    let shown = users.type_line(1, &format!("sh bare.sh $(which rc-node) setup --no-boot {words}"), &["", "y"]);
+    assert!(
+        shown.split("[Y/n]").next().unwrap().contains("no sandbox") && shown.contains("named barn, too"),
+        "{shown}"
+    );
+    attic.run("rc-node exec --only-device barn -- true");
+    assert_eq!(attic.run("rc-node peers -o id").lines().count(), 2);
 }

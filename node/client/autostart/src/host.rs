@@ -114,3 +114,8 @@ pub fn home_of(user: &str) -> Option<PathBuf> {
     let home = is_plain.then(|| run(&["sh", "-c", &format!("echo ~{user}")]))?.ok()?;
     Some(PathBuf::from(home)).filter(|home| home.is_absolute())
 }
+
+/// Whether this is Linux inside of Windows.
+pub fn is_wsl() -> bool {
+    std::env::var_os("WSL_DISTRO_NAME").is_some() || Path::new("/run/WSL").exists()
+}

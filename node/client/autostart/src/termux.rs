@@ -61,7 +61,8 @@ log={log}
 [ ! -e "$log" ] || mv -f "$log" "$log.old"
 exec >"$log" 2>&1 </dev/null
 # Android kills the oldest process first, which is this script. It runs a job at most every 15 minutes.
-timeout 90 {JOB} --script "$0" --period-ms 900000 --network none --persisted true >/dev/null 2>&1 &
+# Termux:API cannot cancel a job that needs no network.
+timeout 90 {JOB} --script "$0" --period-ms 900000 --network any --persisted true >/dev/null 2>&1 &
 # Android may kill the node at any time. It ends without an error when it is told to stop.
 until {command}; do
   sleep 10

@@ -68,6 +68,7 @@ impl PackageServer {
         let listener = TcpListener::bind((ip, 0)).await?;
         let url = format!("http://{}", listener.local_addr()?);
 
+        let port = listener.local_addr()?.port();
         let mut sums = Vec::new();
         for (name, path) in &files {
             sums.push(format!("{}  {name}", checksum(std::fs::File::open(path)?)?));
@@ -80,7 +81,8 @@ impl PackageServer {
 
         // Debian comes with wget, most others with curl.
         let install_line = format!(
-            "(wget -qO- '{url}' 2>/dev/null || curl -fsS '{url}') >rc-node.sh && echo '{}  rc-node.sh' | sha256sum -c && sh rc-node.sh",
+            "(wget -T 10 -t 1 -qO- '{url}' 2>/dev/null || curl -m 10 -fs '{url}' 2>/dev/null || ! echo 'neither wget nor curl \
+             reaches port {port}; open it in the firewall' >&2) >rc-node.sh && echo '{}  rc-node.sh' | sha256sum -c && sh rc-node.sh",
             checksum(script.as_bytes())?
         );
         Ok(Self { listener, files, script: script.into(), install_line })

@@ -86,6 +86,9 @@ pub(super) fn report_boot(autostart: &InstalledUnit) {
     let mut progress = ProgressReporter::stderr();
     match needs(&autostart.unit) {
         Some(needs) => progress.notice(needs),
+        None if host::is_wsl() => {
+            progress.notice("it starts with WSL, which Windows stops when its last terminal closes")
+        }
         None => progress.notice("it starts at boot"),
     }
     if let Some(setting) = rc_node_device::capabilities::lid_setting() {

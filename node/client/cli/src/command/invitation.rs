@@ -33,5 +33,9 @@ pub(super) async fn for_household(session: &mut NodeSession) -> Result<Invitatio
 pub(super) async fn own_address(session: &mut NodeSession) -> Result<Option<SocketAddr>, CliError> {
     let listening = session.client.call(CLUSTER.call()).await?.listening;
     let listening: Vec<_> = listening.iter().filter_map(|address| address.parse().ok()).collect();
-    Ok(rc_p2p::ticket_addresses(&listening).iter().find_map(|at| crate::output::address(&at.to_string()).parse().ok()))
+    let all = rc_p2p::ticket_addresses(&listening).into_iter().chain(listening);
+    // A VPN may have the default route.
+    let lan = Vec::from_iter(rc_p2p::lan_addresses().into_iter().map(std::net::IpAddr::from));
+    let parsed = all.filter_map(|at| crate::output::address(&at.to_string()).parse::<SocketAddr>().ok());
+    Ok(parsed.min_by_key(|at| !lan.contains(&at.ip())))
 }

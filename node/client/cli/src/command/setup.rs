@@ -5,6 +5,7 @@ mod packages;
 mod proof;
 mod questions;
 mod start;
+mod surroundings;
 mod undo;
 
 use super::permissions::{self, PermissionChange};
@@ -17,7 +18,7 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use clap::Args;
-use questions::SetupQuestions;
+use questions::{SetupAnswer, SetupQuestions};
 use rc_node_autostart::host::AutostartHost;
 use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_device::identity::{self, JoinError};
@@ -31,7 +32,7 @@ Examples:
   rc-node setup canal ozone lizard     on every other device
   rc-node setup --yes --name attic --allow command,software,serve
   rc-node setup --undo
-It joins the cluster, asks for a name and for what tasks may do here, starts the node now and at every boot, and runs a \
+It joins the cluster, lets you confirm or change the name and what tasks may do here, starts the node now and at every boot, and runs a \
 task. Run it again to change your answers.";
 
 #[derive(Args, Debug)]
@@ -61,7 +62,7 @@ fn say(text: &str) {
     ProgressReporter::stderr().notice(text);
 }
 
-pub(super) async fn setup(paths: &NodePaths, args: SetupArgs) -> Result<u8, CliError> {
+pub(super) async fn setup(paths: &NodePaths, mut args: SetupArgs) -> Result<u8, CliError> {
     let host = AutostartHost::new().ok_or_else(|| CliError::usage("there is no home directory", "set HOME"))?;
     let questions = SetupQuestions { asks: is_interactive() && !args.yes };
     if args.undo {
@@ -74,22 +75,34 @@ pub(super) async fn setup(paths: &NodePaths, args: SetupArgs) -> Result<u8, CliE
 
     let allowed = args.allow.as_deref().map(|names| permissions::checked_words(paths, names)).transpose()?;
     let mut record = SetupRecord::load_or_record(paths).await?;
-    let words = ask_words(paths, &args.join, questions).await?;
-    choose_name(paths, args.name, questions).await?;
+    let words = if args.join.ticket == ["-"] { joining::from_stdin()? } else { args.join.ticket.join(" ") };
+    let has_words = !args.join.ticket.is_empty() && joining::read(&words).map(|_| true)?;
+    let is_alone = !has_members(paths).await?;
+    let level = if questions.asks { surroundings::look(paths, is_alone && !has_words).await? } else { None };
+    let mut has_joined = has_words && join_cluster(paths, &mut args.join, words, questions).await?;
+    surroundings::warn_of_sandbox(level);
 
     let saved = permissions::saved(paths, &StoredSettings::find(paths)?)?.allow;
-    let has_named_permissions = allowed.is_some();
-    let is_first = record.starts_at_boot.is_none();
-    let mut change = PermissionChange::default();
-    change.added.allow = match allowed {
-        Some(allowed) => allowed,
-        None => questions.permissions(&saved, is_first)?,
+    let (has_named_permissions, is_first) = (allowed.is_some(), record.starts_at_boot.is_none());
+    let wanted =
+        |questions: SetupQuestions| allowed.clone().map_or_else(|| questions.permissions(&saved, is_first), Ok);
+    let at_boot = !args.no_boot && record.starts_at_boot != Some(false);
+    if questions.asks {
+        let name = args.name.clone().unwrap_or(renaming::rename(paths, None).await?.name);
+        questions::show_defaults(&name, &wanted(SetupQuestions { asks: false })?, at_boot);
+    }
+    let details = loop {
+        match questions.review(is_alone && !has_joined)? {
+            SetupAnswer::Words(words) => has_joined = join_cluster(paths, &mut args.join, words, questions).await?,
+            answer => break SetupQuestions { asks: matches!(answer, SetupAnswer::Change) },
+        }
     };
-    change.removed.allow = &(&saved | &questions::asked_words()) - &change.added.allow;
-    let at_boot =
-        !args.no_boot && questions.confirm("Start the node at every boot?", record.starts_at_boot != Some(false))?;
 
-    let has_joined = !words.is_empty() && join_cluster(paths, args.join, words, questions).await?;
+    choose_name(paths, args.name, details).await?;
+    let mut change = PermissionChange::default();
+    change.added.allow = wanted(details)?;
+    change.removed.allow = &(&saved | &questions::asked_words()) - &change.added.allow;
+    let at_boot = !args.no_boot && details.confirm("Start the node at every boot?", at_boot)?;
     let permissions = change.apply(paths).await?;
     say(&format!("allowed here: {}; `rc-node allow` changes that", permissions::in_words(&permissions)));
     record.starts_at_boot = Some(at_boot);
@@ -100,9 +113,15 @@ pub(super) async fn setup(paths: &NodePaths, args: SetupArgs) -> Result<u8, CliE
     }
 
     let mut session = NodeSession::daemon(paths).await?;
+    if has_joined {
+        surroundings::offer_replacement(&mut session, questions).await?;
+    }
     if permissions.allow.contains("command") {
+        surroundings::warn_of_sandbox(
+            session.client.call(CLUSTER.call()).await?.sandbox_level.filter(|_| level.is_none()),
+        );
         let default = permissions.allow.contains(SYSTEM_PACKAGES_PERMISSION) || is_first && !has_named_permissions;
-        let questions = SetupQuestions { asks: questions.asks && !has_named_permissions };
+        let questions = [details, questions].map(|it| SetupQuestions { asks: it.asks && !has_named_permissions });
         packages::offer(paths, &mut session, &host, questions, default).await?;
     }
     proof::run_task(&mut session, permissions.allow.contains("command")).await?;
@@ -129,29 +148,16 @@ async fn has_members(paths: &NodePaths) -> Result<bool, CliError> {
     }
 }
 
-/// The words or the ticket; empty if the device is not to join.
-async fn ask_words(paths: &NodePaths, args: &JoinArgs, questions: SetupQuestions) -> Result<String, CliError> {
-    let mut text = if args.ticket == ["-"] { joining::from_stdin()? } else { args.ticket.join(" ") };
-    if args.ticket.is_empty() && !has_members(paths).await? {
-        text =
-            questions.line("Type the three words that another device shows, or press Enter if this is the first:")?;
-    }
-    if !text.is_empty() || !args.ticket.is_empty() {
-        joining::read(&text)?;
-    }
-    Ok(text)
-}
-
 /// Returns whether the device has joined now.
 async fn join_cluster(
     paths: &NodePaths,
-    mut args: JoinArgs,
+    args: &mut JoinArgs,
     mut text: String,
     questions: SetupQuestions,
 ) -> Result<bool, CliError> {
     if has_members(paths).await? {
         // When the same line is repeated, its words may have expired.
-        if let Ok(given) = joining::credentials(paths, &args, joining::read(&text)?).await
+        if let Ok(given) = joining::credentials(paths, args, joining::read(&text)?).await
             && !joining::is_own(paths, &given.ticket)
         {
             return Err(joining::refused(JoinError::AlreadyMember { members: 2 }));
@@ -171,7 +177,7 @@ async fn join_cluster(
                 answer => text = answer,
             }
         }
-        match async { joining::enter(paths, &args, joining::read(&text)?).await }.await {
+        match async { joining::enter(paths, args, joining::read(&text)?).await }.await {
             Err(error) if questions.asks && (error.exit == ExitKind::Usage || error.what == joining::NOT_FOUND) => {
                 error.print()
             }
@@ -202,9 +208,15 @@ async fn invite_others(session: &mut NodeSession) -> Result<(), CliError> {
 
     let invitation = invitation::for_household(session).await?;
     FormatPrinter::stdout(OutputFormat::Table).text(&invitation::describe(&invitation, "setup"))?;
-    if let Some(address) = invitation::own_address(session).await?.filter(|address| !address.ip().is_loopback()) {
+    if rc_node_autostart::host::is_wsl() {
+        say("other devices reach WSL only with mirrored networking; see `rc-node help windows`");
+    } else if let Some(address) = invitation::own_address(session).await?.filter(|address| !address.ip().is_loopback())
+    {
         say(&format!("if it asks for an address: {address}"));
     }
-    say("if it lacks rc-node, here run: rc-node invite --serve");
+    say(match cfg!(target_os = "linux") {
+        true => "if it lacks rc-node, here run: rc-node invite --serve",
+        false => "if it lacks rc-node, see: rc-node help install",
+    });
     Ok(())
 }

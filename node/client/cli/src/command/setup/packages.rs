@@ -12,22 +12,22 @@ use rc_node_model::routes::{CLUSTER, SOFTWARE};
 /// The packages that the cookbook uses most, each with one of its programs.
 const USUAL: [(&str, &str); 3] = [("python", "python3"), ("ffmpeg", "ffmpeg"), ("imagemagick", "mogrify")];
 
-/// Asks whether the system's packages may be used, with this default, and offers to install the usual ones.
+/// Lets tasks use the system's packages if the `details` or the default say so, and offers to install the usual ones.
 pub(super) async fn offer(
     paths: &NodePaths,
     session: &mut NodeSession,
     host: &AutostartHost,
-    questions: SetupQuestions,
+    [details, questions]: [SetupQuestions; 2],
     default: bool,
 ) -> Result<(), CliError> {
     let me = session.client.call(CLUSTER.call()).await?.id;
     let devices = session.client.call(SOFTWARE.call()).await.unwrap_or_default().devices;
-    if !devices.iter().any(|device| device.device_id == me && !device.has_packages) {
+    if cfg!(windows) || !devices.iter().any(|device| device.device_id == me && !device.has_packages) {
         return Ok(());
     }
 
     let mut change = PermissionChange::default();
-    if questions.confirm("rc-node cannot download programs for this system. May it use the installed ones?", default)? {
+    if details.confirm("rc-node cannot download programs for this system. May it use the installed ones?", default)? {
         install_usual(host, questions)?;
         say(&format!("also allowed: {SYSTEM_PACKAGES_PERMISSION}"));
         change.added.allow.insert(SYSTEM_PACKAGES_PERMISSION.to_owned());

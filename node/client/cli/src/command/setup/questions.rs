@@ -17,6 +17,21 @@ pub(super) fn asked_words() -> BTreeSet<String> {
     PERMISSIONS.iter().map(|(word, ..)| (*word).to_owned()).collect()
 }
 
+pub(super) fn show_defaults(name: &str, allowed: &BTreeSet<String>, at_boot: bool) {
+    let word = |is_so| if is_so { "yes" } else { "no " };
+    let asked =
+        PERMISSIONS.map(|(name, question, _)| format!("  {}  {question}\n", word(allowed.contains(name)))).concat();
+    super::say(&format!("settings for the device {name}:\n{asked}  {}  Start the node at every boot?", word(at_boot)));
+}
+
+/// The answer to the defaults.
+pub(super) enum SetupAnswer {
+    Accept,
+    Change,
+    /// The words or the ticket of a cluster.
+    Words(String),
+}
+
 /// Asks on the terminal.
 #[derive(Clone, Copy)]
 pub(super) struct SetupQuestions {
@@ -36,6 +51,21 @@ impl SetupQuestions {
         }
     }
 
+    pub(super) fn review(self, may_join: bool) -> Result<SetupAnswer, CliError> {
+        let before = if may_join { "To join a cluster, type its three words. " } else { "" };
+        loop {
+            let answer = self.line(&format!("{before}Use these settings? [Y/n]"))?;
+            match answer.to_lowercase().as_str() {
+                "" | "y" | "yes" => return Ok(SetupAnswer::Accept),
+                "n" | "no" => return Ok(SetupAnswer::Change),
+                _ if may_join && crate::command::joining::read(&answer).inspect_err(CliError::print).is_ok() => {
+                    return Ok(SetupAnswer::Words(answer));
+                }
+                _ => {}
+            }
+        }
+    }
+
     pub(super) fn confirm(self, question: &str, default: bool) -> Result<bool, CliError> {
         loop {
             match self.line(&format!("{question} [{}]", if default { "Y/n" } else { "y/N" }))?.to_lowercase().as_str() {
@@ -49,10 +79,6 @@ impl SetupQuestions {
 
     /// The permissions that the owner wants. Permissions without a question stay.
     pub(super) fn permissions(self, saved: &BTreeSet<String>, is_first: bool) -> Result<BTreeSet<String>, CliError> {
-        if !cfg!(target_os = "linux") || rc_node_base::android::is_android() {
-            super::say("this system has no sandbox, so commands can read and change your files");
-        }
-
         let mut wanted = saved - &asked_words();
         for (word, question, first_default) in PERMISSIONS {
             let default = if is_first && saved.is_empty() { first_default } else { saved.contains(word) };

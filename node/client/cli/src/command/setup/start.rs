@@ -39,7 +39,10 @@ async fn install(
     program: &Path,
 ) -> Result<(), CliError> {
     let start = paths.start().replacen("rc-node", &shell_word(&program.to_string_lossy()), 1);
-    let by_cron = || format!("(crontab -l; echo {}) | crontab -", shell_word(&format!("@reboot {start}")));
+    let by_cron = || match cfg!(windows) {
+        true => format!("{} service install (as an administrator)", paths.start()),
+        false => format!("(crontab -l; echo {}) | crontab -", shell_word(&format!("@reboot {start}"))),
+    };
     if boot_unit::installed(host, UnitScope::default()).is_ok() {
         say(&format!(
             "the node does not start at boot, because the service runs another one; to change that, run: {}",
@@ -67,7 +70,7 @@ async fn install(
         Err(error) => {
             let has_manager = cfg!(target_os = "macos")
                 || ["/run/systemd/system", "/run/openrc"].iter().any(|dir| Path::new(dir).exists());
-            if !has_manager && host.program("crontab").is_none() {
+            if cfg!(unix) && !has_manager && host.program("crontab").is_none() {
                 say("this device has no service manager, and needs the package cron to start a node at boot");
             }
             let line = if has_manager { format!("sudo {start} service install") } else { by_cron() };
