@@ -145,7 +145,10 @@ fn a_data_directory_in_use_refuses_a_second_node() {
     --- stderr
     error: a node is already running on this device
       why: it answers at [TMP]/attic/node.sock
-      try: use the running node, or start this one with another --data-dir
+      try: rc-node config set listen 127.0.0.1:0
+           rc-node config set no-mdns true
+           rc-node config set http off
+           or start a second node with another --data-dir
     ");
     assert!(first.is_alive());
     // The lock of a dead node does not count.
@@ -154,48 +157,20 @@ fn a_data_directory_in_use_refuses_a_second_node() {
 }
 
 #[test]
-fn the_demo_shows_three_nodes_and_their_tasks() {
+fn the_demo_survives_a_kill_takes_commands_and_leaves_nothing() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let said = device(&dir, "demo", &[]).say(&["demo"]);
-    let said = said
-        .masking(r"(?m)^(NAME|old-laptop \(this\)) .*", "${1} […]")
-        .masking("(?m)^(phone|nas) .*", "[ANOTHER NODE] […]");
-    let said = said
-        .masking("stored on .*", "stored on [NODES]")
-        .masking(r"completed +\S+", "completed  [NODE]")
-        .masking(r"(\S) {3,}", "${1}  ");
-    assert_snapshot!(said, @r#"
-    exit code 0
-    --- stdout
-    Starting three nodes on this device, each with its own data directory …
-    They have found each other; there is no master. `rc-node peers` shows:
-
-    NAME […]
-    old-laptop (this) […]
-    [ANOTHER NODE] […]
-    [ANOTHER NODE] […]
-
-    Tasks can be submitted on any node, and the best device runs them:
-
-      echo  submitted on old-laptop  stored on [NODES]
-      sleep  submitted on phone  stored on [NODES]
-      echo  submitted on nas  stored on [NODES]
-      sleep  submitted on old-laptop  stored on [NODES]
-      echo  submitted on phone  stored on [NODES]
-
-    Any node can show the results; here they are from the third one:
-
-    ID  STATUS  DEVICE  RESULT
-    [ID]                        completed  [NODE]  {"message":"hello from a drawer"}
-    [ID]                        completed  [NODE]  {"slept_for":0.5}
-    [ID]                        completed  [NODE]  {"n":[1,2,3]}
-    [ID]                        completed  [NODE]  {"slept_for":1}
-    [ID]                        completed  [NODE]  "any JSON"
-
-    Done; the demo has removed its files. On your own devices:
-      rc-node  start a node
-      rc-node invite  show three words that let the next device join
-    "#);
+    let printed = rc_rig::shell::Workplace::new(&device(&dir, "demo", &[])).ok(r#"
+        mkdir home; export HOME=$PWD/home; unset RC_NODE_CONFIG RC_NODE_DATA_DIR XDG_CONFIG_HOME
+        rc-node demo --keep >said & demo=$!; trap 'kill $demo 2>/dev/null || true' EXIT
+        until grep -qs Ctrl-C said; do kill -0 $demo; sleep 0.2; done
+        first=$(grep ' open$' said); first=${first% open}
+        grep -E ' (stop|start)$' said | sh -e
+        $first allow serve >&2; $first exec --only-device phone -- true
+        kill $demo; wait; rmdir home; test ! -e ${first##* }; pgrep -f "rc-node-demo-$demo/" && exit 1
+        cat said"#);
+    let row = printed.lines().rfind(|line| line.starts_with("phone ") && line.ends_with("files")).expect("a chart");
+    assert!(row.contains('#') && row.contains("X  "), "{printed}");
+    assert!(printed.contains("All 30 results are here") && printed.contains("/?view=batch&id=sorting#"), "{printed}");
 }
 
 #[test]

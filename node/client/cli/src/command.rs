@@ -192,7 +192,7 @@ pub(super) enum CliVerb {
     /// Set this device up: join, permissions, start at boot
     #[command(after_help = setup::EXAMPLES)]
     Setup(setup::SetupArgs),
-    /// Try it out: run three nodes and a few tasks on this device
+    /// Try it out: three nodes on this device share a job, and one of them is killed
     Demo(DemoArgs),
     /// Invite another device to this cluster, with three words or with a ticket
     Invite(InviteArgs),

@@ -25,6 +25,9 @@ use tokio::sync::oneshot;
 const RETRIES: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
+/// A data directory of the demo has its configuration in this file, so that no verb changes the user's.
+pub(super) const OWN_CONFIG: &str = "demo-config.toml";
+
 /// The data directory, socket and config file that this invocation uses.
 #[derive(Debug, Clone)]
 pub(super) struct NodePaths {
@@ -67,7 +70,11 @@ impl NodePaths {
             let hint = "set XDG_RUNTIME_DIR, or choose a shorter --data-dir";
             CliError::new(ExitKind::Failed, "cannot place the node's socket", strip_os_error_code(&error), hint)
         })?;
-        let config = global.config.clone().or_else(|| given("RC_NODE_CONFIG"));
+        let config = global
+            .config
+            .clone()
+            .or_else(|| Some(data_dir.join(OWN_CONFIG)).filter(|file| file.exists()))
+            .or_else(|| given("RC_NODE_CONFIG"));
         let node = LocalNode { data_dir, socket, user: &StderrDialog };
         Ok(Self { node, config, by_flag: global.data_dir.is_some(), software_permissions: &[], launcher })
     }

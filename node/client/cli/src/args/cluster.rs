@@ -9,7 +9,7 @@ use std::time::Duration;
 #[derive(Args, Debug)]
 #[command(after_help = "Example:\n  rc-node demo")]
 pub(crate) struct DemoArgs {
-    /// Keep the nodes running until Ctrl-C
+    /// Keep the nodes running until Ctrl-C, for the web page and your own commands
     #[arg(long)]
     pub(crate) keep: bool,
 }

@@ -1,86 +1,130 @@
-//! `demo`: runs three nodes on this device, as child processes in a temporary directory, and submits a few tasks.
+//! `demo`: runs three nodes on this device, spreads a job over them, and kills one of them in the middle.
+
+mod chart;
 
 use super::temporary_nodes::{NAMES, TemporaryCluster};
 use crate::args::DemoArgs;
-use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
-use rc_node_model::api::{AcceptedView, DeviceState, PeerView};
-use rc_node_model::request::TaskRequest;
-use rc_node_model::routes::{PEERS, RESULT, ResultQuery, SUBMIT};
-use rc_scheduler::Status;
-use serde_json::json;
-use std::io::Stdout;
+use rc_node_base::clock;
+use rc_node_model::api::{DeviceState, PeerView};
+use rc_node_model::routes::{CLUSTER, JOB_TIMELINE, OPEN_PAGE, PEERS};
+use rc_scheduler::shell_word;
+use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 /// Time limit for the nodes to find each other and report their capabilities.
 const MEET_TIME_MAX: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(200);
+const POLL: Duration = Duration::from_millis(100);
+const SETTINGS: &str = "allow = ['command']\nmax_concurrent_tasks = 2\nhttp = '127.0.0.1:0'\n";
+const JOB: &str = "sorting";
+const FILES: usize = 30;
+const LINE: &str = if cfg!(windows) { "sort.exe {} /O {.}.sorted" } else { "sleep 1; sort {} > {.}.sorted" };
+/// The node that is killed.
+const VICTIM: usize = NAMES.len() - 1;
+
+fn say(text: &str) -> Result<(), CliError> {
+    FormatPrinter::stdout(OutputFormat::Table).text(text)
+}
 
 pub(super) async fn demo(args: DemoArgs) -> Result<u8, CliError> {
     let mut interrupt = InterruptListener::arm()?;
-    let mut nodes = TemporaryCluster::new(&[])?;
+    let mut nodes = TemporaryCluster::new(SETTINGS)?;
     let answer = tokio::select! {
-        answer = story(&mut nodes, args.keep) => answer,
+        answer = story(&mut nodes, args.keep) => answer.map(|()| ExitKind::Ok.code()),
         () = interrupt.hit() => Ok(ExitKind::Interrupted.code()),
     };
     nodes.stop().await;
     answer
 }
 
-async fn story(nodes: &mut TemporaryCluster, keep: bool) -> Result<u8, CliError> {
-    let mut out = FormatPrinter::stdout(OutputFormat::Table);
-    out.text("Starting three nodes on this device, each with its own data directory …\n")?;
+async fn story(nodes: &mut TemporaryCluster, keep: bool) -> Result<(), CliError> {
+    say("Starting three nodes on this device. None of them is a master.\n\n> rc-node peers\n")?;
     nodes.start(0, None).await?;
     let ticket = nodes.ticket().await?;
     for index in 1..NAMES.len() {
         nodes.start(index, Some(&ticket)).await?;
     }
-    let peers = meet(nodes).await?;
-    out.text("They have found each other; there is no master. `rc-node peers` shows:\n\n")?;
-    out.list(&peers)?;
+    FormatPrinter::stdout(OutputFormat::Table).list(&meet(nodes).await?)?;
 
-    out.text("\nTasks can be submitted on any node, and the best device runs them:\n\n")?;
-    let tasks = [
-        (0, "echo", json!({ "message": "hello from a drawer" })),
-        (1, "sleep", json!({ "duration": 0.5 })),
-        (2, "echo", json!({ "n": [1, 2, 3] })),
-        (0, "sleep", json!({ "duration": 1 })),
-        (1, "echo", json!("any JSON")),
-    ];
-    let mut accepted = Vec::new();
-    for (node, task_type, payload) in tasks {
-        let view = submit(&mut nodes.client(node), task_type, payload).await?;
-        let stored = view.ack_devices.join(" and ");
-        out.text(&format!("  {task_type:<6} submitted on {:<10}  stored on {stored}\n", NAMES[node]))?;
-        accepted.push(view.task_id);
-    }
-    out.text("\nAny node can show the results; here they are from the third one:\n\n")?;
-    let failed = results(&mut nodes.client(2), &accepted, &mut out).await?;
+    let dir = &nodes.dir.join("files");
+    let write = |number| fs::write(dir.join(format!("{number}.txt")), lines(number).join("\n") + "\n");
+    fs::create_dir(dir)
+        .and_then(|()| (0..FILES).try_for_each(write))
+        .map_err(|error| CliError::file("write", dir.display(), &error))?;
+    say(&format!("\n> rc-node map '{LINE}' *.txt\n"))?;
+    let mut map = nodes.command(0)?;
+    map.current_dir(dir).args(["map", "--name", JOB, LINE]).args((0..FILES).map(|number| format!("{number}.txt")));
+    let job = async {
+        let ended = map.output().await.map_err(|error| CliError::file("run", "rc-node map", &error))?;
+        if ended.status.success() && right_results(dir) == FILES {
+            return Ok(());
+        }
+        Err(CliError::new(
+            ExitKind::Failed,
+            "results are missing or wrong",
+            String::from_utf8_lossy(&ended.stderr).trim(),
+            "",
+        ))
+    };
+    let ((), killed_ms) = tokio::try_join!(job, kill_at_work(nodes, dir))?;
+
+    let timeline = nodes.client(0).call(JOB_TIMELINE.of(JOB)).await?;
+    say(&format!(
+        "All {FILES} results are here, and each is right.\n\n{}",
+        chart::draw(&timeline, NAMES[VICTIM], killed_ms)
+    ))?;
+    // It also removes the files of its lost commands.
+    nodes.start(VICTIM, None).await?;
     if keep {
-        out.text(&format!(
-            "\nThe nodes run until Ctrl-C. To use one of them:\n  rc-node --data-dir {} peers\n",
-            nodes.data_dir(0).display()
-        ))?;
+        say(&invitation(nodes).await?)?;
         std::future::pending::<()>().await;
     }
-    out.text("\nDone; the demo has removed its files. On your own devices:\n  rc-node            start a node\n  rc-node invite     show three words that let the next device join\n")?;
-    Ok(if failed { ExitKind::Failed.code() } else { ExitKind::Ok.code() })
+    say("\nTo try these nodes yourself: rc-node demo --keep\nOn each of your own devices:  rc-node setup\n")
 }
 
-async fn results(client: &mut ApiClient, ids: &[String], out: &mut FormatPrinter<Stdout>) -> Result<bool, CliError> {
-    let mut views = Vec::new();
-    for id in ids {
-        views.push(client.call(RESULT.of(id).query(&ResultQuery { wait: Some(60.0) })).await?);
+/// The lines of a file. They have only digits, which all languages sort alike.
+fn lines(file: usize) -> Vec<String> {
+    (1..100).map(|line| format!("{:05}", (file + 1) * line * 7_919 % 99_991)).collect()
+}
+
+fn right_results(dir: &Path) -> usize {
+    let is_right = |number: &usize| {
+        let mut expected = lines(*number);
+        expected.sort();
+        fs::read_to_string(dir.join(format!("{number}.sorted"))).is_ok_and(|found| found.lines().eq(&expected))
+    };
+    (0..FILES).filter(is_right).count()
+}
+
+/// Kills a node while it runs a command, after a third of the job. Returns the time.
+async fn kill_at_work(nodes: &mut TemporaryCluster, dir: &Path) -> Result<u64, CliError> {
+    loop {
+        tokio::time::sleep(POLL).await;
+        let (done, running) = (right_results(dir), nodes.client(VICTIM).call(CLUSTER.call()).await?.running);
+        if (done >= FILES / 3 && running > 0) || done == FILES {
+            nodes.kill_last().await;
+            say(&format!("{done} of {FILES} files are done. Now {} is killed without warning.\n", NAMES[VICTIM]))?;
+            return Ok(clock::now().wall_ms);
+        }
     }
-    out.list(&views)?;
-    Ok(views.iter().any(|view| view.status() != Some(Status::Completed)))
 }
 
-async fn submit(client: &mut ApiClient, task_type: &str, payload: serde_json::Value) -> Result<AcceptedView, CliError> {
-    let body = json!(TaskRequest::new(task_type, &payload)).to_string();
-    Ok(client.call(SUBMIT.call().body(body.into_bytes())).await?)
+/// Says how to use the nodes.
+async fn invitation(nodes: &TemporaryCluster) -> Result<String, CliError> {
+    let page = nodes.client(0).call(OPEN_PAGE.call().body(b"{}".to_vec())).await?.url;
+    let program = std::env::args().next().unwrap_or_default();
+    let [first, last] = [0, VICTIM].map(|index| {
+        format!("{} --data-dir {}", shell_word(&program), shell_word(&nodes.data_dir(index).to_string_lossy()))
+    });
+    Ok(format!(
+        "\nThe timeline in your browser:\n  {}\nYour own commands, in another terminal:\n  {first} exec -- hostname\n  {first} open\n\
+         {} is back. To stop it, and to revive it:\n  {last} stop\n  {last} start\nCtrl-C ends the demo and removes its files.\n",
+        page.replacen('#', &format!("?view=batch&id={JOB}#"), 1),
+        NAMES[VICTIM]
+    ))
 }
 
 /// Waits until every node sees all others as idle and knows their capabilities.

@@ -112,13 +112,17 @@ pub(super) async fn stop(place: &NodePaths) -> Result<u8, CliError> {
         run(&["rc-service", "rc-node", "stop"]).map_err(refused)?;
     }
     shut_down(&place.socket).await?;
-    let is_in_use = async || was_running && matches!(identity::may_join(&place.data_dir), Err(JoinError::InUse { .. }));
-    wait_while("the node does not stop", is_in_use).await?;
+    wait_while("the node does not stop", async || was_running && is_in_use(&place.data_dir)).await?;
     Ok(done(match unit {
         _ if !was_running => "no node was running",
         Some(_) => "stopped until `rc-node start` or the next boot",
         None => "stopped until `rc-node start`",
     }))
+}
+
+/// Whether a node has yet to close its files.
+pub(super) fn is_in_use(data_dir: &Path) -> bool {
+    data_dir.exists() && matches!(identity::may_join(data_dir), Err(JoinError::InUse { .. }))
 }
 
 /// Stops the node behind a socket, if there is one.

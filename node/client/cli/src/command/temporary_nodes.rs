@@ -1,11 +1,12 @@
 //! The nodes of `demo` and `doctor --self-test`: child processes that end with this one, in a temporary directory.
 
-use super::joining;
+use super::{joining, node_control};
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
+use crate::session::OWN_CONFIG;
 use rc_node_base::file_system::directory_builder;
 use rc_node_config::paths;
-use rc_node_model::routes::{INVITE, SHUTDOWN};
+use rc_node_model::routes::INVITE;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -13,13 +14,11 @@ use std::time::Duration;
 use tokio::process::{Child, Command};
 
 /// The nodes' names.
-pub(super) const NAMES: [&str; 3] = ["old-laptop", "phone", "nas"];
+pub(super) const NAMES: [&str; 3] = ["old-laptop", "nas", "phone"];
 
 const START_TIME_MAX: Duration = Duration::from_secs(20);
 const STOP_TIME_MAX: Duration = Duration::from_secs(8);
 const POLL: Duration = Duration::from_millis(50);
-/// A file that is always empty.
-const NO_FILE: &str = if cfg!(windows) { "NUL" } else { "/dev/null" };
 /// `CREATE_NEW_PROCESS_GROUP`
 #[cfg(windows)]
 const NEW_PROCESS_GROUP: u32 = 0x200;
@@ -27,7 +26,7 @@ const NEW_PROCESS_GROUP: u32 = 0x200;
 /// The running nodes and their directory.
 pub(super) struct TemporaryCluster {
     pub(super) dir: PathBuf,
-    flags: &'static [&'static str],
+    settings: &'static str,
     children: Vec<Child>,
 }
 
@@ -42,12 +41,12 @@ fn create(dir: &Path) -> std::io::Result<()> {
 }
 
 impl TemporaryCluster {
-    /// Creates the directory; no node runs yet. Each will get these flags of `run`.
-    pub(super) fn new(flags: &'static [&'static str]) -> Result<Self, CliError> {
+    /// Creates the directory; no node runs yet. Each will get a configuration file with this text.
+    pub(super) fn new(settings: &'static str) -> Result<Self, CliError> {
         let dir = std::env::temp_dir().join(format!("rc-node-demo-{}", std::process::id()));
         // An existing directory may have been prepared by another user of this device.
         create(&dir).map_err(|error| failed("cannot create a directory", format!("{}: {error}", dir.display())))?;
-        Ok(Self { dir, flags, children: Vec::new() })
+        Ok(Self { dir, settings, children: Vec::new() })
     }
 
     pub(super) fn data_dir(&self, index: usize) -> PathBuf {
@@ -77,7 +76,7 @@ impl TemporaryCluster {
         for name in settings.filter(|name| name.to_string_lossy().starts_with("RC_NODE_")) {
             command.env_remove(name);
         }
-        command.args(["--config", NO_FILE, "--data-dir"]).arg(self.data_dir(index));
+        command.arg("--data-dir").arg(self.data_dir(index));
         command.stdin(Stdio::null()).kill_on_drop(true);
         Ok(command)
     }
@@ -92,6 +91,9 @@ impl TemporaryCluster {
     /// Starts a node and waits until it answers.
     pub(super) async fn start(&mut self, index: usize, ticket: Option<&str>) -> Result<(), CliError> {
         let data_dir = self.data_dir(index);
+        let configured =
+            paths::make_private_dir(&data_dir).and_then(|()| fs::write(data_dir.join(OWN_CONFIG), self.settings));
+        configured.map_err(|error| failed("cannot write a configuration file", error))?;
         if let Some(ticket) = ticket {
             rc_node_device::identity::join(&data_dir, &ticket.parse().map_err(joining::invalid)?)
                 .map_err(joining::refused)?;
@@ -99,7 +101,7 @@ impl TemporaryCluster {
         let log = File::create(self.log(index)).and_then(|log| Ok((log.try_clone()?, log)));
         let (out, err) = log.map_err(|error| failed("cannot write a log", error))?;
         let mut command = self.command(index)?;
-        let role = ["worker", "mobile", "storage"][index];
+        let role = ["worker", "storage", "mobile"][index];
         // Ctrl-C must reach only this process, which then stops its nodes in order.
         #[cfg(unix)]
         command.process_group(0);
@@ -108,10 +110,9 @@ impl TemporaryCluster {
         let child = command
             .arg("run")
             .args(["--name", NAMES[index], "--role", role])
-            .args(["--listen", "127.0.0.1:0", "--http", "off", "--no-mdns"])
+            .args(["--listen", "127.0.0.1:0", "--no-mdns"])
             // The demo has to run tasks on battery, too.
             .args(["--policy", "battery.min=off", "--policy", "charge_only=off", "--policy", "temp.max=off"])
-            .args(self.flags)
             .stdout(out)
             .stderr(err)
             .spawn()
@@ -145,11 +146,13 @@ impl TemporaryCluster {
 
     /// Stops all nodes, by request first and by force after a while, and removes their files.
     pub(super) async fn stop(mut self) {
-        for index in 0..self.children.len() {
-            // A node that does not answer is killed below.
-            let _ = self.client(index).call(SHUTDOWN.call()).await;
-        }
         let gone = async {
+            // The user may have started some of them again. A child that does not answer is killed below.
+            let sockets = [0, 1, 2].map(|index| paths::recorded_socket(&self.data_dir(index)));
+            futures_util::future::join_all(sockets.iter().map(|socket| node_control::shut_down(socket))).await;
+            while (0..NAMES.len()).any(|index| node_control::is_in_use(&self.data_dir(index))) {
+                tokio::time::sleep(POLL).await;
+            }
             for child in &mut self.children {
                 let _ = child.wait().await;
             }
@@ -167,8 +170,12 @@ impl Drop for TemporaryCluster {
         for child in &mut self.children {
             let _ = child.start_kill();
         }
-        if let Err(error) = fs::remove_dir_all(&self.dir) {
-            tracing::debug!(%error, "the demo's directory stays");
+        // The nodes of root work outside of their data directories.
+        let work = (0..NAMES.len()).filter_map(|index| rc_node_sandbox::work_roots::existing(&self.data_dir(index)));
+        for dir in work.chain([self.dir.clone()]) {
+            if let Err(error) = fs::remove_dir_all(dir) {
+                tracing::debug!(%error, "a directory of the demo stays");
+            }
         }
     }
 }

@@ -36,8 +36,10 @@ pub(super) async fn run(format: OutputFormat) -> Result<u8, CliError> {
         return Err(CliError::usage("the self-test needs a Unix shell", "on Windows, run: rc-node demo"));
     }
     let mut interrupt = InterruptListener::arm()?;
-    let mut test =
-        SelfTest { node: TemporaryCluster::new(&["--allow", "command,software,serve"])?, can_download: false };
+    let mut test = SelfTest {
+        node: TemporaryCluster::new("allow = ['command', 'software', 'serve']\nhttp = 'off'\n")?,
+        can_download: false,
+    };
     let report = tokio::select! {
         report = test.run_all() => Some(report),
         () = interrupt.hit() => None,
