@@ -211,3 +211,39 @@ fn a_schedule_reports_each_kind_of_failure_once() {
     }
     assert!(receiver.messages()[2]["cause"].to_string().contains("code 23"), "{:?}", receiver.messages());
 }
+
+#[test]
+fn a_map_is_the_same_job_in_the_foreground_and_detached() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = crate::trio::device(&dir, "attic", &["--allow", "command"]);
+    node.start();
+    for (name, flags) in [("plain", ""), ("away", "--detach"), ("folder", "--here")] {
+        let place = rc_rig::shell::Workplace::new(&node);
+        let alarms = || place.ok("rc-node doctor | grep -c 'have failed' || true");
+        let run = format!(
+            "rc-node map {flags} --name {name} 'sh do.sh {{}} {{#}}' ?.txt >&2 || true; rc-node wait {name} >&2 || true"
+        );
+        place.ok(&format!(
+            "echo a >a.txt; echo b >b.txt; seq 999999 >c.txt; echo 'test $1 != b.txt && echo old $2 | tee $1.out' >do.sh; {run}"
+        ));
+        let rows = place.ok(&format!("rc-node batch results {name} -o jsonl | grep -o 'old [0-9]\\|\"failed\"'"));
+        assert_eq!((&*rows, &*alarms()), ("old 1\n\"failed\"\nold 3\n", "1\n"));
+        place.ok(&format!(
+            "rc-node jobs | grep '{name} .*2 completed, 1 failed'; rc-node show {name} | grep 'limited by'"
+        ));
+        place.ok(&format!("rc-node batch results {name} | grep 'c.txt.*completed\\|completed.*c.txt'"));
+        place.ok("id=$(rc-node jobs -o id | head -1); rc-node explain $id; rc-node history $id; rc-node result $id | grep old");
+
+        let told = place.run(&format!("sleep 1; echo 'echo new $2 >$1.out' >do.sh; rc-node retry {name}")).err;
+        assert!(told.contains("do.sh has changed") && told.contains("retry --fresh"), "{told}");
+        let results = place.ok(&format!("(cd /; rc-node retry --fresh {name} >&2); cat *.out"));
+        assert_eq!((&*results, &*alarms()), ("old 1\nnew 2\nold 3\n", "0\n"));
+
+        for verb in ["attach", "cancel", "rm"] {
+            place.ok(&format!("echo false >do.sh; {run}"));
+            assert_eq!(alarms(), "1\n", "before {verb} {name}: {}", place.run("rc-node doctor; rc-node jobs").out);
+            place.run(&format!("rc-node {verb} $(rc-node jobs -o id | head -1)"));
+            assert_eq!(alarms(), "0\n", "{verb} {name}");
+        }
+    }
+}

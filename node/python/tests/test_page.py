@@ -611,7 +611,8 @@ class LostDeviceTest(PageCase):
 
         attempt = {"state": "completed", "from_ms": 800, "to_ms": 900, "fetch_ms": 700, "store_ms": 0, "weight": 1}
         lane = {"device": MARKUP, "installations": [[0, 100]], "attempts": [{**attempt, "repeated": True}]}
-        page.route("**/timeline", lambda route: route.fulfill(json={"from_ms": 0, "to_ms": 900, "lanes": [lane]}))
+        timeline = {"from_ms": 0, "to_ms": 900, "lanes": [lane], "limit": {"code": "transfers", "percent": 78}}
+        page.route("**/timeline", lambda route: route.fulfill(json=timeline))
         page.reload()
         expect(page.locator(".lanes rect")).to_have_class(["install", "transfer", "again"])
         expect(page.get_by_text("Transfers limit this job: they take 78 %")).to_be_visible()

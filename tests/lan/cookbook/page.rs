@@ -79,7 +79,7 @@ impl PageStep {
             Regex::new(r"rc-node: repeated \w+ attempts? on (barn|cellar): lost with its device *\n").expect("valid");
         let output = if lost.is_match(&self.output) { output.clone() } else { lost.replace(&output, "") };
         // The estimate and the limit at the end of a job differ from run to run, and so does the place where they wrap.
-        let gain = r"(?s); about .{1,20}? on this device alone; limited by .{0,30}?(link|memory|task|jobs|devices)";
+        let gain = r"(?s); about .{1,20}? on this device alone; limited by .{0,30}?(link|memory|task|jobs|devices|software|attempts)";
         // A worker may or may not end a command before it is killed, or before the other one has done all.
         let idle = r"(?-s)rc-node: (barn|cellar) could not help: .*\n(  .*\n)*";
         let racy = Regex::new(&format!("{}|{idle}", gain.replace(' ', r"\s+"))).expect("valid");

@@ -17,7 +17,6 @@ use std::path::Path;
 const ELSEWHERE: &[(&str, &str)] = &[
     ("list", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
     ("ls", "`rc-node ps` lists tasks, `rc-node peers` lists devices"),
-    ("jobs", "`rc-node ps` lists tasks"),
     ("tasks", "`rc-node ps` lists tasks"),
     ("queue", "`rc-node ps` lists tasks"),
     ("top", "`rc-node ps --watch` and `rc-node peers --watch` show changes"),

@@ -33,6 +33,7 @@ mod inside_task;
 mod invitation;
 mod invite;
 mod job;
+mod jobs;
 mod join;
 mod joining;
 mod kept_folder;
@@ -239,12 +240,14 @@ it starts when a device becomes available.")]
     Policy(PolicyArgs),
     /// List and register task types
     Task(TaskArgs),
+    /// List the jobs that are open, and the last ones that have ended
+    Jobs(jobs::JobsArgs),
     /// List the cluster's tasks, newest first
     Ps(PsArgs),
     /// Show a map, a batch or a flow, or a task and its attempts
     #[command(after_help = "Examples:\n  rc-node show last\n  rc-node show 01kakz -o json")]
     Show(IdArgs),
-    /// Print a task's result
+    /// Print the result of a task, or those of a job
     Result(ResultArgs),
     /// Print the output of a task or a job; with -f, follow it to the end
     Logs(LogsArgs),
@@ -257,9 +260,15 @@ it starts when a device becomes available.")]
     Cancel(CancelArgs),
     /// Retry failed, timed-out or cancelled tasks, or all those of a job
     #[command(
-        after_help = "Examples:\n  rc-node retry last\n  rc-node retry $(rc-node ps --status failed -o id)\nA retried task keeps its id."
+        after_help = "Examples:\n  rc-node retry last\n  rc-node retry --fresh photos\n  rc-node retry $(rc-node ps --status failed -o id)\nA retried task keeps its id."
     )]
-    Retry(CancelArgs),
+    Retry {
+        /// Run the failed commands of a map now, with your files as they are now, e.g. after correcting a script
+        #[arg(long)]
+        fresh: bool,
+        #[command(flatten)]
+        targets: CancelArgs,
+    },
     /// Delete the files of ended tasks and batches on all devices
     Rm(RmArgs),
     /// Take back what a run has done to your files
@@ -404,6 +413,7 @@ pub(super) fn dispatch(
         Some(CliVerb::Peers(args)) => block(peers::peers(&place?, args)),
         Some(CliVerb::Policy(args)) => block(policy::policy(&place?, args)),
         Some(CliVerb::Task(args)) => block(task::task(&place?, args)),
+        Some(CliVerb::Jobs(args)) => block(jobs::jobs(&place?, args)),
         Some(CliVerb::Ps(args)) => block(ps::ps(&place?, args)),
         Some(CliVerb::Show(args)) => block(show::show(&place?, args)),
         Some(CliVerb::Result(args)) => block(result::result(&place?, args)),
@@ -426,7 +436,7 @@ pub(super) fn dispatch(
         Some(CliVerb::Config(args)) => block(config::config(&place?, args)),
         Some(CliVerb::History(args)) => block(history::history(&place?, args)),
         Some(CliVerb::Batch(args)) => block(batch::batch(&place?, args)),
-        Some(CliVerb::Retry(args)) => block(retry::retry(&place?, args)),
+        Some(CliVerb::Retry { fresh, targets }) => block(retry::retry(&place?, targets, fresh)),
         Some(CliVerb::Undo(args)) => block(undo::undo(&place?, args)),
         Some(CliVerb::Rm(args)) => block(rm::rm(&place?, args)),
         Some(CliVerb::Flow(args)) => block(flow::flow(place.ok(), args)),

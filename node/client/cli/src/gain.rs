@@ -1,22 +1,18 @@
-//! Adds up the runs of a job, and estimates from them what the other devices have saved and what has limited the job.
+//! Adds up the runs of a job, and estimates from them what the other devices have saved.
 
 use crate::client::ApiClient;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{GB_BYTES, PeerView, UsageView};
-use rc_node_model::routes::{EXPLAIN, NOT_LIVE, PEERS, TASK};
+use rc_node_model::routes::{EXPLAIN, JOB_TIMELINE, NOT_LIVE, PEERS, TASK};
 use rc_node_model::states::DeviceState;
 pub(crate) use rc_node_outcome::task_end::TaskRun;
-use rc_scheduler::{DROPPED_FROM_JOB, LARGE_DATA_BYTES};
+use rc_scheduler::DROPPED_FROM_JOB;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// From this many runs on each of two devices, their means say more than the speeds that the devices advertise.
 const COMPARED_MIN: f64 = 4.0;
-/// A task or a device counts as having filled the time from this share on.
-const MOST: f64 = 0.7;
-/// A shorter task costs about as much around it as in it, in seconds.
-const SHORT_SECONDS: f64 = 0.05;
 
 /// The runs on one device; times are seconds.
 #[derive(Clone, Copy, Debug, Default)]
@@ -58,8 +54,6 @@ pub(crate) struct JobTally {
     peak_mb: Option<f64>,
     /// Any one of its tasks.
     task: String,
-    /// The length of the files of all runs.
-    pub(crate) bytes: u64,
     /// `--jobs`.
     pub(crate) jobs: Option<usize>,
 }
@@ -93,14 +87,13 @@ impl JobTally {
     }
 
     /// The words that follow the job's time; empty if nothing has run or the node does not answer.
-    pub(crate) async fn gain(&self, client: &mut ApiClient, took: Duration) -> String {
+    pub(crate) async fn gain(&self, client: &mut ApiClient, job: &str, took: Duration) -> String {
         let Some((here, all)) = self.job_devices(client).await else { return String::new() };
         let alone = Duration::try_from_secs_f64(self.alone(here, &all, took.as_secs_f64())).unwrap_or(took);
-        format!(
-            "; about {} on this device alone; limited by {}",
-            show_duration(alone),
-            self.limit(&all, took.as_secs_f64())
-        )
+        let limit = client.call(JOB_TIMELINE.of(job)).await.unwrap_or_default().limit.map(|limit| {
+            format!("; limited by {}", self.narrowed_by(&all).filter(|_| limit.code == "tasks").unwrap_or(&limit.text))
+        });
+        format!("; about {} on this device alone{}", show_duration(alone), limit.unwrap_or_default())
     }
 
     /// This device, and those that have or could have taken part.
@@ -165,28 +158,13 @@ impl JobTally {
         (busy / self.at_once(here.slots)).max(cpu / here.cores).max(longest)
     }
 
-    fn limit(&self, all: &[JobDevice], took: f64) -> &'static str {
+    /// The reason why fewer tasks have run at once than the devices have slots. A timeline does not show it.
+    fn narrowed_by(&self, all: &[JobDevice]) -> Option<&'static str> {
         let sum = |of: fn(&JobDevice) -> f64| all.iter().map(of).sum::<f64>();
-        let (runs, busy, slots) = (sum(|it| it.tally.runs), sum(|it| it.tally.busy), sum(|it| it.slots));
-        let longest = all.iter().map(|it| it.tally.longest).fold(0.0, f64::max);
-        let has_waited = |it: &JobDevice| it.tally.busy < MOST * it.slots.min(it.cores) * took;
-        let fastest_other = all.iter().filter(|it| !it.is_here).max_by(|a, b| a.speed.total_cmp(&b.speed));
-
-        if longest >= MOST * took && all.iter().any(has_waited) {
-            "one long task"
-        } else if self.at_once(slots) < slots {
-            "--jobs"
-        } else if sum(|it| if it.lacks_memory { it.speed } else { -it.speed }) >= 0.0 {
-            "memory"
-        } else if self.bytes as f64 >= runs * LARGE_DATA_BYTES as f64 && fastest_other.is_some_and(has_waited) {
-            "the link"
-        } else if busy < runs * SHORT_SECONDS {
-            "the start of each task"
-        } else if all.iter().all(has_waited) {
-            "waiting for devices"
-        } else {
-            "the speed of the devices"
+        if self.at_once(sum(|it| it.slots)) < sum(|it| it.slots) {
+            return Some("--jobs");
         }
+        (sum(|it| if it.lacks_memory { it.speed } else { -it.speed }) >= 0.0).then_some("memory")
     }
 }
 
@@ -202,16 +180,19 @@ mod tests {
     #[test]
     fn the_runs_show_the_time_alone_and_the_limit() {
         let hungry = JobDevice { slots: 1.0, lacks_memory: true, ..device(100.0, 10.0, 1.0) };
-        for (all, megabytes, took, expected) in [
-            ([device(100.0, 20.0, 1.0), device(50.0, 10.0, 2.0)], 90, 10.0, "15 the speed of the devices"),
-            ([device(100.0, 20.0, 1.0), device(50.0, 20.0, 1.0)], 0, 10.0, "20 the speed of the devices"),
-            ([device(100.0, 20.0, 1.0), device(50.0, 2.0, 2.0)], 900, 10.0, "11 the link"),
-            ([device(100.0, 4.0, 1.0), device(50.0, 1.0, 20.0)], 0, 21.0, "10 one long task"),
-            ([hungry, device(50.0, 0.0, 0.0)], 0, 11.0, "10 memory"),
-            ([device(100.0, 500.0, 0.004), device(50.0, 500.0, 0.004)], 0, 3.0, "2 the start of each task"),
+        for (all, took, expected) in [
+            ([device(100.0, 20.0, 1.0), device(50.0, 10.0, 2.0)], 10.0, "15"),
+            ([device(100.0, 20.0, 1.0), device(50.0, 20.0, 1.0)], 10.0, "20"),
+            ([device(100.0, 20.0, 1.0), device(50.0, 2.0, 2.0)], 10.0, "11"),
+            ([device(100.0, 4.0, 1.0), device(50.0, 1.0, 20.0)], 21.0, "10"),
+            ([hungry, device(50.0, 0.0, 0.0)], 11.0, "10memory"),
+            ([device(100.0, 500.0, 0.004), device(50.0, 500.0, 0.004)], 3.0, "2"),
         ] {
-            let tally = JobTally { bytes: megabytes << 20, ..JobTally::default() };
-            assert_eq!(format!("{:.0} {}", tally.alone(all[0], &all, took), tally.limit(&all, took)), expected);
+            let tally = JobTally::default();
+            assert_eq!(
+                format!("{:.0}{}", tally.alone(all[0], &all, took), tally.narrowed_by(&all).unwrap_or_default()),
+                expected
+            );
         }
     }
 }

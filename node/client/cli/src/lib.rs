@@ -125,18 +125,10 @@ fn without_volume(verb: Command) -> Command {
         .fold(verb, |verb, flag| verb.mut_arg(flag, |arg| arg.hide(true)))
 }
 
-fn takes_jobs(verb: Command) -> Command {
-    let help = "The task, map, batch or flow: its id or the start of it, its name, its idempotency key, or `last`: the \
-                last task submitted here";
-    verb.mut_arg("id", |arg| arg.help(help))
-}
-
 /// The verbs and their flags. Some verbs share flags that mean something else there, or nothing.
 fn grammar() -> Command {
     command::CliArgs::command()
         .mut_subcommand("submit", |submit| submit.mut_arg("outs", kept_until("rc-node result --out DIR")).mut_arg("script", |arg| arg.hide(true)))
-        .mut_subcommand("show", takes_jobs)
-        .mut_subcommand("logs", takes_jobs)
         .mut_subcommand("plan", |plan| {
             let plan = plan.mut_arg("outs", kept_until("rc-node result --out DIR"));
             ["wait", "ack", "script", "dry_run"].iter().fold(plan, |plan, flag| plan.mut_arg(flag, |arg| arg.hide(true)))

@@ -18,7 +18,7 @@ const HELP_COLUMNS_MAX: usize = 100;
 /// The headings of the help, each with its verbs.
 const PURPOSES: [(&str, &str); 7] = [
     ("Start here", "setup peers submit exec map"),
-    ("Every day", "batch ps logs result cancel status open doctor"),
+    ("Every day", "jobs batch ps logs result cancel status open doctor"),
     ("Devices", "demo start stop restart invite join allow config policy name leave"),
     ("More work", "watch schedule flow template serve forward mcp"),
     ("Examine", "show wait attach retry workdir history explain plan sched"),

@@ -486,7 +486,6 @@ impl MapJob<'_> {
         let missing = output.as_ref().and_then(|output| output.missing(&task));
         let failure = failure.or(missing.map(|missing| JobFailure::new(missing.in_one_line())));
         let when_printed = (has_output && failure.is_none()).then_some(printed);
-        let run = run.map(|run| (run, left.bytes()));
         let (device, sent) = (view.device.clone(), as_sent);
         let outcome =
             JobOutcome { task, output, failure, notices, when_printed, run, device, sent, ..JobOutcome::default() };

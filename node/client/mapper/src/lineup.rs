@@ -36,6 +36,8 @@ pub struct PlannedCommand {
 /// The commands that start after one. Slow devices get work only while enough of it is left.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FollowingWork {
+    /// The number of the command that they follow.
+    pub(crate) number: u64,
     pub(crate) commands: u64,
     /// The bytes by which their files are smaller, on average; 0 unless they are clearly smaller.
     pub(crate) smaller_by: u64,
@@ -99,7 +101,7 @@ impl CommandLineup {
         let mean = self.bytes.checked_div(self.planned.len() as u64).unwrap_or(next.bytes);
         let smaller_by = if is_clearly_larger(next.bytes, mean) { next.bytes - mean } else { 0 };
         let commands = self.planned.len() as u64 + self.unplanned;
-        work.following.borrow_mut().insert(next.number, FollowingWork { commands, smaller_by });
+        work.following.borrow_mut().insert(next.number, FollowingWork { number: next.number, commands, smaller_by });
         Some(next)
     }
 }

@@ -29,7 +29,7 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::{BEGAN_LABEL, FOLLOWING_LABEL, MAP_LABEL, SMALLER_LABEL, WATCH_KEY_PREFIX};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::inline_files::InlineInputs;
-use rc_node_model::map_job::{JOB_LABEL, detached_batch_name};
+use rc_node_model::map_job::{FILES_LABEL, JOB_LABEL, NUMBER_LABEL, detached_batch_name};
 use rc_node_model::request::TaskRequest;
 use rc_node_model::task_types::cache::CacheUse;
 use rc_node_model::task_types::folder::FolderOrigin;
@@ -408,15 +408,19 @@ impl FileCommand {
         // The tasks of `watch` have keys, and must stay the same in every version.
         task.labels.extend((!self.watches).then(|| (MAP_LABEL.to_owned(), self.label.clone())));
         task.labels.extend(self.job.map(|job| (JOB_LABEL.to_owned(), job.to_string())));
-        for (label, number) in
-            [(FOLLOWING_LABEL, files.following.commands), (SMALLER_LABEL, files.following.smaller_by)]
-        {
+        for (label, number) in [
+            (NUMBER_LABEL, files.following.number),
+            (FOLLOWING_LABEL, files.following.commands),
+            (SMALLER_LABEL, files.following.smaller_by),
+        ] {
             task.labels.extend((number > 0).then(|| (label.to_owned(), number.to_string())));
         }
         if !self.watches && !self.file_flags.urls.is_empty() {
             task.labels.insert(BEGAN_LABEL.to_owned(), self.began_ms.to_string());
         }
         self.traits.set(Some(self.tasks.apply(&mut task)?));
+        let displaced = task_name(name).filter(|name| is_attended && task.name.as_ref() != Some(name));
+        task.labels.extend(displaced.map(|name| (FILES_LABEL.to_owned(), name)));
         if self.watches {
             // After a restart the same request finds its task again; if anything has changed, it is another one.
             let mut request = self.tasks.encode(task.clone());

@@ -9,6 +9,7 @@ mod large;
 mod legacy;
 mod lines;
 mod map_locks;
+mod map_rows;
 mod maps;
 mod parts;
 mod release;
@@ -36,6 +37,7 @@ use rc_node_model::api::{
 use rc_node_model::map_job::job_of_batch;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, RetryQuery};
+use rc_node_model::task_metadata::TaskMetadata;
 use rc_scheduler::{BatchFound, BatchId, Status, TaskId};
 
 const LIST_DEFAULT: u32 = 20;
@@ -173,7 +175,9 @@ async fn rows_of<N: NodeApi>(
             };
             if let Some(report) = report {
                 let task = TaskView::new(&report, &names);
-                (row.name, row.device, row.error) = (task.name, task.device, task.error);
+                let labels = report.spec.as_ref().and_then(|spec| TaskMetadata::decode(&spec.extra).labels.read());
+                let files = labels.and_then(|mut labels| labels.remove(rc_node_model::map_job::FILES_LABEL));
+                (row.name, row.device, row.error) = (files.or(task.name), task.device, task.error);
                 row.input = input(report.spec.as_ref(), &report.payload, count);
             }
             row

@@ -13,6 +13,7 @@ mod flow;
 mod forecast;
 mod health;
 mod job;
+mod job_limit;
 mod log;
 mod log_place;
 mod names;
@@ -65,6 +66,7 @@ pub use flow::{FlowTaskView, FlowView, flow_tasks, parse_flow, parse_stored_flow
 pub use forecast::{ExtraRequest, ForecastView, SimulateRequest, SimulateView, TaskForecastView};
 pub use health::{BreakageView, TroubleKind, TroubleSeverity, TroubleTopic, TroubleView};
 pub use job::{JobView, TimelineAttempt, TimelineLane, TimelineState, TimelineView};
+pub use job_limit::JobLimit;
 pub use log::{LogLines, LogView};
 pub use log_place::LogPlace;
 pub use names::{distinct, matching};

@@ -22,6 +22,10 @@ pub use rc_scheduler::retention::job_of_agent;
 pub const MAP_KIND: &str = "map";
 /// The label of a command with the id of its job.
 pub const JOB_LABEL: &str = "map-job";
+/// The label with its number, unless it is in a batch.
+pub const NUMBER_LABEL: &str = "map-number";
+/// The label with the files of a command that has the name of its job.
+pub const FILES_LABEL: &str = "map-files";
 /// Most reports of a job: with its head, they fill a batch.
 pub const REPORTS_MAX: u32 = 9_999;
 /// Most commands that a report lists.
@@ -131,6 +135,8 @@ pub struct MapProgress {
     pub label: Option<String>,
     /// The run takes over the files that earlier runs have left.
     pub resumes: bool,
+    /// The user has dealt with its failures, so they raise no alarm.
+    pub is_seen: bool,
 }
 
 /// A command in a report.

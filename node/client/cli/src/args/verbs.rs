@@ -102,7 +102,7 @@ pub(crate) struct PsArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct IdArgs {
-    /// The task: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
+    /// The task, map, batch or flow: its id or the start of it, its name, its idempotency key, or `last`: the last task submitted here
     #[arg(value_name = "ID", value_parser = id)]
     pub(crate) id: String,
     #[command(flatten)]

@@ -171,7 +171,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
                 let view = look(&mut session, id, TaskSelection::None, 1).await?;
                 let mut tally = usage::tally(&mut session, &view).await;
                 tally.jobs = args.jobs.map(usize::from);
-                let gain = tally.gain(&mut session.client, took).await;
+                let gain = tally.gain(&mut session.client, id, took).await;
                 ProgressReporter::stderr().notice(&format!("rc-node: the batch took {}{gain}", show_duration(took)));
             }
             Ok(code)

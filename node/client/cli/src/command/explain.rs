@@ -1,7 +1,7 @@
 //! `explain`: shows why a task runs where it does, or why it waits.
 
 use super::explanation::print;
-use crate::args::IdArgs;
+use crate::args::{IdArgs, TaskSelection};
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{NodePaths, NodeSession};
@@ -9,7 +9,8 @@ use rc_node_model::routes::EXPLAIN;
 
 pub(super) async fn explain(place: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
-    let view = session.client.call(EXPLAIN.of(&args.id)).await?;
+    let id = super::job::one_task(&mut session, &args.id, TaskSelection::Open).await?;
+    let view = session.client.call(EXPLAIN.of(&id)).await?;
     let mut output = FormatPrinter::stdout(args.output.output);
     match output.format() {
         OutputFormat::Json | OutputFormat::Jsonl => output.json(&view)?,

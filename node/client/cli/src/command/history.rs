@@ -1,6 +1,6 @@
 //! `history`: prints every recorded fact of a task.
 
-use crate::args::IdArgs;
+use crate::args::{IdArgs, TaskSelection};
 use crate::error::{CliError, ExitKind};
 use crate::output::FormatPrinter;
 use crate::session::{NodePaths, NodeSession};
@@ -8,7 +8,8 @@ use rc_node_model::routes::HISTORY;
 
 pub(super) async fn history(place: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
-    let rows = session.client.call(HISTORY.of(&args.id)).await?;
+    let id = super::job::one_task(&mut session, &args.id, TaskSelection::Failed).await?;
+    let rows = session.client.call(HISTORY.of(&id)).await?;
     FormatPrinter::stdout(args.output.output).list(&rows)?;
     Ok(ExitKind::Ok.code())
 }

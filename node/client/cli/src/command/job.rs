@@ -22,7 +22,8 @@ use rc_node_model::api::{BatchDone, BatchView};
 use rc_node_model::endpoint::ApiEndpoint;
 use rc_node_model::map_job::{MAP_KIND, MapJobView};
 use rc_node_model::routes::{
-    BATCH, BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, MAP_JOB, RETRY_BATCH, RetryQuery,
+    BATCH, BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, JOB_TIMELINE, MAP_JOB, NOT_LIVE, RETRY_BATCH, RetryQuery,
+    TASK,
 };
 use stall::BatchStallDetector;
 use std::io::IsTerminal;
@@ -32,7 +33,7 @@ use tokio::time::Instant;
 /// Maximum number of failed tasks that are listed after a wait.
 pub(super) const LISTED: u32 = 100;
 /// Most batches in a list.
-const BATCHES_MAX: u32 = 200;
+pub(super) const BATCHES_MAX: u32 = 200;
 
 /// Lists batches or flows.
 pub(super) async fn list(
@@ -119,6 +120,14 @@ pub(super) async fn print<W: std::io::Write>(
         output.list(&view.tasks)?;
     }
     Ok(())
+}
+
+/// Says why a job waits and what limits it, as its web page does.
+pub(super) async fn pace(session: &mut NodeSession, id: &str) -> String {
+    let timeline = session.client.call(JOB_TIMELINE.of(id)).await.unwrap_or_default();
+    let waits = timeline.waits.map(|why| format!("it waits: {why}\n"));
+    let limit = timeline.limit.map(|limit| format!("limited by {} ({} % of the time)\n", limit.text, limit.percent));
+    waits.into_iter().chain(limit).collect()
 }
 
 /// Waits until all tasks have ended, then prints the batch and the requested tasks.
@@ -252,6 +261,37 @@ pub(super) fn print_done<W: std::io::Write>(
 /// Finds what a text means, and tells the user if a job is also meant.
 pub(super) async fn resolve(session: &mut NodeSession, text: &str, intent: JobIntent) -> Result<JobTarget, CliError> {
     Ok(rc_node_client::jobs::resolve(&mut session.client, text, intent, &StderrDialog).await?)
+}
+
+/// The job that a text means, unless it also means a task.
+pub(super) async fn unless_task(session: &mut NodeSession, text: &str) -> Option<BatchView> {
+    session.client.call(TASK.of(text).query(&NOT_LIVE)).await.err()?;
+    resolve(session, text, JobIntent::Show).await.ok()?.job
+}
+
+/// The text for the routes of tasks. A job means its first task that is among the `preferred`, or else its first one.
+pub(super) async fn one_task(
+    session: &mut NodeSession,
+    text: &str,
+    preferred: TaskSelection,
+) -> Result<String, CliError> {
+    let Some(job) = unless_task(session, text).await else { return Ok(text.to_owned()) };
+    for which in [preferred, TaskSelection::All] {
+        if let Some(task) =
+            look(session, &job.batch_id, which, 5).await?.tasks.into_iter().find(|it| !it.task_id.is_empty())
+        {
+            let notice = format!(
+                "rc-node: this is task {} of the {} ({}): {}",
+                task.index + 1,
+                job.kind,
+                task.status,
+                task.task_id
+            );
+            ProgressReporter::stderr().notice(&notice);
+            return Ok(task.task_id);
+        }
+    }
+    Ok(text.to_owned())
 }
 
 /// Sorts texts into jobs and the ids of tasks.

@@ -7,6 +7,7 @@ mod attach;
 mod cluster;
 mod detach;
 mod flags;
+pub(super) mod fresh;
 mod helpers;
 mod name_list;
 mod names;
@@ -105,7 +106,15 @@ pub(super) async fn map_here(place: &NodePaths, args: &MapArgs, typed: String) -
     if args.each.files.dry_run {
         return preview::print(place, &command, names).await;
     }
+    map_names(place, args, (command, names), typed).await
+}
 
+async fn map_names(
+    place: &NodePaths,
+    args: &MapArgs,
+    (command, names): (FileCommand, NameSource),
+    typed: String,
+) -> Result<u8, CliError> {
     let session = match args.detach {
         // The job goes on without this process, so the node has to, too.
         true => NodeSession::daemon(place).await,

@@ -1,15 +1,16 @@
 //! `result`: prints how a task ended, and writes its files or its checkpoint.
 
+use super::job;
 use super::task_result::print;
-use crate::args::ResultArgs;
+use crate::args::{ResultArgs, ResultsFormat};
 use crate::error::{CliError, ExitKind};
 use crate::files::{FileSaver, OutputFiles, why_none};
 use crate::interrupt::fetched;
-use crate::output::FormatPrinter;
+use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::fetch_directory;
-use rc_node_model::api::TaskDetail;
+use rc_node_model::api::{BatchView, TaskDetail};
 use rc_node_model::routes::{RESULT, TASK};
 use rc_scheduler::Status;
 use std::path::Path;
@@ -18,6 +19,10 @@ pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, Cl
     let mut session = NodeSession::daemon(place).await?;
     if let Some(dir) = &args.checkpoint {
         return checkpoint(place, &session.client.call(TASK.of(&args.task.id)).await?, dir).await;
+    }
+
+    if let Some(job) = job::unless_task(&mut session, &args.task.id).await {
+        return of_job(place, session, &job, &args).await;
     }
 
     let view = session.client.call(RESULT.of(&args.task.id)).await?;
@@ -37,6 +42,25 @@ pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, Cl
         ProgressReporter::stderr().notice(&format!("rc-node: {notice}"));
     }
     Ok(code)
+}
+
+async fn of_job(
+    place: &NodePaths,
+    mut session: NodeSession,
+    job: &BatchView,
+    args: &ResultArgs,
+) -> Result<u8, CliError> {
+    let format = match args.task.output.output {
+        OutputFormat::Json => ResultsFormat::Json,
+        OutputFormat::Jsonl => ResultsFormat::Jsonl,
+        OutputFormat::Wide => ResultsFormat::Wide,
+        OutputFormat::Table | OutputFormat::Id => ResultsFormat::Table,
+    };
+    job::results::print(&mut session, &job.batch_id, format, u32::MAX).await?;
+    if let Some(dir) = &args.out {
+        job::fetch(place, &mut session, &job.batch_id, dir, args.backup).await?;
+    }
+    Ok(if job.is_over() { job::over_code(job) } else { ExitKind::WaitTimedOut.code() })
 }
 
 /// Writes the newest checkpoint of a task to a directory.

@@ -1,6 +1,7 @@
 //! `retry`: retries tasks that ended without a result, also all those of a job; they keep their ids.
 
 use super::job;
+use super::mapping::fresh;
 use crate::args::CancelArgs;
 use crate::error::{CliError, ExitKind};
 use crate::output::FormatPrinter;
@@ -10,12 +11,23 @@ use rc_node_client::jobs::JobIntent;
 use rc_node_model::map_job::JOB_LABEL;
 use rc_node_model::routes::{MAP_JOB, NOT_LIVE, RETRY, TASK};
 
-pub(super) async fn retry(place: &NodePaths, args: CancelArgs) -> Result<u8, CliError> {
+pub(super) async fn retry(place: &NodePaths, args: CancelArgs, is_fresh: bool) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
+    if is_fresh {
+        let [id] = &args.ids[..] else { return Err(CliError::usage("--fresh takes one job", "")) };
+        let job = job::resolve(&mut session, id, JobIntent::Attach).await?.job;
+        return Box::pin(fresh::retry(place, &mut session, job)).await;
+    }
+
     let (jobs, ids) = job::resolve_all(&mut session, &args.ids, JobIntent::Retry).await?;
     let mut ends = Vec::new();
     for target in jobs {
         let done = job::retry(&mut session, &target.id, true).await;
+        target
+            .job
+            .and_then(|job| fresh::advice(place, &job, &target.id))
+            .iter()
+            .for_each(|text| place.user.notice(text));
         ends.push(
             done.and_then(|done| job::print_done(&mut FormatPrinter::stdout(args.output.output), &done, "retried")),
         );

@@ -23,6 +23,9 @@ pub(super) async fn show(place: &NodePaths, args: IdArgs) -> Result<u8, CliError
             let view = job::look(&mut session, &target.id, TaskSelection::Failed, job::LISTED).await?;
             job::print(&mut session, &mut output, &view).await?;
         }
+        if matches!(output.format(), OutputFormat::Table | OutputFormat::Wide) {
+            output.prose(&job::pace(&mut session, &target.id).await, 2)?;
+        }
         return Ok(ExitKind::Ok.code());
     }
 

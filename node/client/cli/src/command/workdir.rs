@@ -51,7 +51,7 @@ enum WorkDirVerb {
 
 #[derive(Args, Debug)]
 struct PartArgs {
-    /// The task: its id or the start of it, its name, or `last`
+    /// The task: its id or the start of it, its name, or `last`; a job means its first failed task
     id: String,
     /// A file or directory in the work directory
     path: Option<String>,
@@ -61,20 +61,22 @@ struct PartArgs {
 }
 
 pub(super) async fn workdir(place: &NodePaths, args: WorkDirArgs) -> Result<u8, CliError> {
-    let mut client = NodeSession::daemon(place).await?.client;
+    let mut session = NodeSession::daemon(place).await?;
     let (WorkDirVerb::Ls { part, .. } | WorkDirVerb::Cat(part) | WorkDirVerb::Get { part, .. }) = &args.verb;
+    let id = super::job::one_task(&mut session, &part.id, crate::args::TaskSelection::Failed).await?;
+    let mut client = session.client;
     let query = WorkDirQuery { path: part.path.clone(), device: part.device.clone(), limit: None };
     let mut notices = Vec::new();
     let view = match &args.verb {
         WorkDirVerb::Cat(_) => {
-            let mut file = get_stream(&place.socket, &WORK_DIR_FILE.of(&part.id).query(&query).uri).await?;
+            let mut file = get_stream(&place.socket, &WORK_DIR_FILE.of(&id).query(&query).uri).await?;
             let copied = tokio::io::copy(&mut file, &mut tokio::io::stdout()).await;
             copied
                 .map_err(|error| broken_off(&error).unwrap_or_else(|| CliError::output("standard output", &error)))?;
             return Ok(ExitKind::Ok.code());
         }
         WorkDirVerb::Ls { output, .. } => {
-            let view = client.call(WORK_DIR.of(&part.id).query(&query)).await?;
+            let view = client.call(WORK_DIR.of(&id).query(&query)).await?;
             let mut output = FormatPrinter::stdout(output.output);
             if output.format() == OutputFormat::Json {
                 output.json(&view)?
@@ -86,8 +88,7 @@ pub(super) async fn workdir(place: &NodePaths, args: WorkDirArgs) -> Result<u8, 
             view
         }
         WorkDirVerb::Get { out, .. } => {
-            let view =
-                client.call(WORK_DIR.of(&part.id).query(&WorkDirQuery { limit: Some(0), ..query.clone() })).await?;
+            let view = client.call(WORK_DIR.of(&id).query(&WorkDirQuery { limit: Some(0), ..query.clone() })).await?;
             let archive = get_stream(&place.socket, &WORK_DIR_ARCHIVE.of(&view.task_id).query(&query).uri).await?;
             let dir = out.clone().unwrap_or_else(|| PathBuf::from(&view.task_id));
             let unwritten = |error: io::Error| {

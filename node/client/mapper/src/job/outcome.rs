@@ -45,8 +45,8 @@ pub struct JobOutcome {
     pub when_printed: Option<JournalEntry>,
     /// Its results wait with its task, because their directory is away.
     pub is_postponed: bool,
-    /// Its run, and the length of its results.
-    pub run: Option<(TaskRun, u64)>,
+    /// Where and when it ran.
+    pub run: Option<TaskRun>,
     /// The name of the device that ran it.
     pub device: Option<String>,
     /// Its runs that do not count.

@@ -90,7 +90,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         // A job that goes on without this device must be known elsewhere.
         let goes_on = progress.detached.is_some() || progress.commands.iter().any(|listed| listed.error.is_none());
-        let is_hold = goes_on && progress.is_last;
+        let is_hold = goes_on && progress.is_last && !progress.is_seen;
         if is_hold {
             retained_by(job, &progress).for_each(|target| target.add_to(&mut report.spec));
         }
@@ -271,6 +271,13 @@ impl MapJob {
             let filter = TaskFilter { from: filter.from.saturating_sub(listed), ..filter };
             let detached = self.add_detached(cluster, &mut view, (batch, files), filter).await;
             rows.extend(detached.into_iter().map(|row| BatchTaskView { index: row.index + listed, ..row }));
+        } else {
+            let mut own = super::map_rows::find(cluster, self.id, progress.total as usize, filter).await;
+            own.retain(|(index, _)| progress.commands.iter().all(|listed| listed.index != *index));
+            let mut own = rows_of(cluster, own, 1, |_| None).await;
+            // Nobody collects the open commands of a process that has ended, so they count as cancelled.
+            own.retain(|row| is_running || Status::from_word(&row.status).is_some_and(Status::is_terminal));
+            rows.extend(own.into_iter().map(|row| BatchTaskView { input: None, ..row }));
         }
 
         let rest = (progress.total as usize).saturating_sub(view.total);
@@ -398,6 +405,16 @@ impl MapJob {
         each(self.holds.clone().into_iter(), |task| cluster.node().cancel(task)).await;
     }
 
+    /// The same, and ends the alarm about its failures.
+    pub(crate) async fn dismiss<N: NodeApi>(&self, cluster: &ClusterOperations<N>) {
+        self.release(cluster).await;
+        if !self.is_running() && !self.progress.is_seen && self.progress.completed < self.progress.total {
+            let seen = MapProgress { number: self.progress.number + 1, is_seen: true, ..self.progress.clone() };
+            // The alarm also ends with time.
+            drop(cluster.report_map_job(&self.id.to_string(), seen).await);
+        }
+    }
+
     /// The batch and the further tasks whose results the job retains; `None` if it retains nothing.
     pub(crate) fn held_commands(&self) -> Option<(Option<BatchId>, Vec<TaskId>)> {
         let commands = || (self.detached().map(|(batch, _)| batch), self.followed().map(|(_, task)| task).collect());
@@ -422,7 +439,7 @@ impl MapJob {
             Some((batch, _)) => Box::pin(cancel_all(cluster, batch)).await.map(|_| Status::Cancelled),
             None => Ok(Status::Cancelled),
         };
-        self.release(cluster).await;
+        self.dismiss(cluster).await;
         done_to(view, vec![(open, answer)])
     }
 
@@ -472,7 +489,7 @@ impl MapJob {
     /// A new report retains the new results, also if an `attach` under way releases the earlier one.
     async fn hold_again<N: NodeApi>(&mut self, cluster: &ClusterOperations<N>) -> Result<(), ApiProblem> {
         self.progress.number += 1;
-        self.progress.is_last = true;
+        (self.progress.is_last, self.progress.is_seen) = (true, false);
         cluster.report_map_job(&self.id.to_string(), self.progress.clone()).await?;
         self.release(cluster).await;
         Ok(())

@@ -144,6 +144,10 @@ impl<N: NodeApi> ClusterOperations<N> {
             timeline.lanes.push(lane);
         }
         timeline.lanes.sort_by(|a, b| a.device.cmp(&b.device));
+        timeline.limit = timeline.find_limit();
+        let open = tasks.iter().map(|(task, _)| task).filter(|task| !task.status.is_terminal());
+        let is_idle = open.clone().all(|task| task.status != Status::Running);
+        timeline.waits = open.filter(|_| is_idle).find_map(|task| Some(task.cause.as_ref()?.text().to_owned()));
         Ok(timeline)
     }
 }

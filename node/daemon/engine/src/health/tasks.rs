@@ -108,13 +108,15 @@ fn about(kind: TroubleKind, severity: TroubleSeverity, task: &TaskView, count: u
     about
 }
 
-/// `None` if the results have arrived in another way. `newer` are the troubles of later jobs.
+/// `None` if the results have arrived in another way, or the user has dealt with it. `newer` are the troubles of later
+/// jobs.
 async fn failed_job<N: NodeApi>(
     cluster: &ClusterOperations<N>,
     tasks: &[&TaskReport],
     names: &KnownDevices,
     newer: &[TroubleView],
 ) -> Option<TroubleView> {
+    tasks.iter().find(|task| !task.are_files_removed())?;
     let is_cause = |task: &&&TaskReport| !matches!(task.error, Some((ErrorClass::DependencyFailed, _)));
     let task = TaskView::new(tasks.iter().find(is_cause).unwrap_or(&tasks[0]), names);
     let mut job = about(TroubleKind::TaskFailed, TroubleSeverity::Failure, &task, tasks.len());
@@ -127,7 +129,9 @@ async fn failed_job<N: NodeApi>(
     {
         // An agent repeats a failed file with a new task, and so does `--resume`.
         if let Some(map) = &map
-            && (whole.completed == whole.total || maps::is_superseded(cluster, map, &whole, newer).await)
+            && (whole.completed == whole.total
+                || map.progress.is_seen
+                || maps::is_superseded(cluster, map, &whole, newer).await)
         {
             return None;
         }

@@ -41,6 +41,10 @@ pub struct TimelineView {
     pub to_ms: u64,
     /// All devices, by name.
     pub lanes: Vec<TimelineLane>,
+    /// The bottleneck of the job, once a device has begun.
+    pub limit: Option<super::JobLimit>,
+    /// Why it waits, while it is open and none of its tasks runs.
+    pub waits: Option<String>,
 }
 
 /// The work of one device on a job.

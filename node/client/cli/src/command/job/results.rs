@@ -12,9 +12,9 @@ use crate::session::NodeSession;
 use crate::width::clip;
 use futures_util::stream::{self, StreamExt};
 use rc_node_model::api::{BatchTaskView, BatchView, FORGOTTEN, WAITING};
-use rc_node_model::map_job::{JOB_LABEL, MAP_KIND};
+use rc_node_model::map_job::{JOB_LABEL, MAP_KIND, MapProgress};
 use rc_node_model::routes::{
-    BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, NOT_LIVE, RESULT, TASK,
+    BATCH, BATCH_TASKS_SHOWN_MAX, BATCHES, BatchListQuery, BatchQuery, MAP_JOB, NOT_LIVE, RESULT, TASK,
 };
 use rc_node_model::states::BatchCount;
 use rc_node_sweep::{ResultFormat, ResultTable, TaskResult};
@@ -36,8 +36,12 @@ pub(in crate::command) async fn batch_meant(session: &mut NodeSession, id: Strin
     if !id.eq_ignore_ascii_case("last") {
         return Ok(id);
     }
-    let last = super::look(session, &id, TaskSelection::All, 1).await?;
-    if last.kind != MAP_KIND || !last.is_over() || last.tasks.iter().any(|task| !task.task_id.is_empty()) {
+    let last = super::look(session, &id, TaskSelection::None, 1).await?;
+    let keeps_results = |it: MapProgress| it.detached.is_some() || it.commands.iter().any(|it| it.task_id.is_some());
+    if last.kind != MAP_KIND
+        || !last.is_over()
+        || keeps_results(session.client.call(MAP_JOB.of(&last.batch_id)).await?.progress)
+    {
         return Ok(id);
     }
 
@@ -217,10 +221,16 @@ async fn read(client: &mut ApiClient, task: &BatchTaskView, row: &mut TaskResult
     }
 
     let detail = client.call(TASK.of(id).query(&NOT_LIVE)).await?;
-    let extra = detail.extra.as_deref().map_or("", RawValue::get);
-    // The name says more than the script that `map` has written.
-    let is_of_map = serde_json::from_str::<Value>(extra).is_ok_and(|extra| extra["labels"][JOB_LABEL].is_string());
-    *row = TaskResult::of_task(extra, detail.payload.as_deref().filter(|_| !is_of_map).map_or("", RawValue::get));
+    let mut extra = detail.extra.as_deref().map_or("", RawValue::get).to_owned();
+    let mut payload = detail.payload.as_deref().map_or("", RawValue::get);
+    // The names of its files say more than the script that `map` has written.
+    if let Some(mut fields) =
+        serde_json::from_str::<Value>(&extra).ok().filter(|it| it["labels"][JOB_LABEL].is_string())
+    {
+        fields["name"] = task.name.clone().into();
+        (extra, payload) = (fields.to_string(), "");
+    }
+    *row = TaskResult::of_task(&extra, payload);
     let view = client.call(RESULT.of(id)).await?;
     (row.status, row.device) = (view.status.clone(), view.device.clone().unwrap_or_default());
     row.error = view.error.as_ref().map(error_line).unwrap_or_default();

@@ -10,8 +10,6 @@ use rc_node_model::api::{BatchTaskView, BatchView, TaskDetail};
 use rc_node_model::map_job::device_shares;
 use rc_node_model::reasons::JobRemarks;
 use rc_node_model::routes::{NOT_LIVE, TASK};
-use rc_node_model::task_data::input_sizes;
-use rc_scheduler::TaskSpec;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -45,23 +43,17 @@ pub(in crate::command) async fn tally(session: &mut NodeSession, view: &BatchVie
     let weight =
         if view.total > listed.len() { (view.completed + view.failed) as f64 / runs.len() as f64 } else { 1.0 };
     let mut tally = JobTally::default();
-    for (run, bytes) in runs {
-        tally.bytes = tally.bytes.saturating_add((bytes * weight) as u64);
+    for run in runs {
         tally.add(run, weight);
     }
     tally
 }
 
-/// The run that counts, and the length of the task's files.
-fn run_of(task: TaskDetail) -> Option<(TaskRun, f64)> {
+/// The run that counts.
+fn run_of(task: TaskDetail) -> Option<TaskRun> {
     let attempt = task.attempts.iter().rfind(|attempt| Some(&attempt.device_id) == task.device_id.as_ref())?;
     let times = [attempt.started_at.as_ref(), attempt.finished_at.as_ref()];
-    let run = TaskRun::new(&task.task_id, &attempt.device_id, times, task.resource_usage)?;
-
-    let [extra, payload] =
-        [&task.extra, &task.payload].map(|json| json.as_ref().map_or("", |json| json.get()).as_bytes());
-    let spec = TaskSpec { task_type: task.task_type?, extra: extra.into(), ..TaskSpec::default() };
-    Some((run, input_sizes(&spec, payload).values().map(|bytes| *bytes as f64).sum()))
+    TaskRun::new(&task.task_id, &attempt.device_id, times, task.resource_usage)
 }
 
 /// A batch with the usage of its tasks, or a `map` with its devices.

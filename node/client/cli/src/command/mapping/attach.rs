@@ -19,7 +19,9 @@ use crate::watch::end_of;
 use rc_node_client::jobs::{JobFollower, job_view};
 use rc_node_model::api::{PeerView, RemoveRequest};
 use rc_node_model::map_job::{MapJobView, detached_batch_name, summary};
-use rc_node_model::routes::{BATCH, BatchQuery, CANCEL, CANCEL_BATCH, LogsQuery, MAP_JOB, PEERS, REMOVE_FILES};
+use rc_node_model::routes::{
+    BATCH, BatchQuery, CANCEL, CANCEL_BATCH, LogsQuery, MAP_JOB, PEERS, REMOVE_FILES, REPORT_MAP_JOB,
+};
 use rc_scheduler::{BatchId, Status, shell_word};
 use std::collections::BTreeMap;
 use std::io;
@@ -31,7 +33,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Tasks of the detached commands that are looked up at once.
 const PAGE_TASKS: usize = 500;
 /// The largest number of failed commands that the exit code gives, and one more for all larger numbers.
-const COUNTED_MAX: u8 = 101;
+pub(super) const COUNTED_MAX: u8 = 101;
 
 fn where_to_attach(name: &str, device: &str) -> String {
     format!("rc-node: `rc-node attach {}` on {device} writes the results", shell_word(name))
@@ -68,7 +70,9 @@ pub(in crate::command) async fn attach(
             code
         })
     };
-    done.await.map_err(as_internal_error)
+    let code = done.await.map_err(as_internal_error)?;
+    mark_seen(&mut session.client, &job).await;
+    Ok(code)
 }
 
 /// Whether the job has files that were neither done nor left to the cluster.
@@ -99,6 +103,35 @@ pub(super) async fn collect_earlier(
     Ok(())
 }
 
+/// Enters the directory of a job, and reads its command.
+pub(super) fn enter(place: &NodePaths, stored: &mut StoredJob) -> Result<(MapArgs, FileCommand), CliError> {
+    let args: MapArgs = serde_json::from_value(stored.header.args.take())
+        .map_err(|error| CliError::file("read", stored.path().display(), &error.into()))?;
+    let here = file_name(stored.header.here.0.clone());
+    let hint =
+        format!("give the directory this path again; `rc-node batch files {}` saves the results elsewhere", stored.id);
+    std::env::set_current_dir(&here)
+        .map_err(|error| CliError { hint, ..CliError::file("enter", here.display(), &error) })?;
+
+    let mut command = super::flags::of_map(place, &args)?;
+    command.identity = stored.header.identity.iter().map(|part| part.0.clone()).collect();
+    Ok((args, command))
+}
+
+/// Ends the alarm about the failures of a job, unless it was retried meanwhile or keeps results.
+pub(super) async fn mark_seen(client: &mut ApiClient, before: &MapJobView) {
+    if let Ok(MapJobView { attach_line: None, mut progress, .. }) = client.call(MAP_JOB.of(&before.batch_id)).await
+        && progress.is_last
+        && !progress.is_seen
+        && (progress.number == before.progress.number || !before.progress.is_last)
+        && job_view(client, &before.batch_id).await.is_ok_and(|view| view.is_over() && view.failed > 0)
+    {
+        (progress.number, progress.is_seen) = (progress.number + 1, true);
+        // The alarm also ends with time.
+        drop(client.call(REPORT_MAP_JOB.of(&before.batch_id).body(super::record::json(&progress))).await);
+    }
+}
+
 /// Writes the results of the commands that an earlier process has sent, as that process would have.
 async fn collect(
     place: &NodePaths,
@@ -108,15 +141,7 @@ async fn collect(
 ) -> Result<u8, CliError> {
     let path = stored.path().to_owned();
     let unread = |error: io::Error| CliError::file("read", path.display(), &error);
-    let args: MapArgs = serde_json::from_value(stored.header.args.take()).map_err(|error| unread(error.into()))?;
-    let here = file_name(stored.header.here.0.clone());
-    let hint =
-        format!("give the directory this path again; `rc-node batch files {}` saves the results elsewhere", stored.id);
-    std::env::set_current_dir(&here)
-        .map_err(|error| CliError { hint, ..CliError::file("enter", here.display(), &error) })?;
-
-    let mut command = super::flags::of_map(place, &args)?;
-    command.identity = stored.header.identity.iter().map(|part| part.0.clone()).collect();
+    let (args, mut command) = enter(place, &mut stored)?;
     command.sent_settings = Some(stored.header.settings.clone());
     command.file_flags.inputs_in_folder = stored.header.inputs_in_folder.iter().map(|path| path.to_path()).collect();
     // They were shown when the job began.
@@ -126,7 +151,7 @@ async fn collect(
 
     let (commands, files) = stored.commands().map_err(unread)?;
     let (names, sender) = NameSource::of_sent(files);
-    let batch = BatchTasks { client: work.client(), batch: detached_batch_name(stored.id), page: BTreeMap::new() };
+    let batch = BatchTasks::new(work.client(), stored.id);
     rc_node_base::boxed::spawn(batch.pass_on(commands, sender));
     let run = MapRun::new(&work, &args, names, report, RunRole::Collecting, None);
     let code = work.syncing(run.all(session)).await?;
@@ -162,7 +187,7 @@ async fn release(client: &mut ApiClient, job: &MapJobView, failed: usize) -> Res
 }
 
 /// Finds the tasks of the detached commands.
-struct BatchTasks {
+pub(super) struct BatchTasks {
     client: ApiClient,
     batch: String,
     /// The id and the status of some of them, by their places.
@@ -170,6 +195,10 @@ struct BatchTasks {
 }
 
 impl BatchTasks {
+    pub(super) fn new(client: ApiClient, job: BatchId) -> Self {
+        Self { client, batch: detached_batch_name(job), page: BTreeMap::new() }
+    }
+
     async fn pass_on(
         mut self,
         commands: impl Iterator<Item = io::Result<SentCommand>> + Send,
@@ -187,7 +216,7 @@ impl BatchTasks {
     }
 
     /// A command whose task the cluster has forgotten stays without one.
-    async fn with_task(&mut self, mut command: SentCommand) -> Result<SentCommand, CliError> {
+    pub(super) async fn with_task(&mut self, mut command: SentCommand) -> Result<SentCommand, CliError> {
         let Some(place) = command.place else { return Ok(command) };
         while !self.page.contains_key(&place) {
             let from = Some(place.saturating_sub(PAGE_TASKS as u32 / 2));

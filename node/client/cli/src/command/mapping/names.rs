@@ -46,6 +46,8 @@ pub(super) enum ListedWork {
     /// A walk has left something out, which may have a notice of its own.
     Omitted(WalkOmission, Option<String>),
     Sent(Box<SentCommand>),
+    /// A failed command of an earlier job, with its number.
+    Again(u64, Vec<OsString>),
     /// A block of `--pipe`, with its name for people.
     Block(OsString, InputBlock),
 }
@@ -143,9 +145,14 @@ impl NameSource {
 
         #[cfg(windows)]
         let typed: Vec<_> = typed.into_iter().flat_map(crate::system::expanded).collect();
-        let count = NameCount { names: typed.len().into(), complete: true.into(), ..NameCount::default() };
-        let typed = Vec::from_iter(typed.into_iter().map(ListedWork::Named));
-        Ok(Self { typed: typed.into_iter(), read: None, peeked: None, count: Arc::new(count) })
+        let names = typed.len();
+        Ok(Self::of_work(typed.into_iter().map(ListedWork::Named).collect(), names))
+    }
+
+    /// Work that has this many names.
+    pub(super) fn of_work(work: Vec<ListedWork>, names: usize) -> Self {
+        let count = NameCount { names: names.into(), complete: true.into(), ..NameCount::default() };
+        Self { typed: work.into_iter(), read: None, peeked: None, count: Arc::new(count) }
     }
 
     /// The files and directories of the flags, or without any, the list on standard input.
@@ -276,6 +283,8 @@ impl NameSource {
         {
             if let ListedWork::Named(name) | ListedWork::Found(name) = &listed {
                 names.push(name.clone());
+            } else if let ListedWork::Again(_, files) = &listed {
+                names.extend_from_slice(files);
             }
             all.push(listed);
         }

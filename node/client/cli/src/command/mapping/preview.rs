@@ -42,6 +42,7 @@ pub(super) async fn print(place: &NodePaths, command: &FileCommand, mut names: N
                     None,
                 ))?;
             }
+            ListedWork::Again(_, files) => _ = show(files)?,
             ListedWork::Omitted(omission, notice) => report.omit(omission, notice),
             ListedWork::Failed(..) | ListedWork::Sent(_) => {}
         }

@@ -135,7 +135,8 @@ impl JobRecord {
     /// Sends the last report, and returns the number of disks that have it.
     pub(super) async fn end(self, progress: MapProgress) -> Result<usize, CliError> {
         self.save(&progress);
-        drop(self.last.send(MapProgress { is_last: true, eta_seconds: None, ..progress }));
+        let is_seen = matches!(*self.state.borrow(), RecordState::Cancelled);
+        drop(self.last.send(MapProgress { is_last: true, is_seen, eta_seconds: None, ..progress }));
         let disks = self.reporter.await.map_err(|error| CliError::file("end", "the job", &error.into()))?;
         if let Some((_, path)) = self.lock.as_ref().filter(|_| disks.is_ok()) {
             // The node removes it otherwise.

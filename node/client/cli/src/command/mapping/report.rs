@@ -263,10 +263,9 @@ impl MapReport {
         let JobOutcome { task, output, failure, notices, when_printed: done, run, device, .. } = finished;
         let has_errors = output.as_ref().is_some_and(|output| !output.stderr().is_empty());
         self.remarks.add(&finished.repeated, device.as_ref().filter(|_| failure.is_none()).map(|it| (it, has_errors)));
-        if let Some((run, bytes)) = run {
+        if let Some(run) = run {
             self.helpers.add(&run, failure.is_none());
             self.tally.add(run, 1.0);
-            self.tally.bytes = self.tally.bytes.saturating_add(bytes);
         }
         notices.into_iter().for_each(|notice| self.notice(notice));
 
@@ -369,9 +368,9 @@ impl MapReport {
     }
 
     /// Estimates what the other devices have saved, if a person is watching.
-    pub(super) async fn estimate_gain(&mut self, client: &mut ApiClient) {
+    pub(super) async fn estimate_gain(&mut self, client: &mut ApiClient, job: &str) {
         if self.progress.is_terminal() && self.completed > 0 {
-            self.gain = self.tally.gain(client, self.began.elapsed()).await;
+            self.gain = self.tally.gain(client, job, self.began.elapsed()).await;
         }
     }
 

@@ -357,6 +357,10 @@ impl<'a> MapRun<'a> {
                 };
                 (self.plan_group(client, files, None).await, None)
             }
+            Some(ListedWork::Again(number, files)) => {
+                self.number = number.saturating_sub(1);
+                (self.plan_group(client, files, None).await, None)
+            }
             Some(ListedWork::Block(name, block)) => (self.plan_group(client, vec![name], Some(block)).await, None),
             None => {
                 let Some(files) = self.group.take() else { return Ok(()) };
@@ -406,7 +410,6 @@ impl<'a> MapRun<'a> {
     ) -> Result<(), CliError> {
         self.limits.note_end(command.bytes);
         self.work.following.borrow_mut().remove(&command.number);
-        self.report.tally.bytes += command.bytes;
         self.clients.push(client);
         self.stall = MapStallDetector::new();
 

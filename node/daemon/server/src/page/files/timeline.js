@@ -5,8 +5,6 @@ import { t } from "./words.js"
 
 const WIDTH = 1000
 const ROWS_MAX = 12
-// A phase limits a job if it takes this share of the time.
-const LIMITING = 0.3
 
 const phaseNames = () => ({
   run: t("run"),
@@ -21,8 +19,8 @@ const percent = (share) => Math.round(100 * share)
 
 function phaseOf({ state, repeated }) {
   if (state === "fetching") return "transfer"
-  if (["failed", "lost", "stopped"].includes(state)) return "failure"
-  return repeated ? "again" : "run"
+  if (["failed", "lost"].includes(state)) return "failure"
+  return repeated || state === "stopped" ? "again" : "run"
 }
 
 // The phases of a lane, in rows where none overlap. An attempt of a sample is as long as all that it stands for.
@@ -48,41 +46,15 @@ function spansOf({ attempts, installations }, beginMs) {
   return { spans, rows: Math.max(1, ends.length) }
 }
 
-// The time during which any of the spans lasts.
-function covered(spans) {
-  let [sum, end] = [0, 0]
-  for (const { from, to } of [...spans].sort((a, b) => a.from - b.from)) {
-    sum += Math.max(0, to - Math.max(from, end))
-    end = Math.max(end, to)
-  }
-  return sum
-}
-
-function limit(lanes, length) {
-  const all = lanes.flatMap((lane) => lane.spans)
-  if (!all.length) return t("No device has begun yet.")
-  const time = (spans) => total(spans, (span) => span.to - span.from)
-  const share = (phase) => time(all.filter((span) => span.phase === phase)) / time(all)
-  const [last, second] = lanes
-    .filter((lane) => lane.spans.length)
-    .map((lane) => ({ ...lane, end: Math.max(...lane.spans.map((span) => span.to)) }))
-    .sort((a, b) => b.end - a.end)
-
-  const [[worst, say]] = [
-    [share("transfer"), (n) => t("Transfers limit this job: they take {0} % of the devices' time.", n)],
-    [share("install"), (n) => t("Installing software takes {0} % of the devices' time.", n)],
-    [share("failure"), (n) => t("Failed attempts take {0} % of the devices' time.", n)],
-    [1 - covered(all) / length, (n) => t("For {0} % of the time, no task of this job ran.", n)],
-    [
-      second ? (last.end - second.end) / length : 0,
-      (n) => t("For the last {0} % of the time, only {1} worked.", n, last.device),
-    ],
-  ].sort((a, b) => b[0] - a[0])
-  if (worst >= LIMITING) return say(percent(Math.min(1, worst)))
-  return t(
-    "The tasks themselves limit this job: they take {0} % of the devices' time.",
-    percent(share("run") + share("again")),
-  )
+function limitText(limit) {
+  if (!limit) return t("No device has begun yet.")
+  const { code, percent: n, device } = limit
+  if (code === "transfers") return t("Transfers limit this job: they take {0} % of the devices' time.", n)
+  if (code === "software") return t("Installing software takes {0} % of the devices' time.", n)
+  if (code === "failures") return t("Failed attempts take {0} % of the devices' time.", n)
+  if (code === "last_device") return t("For the last {0} % of the time, only {1} worked.", n, device)
+  if (code === "tasks") return t("The tasks themselves limit this job: they take {0} % of the devices' time.", n)
+  return t("For {0} % of the time, no task of this job ran.", n)
 }
 
 function picture({ spans, rows }, beginMs, length) {
@@ -110,7 +82,7 @@ function picture({ spans, rows }, beginMs, length) {
   )
 }
 
-export function timeline({ from_ms: beginMs, to_ms: endMs, lanes: found }) {
+export function timeline({ from_ms: beginMs, to_ms: endMs, lanes: found, limit, waits }) {
   const length = Math.max(1, endMs - beginMs)
   const lanes = found.map((lane) => ({ ...lane, ...spansOf(lane, beginMs) }))
   const idle = lanes.filter((lane) => !lane.spans.length).map((lane) => lane.device)
@@ -141,7 +113,8 @@ export function timeline({ from_ms: beginMs, to_ms: endMs, lanes: found }) {
   return el(
     "figure",
     { class: "card lanes" },
-    el("p", {}, limit(lanes, length)),
+    waits && el("p", {}, t("It waits: {0}", waits)),
+    el("p", {}, limitText(limit)),
     el("ul", {}, lanes.filter((lane) => lane.spans.length).map(row)),
     el(
       "div",

@@ -362,6 +362,7 @@ const ZH = {
   repeated: "重复",
   "failed or lost": "失败或丢失",
   Timeline: "时间线",
+  "It waits: {0}": "正在等待：{0}",
   "No device has begun yet.": "还没有设备开始。",
   "Transfers limit this job: they take {0} % of the devices' time.": "瓶颈是传输：占设备时间的 {0} %。",
   "Installing software takes {0} % of the devices' time.": "安装软件占设备时间的 {0} %。",

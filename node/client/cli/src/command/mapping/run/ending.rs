@@ -13,7 +13,7 @@ impl MapRun<'_> {
         self.end_record().await;
         self.report.tally.jobs = self.args.jobs.map(usize::from);
         if !matches!(self.role, RunRole::Collecting) {
-            self.report.estimate_gain(&mut session.client).await;
+            self.report.estimate_gain(&mut session.client, &self.work.job_id()).await;
             let chosen = &self.args.each.task.requirements;
             let idle = self
                 .report
