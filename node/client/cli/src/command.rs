@@ -285,7 +285,7 @@ of.")]
     /// Show where a task would run, without submitting it
     #[command(after_help = "\
 Examples:
-  rc-node plan command --payload '{\"argv\":[\"make\"]}' --min-memory-gb 4
+  rc-node plan command --payload '{\"argv\":[\"make\"]}' --memory 4
   rc-node plan --file task.json -o json
 Takes the options of `submit` and rejects the same requests. Exits with 7 if no device is suitable \
 now, and with 1 if the task is certain to fail because a task that it depends on has failed. \

@@ -13,7 +13,7 @@ const USUAL_OPTIONS: [(&str, &str); 8] = [
     ("exec", "here with in out env secret allow-network only-devices all detach tty timeout"),
     ("map", "here with in recursive include to jobs resume detach dry-run"),
     ("watch", "with in existing recursive include exclude quiet jobs delete timeout"),
-    ("submit,plan", "param payload file wait name after priority only-devices required-tags timeout output"),
+    ("submit,plan", "param payload file wait name after priority only-devices tag timeout output"),
     ("batch submit", "array csv each-line wait here with in out jobs timeout"),
     ("serve add", "here with port publish connect replicas ready volume env secret allow-network detach"),
     ("schedule add", "here with zone missed volume env secret allow-network only-devices timeout dry-run"),
@@ -82,7 +82,9 @@ fn shortened(verb: Command, group: &str) -> Command {
     };
 
     let head = about(&verb) + &examples(&verb);
-    verb.before_help(head)
+    let is_hidden = verb.is_hide_set() || crate::spelling::is_duplicate(&name);
+    verb.hide(is_hidden)
+        .before_help(head)
         .help_template("{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}")
         .after_help(format!("`rc-node {name} --help` has all options and details."))
         .mut_args(shorten)

@@ -26,6 +26,7 @@ mod request;
 mod screen;
 mod session;
 mod software;
+mod spelling;
 mod watch;
 mod watched;
 

@@ -8,7 +8,7 @@ use super::error::{CliError, ExitKind};
 use super::output::{FormatPrinter, OutputFormat, OutputStyle};
 use super::width::prose;
 use clap::Command;
-use rc_node_manual::{ManualPage, ManualText, PAGES, search, sections, to_terminal};
+use rc_node_manual::{ManualPage, ManualText, PAGES, search, section_text, sections, to_terminal};
 use std::ffi::OsString;
 
 /// Longer lines are hard to read.
@@ -28,6 +28,8 @@ const PURPOSES: [(&str, &str); 7] = [
 
 pub(super) enum ManualRequest {
     Page(&'static ManualPage),
+    /// A page, and an anchor in it.
+    Section(&'static ManualPage, String),
     Search(String),
 }
 
@@ -43,6 +45,9 @@ pub(super) fn asked_for(args: impl Iterator<Item = OsString>) -> Option<ManualRe
     let words: Vec<_> = args.map(|arg| arg.to_string_lossy().into_owned()).collect();
     match &words[..] {
         [flag, query @ ..] if flag == "--search" => Some(ManualRequest::Search(query.join(" "))),
+        [word] if let Some((topic, anchor)) = word.split_once('#') => {
+            Some(ManualRequest::Section(ManualPage::find(topic)?, anchor.to_owned()))
+        }
         [topic] => ManualPage::find(topic).map(ManualRequest::Page),
         _ => None,
     }
@@ -53,7 +58,7 @@ pub(super) fn topics() -> impl Iterator<Item = &'static str> {
     PAGES.iter().map(|page| page.topic)
 }
 
-/// The sections that a search finds, each with the command that prints its page.
+/// The sections that a search finds, each with the command that prints it.
 fn hits(query: &str, text: &dyn ManualText, columns: usize) -> Result<String, CliError> {
     if query.is_empty() {
         return Err(CliError::usage("--search needs the words to look for", "rc-node help --search battery"));
@@ -62,7 +67,7 @@ fn hits(query: &str, text: &dyn ManualText, columns: usize) -> Result<String, Cl
     let mut listed = Vec::new();
     for hit in search(text, query) {
         let excerpt = prose(&format!("    {}\n", hit.excerpt), columns, 4);
-        listed.push(format!("{} (rc-node help {})\n{excerpt}", hit.title, hit.page.topic));
+        listed.push(format!("{} (rc-node help {}#{})\n{excerpt}", hit.title, hit.page.topic, hit.anchor));
     }
     if listed.is_empty() {
         let what = format!("the manual does not mention {query:?}");
@@ -71,11 +76,31 @@ fn hits(query: &str, text: &dyn ManualText, columns: usize) -> Result<String, Cl
     Ok(listed.join("\n"))
 }
 
+fn html_section<'a>(html: &'a str, anchor: &str) -> Option<&'a str> {
+    let rest = &html[html[..html.find(&format!(" id=\"{anchor}\""))?].rfind("<h")?..];
+    let ends = ('1'..=rest.chars().nth(2)?).filter_map(|level| rest[1..].find(&format!("<h{level}")));
+    Some(&rest[..ends.min().map_or(rest.len(), |end| end + 1)])
+}
+
 /// Prints the answer. A page is rendered on a terminal, and is Markdown for other programs.
 pub(super) fn print(request: &ManualRequest, text: &dyn ManualText) -> Result<u8, CliError> {
     let style = OutputStyle::of_stdout();
     let answer = match (request, style.columns.map(|columns| columns.min(COLUMNS_MAX))) {
         (ManualRequest::Search(query), columns) => hits(query, text, columns.unwrap_or(COLUMNS_MAX))?,
+        (ManualRequest::Section(page, anchor), columns) => {
+            let missing = || {
+                CliError::new(
+                    ExitKind::NotFound,
+                    format!("the page has no section {anchor:?}"),
+                    "",
+                    format!("rc-node help {}", page.topic),
+                )
+            };
+            let (markdown, html) = (section_text(text.markdown(page), anchor).ok_or_else(missing)?, text.html(page));
+            columns
+                .zip(html_section(&html, anchor))
+                .map_or_else(|| markdown.to_owned(), |(columns, html)| to_terminal(html, columns, style.colour))
+        }
         (ManualRequest::Page(page), Some(columns)) => to_terminal(&text.html(page), columns, style.colour),
         (ManualRequest::Page(page), None) => text.markdown(page).to_owned(),
     };

@@ -22,13 +22,13 @@ async fn described<N: NodeApi>(app: &AppState<N>, code: ErrorCode, path: &str, m
                 && let Ok((found, _)) = app.node().batch(batch, Vec::new()).await
                 && !found.statuses.is_empty()
             {
-                return problem.hint(format!("{id} is a batch or a flow: rc-node batch show {id}"));
+                return problem.hint(format!("{id} is a batch or a flow: rc-node show {id}"));
             }
         }
         ErrorCode::NoBatch => {
             if kind == "flows" {
                 problem.title = "there is no such flow".into();
-                problem = problem.hint("`rc-node flow ls` lists the cluster's flows");
+                problem = problem.hint("`rc-node jobs --all` lists the cluster's flows");
             }
             if let Ok(task) = id.parse()
                 && app.node().task(task).await.is_ok()

@@ -108,7 +108,7 @@ pub fn failure_report(
     let cause = if message.is_empty() { class } else { message };
     let cause = if own == group { cause.to_owned() } else { format!("{own}: {cause}") };
     let batch = job.map_job.or(job.batch);
-    let hint = batch.map_or(format!("rc-node show {id}"), |batch| format!("rc-node batch show {batch}"));
+    let hint = batch.map_or(format!("rc-node show {id}"), |batch| format!("rc-node show {batch}"));
     let report = TroubleReport { device, output: output.lines(), ..TroubleReport::new(TASK_FAILED, &title, &cause) };
     report
         .job(&group)

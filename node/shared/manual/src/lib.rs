@@ -7,7 +7,7 @@ mod layout;
 mod search;
 mod terminal;
 
-pub use search::{ManualHit, search};
+pub use search::{ManualHit, search, section_text};
 pub use terminal::to_terminal;
 
 /// A page of the manual.

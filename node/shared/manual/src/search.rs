@@ -2,6 +2,8 @@
 
 use crate::{ManualPage, ManualText, PAGES, anchor};
 
+/// From this heading on, a page is about earlier releases.
+const OLD_RELEASES: &str = "What to do";
 const HITS_MAX: usize = 10;
 /// Further words of a query are ignored.
 const WORDS_MAX: usize = 16;
@@ -46,6 +48,22 @@ fn sections_of(page: &'static ManualPage, markdown: &'static str) -> Vec<PageSec
         }
     }
     sections
+}
+
+/// The Markdown of the section with this anchor, up to the next heading that is not below it.
+pub fn section_text<'a>(markdown: &'a str, wanted: &str) -> Option<&'a str> {
+    let (mut is_code, mut at, mut found) = (false, 0, None);
+    for line in markdown.split_inclusive('\n') {
+        is_code ^= line.trim_start().starts_with("```");
+        let level = if is_code { 0 } else { line.len() - line.trim_start_matches('#').len() };
+        match found {
+            Some((start, own)) if (1..=own).contains(&level) => return Some(&markdown[start..at]),
+            None if level > 0 && anchor(line[level..].trim()) == wanted => found = Some((at, level)),
+            _ => {}
+        }
+        at += line.len();
+    }
+    Some(&markdown[found?.0..])
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
@@ -106,7 +124,13 @@ pub fn search(manual: &dyn ManualText, query: &str) -> Vec<ManualHit> {
     let is_telling = |word: &&str| !STOP_WORDS.split(' ').any(|stop| stop == *word);
     let stems: Vec<_> = words(&query).filter(is_telling).map(stem).take(WORDS_MAX).collect();
 
-    let sections: Vec<_> = PAGES[1..].iter().flat_map(|page| sections_of(page, manual.markdown(page))).collect();
+    let sections: Vec<_> = PAGES[1..]
+        .iter()
+        .filter(|page| page.folder != "contributing")
+        .flat_map(|page| {
+            sections_of(page, manual.markdown(page)).into_iter().take_while(|section| section.heading != OLD_RELEASES)
+        })
+        .collect();
     let texts: Vec<_> = sections.iter().map(PageSection::text).collect();
     let total = sections.len() as f64;
     let mean_length = texts.iter().map(String::len).sum::<usize>() as f64 / total;
@@ -136,6 +160,18 @@ pub fn search(manual: &dyn ManualText, query: &str) -> Vec<ManualHit> {
 mod tests {
     use super::*;
     use crate::CheckoutManual;
+
+    #[test]
+    fn a_hit_names_a_section_for_todays_users() {
+        for hit in ["simulator seeds", "upgrade from 0.2.0"].iter().flat_map(|query| search(&CheckoutManual, query)) {
+            assert!(hit.page.folder != "contributing" && !hit.title.starts_with("Upgrading: "), "{}", hit.title);
+            assert!(section_text(CheckoutManual.markdown(hit.page), &hit.anchor).is_some());
+        }
+        assert_eq!(
+            section_text("# A\n## B c\n```\n# d\n```\n### e\n## F\n", "b-c"),
+            Some("## B c\n```\n# d\n```\n### e\n")
+        );
+    }
 
     #[test]
     fn a_question_leads_to_its_page() {

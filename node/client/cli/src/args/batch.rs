@@ -15,7 +15,7 @@ Examples:
   rc-node batch submit tasks.jsonl --name thumbnails --wait
   rc-node batch submit numbers.txt --each-line -- factor {}
   rc-node batch submit --array 1-1000 --name factors -- factor {}
-  rc-node batch show last
+  rc-node jobs
   rc-node batch retry-failed last --wait
 A batch is accepted as a whole or not at all.
 FILE is a JSON list of tasks, or has one on each line, e.g. {\"task_type\": \"echo\", \"payload\": 1}; - is standard input.")]

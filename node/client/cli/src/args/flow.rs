@@ -12,8 +12,8 @@ Examples:
   rc-node flow run count.toml --set dir=/etc --wait
   rc-node flow validate count.toml
   rc-node flow graph count.toml -o mermaid
-  rc-node flow show last
-A flow is also a batch: rc-node batch cancel ID, rc-node batch retry-failed ID.
+  rc-node jobs
+A flow is also a batch: rc-node cancel ID, rc-node retry ID.
 A small flow, count.toml:
   [tasks.list]
   task_type = \"command\"

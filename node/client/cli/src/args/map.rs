@@ -47,7 +47,7 @@ names. What the command writes \
 comes back to the place where it would be if the command had run here. With --out, only the files that match come back, \
 also from a command that failed.
 DEVICE:/path names files that the owner of that device has granted with `--allow command,read_files,write_files \
---allowed-path`; that device sends them and writes the results. `rc-node batch ls` lists each map as one job. To run one \
+--allowed-path`; that device sends them and writes the results. `rc-node jobs` lists each map as one job. To run one \
 every night: rc-node schedule add NAME @daily -- rc-node map -r nas:/srv/photos …
 Exits with the number of commands that failed, 101 if more than 100 did, 125 if rc-node failed.")]
 pub(crate) struct MapArgs {

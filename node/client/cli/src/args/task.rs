@@ -165,20 +165,14 @@ pub(crate) struct TaskFlags {
     #[serde(skip)]
     pub(crate) traceparent: Option<TraceContext>,
     /// Stop each attempt after this long, e.g. 90s [default: never, or 1h for some task types]
-    #[arg(long, visible_alias = "timeout-seconds", value_name = "DURATION", value_parser = duration)]
+    #[arg(long, alias = "timeout-seconds", value_name = "DURATION", value_parser = duration)]
     pub(crate) timeout: Option<Duration>,
 
     #[command(flatten)]
     pub(crate) requirements: RequirementsRequest,
     /// Permissions that the device's owner must have granted, separated by commas: read_files, write_files,
     /// network_access, system_commands (which `rc-node allow command` grants)
-    #[arg(
-        long,
-        visible_alias = "permission",
-        value_name = "NAME",
-        value_delimiter = ',',
-        help_heading = "Requirements"
-    )]
+    #[arg(long, alias = "permission", value_name = "NAME", value_delimiter = ',', help_heading = "Requirements")]
     pub(crate) required_permissions: Vec<String>,
 
     /// Allow network access, on a device whose owner allows it (`rc-node allow network_access`); `=false`
@@ -190,7 +184,7 @@ pub(crate) struct TaskFlags {
     pub(crate) allow_filesystem: Option<bool>,
     /// Files and directories that the task uses, separated by commas. The device's owner must allow them, too: `rc-node
     /// allow command,read_files --path /srv`. Changing files also needs --required-permissions write_files
-    #[arg(long, visible_alias = "allowed-path", value_name = "PATH", value_delimiter = ',', help_heading = "Sandbox")]
+    #[arg(long, alias = "allowed-path", value_name = "PATH", value_delimiter = ',', help_heading = "Sandbox")]
     pub(crate) allowed_paths: Vec<String>,
     /// Largest file that the task may write, e.g. 10MB [default: no limit]
     #[arg(long, value_name = "SIZE", value_parser = size, help_heading = "Sandbox")]
@@ -209,7 +203,7 @@ pub(crate) struct TaskFlags {
     #[arg(long, value_name = "N", help_heading = "Retries")]
     pub(crate) max_retries: Option<u32>,
     /// How the delay between retries grows: exponential, linear or fixed [default: exponential]
-    #[arg(long, visible_alias = "backoff", value_name = "WORD", help_heading = "Retries")]
+    #[arg(long, alias = "backoff", value_name = "WORD", help_heading = "Retries")]
     pub(crate) backoff_strategy: Option<String>,
     /// Delay before the first retry [default: 2s]
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Retries")]

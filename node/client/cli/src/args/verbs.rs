@@ -215,13 +215,13 @@ pub(crate) struct SubmitArgs {
 Examples:
   rc-node exec -- uname -a
   rc-node exec --here -- make test
-  rc-node exec --required-arch aarch64 --timeout 90s -- sh -c 'nproc; uptime'
+  rc-node exec --arch aarch64 --timeout 90s -- sh -c 'nproc; uptime'
   rc-node exec --with ffmpeg --in a.mkv --out '*.png' -- ffmpeg -i a.mkv -frames 1 still.png
   rc-node exec --script thumb.py -- --size 200
   sort names.txt | rc-node exec -i -- uniq -c
-  rc-node exec -t --only-device attic --here --with python -- bash
+  rc-node exec -t --only-devices attic --here --with python -- bash
   rsync -a -e 'rc-node exec --ssh --allowed-path /srv' nas:/srv/photos .
-  rc-node exec --all --required-tags nas -- df -h /usr
+  rc-node exec --all --tag nas -- df -h /usr
   rc-node attach $(rc-node exec --detach -- make)
 A command sees the host name rc-node on every device; `rc-node show last` names the device that ran it. \
 On a terminal, Ctrl-C asks whether to cancel the command or to leave it running; otherwise it cancels the command. \

@@ -150,9 +150,8 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
                 OutputFormat::Id => wait_silently(&mut session, id, timeout, "batch").await,
                 _ => wait_for(&mut session, id, timeout, (TaskSelection::Failed, LISTED), &mut output).await,
             };
-            let code = ended.map_err(|error| {
-                error.while_waiting(&format!("batch {id}"), &format!("rc-node batch show {id} --wait"))
-            })?;
+            let code =
+                ended.map_err(|error| error.while_waiting(&format!("batch {id}"), &format!("rc-node wait {id}")))?;
             let is_over = has_ended(code);
             if is_over && code != 0 && !args.argv.is_empty() {
                 let failed = aftermath::tasks_of(&mut session.client, id, "failed").await;

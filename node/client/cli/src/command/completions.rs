@@ -6,7 +6,12 @@ use crate::output::{FormatPrinter, OutputFormat};
 
 pub(super) fn completions(shell: clap_complete::Shell) -> Result<u8, CliError> {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut grammar(), "rc-node", &mut script);
+    clap_complete::generate(
+        shell,
+        &mut crate::spelling::for_completion(&grammar()).version(env!("CARGO_PKG_VERSION")),
+        "rc-node",
+        &mut script,
+    );
     FormatPrinter::stdout(OutputFormat::Table).text(&String::from_utf8_lossy(&script))?;
     Ok(ExitKind::Ok.code())
 }

@@ -146,7 +146,7 @@ fn would_run(what: &str, rows: &[ExplainRowView], style: &OutputStyle) -> String
     format!("\n{what}:\n{}", lines.collect::<String>())
 }
 
-/// Describes one remedy, e.g. `now, with --min-memory-gb 3`; `None` if nothing helps.
+/// Describes one remedy, e.g. `now, with --memory 3`; `None` if nothing helps.
 fn how(would: &WouldRunView, style: &OutputStyle) -> Option<String> {
     if would.never {
         return None;
@@ -158,8 +158,8 @@ fn how(would: &WouldRunView, style: &OutputStyle) -> Option<String> {
     let (mut with, mut without) = (Vec::new(), Vec::new());
     for remedy in &would.remedies {
         match remedy.kind() {
-            ReasonKind::WithFlag { flag } => with.push(flag.as_str()),
-            ReasonKind::WithoutFlag { .. } => without.push(remedy.text().to_owned()),
+            ReasonKind::WithFlag { flag } => with.push(crate::spelling::taught_flags(flag)),
+            ReasonKind::WithoutFlag { .. } => without.push(crate::spelling::taught_flags(remedy.text())),
             _ => parts.push(remedy.text().to_owned()),
         }
     }
@@ -195,15 +195,15 @@ mod tests {
             how(&WouldRunView { remedies, ..WouldRunView::default() }, &style).unwrap()
         };
         let with = |flag: &str| ReasonKind::WithFlag { flag: flag.to_owned() };
-        let without = || ReasonKind::WithoutFlag { flag: "--requires-gpu".to_owned() };
+        let without = || ReasonKind::WithoutFlag { flag: "--gpu".to_owned() };
         let allow = || ReasonKind::OnceAllowed { allow: vec!["command".to_owned()] };
-        assert_eq!(say(&[with("--min-memory-gb 3")]), "now, with --min-memory-gb 3");
-        assert_eq!(say(&[without()]), "now, without --requires-gpu");
+        assert_eq!(say(&[with("--memory 3")]), "now, with --memory 3");
+        assert_eq!(say(&[without()]), "now, without --gpu");
         let once = "after `rc-node allow command` there";
         assert_eq!(say(&[allow()]), once);
-        let flags = "with --min-cpu-cores 2 --min-memory-gb 3 and without --requires-gpu";
+        let flags = "with --min-cpu-cores 2 --memory 3 and without --gpu";
         assert_eq!(
-            say(&[ReasonKind::WhenOnline, allow(), with("--min-cpu-cores 2"), without(), with("--min-memory-gb 3")]),
+            say(&[ReasonKind::WhenOnline, allow(), with("--min-cpu-cores 2"), without(), with("--memory 3")]),
             format!("{flags}, when it is online again and {once}")
         );
         assert_eq!(how(&WouldRunView { never: true, ..WouldRunView::default() }, &style), None);

@@ -204,8 +204,7 @@ pub(super) async fn submit(
         OutputFormat::Id => wait_silently(session, id, timeout, "flow").await,
         _ => shown_when_over(session, id, timeout, &mut output).await,
     };
-    let code =
-        ended.map_err(|error| error.while_waiting(&format!("flow {id}"), &format!("rc-node flow show {id} --wait")))?;
+    let code = ended.map_err(|error| error.while_waiting(&format!("flow {id}"), &format!("rc-node wait {id}")))?;
     Ok((code, has_ended(code).then_some(accepted.batch_id)))
 }
 
@@ -224,7 +223,7 @@ pub(super) async fn shown_when_over<W: std::io::Write>(
             if output.format() == OutputFormat::Table {
                 let id = &batch.batch_id;
                 let hint = format!(
-                    "a task's output: rc-node result ID; the ids: rc-node flow show {id} -o wide; the files: rc-node batch files {id}"
+                    "a task's output: rc-node result ID; the ids: rc-node show {id} -o wide; the files: rc-node batch files {id}"
                 );
                 ProgressReporter::stderr().notice(&hint);
             }
@@ -238,7 +237,7 @@ pub(super) fn print<W: std::io::Write>(output: &mut FormatPrinter<W>, view: &Flo
     if view.batch.more {
         let (shown, id) = (view.tasks.len(), &view.batch.batch_id);
         ProgressReporter::stderr()
-            .notice(&format!("the first {shown} tasks are listed; for others: rc-node batch show {id}"));
+            .notice(&format!("the first {shown} tasks are listed; for others: rc-node result {id}"));
     }
     match output.format() {
         OutputFormat::Table | OutputFormat::Wide => {

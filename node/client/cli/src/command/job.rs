@@ -20,11 +20,12 @@ pub(super) use files::fetch;
 use rc_node_client::jobs::{JobFollower, JobIntent, JobTarget};
 use rc_node_model::api::{BatchDone, BatchView};
 use rc_node_model::endpoint::ApiEndpoint;
-use rc_node_model::map_job::{MAP_KIND, MapJobView};
+use rc_node_model::map_job::{FILES_LABEL, JOB_LABEL, MAP_KIND, MapJobView};
 use rc_node_model::routes::{
     BATCH, BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, JOB_TIMELINE, MAP_JOB, NOT_LIVE, RETRY_BATCH, RetryQuery,
     TASK,
 };
+use rc_node_model::task_metadata::TaskMetadata;
 use stall::BatchStallDetector;
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -205,7 +206,7 @@ pub(super) async fn wait_over(
     let mut stuck = BatchStallDetector::default();
     let mut job = JobFollower::begin(&mut session.client, id).await?;
     let id = job.view.batch_id.clone();
-    let later = format!("rc-node {what} show {id} --wait (the {what} continues)");
+    let later = format!("rc-node wait {id} (the {what} continues)");
     while !job.view.is_over() {
         let (view, next) = (&job.view, job.pause);
         if progress.is_terminal() {
@@ -265,18 +266,27 @@ pub(super) async fn resolve(session: &mut NodeSession, text: &str, intent: JobIn
 
 /// The job that a text means, unless it also means a task.
 pub(super) async fn unless_task(session: &mut NodeSession, text: &str) -> Option<BatchView> {
-    session.client.call(TASK.of(text).query(&NOT_LIVE)).await.err()?;
-    resolve(session, text, JobIntent::Show).await.ok()?.job
+    let Ok(task) = session.client.call(TASK.of(text).query(&NOT_LIVE)).await else {
+        return resolve(session, text, JobIntent::Show).await.ok()?.job;
+    };
+
+    // The commands of a `map` in the foreground carry its name.
+    let labels = TaskMetadata::decode(task.extra.as_ref()?.get().as_bytes()).labels.read()?;
+    let map = labels.get(JOB_LABEL).filter(|_| labels.contains_key(FILES_LABEL) && text != task.task_id)?;
+    let notice = format!("rc-node: this is only one task of a map; for all results: rc-node result {map}");
+    ProgressReporter::stderr().notice(&notice);
+    None
 }
 
-/// The text for the routes of tasks. A job means its first task that is among the `preferred`, or else its first one.
+/// The text for the routes of tasks. A job means its first task that is among the `preferred`, or else its first
+/// failed one, or its first.
 pub(super) async fn one_task(
     session: &mut NodeSession,
     text: &str,
     preferred: TaskSelection,
 ) -> Result<String, CliError> {
     let Some(job) = unless_task(session, text).await else { return Ok(text.to_owned()) };
-    for which in [preferred, TaskSelection::All] {
+    for which in [preferred, TaskSelection::Failed, TaskSelection::All] {
         if let Some(task) =
             look(session, &job.batch_id, which, 5).await?.tasks.into_iter().find(|it| !it.task_id.is_empty())
         {

@@ -4,7 +4,7 @@ use rc_node_model::api::SECONDS_MAX;
 use rc_scheduler::shell_word;
 use serde_json::Value;
 
-/// Fields of a request as flags, e.g. `--min-memory-gb 2 --requires-gpu`.
+/// Fields of a request as flags, e.g. `--memory 2 --gpu`.
 pub(super) fn flags(fields: &Value) -> String {
     let fields = fields.as_object().into_iter().flatten();
     fields.filter_map(|(name, value)| flag(name, value)).collect::<Vec<_>>().join(" ")
@@ -17,7 +17,7 @@ fn flag(name: &str, value: &Value) -> Option<String> {
     }
     let flag = match name {
         "timeout_seconds" => "--timeout".to_owned(),
-        name => format!("--{}", name.replace('_', "-")),
+        name => crate::spelling::taught_flags(&format!("--{}", name.replace('_', "-"))),
     };
     let unit = if matches!(name, "timeout_seconds" | "base_delay" | "max_delay") { "s" } else { "" };
     let word = |value: &Value| match value {
@@ -45,7 +45,7 @@ mod tests {
         let needs = json!({
             "min_memory_gb": 2.5, "only_devices": ["attic", "pixel"], "requires_gpu": true, "timeout_seconds": 90.0,
         });
-        assert_eq!(flags(&needs), "--min-memory-gb 2.5 --only-devices attic,pixel --requires-gpu --timeout 90s");
+        assert_eq!(flags(&needs), "--memory 2.5 --only-devices attic,pixel --gpu --timeout 90s");
         assert_eq!(flags(&json!({ "timeout_seconds": 31_536_000.0 })), "", "a task without a timeout");
         assert_eq!(flags(&json!({ "max_retries": 3, "base_delay": 2.0 })), "--base-delay 2s --max-retries 3");
         assert_eq!(flags(&Value::Null), "");

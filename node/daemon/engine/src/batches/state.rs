@@ -69,7 +69,7 @@ async fn query<N: NodeApi>(
 ) -> Result<(BatchFound, Vec<DeviceId>), ApiProblem> {
     cluster.node().batch(batch, which.to_vec()).await.map_err(|error| match error {
         DriverError::NotFound => ApiProblem::new(ErrorCode::NoBatch, format!("no device has a task of batch {batch}"))
-            .hint("`rc-node batch ls` lists the cluster's batches"),
+            .hint("`rc-node jobs --all` lists the cluster's batches"),
         error => error.into(),
     })
 }

@@ -33,12 +33,18 @@ pub(super) async fn troubles<N: NodeApi>(cluster: &ClusterOperations<N>) -> Resu
     let (names, mut found) = (cluster.names().await, Vec::new());
 
     let failed = failed_tasks(cluster).await?;
-    let mut jobs = groups(failed.iter(), |task| batches::job_of(task).ok_or(task.id));
-    let rest = jobs.split_off(jobs.len().min(LISTED_MAX)).concat();
-    for tasks in jobs.iter().chain(Some(&rest).filter(|rest| !rest.is_empty())) {
-        let failed = failed_job(cluster, tasks, &names, &found).await;
+    let mut jobs = groups(failed.iter(), |task| batches::job_of(task).ok_or(task.id)).into_iter();
+    // A job that the user has dealt with takes no place in the list.
+    let mut examined = jobs.by_ref().take(5 * LISTED_MAX);
+    while found.len() < LISTED_MAX
+        && let Some(tasks) = examined.next()
+    {
+        let failed = failed_job(cluster, &tasks, &names, &found).await;
         found.extend(failed);
     }
+    let rest = Vec::from_iter(jobs.flatten());
+    let rest = failed_job(cluster, &rest, &names, &found).await;
+    found.extend(rest);
     maps::add_waiting_results(cluster, &mut found).await?;
 
     let (mut open, _) = cluster.node().list(MANY, open_statuses()).await?;
@@ -143,11 +149,7 @@ async fn failed_job<N: NodeApi>(
         job.name = short(&whole.name.or(whole.description).unwrap_or_else(|| batch.to_string()));
         (job.batch_id, job.count, job.total) = (Some(whole.batch_id), Some(failed), Some(whole.total));
         let title = format!("{failed} of {} tasks of {} have failed", whole.total, job.name);
-        return Some(job.saying(
-            title,
-            &cause,
-            no_retry.unwrap_or_else(|| format!("see `rc-node batch show {batch}`")),
-        ));
+        return Some(job.saying(title, &cause, no_retry.unwrap_or_else(|| format!("see `rc-node show {batch}`"))));
     }
 
     let title = match tasks.len() - 1 {

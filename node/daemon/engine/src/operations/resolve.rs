@@ -63,12 +63,12 @@ fn best_tasks(mut matches: Vec<AliasMatch>) -> Vec<TaskId> {
 
 fn no_task(text: &str) -> ApiProblem {
     ApiProblem::new(ErrorCode::NotFound, format!("no task id starts with {text:?}, and no task has this name or key"))
-        .hint("`rc-node ps` lists the cluster's tasks, and `rc-node batch ls` its batches and flows")
+        .hint("`rc-node ps` lists the cluster's tasks, and `rc-node jobs --all` its batches and flows")
 }
 
 fn no_batch(text: &str) -> ApiProblem {
     ApiProblem::new(ErrorCode::NoBatch, format!("no batch id starts with {text:?}, and no batch has this name or key"))
-        .hint("`rc-node batch ls` lists the cluster's batches")
+        .hint("`rc-node jobs --all` lists the cluster's batches")
 }
 
 impl<N: NodeApi> ClusterOperations<N> {
@@ -147,7 +147,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
         self.node().status().await?.last_batch.ok_or_else(|| {
             ApiProblem::new(ErrorCode::NoBatch, "this device has accepted no batch")
-                .hint("`rc-node batch ls` lists the cluster's batches")
+                .hint("`rc-node jobs --all` lists the cluster's batches")
         })
     }
 

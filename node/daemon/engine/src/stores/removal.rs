@@ -189,7 +189,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         internal: &mut BTreeSet<TaskId>,
     ) -> Result<usize, ApiProblem> {
         if !crate::batches::batch_status(self, job).await?.is_over() {
-            return Err(refusal(format!("job {job} has not ended"), &format!("batch cancel {job}")));
+            return Err(refusal(format!("job {job} has not ended"), &format!("cancel {job}")));
         }
         tasks.extend(listed);
         let Some(detached) = detached else { return Ok(0) };
@@ -211,7 +211,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         let statuses = &state.found.statuses;
         if let open @ 1.. = statuses.iter().flatten().filter(|status| !status.is_terminal()).count() {
             let why = format!("batch {batch} has not ended: {open} of its {} tasks are open", statuses.len());
-            return Err(refusal(why, &format!("batch cancel {batch}")));
+            return Err(refusal(why, &format!("cancel {batch}")));
         }
         tasks.extend(state.wanted.iter().map(|(_, task)| *task));
         // The tasks that store the parts of a large batch name its inputs, too.

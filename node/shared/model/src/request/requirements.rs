@@ -124,13 +124,13 @@ pub struct RequirementsRequest {
     #[cfg_attr(test, schemars(range(min = 0, max = CORES_MAX)))]
     cores: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[arg(long, visible_aliases = ["memory", "min-memory"], value_name = "SIZE", value_parser = gigabytes)]
+    #[arg(long = "memory", aliases = ["min-memory-gb", "min-memory"], value_name = "SIZE", value_parser = gigabytes)]
     #[arg(help_heading = HEADING, help = "Reserve this much of the free memory, e.g. 512MiB; a number without a unit is in GiB (2^30 bytes), 1GB is 10^9 bytes")]
     #[cfg_attr(test, schemars(range(min = 0, max = GB_MAX)))]
     min_memory_gb: Option<f64>,
     /// Free storage, in GiB.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[arg(long, visible_alias = "min-storage", value_name = "SIZE", value_parser = gigabytes)]
+    #[arg(long = "min-storage", aliases = ["min-storage-gb"], value_name = "SIZE", value_parser = gigabytes)]
     #[arg(help_heading = HEADING, help = "Minimum free storage, e.g. 20GB; a number without a unit is in GiB")]
     #[cfg_attr(test, schemars(range(min = 0, max = GB_MAX)))]
     pub min_storage_gb: Option<f64>,
@@ -140,20 +140,20 @@ pub struct RequirementsRequest {
     #[cfg_attr(test, schemars(range(min = 0, max = 100)))]
     min_cpu_available: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[arg(long, visible_alias = "platform", value_name = "NAME")]
+    #[arg(long = "platform", aliases = ["required-platform"], value_name = "NAME")]
     #[arg(help_heading = HEADING, help = "The operating system: linux, android, windows or macos")]
     required_platform: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[arg(long, visible_alias = "arch", value_name = "NAME")]
+    #[arg(long = "arch", aliases = ["required-arch"], value_name = "NAME")]
     #[arg(help_heading = HEADING, help = "The CPU architecture: x86_64, aarch64, armv7, … or what `uname -m` prints on the device")]
     #[cfg_attr(test, schemars(length(min = 1, max = WORD_BYTES_MAX)))]
     required_arch: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[arg(long, visible_alias = "role", value_name = "ROLE")]
+    #[arg(long = "role", aliases = ["required-role"], value_name = "ROLE")]
     #[arg(help_heading = HEADING, help = "The device's role: worker, compute, storage or mobile")]
     required_role: Option<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
-    #[arg(long, visible_aliases = ["required-tag", "tag"], value_name = "TAG", value_delimiter = ',')]
+    #[arg(long = "tag", aliases = ["required-tags", "required-tag"], value_name = "TAG", value_delimiter = ',')]
     #[arg(help_heading = HEADING, help = "Tags that the device must have, all of them, separated by commas")]
     #[cfg_attr(test, schemars(length(max = LIST_MAX), inner(length(min = 1, max = WORD_BYTES_MAX))))]
     required_tags: Vec<String>,
@@ -168,7 +168,7 @@ pub struct RequirementsRequest {
     #[cfg_attr(test, schemars(range(min = 0, max = 100)))]
     max_memory_usage: Option<f64>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
-    #[arg(long, visible_alias = "gpu")]
+    #[arg(long = "gpu", aliases = ["requires-gpu"])]
     #[arg(help_heading = HEADING, help = "Require a GPU")]
     requires_gpu: bool,
     /// Requires a GPU of this maker. It is shown as the tag `gpu:MAKER`.
@@ -178,7 +178,7 @@ pub struct RequirementsRequest {
     #[cfg_attr(test, schemars(length(min = 1, max = WORD_BYTES_MAX - rc_scheduler::Capacity::GPU_MAKER_TAG.len())))]
     gpu_maker: Option<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "core::ops::Not::not")]
-    #[arg(long, visible_alias = "internet")]
+    #[arg(long = "internet", aliases = ["requires-internet"])]
     #[arg(help_heading = HEADING, help = "Require Internet access")]
     requires_internet: bool,
     /// Retire-Cluster's other name of `requires_gpu`. No alias, because programs send both.
@@ -195,7 +195,7 @@ pub struct RequirementsRequest {
     #[cfg_attr(test, schemars(range(min = 0, max = MBPS_MAX)))]
     bandwidth_mbps: Option<f64>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
-    #[arg(long, visible_alias = "sensor", value_name = "NAME", value_delimiter = ',')]
+    #[arg(long = "sensor", aliases = ["requires-sensors"], value_name = "NAME", value_delimiter = ',')]
     #[arg(help_heading = HEADING, help = "Sensors that the device must have, all of them, e.g. gps,camera")]
     #[cfg_attr(test, schemars(length(max = LIST_MAX), inner(length(min = 1, max = WORD_BYTES_MAX))))]
     requires_sensors: Vec<String>,
@@ -204,12 +204,12 @@ pub struct RequirementsRequest {
     #[arg(help_heading = HEADING, help = "Run alone: the device finishes its other tasks first and starts no others meanwhile")]
     exclusive: bool,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
-    #[arg(long, visible_alias = "exclude-device", value_name = "DEVICE", value_delimiter = ',')]
+    #[arg(long, aliases = ["exclude-device"], value_name = "DEVICE", value_delimiter = ',')]
     #[arg(help_heading = HEADING, help = "Never run on these devices: names or ids, separated by commas")]
     #[cfg_attr(test, schemars(length(max = DEVICES_MAX)))]
     pub exclude_devices: Vec<String>,
     #[serde(deserialize_with = "or_default", skip_serializing_if = "Vec::is_empty")]
-    #[arg(long, visible_alias = "only-device", value_name = "DEVICE", value_delimiter = ',')]
+    #[arg(long, aliases = ["only-device", "device"], value_name = "DEVICE", value_delimiter = ',')]
     #[arg(help_heading = HEADING, help = "Run only on these devices: names or ids, separated by commas")]
     #[cfg_attr(test, schemars(length(max = DEVICES_MAX)))]
     pub only_devices: Vec<String>,

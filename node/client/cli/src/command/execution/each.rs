@@ -266,7 +266,7 @@ impl EachDeviceSummary {
         let devices = if self.done == 1 { "1 device".to_owned() } else { format!("{} devices", self.done) };
         progress.notice(&format!("rc-node: done on {devices}"));
         let later = args.later.map_or_else(String::new, show_duration);
-        let later = format!("when they return, within {later} (rc-node batch show {})", accepted.batch_id);
+        let later = format!("when they return, within {later} (rc-node show {})", accepted.batch_id);
         for (what, devices) in [
             ("failed", &self.failed),
             ("part of the output is missing", &self.cut),

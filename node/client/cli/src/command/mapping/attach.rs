@@ -331,7 +331,7 @@ async fn report_end(session: &mut NodeSession, id: &str, name: &str) -> Result<u
         None => {}
     }
     if view.failed > 0 {
-        progress.notice(&format!("rc-node: to see what has failed: rc-node batch show {}", shell_word(name)));
+        progress.notice(&format!("rc-node: to see what has failed: rc-node show {}", shell_word(name)));
     }
     Ok(u8::try_from(view.failed + view.cancelled).unwrap_or(u8::MAX).min(COUNTED_MAX))
 }

@@ -10,7 +10,8 @@ use std::fmt::Write;
 fn index() -> String {
     let mut page =
         "# Manual\n\nThe manual is built into the program. Every node also serves it to browsers at `/docs`.\n\n```sh\n\
-         rc-node help files                    # print a page\nrc-node help --search stolen phone    # search all pages\n```\n"
+         rc-node help files                    # print a page\nrc-node help files#paths              # print a section\n\
+         rc-node help --search stolen phone    # search all pages\n```\n"
             .to_owned();
     for (section, pages) in sections() {
         page += &format!("\n## {section}\n\n");
@@ -33,7 +34,7 @@ fn cell(help: &str) -> String {
 fn row(arg: &Arg) -> String {
     let names =
         arg.get_long().and(arg.get_short()).map(|short| format!("-{short}")).into_iter().chain([arg.to_string()]);
-    let names = names.chain(arg.get_visible_aliases().into_iter().flatten().map(|alias| format!("--{alias}")));
+    let names = names.chain(arg.get_all_aliases().into_iter().flatten().map(|alias| format!("--{alias}")));
     let names: Vec<_> = names.map(|name| format!("`{name}`")).collect();
     let mut help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
     if arg.get_action().takes_values() {
