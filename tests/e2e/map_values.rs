@@ -52,3 +52,20 @@ fn no_block_is_lost_or_doubled_when_the_node_is_killed() {
     assert!(map.wait().expect("a child").success());
     assert!(printed.lines().eq((1..=200_000).map(|number| number.to_string())));
 }
+
+#[test]
+fn lists_and_variables_are_read_as_people_write_them() {
+    let trio = crate::trio::Trio::shared();
+    let place = rc_rig::shell::Workplace::new(&trio.nodes[0]);
+    for end in ["\\n", "\\r\\n", "\\r"] {
+        let line = format!("printf 'a{end}b{end}' >list; rc-node map -k echo :::: list; rc-node map -k echo <list");
+        assert_eq!(place.ok(&line), "a\nb\na\nb\n");
+    }
+    assert!(place.run("rc-node map echo ::: a -k b").err.contains("-k counts as an option"));
+    assert_eq!(place.ok("rc-node map -k -- 'echo x{}' ::: a -k"), "xa\nx-k\n");
+
+    let uses =
+        ["FULL", "EMPTY", "NONE"].map(|name| ["-", ":-", "+", ":+"].map(|it| format!("${{{name}{it}x}}")).join(","));
+    std::fs::write(place.here.join("env"), format!("FULL=1\nEMPTY=\nALL={}${{EMPTY?}}\n", uses.join(","))).unwrap();
+    assert_eq!(place.ok("rc-node exec --env-file env -- printenv ALL"), place.ok(". ./env; echo $ALL"));
+}

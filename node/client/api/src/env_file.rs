@@ -27,6 +27,8 @@ enum EnvMistake {
     TypographicQuote,
     #[error("it takes the value of a variable that is not set; a value in single quotes stays as it is")]
     Unset,
+    #[error("only the operators -, :-, +, :+, ? and :? work after the name of a variable")]
+    Operator,
     #[error("the values are longer than 1 MiB")]
     TooLong,
 }
@@ -130,16 +132,23 @@ fn quoted(chars: &mut std::str::Chars<'_>, quote: char) -> Result<String, EnvMis
     }
 }
 
-/// Fills in `${NAME}` and `${NAME:-DEFAULT}`. Any other `$` stays, because passwords have it.
+/// Fills in `${NAME}` with the operators that Compose has. Any other `$` stays, because passwords have it.
 fn expanded(mut text: &str, known: &EnvVariables) -> Result<String, EnvMistake> {
     let mut value = String::new();
     while let Some((before, rest)) = text.split_once("${")
         && let Some((inner, after)) = rest.split_once('}')
     {
         value += before;
-        value += &match inner.split_once(":-") {
-            Some((name, default)) => lookup(name, known).filter(|it| !it.is_empty()).unwrap_or_else(|| default.into()),
-            None => lookup(inner, known).ok_or(EnvMistake::Unset)?,
+        let (name, rest) =
+            inner.split_at(inner.find(":-").or_else(|| inner.find([':', '-', '+', '?'])).unwrap_or(inner.len()));
+        let set = lookup(name, known).filter(|it| !(rest.starts_with(':') && it.is_empty()));
+        value += &match (lookup(inner, known), rest.trim_start_matches(':').split_at_checked(1)) {
+            (Some(whole), _) => whole,
+            (_, Some(("-", default))) => set.unwrap_or_else(|| default.into()),
+            (_, Some(("+", other))) => set.map(|_| other.into()).unwrap_or_default(),
+            (_, Some(("?", _))) => set.ok_or(EnvMistake::Unset)?,
+            _ if inner.contains([':', '#', '%', '/', '=', '^', ',', '!']) => return Err(EnvMistake::Operator),
+            _ => return Err(EnvMistake::Unset),
         };
         if value.len() > BYTES_MAX {
             return Err(EnvMistake::TooLong);

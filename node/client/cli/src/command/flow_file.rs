@@ -222,9 +222,7 @@ pub(super) async fn shown_when_over<W: std::io::Write>(
             print(output, &view)?;
             if output.format() == OutputFormat::Table {
                 let id = &batch.batch_id;
-                let hint = format!(
-                    "a task's output: rc-node result ID; the ids: rc-node show {id} -o wide; the files: rc-node batch files {id}"
-                );
+                let hint = format!("the answers: rc-node result {id}; the files: rc-node batch files {id}");
                 ProgressReporter::stderr().notice(&hint);
             }
             Ok(over_code(&batch))

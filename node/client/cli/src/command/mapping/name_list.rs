@@ -21,9 +21,17 @@ pub(super) struct NameList {
 /// Passes the input on until its end or a limit.
 fn read_all(mut input: impl BufRead, separator: u8, parts: &mpsc::Sender<io::Result<Vec<u8>>>) -> io::Result<()> {
     let (mut names, mut bytes, mut name_bytes) = (0, 0, 0);
+    // Excel on a Mac ends lines with a CR. The first line end decides; UTF-16 is decoded later.
+    let mut has_lone_crs = (separator == 0 || matches!(input.fill_buf()?, [0xfe | 0xff, ..])).then_some(false);
     loop {
-        let part = input.fill_buf()?.to_vec();
+        let mut part = input.fill_buf()?.to_vec();
         input.consume(part.len());
+        let has_cr = || part.split_last().is_some_and(|(_, before)| before.contains(&b'\r'));
+        has_lone_crs =
+            has_lone_crs.or_else(|| part.contains(&b'\n').then_some(false).or_else(|| has_cr().then_some(true)));
+        if has_lone_crs == Some(true) {
+            part.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+        }
         bytes += part.len();
         names += part.iter().filter(|byte| **byte == separator).count();
         name_bytes = part.iter().rev().position(|byte| *byte == separator).unwrap_or(name_bytes + part.len());

@@ -115,6 +115,7 @@ pub(super) fn lines(list: NameList, null: bool) -> Box<dyn Iterator<Item = io::R
     let mut whole = Vec::new();
     let text = input.read_to_end(&mut whole).and_then(|_| decode(whole).map_err(io::Error::other));
     match text {
+        Ok(text) if !text.contains('\n') => Box::new(io::Cursor::new(text).split(b'\r')),
         Ok(text) => Box::new(io::Cursor::new(text).split(b'\n')),
         Err(error) => Box::new(std::iter::once(Err(error))),
     }

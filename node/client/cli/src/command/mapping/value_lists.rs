@@ -49,6 +49,19 @@ pub(in crate::command) fn separate(args: &mut MapArgs) -> Result<(), CliError> {
         CliError::usage("an option stands between the command and :::", hint)
     })?;
 
+    let after = Vec::from_iter(std::env::args_os().skip_while(|word| !is_separator(word)).filter(|word| word != "--"));
+    let taken = after.iter().enumerate().find(|(at, word)| args.names.get(*at) != Some(word));
+    // A long option after the last value is hardly meant as one.
+    if let Some((_, word)) =
+        taken.filter(|(at, word)| *at < args.names.len() || !word.as_encoded_bytes().starts_with(b"--"))
+    {
+        let text = format!(
+            "rc-node: {} counts as an option of map; if it is a value, write -- before the command",
+            word.display()
+        );
+        crate::progress::ProgressReporter::stderr().notice(&text);
+    }
+
     args.lists = sources(&args.names).len();
     Ok(())
 }
