@@ -147,7 +147,7 @@ main() {
     install_micromamba
     next='next: rc-node setup'
     if [ -e "$program" ]; then
-        next='a node that runs here keeps the old version until it restarts: rc-node service restart'
+        next='a node that runs here keeps the old version until it restarts: rc-node restart'
     elif [ $# = 0 ] && [ -t 1 ] && [ -z "${SUDO_USER:-}" ]; then
         set -- setup
     fi

@@ -45,9 +45,10 @@ fn follow(heading: &str, devices: &mut [HomeDevice]) {
             }
             for line in text.lines() {
                 match line.split(' ').collect::<Vec<_>>()[..] {
-                    ["rc-node"] => device.start(&[]),
-                    ["rc-node", flag, ref rest @ ..] if flag.starts_with('-') => {
-                        device.start(&[&[flag], rest].concat())
+                    ["rc-node", "start"] => {
+                        let config = "/home/user/.config/rc-node/config.toml";
+                        device.host.run(&format!("mkdir -p $(dirname {config}); touch {config}"));
+                        device.start(&["--config", config]);
                     }
                     ["sudo", ..] => {
                         // The socket of `wireguard-go` is in `/run`.
