@@ -24,6 +24,8 @@ rc-node task register fahrenheit "$module" --function fahrenheit --params celsiu
 mosquitto_sub -h "$host" -p "$port" -q 1 -c -i "rc-node-$(basename "$db")" -t "$topic" -F '%p %t' |
     grep --line-buffered -E '^-?[0-9]{1,2}([.][0-9]+)? ' |
     while read -r celsius from; do
+        # JSON has no numbers such as 05.5.
+        celsius=$(echo "$celsius" | sed -E 's/^(-?)0([0-9])/\1\2/')
         # {"return_value":70.7}
         result=$(rc-node submit fahrenheit -p "celsius=$celsius" --wait </dev/null)
         result=${result##*:}

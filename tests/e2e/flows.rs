@@ -38,11 +38,12 @@ fn the_examples_do_what_they_say() {
         assert_eq!(said.code, 0, "{said:?}");
         said.json()
     };
-    let words = run(&[&example("words.toml"), "--set", "text=to be or not to be", "--set", "lengths=[2,3]"]);
+    let words = run(&[&example("words.toml"), "--set", "text=to be or not to be, that's", "--set", "lengths=[2,3]"]);
     assert_eq!((&words["kind"], &words["progress"]), (&json!("flow"), &json!(1.0)));
-    let expected = json!({"words": ["to", "be", "or", "not", "to", "be"], "first": 5, "text": "5 of two letters"});
+    let expected =
+        json!({"words": ["to", "be", "or", "not", "to", "be,", "that's"], "first": 4, "text": "4 of two letters"});
     assert_eq!(result(&trio, 1, &words, "report"), expected);
-    assert_eq!(result(&trio, 1, &words, "count-1")["result"], 1);
+    assert_eq!(result(&trio, 1, &words, "count-1")["result"], 2);
     let pipeline = run(&[&example("pipeline.yaml"), "--set", "lines=4"]);
     assert_eq!(result(&trio, 2, &pipeline, "report"), json!({"sorted": "1\n2\n3\n4\n"}));
     let diamond = run(&[&example("diamond.json"), "--set", "who={{x}}"]);

@@ -75,7 +75,7 @@ fn readings_of_a_broker_become_rows_of_a_database() {
         let rows = rows()?;
         if rows.is_empty() { Err("no row".to_owned()) } else { Ok(()) }
     });
-    for (topic, text) in [("it is", "warm"), ("home/b/temperature", "999"), ("home/it'\\''s/temperature", "-3.5")] {
+    for (topic, text) in [("it is", "warm"), ("home/b/temperature", "999"), ("home/it'\\''s/temperature", "-03.5")] {
         publish(topic, text);
     }
     until("the last one is there", PATIENCE, || {
