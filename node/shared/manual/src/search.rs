@@ -179,6 +179,7 @@ mod tests {
             ("How do I uninstall it?", "install"),
             ("reporting BUGS", "getting-help"),
             ("stolen device", "security"),
+            ("starvation", "placement"),
             ("gossipsub", "architecture"),
             ("ProcessPoolExecutor", "executor"),
         ] {
