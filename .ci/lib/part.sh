@@ -17,7 +17,8 @@ $is_full || releases=("${releases[-1]}")
 old_programs=$CARGO_TARGET_DIR/releases/rc-node
 # A command has a host name of its own.
 uname_in_sandbox=$(uname -a | sed "s/ $(uname -n) / rc-node /")
-first_command=(cargo run -- exec -- uname -a)
+first_command=(cargo run -- demo)
+first_result='each is right'
 alone=(env XDG_DATA_HOME="$tmp" RC_NODE_NO_MDNS=true RC_NODE_LISTEN=127.0.0.1:0)
 offline=(env)
 [ $EUID -ne 0 ] || offline=(.ci/offline)

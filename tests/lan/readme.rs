@@ -38,7 +38,7 @@ fn type_readme(users: &Newcomers, lines: &[String]) {
 fn the_readme_is_short_and_its_job_is_a_tested_recipe() {
     let (readme, recipe) = (read("README.md"), read("node/docs/guides/cookbook/recipe-photos.md"));
     assert!(readme.lines().count() <= 120, "{} lines", readme.lines().count());
-    let job = readme.split("```").filter_map(|block| block.strip_prefix("console\n")).nth(1).expect("a job");
+    let job = readme.split("```").filter_map(|block| block.strip_prefix("console\n")).nth(2).expect("a job");
     assert!(job.contains("--with") && recipe.contains(job.trim_end()), "{job}");
 }
 
