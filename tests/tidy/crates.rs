@@ -35,7 +35,7 @@ const ALLOWED: &str = "
                 tree volumes wasmi workdirs
     sandbox:    base
     secrets:    base device p2p scheduler
-    serve:      base handler model sandbox scheduler
+    serve:      base handler model p2p sandbox scheduler
     server:     axum base checkpoint config device engine manual model scheduler store tree workdirs
     software:   base sandbox
     store:      base scheduler

@@ -72,9 +72,12 @@ mod sched;
 mod schedule;
 mod secret;
 mod serve;
+mod service_secrets;
 mod setup;
 mod show;
+mod shutdown;
 mod software;
+mod start_stop;
 mod stats;
 mod status;
 mod store_input;
@@ -177,19 +180,8 @@ pub(super) enum CliVerb {
         after_help = "Examples:\n  rc-node run --name attic --tag nas --allow command\n  RC_NODE_HTTP=off rc-node"
     )]
     Run(Box<RunArgs>),
-    /// Start the node: as a service if one is installed, or else in the background with its last options
-    #[command(after_help = "Example:\n  rc-node start")]
-    Start,
-    /// Stop the node, however it was started; its running tasks start again elsewhere or later
-    #[command(after_help = "Example:\n  rc-node stop")]
-    Stop,
-    /// Restart the node with its present settings and program, when its running tasks have ended
-    #[command(after_help = "Examples:\n  rc-node restart\n  rc-node restart --now")]
-    Restart {
-        /// Do not wait; the running tasks start again
-        #[arg(long)]
-        now: bool,
-    },
+    #[command(flatten)]
+    StartStop(start_stop::StartStopVerb),
     /// Set this device up: join, permissions, start at boot
     #[command(after_help = setup::EXAMPLES)]
     Setup(setup::SetupArgs),
@@ -260,7 +252,7 @@ it starts when a device becomes available.")]
     Cancel(CancelArgs),
     /// Retry failed, timed-out or cancelled tasks, or all those of a job
     #[command(
-        after_help = "Examples:\n  rc-node retry last\n  rc-node retry --fresh photos\n  rc-node retry $(rc-node ps --status failed -o id)\nA retried task keeps its id."
+        after_help = "Examples:\n  rc-node retry last\n  rc-node retry --fresh photos\n  rc-node retry $(rc-node ps --status failed -o id)\nA retried task keeps its id; --fresh makes a new job."
     )]
     Retry {
         /// Run the failed commands of a map now, with your files as they are now, e.g. after correcting a script
@@ -392,9 +384,7 @@ pub(super) fn dispatch(
     match verb {
         None => run::run(&place?, run),
         Some(CliVerb::Run(args)) => run::run(&place?, args.over(run)),
-        Some(CliVerb::Start) => block(node_control::start(&place?)),
-        Some(CliVerb::Stop) => block(node_control::stop(&place?)),
-        Some(CliVerb::Restart { now }) => block(node_control::restart(&place?, now)),
+        Some(CliVerb::StartStop(verb)) => block(start_stop::run(verb, &place?)),
         Some(CliVerb::Logs(LogsArgs { node: true, follow, .. })) => node_control::print_log(&place?, follow, 200),
         Some(CliVerb::Setup(args)) => block(setup::setup(&place?, args)),
         Some(CliVerb::Demo(args)) => block(demo::demo(args)),

@@ -15,6 +15,7 @@ mod landlock;
 mod loopback;
 mod overlay;
 mod own_system;
+mod pipes;
 mod pool;
 mod privilege;
 mod refusals;

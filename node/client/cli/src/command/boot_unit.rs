@@ -2,7 +2,7 @@
 
 pub(super) mod installed;
 
-use super::last_run::{LastRun, LogPlace};
+use super::last_run::{LastRun, LogPlace, is_setting};
 use crate::args::{InstallArgs, UnitScope};
 use crate::error::{CliError, ExitKind};
 use crate::progress::ProgressReporter;
@@ -65,7 +65,7 @@ pub(super) async fn write_and_start(
     }
     if other_node && LastRun::load(&autostart.data_dir).is_some_and(|run| run.log == LogPlace::File) {
         // The node in the background has only stood in for the service.
-        super::node_control::shut_down(&paths::recorded_socket(&autostart.data_dir)).await?;
+        super::shutdown::shut_down(&paths::recorded_socket(&autostart.data_dir)).await?;
         other_node = false;
         // Otherwise the manager tries again after a pause.
         let _ = run_all(&unit.restart);
@@ -158,11 +158,6 @@ pub(super) fn drop_options(autostart: &InstalledUnit, is_dropped: impl Fn(&str) 
     })?;
     ProgressReporter::stderr().notice(&format!("removed {dropped} from the service's options"));
     Ok(())
-}
-
-/// A variable with a setting of the node, other than those that are passed on or only serve tests.
-pub(super) fn is_setting(name: &str) -> bool {
-    name.starts_with("RC_NODE_") && !["RC_NODE_DATA_DIR", "RC_NODE_CONFIG", "RC_NODE_SENSORS"].contains(&name)
 }
 
 /// How the unit starts the node: with the directory and the configuration file of this call, and what was typed.

@@ -21,9 +21,7 @@ pub(super) fn check(verb: &CliVerb, global: &GlobalFlags) -> Result<(), CliError
         | CliVerb::Service(_)
         | CliVerb::Setup(_)
         | CliVerb::Software(_)
-        | CliVerb::Start
-        | CliVerb::Stop
-        | CliVerb::Restart { .. }
+        | CliVerb::StartStop(_)
         | CliVerb::Template(_) => global.data_dir.is_some() || is_set("RC_NODE_DATA_DIR"),
         _ => return Ok(()),
     };

@@ -1,6 +1,6 @@
 //! The way in which the node of a data directory was last started. `start` and `restart` repeat it.
 
-use crate::error::CliError;
+use crate::error::{CliError, ExitKind};
 use crate::session::NodePaths;
 use clap::{Args, Command, FromArgMatches};
 use rc_node_base::durable::{self, PRIVATE, Survives};
@@ -22,7 +22,7 @@ pub(super) enum LogPlace {
     /// To its service manager.
     #[default]
     Manager,
-    /// Only to the [file](super::boot_unit::LOG_FILE), because it runs in the background.
+    /// Only to the log file, because it runs in the background.
     File,
     /// Elsewhere, with a copy in that file.
     Copied,
@@ -57,7 +57,7 @@ impl LastRun {
         let config = place.config().map(PathBuf::from).or_else(|| paths::config_file(&std::env::var_os));
         Self {
             options,
-            variables: texts.filter(|(name, _)| super::boot_unit::is_setting(name)).collect(),
+            variables: texts.filter(|(name, _)| is_setting(name)).collect(),
             config: config.and_then(|file| Some(BytePath::of(&std::path::absolute(file).ok()?))),
             dir: std::env::current_dir().ok().map(|dir| BytePath::of(&dir)),
             log,
@@ -94,7 +94,7 @@ impl LastRun {
             true => self.variables.get(name).map(Into::into),
             false => std::env::var_os(name),
         };
-        place.settings_with(flags.map_err(super::stored_settings::invalid)?, &variable)
+        place.settings_with(flags.map_err(invalid)?, &variable)
     }
 
     /// Forgets the options and the variable that would override a setting of the file.
@@ -110,4 +110,13 @@ impl LastRun {
         place.user.notice("it replaces the value that the node was started with");
         run.save(place)
     }
+}
+
+/// A variable with a setting of the node, other than those that are passed on or only serve tests.
+pub(super) fn is_setting(name: &str) -> bool {
+    name.starts_with(VARIABLE_PREFIX) && !["RC_NODE_DATA_DIR", "RC_NODE_CONFIG", "RC_NODE_SENSORS"].contains(&name)
+}
+
+pub(super) fn invalid(why: impl std::fmt::Display) -> CliError {
+    CliError::new(ExitKind::Usage, "invalid setting", why.to_string(), "see `rc-node help configuration`")
 }

@@ -2,6 +2,7 @@
 
 use super::boot_unit::{self, LOG_FILE, denied};
 use super::last_run::{LastRun, LogPlace};
+use super::shutdown::{LOOK_EVERY, is_in_use, shut_down, wait_while};
 use crate::args::UnitScope;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
@@ -9,34 +10,18 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_autostart::host::{AutostartHost, run};
 use rc_node_config::paths;
-use rc_node_device::identity::{self, JoinError};
-use rc_node_model::routes::{CLUSTER, JOBS, RESTART, SHUTDOWN};
+use rc_node_model::routes::{CLUSTER, JOBS, RESTART};
 use std::io;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::time::sleep;
 
-/// A node that stops waits up to 80 s for checkpoints.
-const STOP_TIME_MAX: Duration = Duration::from_secs(120);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
 const BUSY_PAUSE: Duration = Duration::from_secs(2);
-const SEE_LOG: &str = "rc-node logs --node";
 
 fn done(text: &str) -> u8 {
     ProgressReporter::stderr().notice(text);
     ExitKind::Ok.code()
-}
-
-async fn wait_while(what: &str, mut holds: impl AsyncFnMut() -> bool) -> Result<(), CliError> {
-    let began = Instant::now();
-    while holds().await {
-        if began.elapsed() > STOP_TIME_MAX {
-            return Err(CliError::new(ExitKind::Failed, what, "", SEE_LOG));
-        }
-        sleep(LOOK_EVERY).await;
-    }
-    Ok(())
 }
 
 pub(super) async fn start(place: &NodePaths) -> Result<u8, CliError> {
@@ -73,8 +58,11 @@ pub(super) async fn in_background(place: &NodePaths, earlier: &LastRun) -> Resul
     let mut names =
         Vec::from_iter(earlier.options.iter().chain(earlier.variables.keys()).flat_map(|it| it.split('=').next()));
     names.dedup();
-    let with =
-        if names.is_empty() { String::new() } else { format!(", with the {} of its last start", names.join(" ")) };
+    let with = if names.is_empty() {
+        String::new()
+    } else {
+        format!(", with the options of its last start ({})", names.join(", "))
+    };
     Ok(done(&format!("the node runs in the background{with}; `rc-node stop` stops it")))
 }
 
@@ -118,20 +106,6 @@ pub(super) async fn stop(place: &NodePaths) -> Result<u8, CliError> {
         Some(_) => "stopped until `rc-node start` or the next boot",
         None => "stopped until `rc-node start`",
     }))
-}
-
-/// Whether a node has yet to close its files.
-pub(super) fn is_in_use(data_dir: &Path) -> bool {
-    data_dir.exists() && matches!(identity::may_join(data_dir), Err(JoinError::InUse { .. }))
-}
-
-/// Stops the node behind a socket, if there is one.
-pub(super) async fn shut_down(socket: &Path) -> Result<(), CliError> {
-    let answers = async || ApiClient::new(socket).connect().await.is_ok();
-    if answers().await {
-        ApiClient::new(socket).call(SHUTDOWN.call()).await?;
-    }
-    wait_while("the node does not stop", answers).await
 }
 
 /// Whether a restart would stop a task. The replicas of services never end, so they do not count.

@@ -221,7 +221,7 @@ async fn work(
         written_task(place, session, args).await?
     } else if let Some(service) = &args.service {
         let mut files = listed_command(place, args)?;
-        files.spec.secrets.extend(super::serve::secrets_of(&mut session.client.another(), service).await?);
+        files.spec.secrets.extend(super::service_secrets::secrets_of(&mut session.client.another(), service).await?);
         store_files(place, session, &mut files).await?;
         command_task(args, &files)?.into()
     } else {

@@ -3,8 +3,6 @@
 mod beside;
 mod output;
 
-pub(super) use beside::secrets_of;
-
 use super::kept_folder::{self, FolderUser};
 use super::rollout;
 use crate::args::{CommandFlags, OutputArgs, TaskFlags, duration};
@@ -136,7 +134,7 @@ pub(super) struct ServeAddArgs {
     /// The TCP port of the service; without one, it takes no connections
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..), help_heading = "Service")]
     port: Option<u16>,
-    /// The number of replicas, each on another device; within a range such as 1-3, it follows the load [default: as before, or 1]
+    /// The number of replicas, each on another device; within a range such as 1-3, it grows with the load, and shrinks after 5 quiet minutes [default: as before, or 1]
     #[arg(long, value_name = "N", value_parser = replica_count, help_heading = "Service")]
     replicas: Option<(u32, Option<u32>)>,
     /// A replica is ready while GET of this path answers with 2xx [default: when the port accepts connections]

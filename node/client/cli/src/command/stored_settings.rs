@@ -1,6 +1,7 @@
 //! The settings in the configuration file and in the service that starts the node.
 
 use super::boot_unit::{InstalledUnit, drop_options, serving};
+pub(super) use super::last_run::invalid;
 use crate::error::{CliError, ExitKind};
 use crate::session::NodePaths;
 use rc_node_config::edit::{ConfigFile, ConfigText, SettingKey};
@@ -73,8 +74,4 @@ pub(super) fn change(place: &NodePaths, path: &Path, key: &SettingKey, value: Op
         return Ok(());
     }
     file.save(&text).map_err(|error| CliError::file("write", path.display(), &error).with_exit(ExitKind::Failed))
-}
-
-pub(super) fn invalid(why: impl std::fmt::Display) -> CliError {
-    CliError::new(ExitKind::Usage, "invalid setting", why.to_string(), "see `rc-node help configuration`")
 }

@@ -1,6 +1,6 @@
 //! The nodes of `demo` and `doctor --self-test`: child processes that end with this one, in a temporary directory.
 
-use super::{joining, node_control};
+use super::{joining, shutdown};
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::session::OWN_CONFIG;
@@ -149,8 +149,8 @@ impl TemporaryCluster {
         let gone = async {
             // The user may have started some of them again. A child that does not answer is killed below.
             let sockets = [0, 1, 2].map(|index| paths::recorded_socket(&self.data_dir(index)));
-            futures_util::future::join_all(sockets.iter().map(|socket| node_control::shut_down(socket))).await;
-            while (0..NAMES.len()).any(|index| node_control::is_in_use(&self.data_dir(index))) {
+            futures_util::future::join_all(sockets.iter().map(|socket| shutdown::shut_down(socket))).await;
+            while (0..NAMES.len()).any(|index| shutdown::is_in_use(&self.data_dir(index))) {
                 tokio::time::sleep(POLL).await;
             }
             for child in &mut self.children {

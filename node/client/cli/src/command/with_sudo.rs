@@ -27,7 +27,7 @@ pub(super) fn check(verb: &CliVerb, place: &NodePaths) -> Result<(), CliError> {
             "run it without sudo, or name the node's file with --config",
         )),
         _ if !misses_node() => Ok(()),
-        CliVerb::Start | CliVerb::Stop | CliVerb::Restart { .. } => Err(CliError::usage(what, "run it without sudo")),
+        CliVerb::StartStop(_) => Err(CliError::usage(what, "run it without sudo")),
         _ => {
             ProgressReporter::stderr().notice(&format!("rc-node: {what}; run it without sudo"));
             Ok(())

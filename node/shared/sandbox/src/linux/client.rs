@@ -14,17 +14,16 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
-use rustix::pipe::{PipeFlags, pipe_with};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::net::unix::pipe::Receiver;
-use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 
 use super::super::process::{ProcessExit, SandboxedProcess};
 use super::super::sys::is_transient;
 use super::super::{
     AccessPolicy, LaunchError, ProgramChannels, ProgramSpec, SPAWNER_KIND, SandboxEntrance, SandboxTier, SocketSource,
 };
+use super::pipes::ProgramPipes;
 use super::pool::{CellHandle, CellPool};
 use super::wire::{
     LaunchLimits, LaunchMessage, LaunchStep, OsBytes, ProgramReport, RECORD_BYTES, SpawnerHello, SpawnerMessage,
@@ -234,7 +233,7 @@ impl SpawnerClient {
     }
 }
 
-/// Takes the master of a pseudo-terminal, which the program has sent before it started.
+/// Takes a file that the program has sent before it started, such as the master of a pseudo-terminal.
 fn receive_file(mut socket: UnixStream) -> io::Result<OwnedFd> {
     socket.set_nonblocking(true)?;
     let file = receive::<()>(&mut socket)?.and_then(|((), mut files)| files.pop());
@@ -307,44 +306,6 @@ fn launch_message(
             processes: Some(processes_max),
             umask,
         },
-    }
-}
-
-/// The pipes of a program, with both ends.
-struct ProgramPipes {
-    exec_pipe: Receiver,
-    stdout: ChildStdout,
-    stderr: ChildStderr,
-    stdin: Option<ChildStdin>,
-    /// The program's ends: exec pipe, stdout, stderr, and stdin if there is one.
-    theirs: Vec<OwnedFd>,
-}
-
-impl ProgramPipes {
-    fn make(stdin: bool) -> io::Result<Self> {
-        let pipe = || pipe_with(PipeFlags::CLOEXEC);
-        let (exec_pipe, exec_pipe_in) = pipe()?;
-        let (stdout, stdout_in) = pipe()?;
-        let (stderr, stderr_in) = pipe()?;
-        let mut theirs = vec![exec_pipe_in, stdout_in, stderr_in];
-        let stdin = if stdin {
-            let (from, into) = pipe()?;
-            theirs.push(from);
-            Some(ChildStdin::from_std(into.into())?)
-        } else {
-            None
-        };
-        for stream in &theirs[1..] {
-            // A program that runs as another user opens its streams again as `/dev/stdout` and so on.
-            let _ = rustix::fs::fchmod(stream, Mode::from_raw_mode(0o666));
-        }
-        Ok(Self {
-            exec_pipe: Receiver::from_owned_fd(exec_pipe)?,
-            stdout: ChildStdout::from_std(stdout.into())?,
-            stderr: ChildStderr::from_std(stderr.into())?,
-            stdin,
-            theirs,
-        })
     }
 }
 

@@ -1,12 +1,11 @@
 //! `serve exec`: finds a replica, and has `exec` run a command beside it.
 
 use crate::args::ExecArgs;
-use crate::client::ApiClient;
+use crate::command::service_secrets::secrets_of_replica;
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
 use clap::Args;
-use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::routes::{NOT_LIVE, SERVICE, TASK};
+use rc_node_model::routes::SERVICE;
 use rc_node_model::serve::ReplicaPhase;
 
 #[derive(Args, Debug)]
@@ -48,20 +47,4 @@ pub(super) async fn exec(paths: &NodePaths, mut session: NodeSession, args: Serv
     exec.files.secrets = secrets_of_replica(&mut session.client, task).await?;
     exec.task.requirements.only_devices = vec![device];
     Box::pin(crate::command::execution::exec(paths, exec)).await
-}
-
-/// The secrets that a command beside a service has to name.
-pub(in crate::command) async fn secrets_of(client: &mut ApiClient, service: &str) -> Result<Vec<String>, CliError> {
-    let view = client.call(SERVICE.of(service)).await?;
-    let Some(replica) = view.tasks.first() else {
-        let hint = format!("rc-node serve scale {} 1", rc_scheduler::shell_word(&view.name));
-        return Err(CliError::new(ExitKind::NoFit, format!("{} has no replica", view.name), "", hint));
-    };
-    secrets_of_replica(client, &replica.task_id).await
-}
-
-async fn secrets_of_replica(client: &mut ApiClient, task: &str) -> Result<Vec<String>, CliError> {
-    let replica = client.call(TASK.of(task).query(&NOT_LIVE)).await?;
-    let payload = CommandPayload::decode(replica.payload.as_ref().map_or("", |json| json.get()).as_bytes());
-    Ok(payload.secrets.read().unwrap_or_default())
 }

@@ -5,7 +5,7 @@ use super::{has_members, say, start};
 use crate::args::{LeaveArgs, UnitScope};
 use crate::command::permissions::{self, PermissionChange};
 use crate::command::stored_settings::StoredSettings;
-use crate::command::{boot_unit, departure, node_control, renaming};
+use crate::command::{boot_unit, departure, renaming, shutdown};
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_autostart::host::AutostartHost;
@@ -100,5 +100,5 @@ async fn stop_node(paths: &NodePaths, host: &AutostartHost) -> Result<(), CliErr
     if boot_unit::serving(paths).is_some() {
         boot_unit::remove(host, UnitScope::default(), false).await?;
     }
-    node_control::shut_down(&paths.socket).await
+    shutdown::shut_down(&paths.socket).await
 }

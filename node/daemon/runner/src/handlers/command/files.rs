@@ -53,9 +53,12 @@ pub(super) struct CopiedInput {
 }
 
 impl CopiedInput {
-    const fn of_tree(mark: FileStatus) -> Self {
-        let in_tree = Some(mark.kind);
-        Self { blob: None, is_inline: false, mark, mode: mark.mode, _open: None, in_tree, is_of_folder: false }
+    const fn single(mark: FileStatus, mode: Option<u32>) -> Self {
+        Self { blob: None, is_inline: false, mark, mode, _open: None, in_tree: None, is_of_folder: false }
+    }
+
+    fn of_tree(mark: FileStatus) -> Self {
+        Self { in_tree: Some(mark.kind), ..Self::single(mark, mark.mode) }
     }
 
     pub(super) fn is_unchanged(&self, now: &FileStatus) -> bool {
@@ -370,16 +373,7 @@ impl WorkDirSnapshot {
         system::symlink(target, &self.dirs.work.join(path))?;
 
         let mark = FileStatus::at(&self.dirs.work.join(path))?;
-        let link = CopiedInput {
-            blob: None,
-            is_inline: false,
-            mark,
-            mode: None,
-            _open: None,
-            in_tree: None,
-            is_of_folder: false,
-        };
-        self.files.insert(path.to_owned(), link);
+        self.files.insert(path.to_owned(), CopiedInput::single(mark, None));
         Ok(())
     }
 
@@ -402,15 +396,7 @@ impl WorkDirSnapshot {
         drop(file.set_modified(modified));
         // The node has to read it afterwards.
         self.hand_over(&self.dirs.work.join(path), mode & MODE_BITS | 0o400)?;
-        let copied = CopiedInput {
-            blob: None,
-            is_inline: false,
-            mark: FileStatus::of(file)?,
-            mode: Some(mode & MODE_BITS),
-            _open: None,
-            in_tree: None,
-            is_of_folder: false,
-        };
+        let copied = CopiedInput::single(FileStatus::of(file)?, Some(mode & MODE_BITS));
         Ok(self.files.entry(path.to_owned()).or_insert(copied))
     }
 

@@ -1,0 +1,31 @@
+//! `start`, `stop` and `restart`.
+
+use super::node_control;
+use crate::error::CliError;
+use crate::session::NodePaths;
+use clap::Subcommand;
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum StartStopVerb {
+    /// Start the node: as a service if one is installed, or else in the background with its last options
+    #[command(after_help = "Example:\n  rc-node start")]
+    Start,
+    /// Stop the node, however it was started; its running tasks start again elsewhere or later
+    #[command(after_help = "Example:\n  rc-node stop")]
+    Stop,
+    /// Restart the node with its present settings and program, when its running tasks have ended
+    #[command(after_help = "Examples:\n  rc-node restart\n  rc-node restart --now")]
+    Restart {
+        /// Do not wait; the running tasks start again
+        #[arg(long)]
+        now: bool,
+    },
+}
+
+pub(super) async fn run(verb: StartStopVerb, place: &NodePaths) -> Result<u8, CliError> {
+    match verb {
+        StartStopVerb::Start => node_control::start(place).await,
+        StartStopVerb::Stop => node_control::stop(place).await,
+        StartStopVerb::Restart { now } => node_control::restart(place, now).await,
+    }
+}
