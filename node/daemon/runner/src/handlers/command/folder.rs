@@ -256,7 +256,15 @@ impl LentFolder {
             // No other user can swap a directory for a link now.
             open_parent(&OpenDirectory::open(&dirs.work)?, &self.dir.join(IDLE_NAME))?;
             fs::rename(joined(&dirs.work, &self.dir), &top)?;
-            fs::create_dir_all(&dirs.work)
+            fs::create_dir_all(&dirs.work)?;
+            // Only the files of its owner can be fetched from a kept directory.
+            #[cfg(unix)]
+            std::os::unix::fs::lchown(
+                &dirs.work,
+                Some(std::os::unix::fs::MetadataExt::uid(&dirs.home.symlink_metadata()?)),
+                None,
+            )?;
+            Ok(())
         })?;
 
         OpenDirectory::open(&top)?;
