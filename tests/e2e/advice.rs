@@ -22,7 +22,7 @@ fn without_a_node_no_command_is_advised_that_needs_one() {
     task [ID]
     error: task [ID] is accepted, but no device is suitable now
       why: closest match is alone: has [N] CPU cores, the task needs 4000
-      try: start a node with `rc-node`, then: rc-node explain [ID]
+      try: start a node with `rc-node start`, then: rc-node explain [ID]
     ");
     let failed = say(&["submit", "python_eval", "-p", "expression=1/0", "--wait"]);
     assert_snapshot!(failed, @r#"
@@ -36,7 +36,7 @@ fn without_a_node_no_command_is_advised_that_needs_one() {
                1/0
                ~~~
            ZeroDivisionError: division by zero
-      try: start a node with `rc-node`, then: rc-node show [ID]
+      try: start a node with `rc-node start`, then: rc-node show [ID]
     "#);
 }
 

@@ -38,7 +38,7 @@ fn every_command_takes_a_name_or_a_key_also_after_a_restart() {
         for text in ["sweep", "k"] {
             assert_eq!(id(node, &["batch", "show", text], "batch_id"), batch);
             assert_eq!(id(node, &["show", text], "batch_id"), batch);
-            assert_eq!(node.say(&["result", text]).code, 3, "{text} is no task");
+            assert_eq!(node.say(&["result", text]).out, node.say(&["batch", "results", text]).out);
         }
     };
     trio.nodes.iter().for_each(check);

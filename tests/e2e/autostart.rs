@@ -189,7 +189,8 @@ fn a_setting_is_changed_and_applied_by_a_restart() {
     --- stderr
     saved [TMP]/home of ana/.config/rc-node/config.toml
     removed --name=attic from the service's options
-    to apply it, run: rc-node service restart
+    it replaces the value that the node was started with
+    restarted; the node answers
     ");
     for wrong in
         [&["allow", "comand"][..], &["speed", "0"], &["speed", "x"], &["nmae", "x"], &["name"], &["cpu.max=200"]]
@@ -202,7 +203,7 @@ fn a_setting_is_changed_and_applied_by_a_restart() {
         (user.say(&["config", "get", "tags"]).code, user.say(&["config", "get", "speed"]).out.as_str()),
         (3, "50\n")
     );
-    assert_eq!(user.say(&["name"]).out, "attic\n");
+    assert_eq!(user.say(&["name"]).out, "cellar\n");
     assert_eq!((user.service("restart", &[]).code, user.say(&["name"]).out.as_str()), (0, "cellar\n"));
 
     assert_eq!(user.say(&["policy", "set", "cpu.max=50"]).code, 0);

@@ -70,7 +70,7 @@ fn a_device_that_was_away_runs_the_command_once_when_it_returns() {
     exit code 0
     --- stderr
     rc-node: done on 2 devices
-    rc-node: when they return, within 24 h 0 m (rc-node batch show [ID]): cellar
+    rc-node: when they return, within 24 h 0 m (rc-node show [ID]): cellar
     ");
     // Whichever device accepted it.
     trio.nodes[2].start();

@@ -21,7 +21,7 @@ fn alone(more: &[&str]) -> (Device, TempDir) {
 fn a_task_that_no_device_fits_says_what_is_missing_blocks_no_other_and_starts_when_one_comes() {
     let (node, dir) = alone(&[]);
     let said = node.say(&["plan", "echo", "-p", "n=1", "--required-tags", "attested", "--min-memory-gb", "900000"]);
-    assert_snapshot!(said.masking(r"--min-memory-gb [\d.]+", "--min-memory-gb [FREE]"), @r#"
+    assert_snapshot!(said.masking(r"--memory [\d.]+", "--memory [FREE]"), @r#"
     exit code 7
     --- stdout
     This echo task would wait: closest match is attic: has [SIZE] of free memory, the task needs 900000 GiB; lacks the tag "attested"
@@ -31,7 +31,7 @@ fn a_task_that_no_device_fits_says_what_is_missing_blocks_no_other_and_starts_wh
     attic   -      0/5    has [SIZE] of free memory, the task needs 900000 GiB; lacks the tag "attested"
 
     What would make it run:
-      on attic  now, with --min-memory-gb [FREE] and without --required-tags attested
+      on attic  now, with --memory [FREE] and without --tag attested
     "#);
     assert_eq!(node.json(&["ps"]).as_array().map(Vec::len), Some(0), "nothing was accepted");
     let planned = node.json(&["plan", "echo", "-p", "n=1"]);

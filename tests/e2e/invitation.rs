@@ -91,7 +91,7 @@ fn in_a_certified_cluster_a_ticket_lets_one_device_in_with_a_role() {
     exit code 0
     --- stderr
     looking for the device that gives this invitation
-    joined; now start the node: rc-node
+    joined; now start the node: rc-node start
     it may submit tasks, but runs none
     ");
     let late = device(&dir, "cellar", &[]).say(&["join", ticket]);

@@ -60,7 +60,7 @@ fn devices_with_one_name_can_be_told_apart() {
     exit code 0
     --- stdout
     [ID] (echo) is pending: closest match is [FIRST]: lacks the tag "moon"
-      on [SECOND]  now, with --only-devices [SECOND] and without --required-tags moon
+      on [SECOND]  now, with --only-devices [SECOND] and without --tag moon
     "#);
     assert_snapshot!(say(&["ps"]).lines_with("pending|raspberrypi").masking(r"  \d[\d. ms]*s  ", "  [AGE]  "), @r#"
     exit code 0
@@ -71,7 +71,7 @@ fn devices_with_one_name_can_be_told_apart() {
     exit code 0
     --- stdout
     note  closest match is [FIRST]: lacks the tag "moon"
-    requirements  --only-devices [FIRST] --required-tags moon
+    requirements  --only-devices [FIRST] --tag moon
     "#);
     assert_snapshot!(say(&["submit", "echo", "--only-device", "raspberrypi"]).masking("FIRST|SECOND", "EITHER"), @r#"
     exit code 2

@@ -130,7 +130,7 @@ fn rm_and_prune_spare_what_open_tasks_need_and_prune_spares_results() {
         [shares.as_str(), &old, a].iter().for_each(|id| until_ended(other, id));
     }
 
-    for (ids, hint) in [([&*old, &*open], &*open), ([&*old, a], b), ([&*old, "steps"], "batch cancel")] {
+    for (ids, hint) in [([&*old, &*open], &*open), ([&*old, a], b), ([&*old, "steps"], "rc-node cancel")] {
         let said = trio.nodes[1].say(&["rm", ids[0], ids[1]]);
         assert!(said.code == 2 && said.err.contains("no files were removed") && said.err.contains(hint), "{said:?}");
     }

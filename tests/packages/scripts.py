@@ -166,7 +166,7 @@ class Install(WithPrograms):
         self.assertEqual(self.installed(), "0.2.0 x86_64-musl")
         self.publish("0.3.0", broken=["x86_64"])
         self.device("x86_64", 64, "2.36")
-        self.assertIn("rc-node service restart", self.install(self.url))
+        self.assertIn("rc-node restart", self.install(self.url))
         self.assertEqual(self.installed(), "0.3.0 x86_64-musl")
 
     def test_other_devices_are_told(self):
@@ -217,7 +217,7 @@ class Debian(WithPrograms):
         self.assertIn("0  try-restart rc-node*.service\n", upgrade)
         self.assertIn("2 /run/user/2 --user try-restart rc-node.service\n", upgrade)
         self.assertEqual(upgrade.count("still runs the old version"), 1, upgrade)
-        self.assertRegex(upgrade, "user sys still runs(?s:.*)rc-node service restart")
+        self.assertRegex(upgrade, "user sys still runs(?s:.*)rc-node restart")
 
     def test_a_removal_stops_the_nodes_or_names_them(self) -> None:
         self.fake("systemctl", SYSTEMCTL)

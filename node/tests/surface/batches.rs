@@ -166,11 +166,11 @@ async fn an_id_of_the_other_kind_is_told_as_such() {
     let (batch, task) = (accepted["batch_id"].as_str().expect("an id"), accepted["task_ids"][0].as_str().expect("one"));
     let flow = format!("/v1/flows/{}", "0".repeat(26));
     let table = [
-        (format!("/v1/tasks/{batch}"), "there is no such task", format!("rc-node batch show {batch}")),
-        (format!("/v1/tasks/{batch}/result"), "there is no such task", format!("rc-node batch show {batch}")),
+        (format!("/v1/tasks/{batch}"), "there is no such task", format!("rc-node show {batch}")),
+        (format!("/v1/tasks/{batch}/result"), "there is no such task", format!("rc-node show {batch}")),
         (format!("/v1/batches/{task}"), "there is no such batch", format!("rc-node show {task}")),
         (format!("/v1/flows/{task}"), "there is no such flow", format!("rc-node show {task}")),
-        (flow, "there is no such flow", "`rc-node flow ls`".to_owned()),
+        (flow, "there is no such flow", "`rc-node jobs --all`".to_owned()),
         (format!("/v1/tasks/{}", "0".repeat(26)), "there is no such task", "`rc-node ps`".to_owned()),
     ];
     for (path, title, hint) in table {

@@ -265,7 +265,7 @@ async fn without_a_node_there_are_three_lines_and_code_5() {
     --- stderr
     error: no node is running on this device
       why: nothing answers at [TMP]/node.sock: no such file or directory
-      try: start it with `rc-node`, or name another node's directory with --data-dir
+      try: start it with `rc-node start`, or name another node's directory with --data-dir
     ");
     for verb in [&["peers"][..], &["status"], &["show", "last"], &["wait", "last"], &["invite"]] {
         assert_eq!(finish(command(dir.path(), verb)).await.to_string(), ps.to_string(), "{verb:?}");
@@ -278,7 +278,7 @@ async fn without_a_node_there_are_three_lines_and_code_5() {
     --- stderr
     error: no node is running on this device
       why: nothing answers at [TMP]/other place/node.sock: no such file or directory
-      try: start it with `rc-node --data-dir '[TMP]/other place'`, or name another node's directory with --data-dir
+      try: start it with `rc-node --data-dir '[TMP]/other place' start`, or name another node's directory with --data-dir
     ");
 }
 

@@ -116,7 +116,7 @@ fn a_node_without_an_address_is_found() {
         facts.checkup.devices.clear();
     });
     assert!(
-        found.iter().any(|finding| finding.check == "listening" && finding.advice.contains("--listen")),
+        found.iter().any(|finding| finding.check == "listening" && finding.advice.contains("unset listen")),
         "{found:?}"
     );
 }
@@ -131,7 +131,7 @@ fn isolation_is_told_from_devices_that_are_off() {
         }
     };
     leads_to("isolation", true, &["pixel and nas", "no connection", "client isolation"], |facts| offline(facts, true));
-    leads_to("connection", true, &["pixel and nas", "--peer", "ufw allow 4001/tcp"], |facts| offline(facts, false));
+    leads_to("connection", true, &["pixel and nas", "set peers", "ufw allow 4001/tcp"], |facts| offline(facts, false));
     leads_to("connection", true, &["they are off"], |facts| {
         offline(facts, true);
         facts.peers[1..].iter_mut().for_each(|peer| peer.heard_ms_ago = Some(20_000));

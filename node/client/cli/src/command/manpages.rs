@@ -59,7 +59,7 @@ mod tests {
         let page = |name: &str| fs::read_to_string(dir.path().join(name)).expect("a page");
         assert!(page("rc-node.1").contains("getting\\-started"), "{}", page("rc-node.1"));
         let exec = page("rc-node-exec.1");
-        assert!(exec.contains("\\-\\-required\\-arch"), "{exec}");
+        assert!(exec.contains("\\-\\-arch"), "{exec}");
         assert!(exec.contains("\n  rc\\-node exec \\-\\- uname \\-a\n"), "{exec}");
         assert!(dir.path().join("rc-node-batch-submit.1").is_file());
         assert!(!dir.path().join("rc-node-embedded.1").exists());

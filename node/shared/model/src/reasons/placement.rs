@@ -176,7 +176,10 @@ impl From<&UnmetRequirement> for CodedReason {
             }
             UnmetRequirement::Permissions { mut missing } => {
                 missing.retain(|name| !name.starts_with(VOLUME_PREFIX));
-                ReasonKind::LacksPermissions { permissions: missing }
+                match missing.iter().find_map(|name| name.strip_prefix(rc_scheduler::service::BESIDE_PREFIX)) {
+                    Some(name) => ReasonKind::OtherRequirement { message: format!("runs no replica of {name:?}") },
+                    None => ReasonKind::LacksPermissions { permissions: missing },
+                }
             }
             UnmetRequirement::Sandbox { missing, .. } => ReasonKind::LacksSandbox { limits: missing },
             UnmetRequirement::ExcludeDevices => ReasonKind::Excluded,

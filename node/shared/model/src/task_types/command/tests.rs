@@ -122,7 +122,7 @@ fn a_wrong_checkpoint_or_volume_is_refused_with_its_cause() {
         (json!({"checkpoint": "a/../.."}), "without `..`"),
         (json!({"checkpoint": "state", "checkpoint_every": 0}), "at least 0.1 seconds"),
         (json!({"volume": "/srv/notes:data"}), "--allowed-path"),
-        (json!({"volume": "notes:/var/lib/notes"}), "below the command's own"),
+        (json!({"volume": "notes:/var/../notes"}), "below the command's own"),
         (json!({"volume": "notes:../data"}), "below the command's own"),
     ] {
         payload["command"] = "true".into();
