@@ -19,7 +19,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         Ok(self.guest_of(stored_as).await?.is_some())
     }
 
-    /// That guest.
+    /// Returns the guest that has stored the work in this task; without a task, this device if it is a guest.
     pub(crate) async fn guest_of(&self, stored_as: Option<TaskId>) -> Result<Option<DeviceId>, ApiProblem> {
         let certified = self.node().driver_handle().filter(|node| !node.registrar().roles().is_empty());
         let Some(node) = certified else { return Ok(None) };

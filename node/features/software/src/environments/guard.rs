@@ -31,7 +31,7 @@ impl EnvironmentGuard {
         Some(SystemRoot::new(stored.dir.path().join(SYSTEM)))
     }
 
-    /// That system, if it is a container image.
+    /// Returns the environment's container image, if it has one.
     pub fn image(&self) -> Option<InstalledImage> {
         Some(InstalledImage { settings: self.0.as_ref()?.record.image.clone()?, root: self.system()?.path })
     }

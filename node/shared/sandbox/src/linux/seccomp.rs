@@ -146,7 +146,7 @@ pub(super) fn hold_socket_calls() -> io::Result<OwnedFd> {
     out.answer(libc::SECCOMP_RET_ALLOW);
 
     let load = |more| load_filter(out.0.clone(), libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | more);
-    // That flag needs Linux 5.19.
+    // Linux refuses `WAIT_KILLABLE_RECV` before 5.19.
     let listener = load(libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV).or_else(|_| load(0))?;
     // SAFETY: the result is a new file, which nothing else owns.
     Ok(unsafe { OwnedFd::from_raw_fd(listener as libc::c_int) })

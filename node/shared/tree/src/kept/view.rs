@@ -1,5 +1,5 @@
 //! Shows a volume with a kept folder to every verb in the same way: the folder's files at the top, and among them
-//! [`HOME_DIR`] unless that is empty. No process may use the volume meanwhile. All functions block.
+//! [`HOME_DIR`] if the home has a file. No process may use the volume meanwhile. All functions block.
 
 use super::disk::{self, is_directory, unwritten};
 use super::update::unpack_where;
