@@ -61,6 +61,10 @@ impl HelpingDevices {
         }
 
         let rows = client.call(EXPLAIN.of(task)).await.map(|view| view.rows).unwrap_or_default();
+        // Whoever keeps their own computer free needs no reminder after each job.
+        let is_kept_free =
+            |row: &ExplainRowView| row.causes.iter().any(|it| matches!(it.kind(), ReasonKind::TypeNotAllowed { .. }));
+        idle.retain(|peer| !peer.me || !rows.iter().any(|row| row.device_id == peer.id && is_kept_free(row)));
         let mut reasons: BTreeMap<_, _> =
             rows.iter().filter_map(|row| Some((row.device_id.clone(), obstacle(row)?))).collect();
         for task in &self.first_tasks {
