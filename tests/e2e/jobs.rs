@@ -247,3 +247,25 @@ fn a_map_is_the_same_job_in_the_foreground_and_detached() {
         }
     }
 }
+
+#[test]
+fn attach_cancel_and_rm_end_any_alarm_on_all_devices_until_the_next_failure() {
+    let trio = crate::trio::Trio::start(&["--allow=command"]);
+    let place = rc_rig::shell::Workplace::new(&trio.nodes[0]);
+    let alarms = |count| {
+        answer(&trio.nodes[1], "/v1/troubles?topics=tasks", |all| {
+            column(all, "severity") == json!(vec!["failure"; count])
+        })
+    };
+    place.ok(r#"printf '[[steps]]\nname = "a"\ncommand = "false"\n' >flow.toml"#);
+
+    for start in ["exec --detach -- false", "batch submit -o id --array 1-2 -- false", "flow run -o id flow.toml"] {
+        let id = place.ok(&format!("rc-node {start}")).trim().to_owned();
+        for (before, verb) in [("show", "attach"), ("retry", "cancel"), ("retry", "rm")] {
+            place.run(&format!("rc-node {before} {id}; rc-node wait {id}"));
+            alarms(1);
+            place.run(&format!("rc-node {verb} {id}"));
+            alarms(0);
+        }
+    }
+}

@@ -21,6 +21,7 @@ mod unfit;
 pub(crate) use accept::accept_batch;
 pub(crate) use jobs::job_of;
 pub(crate) use maps::MapJob;
+pub(crate) use parts::never_run;
 pub use parts::unpack as unpack_part;
 pub(crate) use state::{BatchState, TaskFilter};
 

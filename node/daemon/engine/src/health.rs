@@ -2,6 +2,7 @@
 
 mod causes;
 pub mod checkup;
+mod dismissal;
 mod maps;
 mod tasks;
 

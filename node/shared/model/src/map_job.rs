@@ -135,8 +135,6 @@ pub struct MapProgress {
     pub label: Option<String>,
     /// The run takes over the files that earlier runs have left.
     pub resumes: bool,
-    /// The user has dealt with its failures, so they raise no alarm.
-    pub is_seen: bool,
 }
 
 /// A command in a report.

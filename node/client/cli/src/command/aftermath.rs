@@ -8,7 +8,7 @@ use crate::files::{InputStager, OutputFiles};
 use crate::progress::ProgressReporter;
 use rc_node_model::api::ResultView;
 use rc_node_model::map_job::MAP_KIND;
-use rc_node_model::routes::{BATCH, BatchQuery, RESULT};
+use rc_node_model::routes::{BATCH, BatchQuery, DISMISS_FAILURES, RESULT};
 use rc_scheduler::Status;
 
 /// Each task costs a request, so these first ones stand for all.
@@ -81,4 +81,10 @@ pub(super) async fn hint(client: &mut ApiClient, ids: &[impl AsRef<str>], flags:
 /// Whether a wait with this exit code has seen the end of all tasks.
 pub(super) fn has_ended(code: u8) -> bool {
     [ExitKind::Ok, ExitKind::Failed, ExitKind::SomeFailed].iter().any(|exit| exit.code() == code)
+}
+
+/// Ends the alarms about the failures of these jobs or tasks, which the user has dealt with.
+pub(super) async fn dismiss(client: &mut ApiClient, ids: &[impl serde::Serialize]) {
+    // They also end with time.
+    drop(client.call(DISMISS_FAILURES.call().body(crate::request::to_json(&ids))).await);
 }

@@ -8,7 +8,7 @@ use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
 use crate::logs::TaskLogFormat;
 use crate::session::{NodePaths, NodeSession};
-use rc_node_client::jobs::{JobIntent, JobTarget};
+use rc_node_client::jobs::{JobIntent, JobTarget, job_view};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::map_job::MAP_KIND;
 use rc_node_model::routes::{MAP_JOB, NOT_LIVE, TASK};
@@ -17,16 +17,24 @@ pub(super) async fn attach(place: &NodePaths, args: AttachArgs) -> Result<u8, Cl
     let mut session = NodeSession::daemon(place).await.map_err(as_internal_error)?;
     let JobTarget { id, job, .. } =
         job::resolve(&mut session, &args.id, JobIntent::Attach).await.map_err(as_internal_error)?;
-    if job.as_ref().is_some_and(|job| job.kind == MAP_KIND) {
-        let map = session.client.call(MAP_JOB.of(&id)).await.map_err(|error| as_internal_error(error.into()))?;
-        return super::mapping::attach(place, &mut session, id.parse().unwrap_or_default(), map).await;
-    } else if job.is_some() {
-        let code = job::output::print(&mut session.client, &id, true, TaskLogFormat::Streams).await?;
-        return Ok(aftermath::name_batch_files(&mut session.client, &id, code).await);
-    }
+    let Some(job) = job else { return attach_task(place, session, &id).await };
 
+    let code = if job.kind == MAP_KIND {
+        let map = session.client.call(MAP_JOB.of(&id)).await.map_err(|error| as_internal_error(error.into()))?;
+        super::mapping::attach(place, &mut session, id.parse().unwrap_or_default(), map).await?
+    } else {
+        let code = job::output::print(&mut session.client, &id, true, TaskLogFormat::Streams).await?;
+        aftermath::name_batch_files(&mut session.client, &id, code).await
+    };
+    if code != 0 && job_view(&mut session.client, &id).await.is_ok_and(|view| view.is_over()) {
+        aftermath::dismiss(&mut session.client, &[job.batch_id]).await;
+    }
+    Ok(code)
+}
+
+async fn attach_task(place: &NodePaths, mut session: NodeSession, id: &str) -> Result<u8, CliError> {
     let task =
-        session.client.call(TASK.of(&id).query(&NOT_LIVE)).await.map_err(|error| as_internal_error(error.into()))?;
+        session.client.call(TASK.of(id).query(&NOT_LIVE)).await.map_err(|error| as_internal_error(error.into()))?;
     if task.task_type.as_deref().is_some_and(|task_type| task_type != "command") {
         let hint = format!("rc-node logs -f {}", task.task_id);
         return Err(CliError::new(ExitKind::Usage, "the task is not a command", "it has no exit code", hint));
@@ -36,5 +44,9 @@ pub(super) async fn attach(place: &NodePaths, args: AttachArgs) -> Result<u8, Cl
         return Err(CliError::new(ExitKind::Usage, "the command has a terminal", why, ""));
     }
     let watched = WatchedCommand { id: &task.task_id, own: None, asks: true };
-    follow_to_end(place, &mut session, &watched, InterruptListener::arm()?).await.map_err(as_internal_error)
+    let code = follow_to_end(place, &mut session, &watched, InterruptListener::arm()?).await;
+    if !matches!(code, Ok(0)) {
+        aftermath::dismiss(&mut session.client, &[&task.task_id]).await;
+    }
+    code.map_err(as_internal_error)
 }

@@ -92,6 +92,7 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
         BatchVerb::Cancel { id, output } => {
             let mut session = NodeSession::daemon(place).await?;
             let done = session.client.call(CANCEL_BATCH.of(&id)).await?;
+            aftermath::dismiss(&mut session.client, &[&done.batch_id]).await;
             print_done(&mut FormatPrinter::stdout(output.output), &done, "cancelled")
         }
     }

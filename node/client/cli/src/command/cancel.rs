@@ -1,6 +1,6 @@
 //! `cancel`: cancels jobs and tasks, and waits a moment for the devices that run them to confirm it.
 
-use super::job;
+use super::{aftermath, job};
 use crate::args::CancelArgs;
 use crate::client::{ApiClient, ClientError};
 use crate::error::{CliError, ExitKind};
@@ -24,6 +24,9 @@ pub(super) async fn cancel(place: &NodePaths, args: CancelArgs) -> Result<u8, Cl
     let mut ends = Vec::new();
     for target in jobs {
         let done = cancel_job(&mut session.client, &target.id).await.map_err(CliError::from);
+        if let Ok(done) = &done {
+            aftermath::dismiss(&mut session.client, &[&done.batch_id]).await;
+        }
         ends.push(
             done.and_then(|done| job::print_done(&mut FormatPrinter::stdout(args.output.output), &done, "cancelled")),
         );
@@ -62,8 +65,12 @@ async fn cancel_tasks(mut session: NodeSession, args: CancelArgs) -> Result<u8, 
     }
     confirm(&mut session, &mut done).await;
     let ended = |view: &&CancelledView| is_end(view.status()) && view.status() != Some(Status::Cancelled);
-    for view in done.iter().filter(ended) {
-        ProgressReporter::stderr().notice(&format!("task {} had ended before; nothing was cancelled", view.task_id));
+    let ended = Vec::from_iter(done.iter().filter(ended).map(|view| &view.task_id));
+    for id in &ended {
+        ProgressReporter::stderr().notice(&format!("task {id} had ended before; nothing was cancelled"));
+    }
+    if !ended.is_empty() {
+        aftermath::dismiss(&mut session.client, &ended).await;
     }
     let mut output = FormatPrinter::stdout(args.output.output);
     if args.ids.len() == 1 {

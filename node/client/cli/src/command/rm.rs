@@ -11,7 +11,9 @@ use rc_node_model::routes::REMOVE_FILES;
 
 pub(super) async fn rm(place: &NodePaths, args: RmArgs) -> Result<u8, CliError> {
     let body = serde_json::to_vec(&RemoveRequest { ids: args.ids }).expect("it has only strings");
-    let view = NodeSession::daemon(place).await?.client.call(REMOVE_FILES.call().body(body)).await?;
+    let mut session = NodeSession::daemon(place).await?;
+    let view = session.client.call(REMOVE_FILES.call().body(body)).await?;
+    super::aftermath::dismiss(&mut session.client, &view.ids).await;
     let mut out = FormatPrinter::stdout(args.output.output);
     match out.format() {
         OutputFormat::Json | OutputFormat::Jsonl => out.json(&view)?,

@@ -90,7 +90,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         // A job that goes on without this device must be known elsewhere.
         let goes_on = progress.detached.is_some() || progress.commands.iter().any(|listed| listed.error.is_none());
-        let is_hold = goes_on && progress.is_last && !progress.is_seen;
+        let is_hold = goes_on && progress.is_last;
         if is_hold {
             retained_by(job, &progress).for_each(|target| target.add_to(&mut report.spec));
         }
@@ -405,16 +405,6 @@ impl MapJob {
         each(self.holds.clone().into_iter(), |task| cluster.node().cancel(task)).await;
     }
 
-    /// The same, and ends the alarm about its failures.
-    pub(crate) async fn dismiss<N: NodeApi>(&self, cluster: &ClusterOperations<N>) {
-        self.release(cluster).await;
-        if !self.is_running() && !self.progress.is_seen && self.progress.completed < self.progress.total {
-            let seen = MapProgress { number: self.progress.number + 1, is_seen: true, ..self.progress.clone() };
-            // The alarm also ends with time.
-            drop(cluster.report_map_job(&self.id.to_string(), seen).await);
-        }
-    }
-
     /// The batch and the further tasks whose results the job retains; `None` if it retains nothing.
     pub(crate) fn held_commands(&self) -> Option<(Option<BatchId>, Vec<TaskId>)> {
         let commands = || (self.detached().map(|(batch, _)| batch), self.followed().map(|(_, task)| task).collect());
@@ -439,7 +429,7 @@ impl MapJob {
             Some((batch, _)) => Box::pin(cancel_all(cluster, batch)).await.map(|_| Status::Cancelled),
             None => Ok(Status::Cancelled),
         };
-        self.dismiss(cluster).await;
+        self.release(cluster).await;
         done_to(view, vec![(open, answer)])
     }
 
@@ -489,7 +479,7 @@ impl MapJob {
     /// A new report retains the new results, also if an `attach` under way releases the earlier one.
     async fn hold_again<N: NodeApi>(&mut self, cluster: &ClusterOperations<N>) -> Result<(), ApiProblem> {
         self.progress.number += 1;
-        (self.progress.is_last, self.progress.is_seen) = (true, false);
+        self.progress.is_last = true;
         cluster.report_map_job(&self.id.to_string(), self.progress.clone()).await?;
         self.release(cluster).await;
         Ok(())

@@ -39,7 +39,7 @@ impl LargeBatchManifest {
     }
 }
 
-pub(super) fn never_run(task_type: &str) -> TaskSpec {
+pub(crate) fn never_run(task_type: &str) -> TaskSpec {
     TaskSpec { task_type: task_type.to_owned(), timeout: NO_TIMEOUT, ..TaskSpec::default() }
 }
 

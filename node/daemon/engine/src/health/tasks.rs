@@ -1,6 +1,7 @@
 //! Finds the jobs that have failed, the tasks that no device can run, and those whose checkpoints fail. Schedules and
 //! services report their own tasks.
 
+use super::dismissal::is_dismissed;
 use super::maps;
 use crate::batches::{self, as_map_job};
 use crate::node::api::NodeApi;
@@ -64,7 +65,7 @@ fn job_of(task: &TaskReport) -> Option<TaskJob> {
     Some(TaskJob::of(task.id, task.spec.as_ref()?))
 }
 
-fn ended_ms(task: &TaskReport) -> u64 {
+pub(super) fn ended_ms(task: &TaskReport) -> u64 {
     task.attempt().and_then(|attempt| attempt.finished_wall_ms).unwrap_or(0).max(task.submitted_wall_ms)
 }
 
@@ -73,7 +74,7 @@ fn is_reported(task: &TaskReport) -> bool {
 }
 
 /// The fresh failures that a notification would report, too.
-async fn failed_tasks<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<Vec<TaskReport>, ApiProblem> {
+pub(super) async fn failed_tasks<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<Vec<TaskReport>, ApiProblem> {
     let list = |limit| cluster.node().list(limit, vec![Status::Failed, Status::Timeout]);
     let is_fresh = |task: &TaskReport| clock::now().wall_ms.saturating_sub(ended_ms(task)) < FRESH_MS;
     let (mut tasks, _) = list(FEW).await?;
@@ -86,7 +87,7 @@ async fn failed_tasks<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<Vec<
 }
 
 /// The tasks with equal keys, in the order of the first of each. No group is empty.
-fn groups<'a, K: PartialEq>(
+pub(super) fn groups<'a, K: PartialEq>(
     tasks: impl Iterator<Item = &'a TaskReport>,
     key_of: impl Fn(&TaskReport) -> K,
 ) -> Vec<Vec<&'a TaskReport>> {
@@ -123,6 +124,9 @@ async fn failed_job<N: NodeApi>(
     newer: &[TroubleView],
 ) -> Option<TroubleView> {
     tasks.iter().find(|task| !task.are_files_removed())?;
+    if is_dismissed(cluster, tasks).await {
+        return None;
+    }
     let is_cause = |task: &&&TaskReport| !matches!(task.error, Some((ErrorClass::DependencyFailed, _)));
     let task = TaskView::new(tasks.iter().find(is_cause).unwrap_or(&tasks[0]), names);
     let mut job = about(TroubleKind::TaskFailed, TroubleSeverity::Failure, &task, tasks.len());
@@ -135,9 +139,7 @@ async fn failed_job<N: NodeApi>(
     {
         // An agent repeats a failed file with a new task, and so does `--resume`.
         if let Some(map) = &map
-            && (whole.completed == whole.total
-                || map.progress.is_seen
-                || maps::is_superseded(cluster, map, &whole, newer).await)
+            && (whole.completed == whole.total || maps::is_superseded(cluster, map, &whole, newer).await)
         {
             return None;
         }

@@ -129,7 +129,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             rounds.ask(&StoreRequest::Remove { tasks: tasks.to_vec() }).await;
         }
         for job in jobs {
-            job.dismiss(self).await;
+            job.release(self).await;
         }
         let mut shared = BTreeMap::<_, u64>::new();
         for blobs in Vec::from_iter(plan.files.into_keys()).chunks(BLOBS_PER_REQUEST) {

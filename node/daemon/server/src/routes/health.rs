@@ -1,17 +1,21 @@
-//! `GET /v1/troubles` and `GET /v1/breakage`: all that needs attention, now and after a removal.
+//! `/v1/troubles` and `/v1/breakage`: all that needs attention, now and after a removal.
 
+use crate::body;
 use crate::route_table::RouteTable;
 use crate::state::AppState;
 use axum::Json;
+use axum::body::Body;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
+use axum::http::HeaderMap;
 use rc_node_engine::node::api::NodeApi;
-use rc_node_model::api::{BreakageView, TroubleView};
+use rc_node_model::api::{BreakageView, TroubleView, parse_json};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, BreakageQuery, TroublesQuery};
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::TROUBLES, troubles::<N>);
+    table.add(routes::DISMISS_FAILURES, dismiss::<N>);
     table.add(routes::BREAKAGE, breakage::<N>);
 }
 
@@ -20,6 +24,15 @@ async fn troubles<N: NodeApi>(
     query: Result<Query<TroublesQuery>, QueryRejection>,
 ) -> Result<Json<Vec<TroubleView>>, ApiProblem> {
     Ok(Json(app.list_troubles(&query?.0).await?))
+}
+
+async fn dismiss<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<usize>, ApiProblem> {
+    let ids = parse_json(&body::read(&headers, body, app.payload_bytes_max()).await?)?;
+    Ok(Json(app.dismiss_failures(&ids).await?))
 }
 
 async fn breakage<N: NodeApi>(

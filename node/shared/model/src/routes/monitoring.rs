@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 routes! {
     /// All that needs attention, the worst first.
     TROUBLES: Waiting = GET "/v1/troubles" (TroublesQuery) -> Vec<TroubleView>;
+    /// Ends the alarms about the failed jobs and tasks with these whole ids, and returns their number.
+    DISMISS_FAILURES: Owner = POST "/v1/troubles/dismiss" (; Vec<String>) -> usize;
     /// The schedules, services and secrets that a removal would break. Removes nothing.
     BREAKAGE: Waiting = GET "/v1/breakage" (BreakageQuery) -> Vec<BreakageView>;
     /// Recent values of this device's metrics.

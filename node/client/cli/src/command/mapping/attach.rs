@@ -19,9 +19,7 @@ use crate::watch::end_of;
 use rc_node_client::jobs::{JobFollower, job_view};
 use rc_node_model::api::{PeerView, RemoveRequest};
 use rc_node_model::map_job::{MapJobView, detached_batch_name, summary};
-use rc_node_model::routes::{
-    BATCH, BatchQuery, CANCEL, CANCEL_BATCH, LogsQuery, MAP_JOB, PEERS, REMOVE_FILES, REPORT_MAP_JOB,
-};
+use rc_node_model::routes::{BATCH, BatchQuery, CANCEL, CANCEL_BATCH, LogsQuery, MAP_JOB, PEERS, REMOVE_FILES};
 use rc_scheduler::{BatchId, Status, shell_word};
 use std::collections::BTreeMap;
 use std::io;
@@ -70,9 +68,7 @@ pub(in crate::command) async fn attach(
             code
         })
     };
-    let code = done.await.map_err(as_internal_error)?;
-    mark_seen(&mut session.client, &job).await;
-    Ok(code)
+    done.await.map_err(as_internal_error)
 }
 
 /// Whether the job has files that were neither done nor left to the cluster.
@@ -116,20 +112,6 @@ pub(super) fn enter(place: &NodePaths, stored: &mut StoredJob) -> Result<(MapArg
     let mut command = super::flags::of_map(place, &args)?;
     command.identity = stored.header.identity.iter().map(|part| part.0.clone()).collect();
     Ok((args, command))
-}
-
-/// Ends the alarm about the failures of a job, unless it was retried meanwhile or keeps results.
-pub(super) async fn mark_seen(client: &mut ApiClient, before: &MapJobView) {
-    if let Ok(MapJobView { attach_line: None, mut progress, .. }) = client.call(MAP_JOB.of(&before.batch_id)).await
-        && progress.is_last
-        && !progress.is_seen
-        && (progress.number == before.progress.number || !before.progress.is_last)
-        && job_view(client, &before.batch_id).await.is_ok_and(|view| view.is_over() && view.failed > 0)
-    {
-        (progress.number, progress.is_seen) = (progress.number + 1, true);
-        // The alarm also ends with time.
-        drop(client.call(REPORT_MAP_JOB.of(&before.batch_id).body(super::record::json(&progress))).await);
-    }
 }
 
 /// Writes the results of the commands that an earlier process has sent, as that process would have.

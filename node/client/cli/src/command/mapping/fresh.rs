@@ -1,6 +1,6 @@
 //! `retry --fresh`: runs the failed commands of a `map` as a new job, with the files as they are now.
 
-use super::attach::{BatchTasks, attach, enter, mark_seen};
+use super::attach::{BatchTasks, attach, enter};
 use super::names::{ListedWork, NameSource};
 use super::sent::StoredJob;
 use super::subject::{CommandSubject, ValueRule};
@@ -66,7 +66,7 @@ pub(in crate::command) async fn retry(
     }
     let code = super::map_names(place, &args, (command, names), view.description.unwrap_or_default()).await?;
     if code <= super::attach::COUNTED_MAX {
-        mark_seen(&mut session.client, &map).await;
+        crate::command::aftermath::dismiss(&mut session.client, &[&map.batch_id]).await;
         stored.close(false);
     }
     match (view.total - view.completed).saturating_sub(files) {

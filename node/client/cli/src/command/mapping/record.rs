@@ -135,8 +135,7 @@ impl JobRecord {
     /// Sends the last report, and returns the number of disks that have it.
     pub(super) async fn end(self, progress: MapProgress) -> Result<usize, CliError> {
         self.save(&progress);
-        let is_seen = matches!(*self.state.borrow(), RecordState::Cancelled);
-        drop(self.last.send(MapProgress { is_last: true, is_seen, eta_seconds: None, ..progress }));
+        drop(self.last.send(MapProgress { is_last: true, eta_seconds: None, ..progress }));
         let disks = self.reporter.await.map_err(|error| CliError::file("end", "the job", &error.into()))?;
         if let Some((_, path)) = self.lock.as_ref().filter(|_| disks.is_ok()) {
             // The node removes it otherwise.
@@ -194,6 +193,10 @@ impl JobReporter {
         // Without a last report, the agent is started again.
         let Ok(last) = last else { return Ok(0) };
         let disks = self.send(last).await;
+        if matches!(*state.borrow(), RecordState::Cancelled) {
+            // Commands may have failed since `cancel` did this.
+            crate::command::aftermath::dismiss(&mut self.client, &[&self.job]).await;
+        }
         drop(self.client.call(CANCEL.of(&head)).await);
         disks
     }
