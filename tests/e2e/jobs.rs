@@ -257,7 +257,7 @@ fn attach_cancel_and_rm_end_any_alarm_on_all_devices_until_the_next_failure() {
             column(all, "severity") == json!(vec!["failure"; count])
         })
     };
-    place.ok(r#"printf '[[steps]]\nname = "a"\ncommand = "false"\n' >flow.toml"#);
+    place.ok(r#"printf '[tasks.a]\ntask_type = "command"\npayload.argv = ["false"]\n' >flow.toml"#);
 
     for start in ["exec --detach -- false", "batch submit -o id --array 1-2 -- false", "flow run -o id flow.toml"] {
         let id = place.ok(&format!("rc-node {start}")).trim().to_owned();
@@ -267,5 +267,24 @@ fn attach_cancel_and_rm_end_any_alarm_on_all_devices_until_the_next_failure() {
             place.run(&format!("rc-node {verb} {id}"));
             alarms(0);
         }
+    }
+}
+
+#[test]
+fn the_node_names_what_keeps_a_job_from_its_slots() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = crate::trio::device(&dir, "attic", &["--allow=command", "--max-concurrent-tasks=4"]);
+    node.start();
+    let place = rc_rig::shell::Workplace::new(&node);
+    let most = node.get("/v1/peers").unwrap()[0]["memory_available_gb"].as_f64().unwrap() * 0.4;
+
+    for (job, limit) in [
+        ("map 'sleep {}' ::: 4 4.0", "the speed"),
+        ("map --jobs 2 'sleep {}' ::: 4 4.0", "--jobs"),
+        ("batch submit --jobs 1 --array 2-3 --wait -- sleep", "--jobs"),
+        (&format!("map --min-memory-gb {most:.1} 'sleep {{}}' ::: 4 4.0"), "memory"),
+    ] {
+        let shown = place.ok(&format!("rc-node {job} >&2; rc-node show $(rc-node jobs -o id | head -1)"));
+        assert!(shown.contains(&format!("limited by {limit}")), "{job}: {shown}");
     }
 }

@@ -4,6 +4,7 @@ mod accept;
 mod barriers;
 mod each_device;
 mod flows;
+mod job_slots;
 mod jobs;
 mod large;
 mod legacy;

@@ -135,6 +135,8 @@ pub struct MapProgress {
     pub label: Option<String>,
     /// The run takes over the files that earlier runs have left.
     pub resumes: bool,
+    /// `--jobs`.
+    pub jobs: Option<u16>,
 }
 
 /// A command in a report.

@@ -169,9 +169,8 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
             if is_over && ProgressReporter::stderr().is_terminal() {
                 let took = began.elapsed();
                 let view = look(&mut session, id, TaskSelection::None, 1).await?;
-                let mut tally = usage::tally(&mut session, &view).await;
-                tally.jobs = args.jobs.map(usize::from);
-                let gain = tally.gain(&mut session.client, id, took).await;
+                let tally = usage::tally(&mut session, &view).await;
+                let gain = tally.gain(&mut session.client, id, took).await.unwrap_or_default();
                 ProgressReporter::stderr().notice(&format!("rc-node: the batch took {}{gain}", show_duration(took)));
             }
             Ok(code)

@@ -76,6 +76,7 @@ async fn prepare(
     let mut report = MapReport::new(args.keep_order);
     report.label = Some(command.label.clone());
     report.resumes = args.resume;
+    report.jobs = args.jobs;
     if args.pipe {
         report.noun = "block";
     }

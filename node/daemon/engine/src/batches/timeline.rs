@@ -1,6 +1,7 @@
 //! Sorts the attempts of a job into a lane for each device. Reads a bounded number of records, however large the job is.
 
 use super::as_map_job;
+use super::job_slots::JobDemands;
 use super::jobs::sample;
 use crate::aliases::REPEATED_GROUP;
 use crate::driver::attempt_phases::AttemptPhases;
@@ -126,7 +127,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         let open = tasks.iter().filter(|(task, _)| !task.status.is_terminal());
         let software: BTreeSet<_> = open.filter_map(|(task, _)| software_of(task.spec.as_ref()?)).collect();
-        for peer in peers {
+        for peer in &peers {
             let lane = lanes.entry(peer.id).or_default();
             lane.offline = !peer.me && !DeviceState::answers(peer.state);
             let note = |id| SoftwareNote::decode(peer.record.as_ref()?.capacity.notes.get(&software_permission(id))?);
@@ -145,6 +146,9 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
         timeline.lanes.sort_by(|a, b| a.device.cmp(&b.device));
         timeline.limit = timeline.find_limit();
+        if let Some(demands) = JobDemands::of(&tasks, map.and_then(|map| map.progress.jobs)) {
+            demands.apply(&mut timeline, &peers, &names);
+        }
         let open = tasks.iter().map(|(task, _)| task).filter(|task| !task.status.is_terminal());
         let is_idle = open.clone().all(|task| task.status != Status::Running);
         timeline.waits = open.filter(|_| is_idle).find_map(|task| Some(task.cause.as_ref()?.text().to_owned()));

@@ -57,6 +57,10 @@ pub struct TimelineLane {
     pub device: String,
     /// Whether it is offline now.
     pub offline: bool,
+    /// Whether it has taken part in the job, or could now.
+    pub can_help: bool,
+    /// An estimate of how many tasks of the job it would run at once.
+    pub slots: u32,
     /// The start and the end of each installation of the job's software.
     pub installations: BTreeSet<[u64; 2]>,
     /// Its attempts in the order of their starts; a sample if the job has more than 1,000 tasks.

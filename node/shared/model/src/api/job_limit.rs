@@ -14,7 +14,7 @@ const SHORT_MS: f64 = 50.0;
 #[serde(default)]
 #[non_exhaustive]
 pub struct JobLimit {
-    /// `transfers`, `software`, `failures`, `waiting`, `last_device`, `starts` or `tasks`.
+    /// `transfers`, `software`, `failures`, `waiting`, `last_device`, `starts`, `jobs`, `memory` or `tasks`.
     pub code: String,
     /// The same for people, after "limited by".
     pub text: String,

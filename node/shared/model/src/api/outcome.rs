@@ -102,7 +102,8 @@ pub struct UsageView {
 
 impl UsageView {
     /// The usage of an attempt that has ended; `None` if nothing is known.
-    pub(super) fn of_outcome(outcome: &AttemptOutcome) -> Option<Self> {
+    #[must_use]
+    pub fn of_outcome(outcome: &AttemptOutcome) -> Option<Self> {
         body(outcome).resource_usage.filter(|usage| usage.cpu_seconds.or(usage.max_memory_mb).is_some())
     }
 

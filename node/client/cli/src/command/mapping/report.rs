@@ -79,6 +79,7 @@ pub(super) struct MapReport {
     devices: BTreeMap<String, u32>,
     pub(super) label: Option<String>,
     pub(super) resumes: bool,
+    pub(super) jobs: Option<u16>,
     pub(super) helpers: HelpingDevices,
     /// The time of this run is not that of its commands.
     pub(super) is_collecting: bool,
@@ -117,6 +118,7 @@ impl MapReport {
             devices: BTreeMap::new(),
             label: None,
             resumes: false,
+            jobs: None,
             helpers: HelpingDevices::default(),
             is_collecting: false,
             job_bar: None,
@@ -185,6 +187,7 @@ impl MapReport {
             repeated: self.remarks.repeated.clone(),
             label: self.label.clone(),
             resumes: self.resumes,
+            jobs: self.jobs,
             // The node leaves out the last ones if they do not fit.
             commands: self.left_running.iter().chain(&self.listed).cloned().collect(),
             ..MapProgress::default()
@@ -370,7 +373,7 @@ impl MapReport {
     /// Estimates what the other devices have saved, if a person is watching.
     pub(super) async fn estimate_gain(&mut self, client: &mut ApiClient, job: &str) {
         if self.progress.is_terminal() && self.completed > 0 {
-            self.gain = self.tally.gain(client, job, self.began.elapsed()).await;
+            self.gain = self.tally.gain(client, job, self.began.elapsed()).await.unwrap_or_default();
         }
     }
 

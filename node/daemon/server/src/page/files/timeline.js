@@ -53,6 +53,8 @@ function limitText(limit) {
   if (code === "software") return t("Installing software takes {0} % of the devices' time.", n)
   if (code === "failures") return t("Failed attempts take {0} % of the devices' time.", n)
   if (code === "last_device") return t("For the last {0} % of the time, only {1} worked.", n, device)
+  if (code === "jobs") return t("--jobs limits this job: the devices have more slots.")
+  if (code === "memory") return t("Memory limits this job: the devices have more slots.")
   if (code === "tasks") return t("The tasks themselves limit this job: they take {0} % of the devices' time.", n)
   return t("For {0} % of the time, no task of this job ran.", n)
 }

@@ -369,6 +369,8 @@ const ZH = {
   "Failed attempts take {0} % of the devices' time.": "失败的尝试占设备时间的 {0} %。",
   "For {0} % of the time, no task of this job ran.": "{0} % 的时间里没有此作业的任务在运行。",
   "For the last {0} % of the time, only {1} worked.": "最后 {0} % 的时间里只有 {1} 在工作。",
+  "--jobs limits this job: the devices have more slots.": "瓶颈是 --jobs：设备还有空位。",
+  "Memory limits this job: the devices have more slots.": "瓶颈是内存：设备还有空位。",
   "The tasks themselves limit this job: they take {0} % of the devices' time.": "瓶颈是任务本身：占设备时间的 {0} %。",
   "{0} % of the tasks done": "占已完成任务的 {0} %",
   "{0} has failed, and is being retried": "{0} 曾失败，正在重试",

@@ -11,7 +11,6 @@ impl MapRun<'_> {
     pub(super) async fn complete(&mut self, session: &mut NodeSession) -> u8 {
         self.work.has_ended.set(true);
         self.end_record().await;
-        self.report.tally.jobs = self.args.jobs.map(usize::from);
         if !matches!(self.role, RunRole::Collecting) {
             self.report.estimate_gain(&mut session.client, &self.work.job_id()).await;
             let chosen = &self.args.each.task.requirements;
