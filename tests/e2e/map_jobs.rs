@@ -216,13 +216,20 @@ fn ctrl_c_offers_to_detach() {
     let trio = laptop_and_workers();
     let place = Workplace::new(&trio.nodes[0]);
     let screen = screen(&trio.nodes[0], &place.here);
-    screen.enter("seq 6 | xargs touch; rc-node map --name night -j 2 'sleep 3; echo {} >>log' ?; echo code $?");
+    screen.enter(
+        "seq 6 | xargs touch; rc-node map --name night -j 2 'sleep 3; echo {} >>log; echo did {}' ?; echo code $?",
+    );
     counts(&trio.nodes[1], "night", &[("/total", 6)]);
+    place.ok("until test -s log; do sleep 0.1; done");
 
     screen.press("C-c");
     screen.until("it asks", |lines| lines.iter().any(|line| line.contains("d and Enter")));
     screen.enter("d");
     screen.shows("code 0");
     counts(&trio.nodes[1], "night", &[("/total", 6), ("/completed", 6)]);
-    assert_eq!(place.ok("rc-node attach night; sort log"), "1\n2\n3\n4\n5\n6\n");
+    assert_eq!(
+        place.ok("rc-node batch results night -o jsonl | sed 's/.*did \\(.\\).*/\\1/' | sort | xargs"),
+        "1 2 3 4 5 6\n"
+    );
+    assert_eq!(place.ok("rc-node attach night >&2; sort log"), "1\n2\n3\n4\n5\n6\n");
 }

@@ -129,6 +129,11 @@ pub struct MapProgress {
     pub commands: Vec<ListedCommand>,
     /// The commands that were left to the cluster as a batch.
     pub detached: Option<DetachedCommands>,
+    /// The highest number of a command that is not in that batch.
+    pub last_attached: u32,
+    /// The places before that command, from 0 and in order, which the first commands of the batch have.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub handed_over: Vec<u32>,
     /// The process has ended.
     pub is_last: bool,
     /// The label `map` of its commands, which all runs of one command in one directory share.

@@ -265,20 +265,28 @@ impl MapJob {
 
         let mut rows = self.listed_rows(cluster, &mut view).await;
         rows.retain(|row| Status::from_word(&row.status).is_some_and(|status| filter.which.contains(&status)));
-        // The detached commands have the places behind the listed ones.
-        let listed = progress.commands.iter().map(|listed| listed.index.saturating_add(1)).max().unwrap_or(0);
+        let (mut attached, gaps) = (progress.total, &progress.handed_over);
         if let Some((batch, files)) = self.detached() {
-            let filter = TaskFilter { from: filter.from.saturating_sub(listed), ..filter };
-            let detached = self.add_detached(cluster, &mut view, (batch, files), filter).await;
-            rows.extend(detached.into_iter().map(|row| BatchTaskView { index: row.index + listed, ..row }));
-        } else {
-            let mut own = super::map_rows::find(cluster, self.id, progress.total as usize, filter).await;
-            own.retain(|(index, _)| progress.commands.iter().all(|listed| listed.index != *index));
-            let mut own = rows_of(cluster, own, 1, |_| None).await;
-            // Nobody collects the open commands of a process that has ended, so they count as cancelled.
-            own.retain(|row| is_running || Status::from_word(&row.status).is_some_and(Status::is_terminal));
-            rows.extend(own.into_iter().map(|row| BatchTaskView { input: None, ..row }));
+            // The detached commands have the places between the others, and then those behind them.
+            attached =
+                progress.commands.iter().map(|it| it.index.saturating_add(1)).fold(progress.last_attached, u32::max);
+            let from = filter
+                .from
+                .saturating_sub(attached)
+                .saturating_add(gaps.partition_point(|gap| *gap < filter.from) as u32);
+            let place = |at: u32| {
+                gaps.get(at as usize).copied().unwrap_or_else(|| attached.saturating_add(at - gaps.len() as u32))
+            };
+            let detached = self.add_detached(cluster, &mut view, (batch, files), TaskFilter { from, ..filter }).await;
+            rows.extend(detached.into_iter().map(|row| BatchTaskView { index: place(row.index), ..row }));
         }
+        let mut own = super::map_rows::find(cluster, self.id, attached as usize, filter).await;
+        own.retain(|(index, _)| self.detached().is_none() || *index < attached && !gaps.contains(index));
+        own.retain(|(index, _)| progress.commands.iter().all(|listed| listed.index != *index));
+        let mut own = rows_of(cluster, own, 1, |_| None).await;
+        // Nobody collects the open commands of a process that has ended, so they count as cancelled.
+        own.retain(|row| is_running || Status::from_word(&row.status).is_some_and(Status::is_terminal));
+        rows.extend(own.into_iter().map(|row| BatchTaskView { input: None, ..row }));
 
         let rest = (progress.total as usize).saturating_sub(view.total);
         if is_running {

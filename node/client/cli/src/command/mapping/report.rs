@@ -77,6 +77,9 @@ pub(super) struct MapReport {
     listed: Vec<ListedCommand>,
     left_running: Vec<ListedCommand>,
     devices: BTreeMap<String, u32>,
+    /// The highest number of a command with a task of its own, and the places of those in the detached batch.
+    last_attached: u32,
+    in_batch: BTreeSet<u32>,
     pub(super) label: Option<String>,
     pub(super) resumes: bool,
     pub(super) jobs: Option<u16>,
@@ -116,6 +119,8 @@ impl MapReport {
             listed: Vec::new(),
             left_running: Vec::new(),
             devices: BTreeMap::new(),
+            last_attached: 0,
+            in_batch: BTreeSet::new(),
             label: None,
             resumes: false,
             jobs: None,
@@ -185,6 +190,8 @@ impl MapReport {
             eta_seconds: self.time_left(total).filter(|_| is_final).map(|time| time.as_secs_f64().round()),
             devices: self.devices.clone(),
             repeated: self.remarks.repeated.clone(),
+            last_attached: self.last_attached,
+            handed_over: self.in_batch.range(..self.last_attached).copied().collect(),
             label: self.label.clone(),
             resumes: self.resumes,
             jobs: self.jobs,
@@ -272,8 +279,9 @@ impl MapReport {
         }
         notices.into_iter().for_each(|notice| self.notice(notice));
 
+        let index = u32::try_from(number.saturating_sub(1)).unwrap_or(u32::MAX);
         let listed = |task_id, error| ListedCommand {
-            index: u32::try_from(number.saturating_sub(1)).unwrap_or(u32::MAX),
+            index,
             name: task_name(&shown(names)).unwrap_or_default(),
             files: names.len() as u32,
             task_id,
@@ -282,6 +290,11 @@ impl MapReport {
         if (failure.is_some() || finished.is_cancelled) && self.failed_commands.len() <= COUNTED_MAX {
             // One more stands for all larger numbers.
             self.failed_commands.insert(number);
+        }
+        if !task.is_empty() {
+            self.last_attached = self.last_attached.max(index.saturating_add(1));
+        } else if finished.is_detached {
+            self.in_batch.insert(index);
         }
         match failure {
             None if finished.is_cancelled => self.cancelled += names.len(),
