@@ -398,6 +398,25 @@ fn a_kill_during_any_sync_neither_repeats_nor_loses_an_addition() {
 }
 
 #[test]
+#[ignore = "needs strace"]
+fn a_map_that_is_killed_between_a_result_and_the_removal_of_its_input_is_resumed() {
+    rc_rig::needs!(Program("strace"));
+    on_node(|place| {
+        let map = "rc-node map --resume --delete 'gzip {} && zcat {}.gz >> all' a";
+        let mut cut_short = 0;
+        for (call, nth) in ["rename", "fsync", "unlink"].into_iter().flat_map(|call| (1..7).map(move |nth| (call, nth)))
+        {
+            let cd = format!("mkdir -p {call}{nth}; cd {call}{nth}");
+            let kill = format!("strace -f -o /dev/null -e inject=/^{call}:signal=KILL:when={nth}");
+            cut_short +=
+                usize::from(place.ok(&format!("{cd}; echo 1 > a; {kill} {map} || true; ls")).starts_with("a\na.gz\n"));
+            assert_eq!(place.ok(&format!("{cd}; {map}; ls; cat all")), "a.gz\nall\n1\n", "{call} {nth}");
+        }
+        assert!(cut_short > 0, "no kill came between the two changes");
+    });
+}
+
+#[test]
 fn inputs_are_where_flags_and_walks_look_for_them() {
     on_node(|place| {
         place.ok("mkdir -p repo ../lib; echo '*.log' > repo/.gitignore; echo x | tee repo/a.log ../lib/words");

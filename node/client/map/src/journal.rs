@@ -14,7 +14,7 @@ pub use undone::note_undo;
 
 use crate::error::MapError;
 use crate::file_system::{file_name, hash_of};
-use entry::{SharedResultAddition, json_line};
+use entry::{AnnouncedFiles, SharedResultAddition, json_line};
 use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_details::BytePath;
 use rc_node_tree::{InputVersion, WalkOptions};
@@ -114,6 +114,8 @@ pub struct MapJournal {
     old: HashSet<ShortHash>,
     /// The additions of commands that an earlier run has not finished.
     additions: Vec<SharedResultAddition>,
+    /// The path and the content of each new file of such commands.
+    unfinished: HashMap<ShortHash, ShortHash>,
     writer: Option<File>,
     /// The mark of the last entry with results.
     mark: SyncMark,
@@ -147,6 +149,7 @@ impl MapJournal {
             confirmed,
             deleted: HashSet::new(),
             additions: Vec::new(),
+            unfinished: HashMap::new(),
             writer: None,
             is_anew: false,
         })
@@ -190,6 +193,7 @@ impl MapJournal {
     fn load(&mut self, needs_results: bool) -> Result<(), MapError> {
         let path = self.path.clone();
         let undone = undone::UndoneResults::read(&path)?;
+        let mut announced = HashMap::new();
         // A crash may have cut the last line.
         Self::read(&path, |line| match JournalEntry::of_line(line) {
             Some(entry) if undone.has(&entry, &self.here) => {}
@@ -200,6 +204,7 @@ impl MapJournal {
                 }
                 self.note_results(&entry, 0);
                 if entry.is_finished() {
+                    announced.remove(&entry.file);
                     self.additions.retain(|addition| addition.by.iter().all(|member| member.file != entry.file));
                 }
             }
@@ -207,12 +212,16 @@ impl MapJournal {
                 self.additions.retain(|earlier| !addition.replaces(earlier));
                 self.additions.push(addition);
             }
+            None if let Ok(AnnouncedFiles { of, new }) = serde_json::from_slice(line) => {
+                announced.entry(of).or_insert_with(Vec::new).extend(new);
+            }
             None if line == OLD_ANEW => self.old.clear(),
             None if let Ok(SyncMark(run, count)) = serde_json::from_slice(line) => {
                 self.confirmed.extend([(run, count)]);
             }
             None => self.old.extend(ShortHash::of_hex(line)),
         })?;
+        self.unfinished = announced.into_values().flatten().collect();
         for addition in std::mem::take(&mut self.additions) {
             let path = self.full(&addition.to.path);
             if let Some(stamp) = ShortHash::stamp_at(&path).filter(|_| addition.is_in(&path)) {
@@ -374,6 +383,7 @@ impl MapJournal {
         self.results.clear();
         self.inputs.clear();
         self.additions.clear();
+        self.unfinished.clear();
         self.is_anew = true;
     }
 
@@ -472,6 +482,18 @@ impl MapJournal {
         let to = FileVersion::new(&self.here, path, ShortHash::default(), blob);
         let start = path.metadata().map_or(0, |metadata| metadata.len());
         self.append(&json_line(&SharedResultAddition { by: by.to_vec(), to, span: Some(start..start + bytes) }))
+    }
+
+    /// Notes the paths and contents of the new files of the command for a file, before they are written.
+    pub fn announce_files(&mut self, of: ShortHash, new: Vec<(ShortHash, ShortHash)>) -> Result<(), MapError> {
+        if new.is_empty() { Ok(()) } else { self.append(&json_line(&AnnouncedFiles { of, new })) }
+    }
+
+    /// Whether an interrupted run has created this file for a command that has to run again. That must not see it:
+    /// `gzip` would refuse to replace it.
+    pub fn is_unfinished(&self, path: &Path) -> bool {
+        let content = (!self.unfinished.is_empty()).then(|| self.unfinished.get(&ShortHash::of_path(path))).flatten();
+        content.is_some_and(|content| hash_of(path).is_ok_and(|hash| ShortHash::of_blob(&hash) == *content))
     }
 
     /// The number of these files for which an interrupted run has added to this result.

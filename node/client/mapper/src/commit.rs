@@ -304,6 +304,7 @@ impl<'a> ResultCommit<'a> {
             self.note_missing(left, has_folder || !decided.iter().all(is_log));
             let (mut own, others): (Vec<_>, Vec<_>) =
                 decided.into_iter().partition(|(_, arrival)| self.layout.own_index(&arrival.path).is_some());
+            self.announce_new(&others)?;
             let mut done = others.into_iter().map(|(place, arrival)| self.carry_out(place, arrival));
             let failure = done.find_map(Result::err);
             // In a folder, a name that this disk refuses costs only its own file.
@@ -337,6 +338,16 @@ impl<'a> ResultCommit<'a> {
             problem: self.problem,
             has_unfetched: self.has_unfetched || written.is_err(),
         })
+    }
+
+    /// Notes the new files that would go along if the command ran again.
+    fn announce_new(&self, results: &[(ResultPlace<'_>, FetchedFile)]) -> Result<(), CliError> {
+        let Some(first) = self.members.first().filter(|_| self.has_succeeded) else { return Ok(()) };
+        let is_new =
+            |it: &GivenFile| it.before.0.is_none() && it.named.access == FileAccess::Any && !it.named.is_common;
+        let new = results.iter().filter(|(_, file)| self.named_at(&file.path).is_some_and(is_new));
+        let new = new.map(|(_, file)| (ShortHash::of_path(&file.path), ShortHash::of_blob(&file.content.blob)));
+        Ok(self.work.journal.borrow_mut().announce_files(first.file, new.collect())?)
     }
 
     /// Notes the changes of the command's own files ahead of them, so that no crash can hide one. If a change does not

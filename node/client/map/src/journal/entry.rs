@@ -136,7 +136,7 @@ impl FileVersion {
 }
 
 /// One of the files that a command has run for, with the fields that [`JournalEntry`] has for the first one.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the entry explains them")]
 pub struct GroupMember {
     pub file: ShortHash,
@@ -151,6 +151,15 @@ pub struct GroupMember {
 /// the disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncMark(pub(super) u32, pub(super) u64);
+
+/// The new files of a command, ahead of their writing. Its entry follows, unless this program is killed.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct AnnouncedFiles {
+    /// The command's first file.
+    pub(super) of: ShortHash,
+    /// The path and the content of each.
+    pub(super) new: Vec<(ShortHash, ShortHash)>,
+}
 
 /// A command has added to a result that others add to as well. Its entry follows, unless this program is killed.
 #[derive(Debug, Serialize, Deserialize)]
@@ -256,10 +265,11 @@ impl JournalEntry {
         Self { file, stamp, is_changed, content, others: others.to_vec(), ..self }
     }
 
-    /// Whether all is written. An entry that only announces the change of a file lacks its new content.
+    /// Whether all is written. An entry that only announces a change lacks the new content, or the removed path.
     pub(super) fn is_finished(&self) -> bool {
-        let is_announced =
-            |member: GroupMember| member.is_changed && member.stamp.is_some() && member.content.is_none();
+        let is_announced = |member: GroupMember| {
+            member.is_changed && member.content.is_none() && (member.stamp.is_some() || self.removed.is_empty())
+        };
         self.state == FileState::Done && !self.members().any(is_announced)
     }
 

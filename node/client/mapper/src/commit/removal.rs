@@ -9,7 +9,7 @@ use crate::sync::not_synced;
 use crate::work::delete_setting;
 use rc_node_base::durable;
 use rc_node_map::aliases::PathAliases;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 impl ResultCommit<'_> {
     /// Removes what the command has removed, or says that it stays.
@@ -24,6 +24,7 @@ impl ResultCommit<'_> {
         }
         if deletes {
             durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
+            self.announce_removal(&removed)?;
         }
 
         // The command has seen a directory in place of a link. Here `rm -r` would have left its files alone.
@@ -68,6 +69,19 @@ impl ResultCommit<'_> {
                     &format!("the command has removed or moved {}, which stays here: {why}", shown.display()),
                 );
             }
+        }
+        Ok(())
+    }
+
+    /// Notes the command as done before its own files go, so that a later run does not miss them. If a file stays, its
+    /// stamp does not fit.
+    fn announce_removal(&self, removed: &[PathBuf]) -> Result<(), CliError> {
+        let mut members = self.members.clone();
+        for at in removed.iter().filter(|path| path.is_file()).filter_map(|path| self.layout.own_index(path)) {
+            (members[at].stamp, members[at].is_changed) = (None, true);
+        }
+        if members != self.members {
+            self.work.journal.borrow_mut().add(self.final_entry().with_members(&members), self.number)?;
         }
         Ok(())
     }

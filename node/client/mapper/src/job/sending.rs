@@ -151,7 +151,8 @@ impl MapJob<'_> {
         let is_foreign = !is_needed && self.inputs.has_file(&named.path) && self.inputs.tree_of(&named.path).is_none();
         let is_there = is_foreign || self.layout.is_data(&named.path) || self.inputs.has_directory(&named.path);
         let before = self.work.snapshot(&source);
-        let goes = named.access == FileAccess::Any && !is_there && (is_needed || before.0.is_some());
+        let exists = before.0.is_some() && !self.work.journal.borrow().is_unfinished(&source);
+        let goes = named.access == FileAccess::Any && !is_there && (is_needed || exists);
         let mut given = GivenFile { named, before, sent: None, is_packed: false };
         // Opening a pipe would wait for its writer.
         let is_granted = || self.work.command.check_read(&source);
