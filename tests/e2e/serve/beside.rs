@@ -31,4 +31,5 @@ fn a_command_reaches_the_ports_and_processes_of_a_replica_that_has_the_only_slot
     assert!(!place.ok("rc-node serve show app").contains("\nrestarted"));
     place.fails("rc-node schedule add cron @yearly --service apps -- true", "no service");
     place.fails("rc-node exec --required-permissions beside -- true", "beside");
+    assert!(place.ok("rc-node serve rm app 2>&1").contains("the schedule cron would stop working"));
 }

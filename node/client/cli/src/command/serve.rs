@@ -17,7 +17,9 @@ use rc_node_model::api::{REPLICAS_MAX, ScaleRequest, ServiceRequest, ServiceView
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::health::of_service_files;
 use rc_node_model::request::TaskRequest;
-use rc_node_model::routes::{ADD_SERVICE, REMOVE_SERVICE, RESTART_SERVICE, SCALE_SERVICE, SERVICE, SERVICES};
+use rc_node_model::routes::{
+    ADD_SERVICE, BreakageQuery, REMOVE_SERVICE, RESTART_SERVICE, SCALE_SERVICE, SERVICE, SERVICES,
+};
 use std::time::{Duration, Instant};
 
 /// A script hears what its service waits for only after this time.
@@ -223,7 +225,11 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
             (SCALE_SERVICE.of(&service).body(request::to_json(&request)), wait)
         }
         ServeVerb::Restart { service, wait } => (RESTART_SERVICE.of(&service), wait),
-        ServeVerb::Rm { service } => (REMOVE_SERVICE.of(&service), DetachFlag { detach: true }),
+        ServeVerb::Rm { service } => {
+            let removal = BreakageQuery { service: Some(service.clone()), ..BreakageQuery::default() };
+            super::breakage::confirm(&mut session.client, &removal).await?;
+            (REMOVE_SERVICE.of(&service), DetachFlag { detach: true })
+        }
         ServeVerb::Exec(args) => return beside::exec(place, session, args).await,
         ServeVerb::Logs { service, follow } => return output::logs(&mut session.client, &service, follow).await,
         ServeVerb::Show { service, output } => {

@@ -13,7 +13,7 @@ use rc_node_model::member_role::MembershipRole;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::BreakageQuery;
 use rc_node_model::secrets::{SECRET_PREFIX, approve, required_secrets};
-use rc_node_model::serve::ServiceKind;
+use rc_node_model::serve::{ServiceKind, replica_permission};
 use rc_node_model::software_request::SoftwareRequest;
 use rc_scheduler::service::{ReplicaId, could_run};
 use rc_scheduler::{Capacity, DeviceRecord, NewTask, TaskSpec};
@@ -83,7 +83,12 @@ impl RemovalEffect<'_> {
             let mut requests = job.tasks.iter().filter_map(|task| SoftwareRequest::of_payload(&task.payload).ok());
             requests.any(|request| !request.is_empty() && request.entries().join(" ") == **software)
         };
-        let what = if let Some(name) = self.query.task_type.as_ref().filter(|name| job.task_types.contains(name)) {
+        let runs_in = |service: &&String| {
+            job.tasks.iter().any(|task| task.spec.required_permissions.contains(&replica_permission(service)))
+        };
+        let what = if let Some(service) = self.query.service.as_ref().filter(runs_in) {
+            format!("would stop working: it runs in the service {service}")
+        } else if let Some(name) = self.query.task_type.as_ref().filter(|name| job.task_types.contains(name)) {
             format!("would stop working: it has tasks of the type {name}")
         } else if let Some(software) = self.query.software.as_ref().filter(has_software) {
             format!("needs {software}, and could not start before that is downloaded again")

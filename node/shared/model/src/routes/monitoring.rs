@@ -52,6 +52,8 @@ pub struct BreakageQuery {
     pub software: Option<String>,
     /// The name of a registered task type.
     pub task_type: Option<String>,
+    /// The name of a service.
+    pub service: Option<String>,
 }
 
 /// The query of [`EVENTS`].
