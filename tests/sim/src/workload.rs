@@ -169,6 +169,8 @@ pub enum ServiceRole {
     DyingReplica(TrueMicros),
     /// A replica that has no connections between these times.
     SleepingReplica(TrueMicros, TrueMicros),
+    /// No task: each replica listens on the same port of its device.
+    FixedPort,
     /// No task: a user drains the script's device at this time.
     Drain(TrueMicros),
     /// No task: the script's device lists the volume between these times.

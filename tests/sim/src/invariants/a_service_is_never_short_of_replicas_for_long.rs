@@ -17,9 +17,11 @@ pub fn check(world: &mut SimWorld) -> CheckResult {
     };
     let counts = world.definitions().map(|(script, it)| if world.is_removed(script) { 0 } else { it.replicas.min });
     let Some(count) = counts.min() else { return Ok(()) };
-    let cannot_share = world.scripts.iter().any(|script| {
-        script.spec.required_permissions.contains("write_files") || script.spec.requirements.min_memory_bytes.is_some()
-    });
+    let cannot_share = world.has_fixed_port()
+        || world.scripts.iter().any(|script| {
+            script.spec.required_permissions.contains("write_files")
+                || script.spec.requirements.min_memory_bytes.is_some()
+        });
     let ready = world.ready_count();
     match world.service.complete_at {
         _ if ready >= count => world.service.complete_at = Some(world.now),

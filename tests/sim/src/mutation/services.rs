@@ -33,6 +33,10 @@ mutations! {
         "service.rs": "spec.required_permissions.contains(\"write_files\")" => "!MUTANT && spec.required_permissions.contains(\"write_files\")";
     }
 
+    "two revisions of a service take the same port" breaks "33b" in Scene("service-fixed-port") => {
+        "service.rs": "|| has_port(other)" => "|| !MUTANT && has_port(other)";
+    }
+
     "a service stays on the devices that store any task" breaks "33c" in Scene("service-on-the-last-device") => {
         "service/keeper.rs": "*to != view.me() && is_concerned(" => "*to != view.me() && !MUTANT && is_concerned(";
     }

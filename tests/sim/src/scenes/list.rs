@@ -399,6 +399,7 @@ pub const ALL: &[Scene] = &[
     Scene { name: "other-zone-data", about: "devices disagree about a time zone", draw: schedules::other_zone_data },
     Scene { name: "commands-with-a-volume", about: "commands share a volume that moves", draw: services::with_volume },
     Scene { name: "service-updates", about: "a service is updated, well and badly", draw: services::updates },
+    Scene { name: "service-fixed-port", about: "two revisions need the same port", draw: services::fixed_port },
     Scene {
         name: "service-half-updated",
         about: "one device cannot run an update",

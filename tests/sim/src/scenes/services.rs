@@ -99,6 +99,15 @@ pub(super) fn updates(seed: u64) -> Scenario {
     scenario
 }
 
+/// A service on a fixed port is updated, with or without a spare device.
+pub(super) fn fixed_port(seed: u64) -> Scenario {
+    let replicas = 1 + seed as usize / 2 % 3;
+    let (mut scenario, mut rng) = service(seed, FaultClass::None, replicas + seed as usize % 2, replicas, 2);
+    define(&mut scenario, step(1), rng.index(replicas), 2, replicas);
+    add(&mut scenario, ServiceRole::FixedPort, Scenario::nothing());
+    scenario
+}
+
 /// A service with a volume is updated, its volume moves, and a revision fails. For every second seed, several tasks want
 /// the volume instead.
 pub(super) fn with_volume(seed: u64) -> Scenario {

@@ -10,9 +10,9 @@ use crate::invariants;
 use crate::scenes::VOLUME;
 use crate::workload::{AttemptPattern, ClientOp, ServiceRole};
 use rc_scheduler::service::{
-    BESIDE_CAPABILITY, KeeperStep, LOAD_NOTE_PREFIX, LOAD_WINDOW_MS, READY_WORDS, ReplicaId, ReplicaLoad, ReplicaRange,
-    ReplicaStage, ReplicaState, SCALING_CAPABILITY, SERVE_PERMISSION, SERVICES_CAPABILITY, StoredService, TRIAL_MS,
-    keeper_steps, keeper_turn, lacking_devices,
+    BESIDE_CAPABILITY, KeeperStep, LOAD_NOTE_PREFIX, LOAD_WINDOW_MS, PORT_NOTE_PREFIX, READY_WORDS, ReplicaId,
+    ReplicaLoad, ReplicaRange, ReplicaStage, ReplicaState, SCALING_CAPABILITY, SERVE_PERMISSION, SERVICES_CAPABILITY,
+    StoredService, TRIAL_MS, keeper_steps, keeper_turn, lacking_devices,
 };
 use rc_scheduler::{Blocked, SchedulerView, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +42,10 @@ pub struct SimService {
 impl SimWorld {
     pub(crate) fn has_service(&self) -> bool {
         self.scripts.first().is_some_and(|script| script.in_service.is_some())
+    }
+
+    pub(crate) fn has_fixed_port(&self) -> bool {
+        self.scripts.iter().any(|script| script.in_service == Some(ServiceRole::FixedPort))
     }
 
     /// The name of the replica that an attempt runs.
@@ -136,6 +140,10 @@ impl SimWorld {
             Some((self.replica_of(run)?.to_string(), format!("{word} - {}", self.stage(device, run).word())))
         };
         has.notes = self.devices[device].executor.runs.values().filter_map(note).collect();
+        if self.has_fixed_port() {
+            has.notes
+                .extend(Vec::from_iter(has.notes.keys().map(|id| (format!("{PORT_NOTE_PREFIX}{id}"), String::new()))));
+        }
         has.notes.extend(self.load_note(device));
         has.permissions.extend(
             [SERVE_PERMISSION, SERVICES_CAPABILITY, BESIDE_CAPABILITY, SCALING_CAPABILITY, "write_files"]
