@@ -54,17 +54,20 @@ class Tansu(test_kafka.Kafka):
 
     def start_broker(self):
         needs("tansu")
-        from confluent_kafka.admin import AdminClient, NewTopic
-
         port = free_port()
         address = f"127.0.0.1:{port}"
         urls = [f"--{name}=tcp://{address}" for name in ("listener-url", "advertised-listener-url")]
         wait_until(
             self, self.start("tansu", "broker", "--storage-engine=memory://tansu/", *urls), lambda: listens(port)
         )
-        admin = AdminClient({"bootstrap.servers": address, "enable.metrics.push": False})
-        admin.create_topics([NewTopic("events", 3, 1)])["events"].result(PATIENCE)
+        self.create_topic(address, "events")
         return address
+
+    def create_topic(self, address, name):
+        from confluent_kafka.admin import AdminClient, NewTopic
+
+        admin = AdminClient({"bootstrap.servers": address, "enable.metrics.push": False})
+        admin.create_topics([NewTopic(name, 3, 1)])[name].result(PATIENCE)
 
 
 class RabbitMq(ConsumerCase):

@@ -53,6 +53,26 @@ class Kafka(ConsumerCase):
         (broker,) = producer.list_topics(timeout=PATIENCE).brokers.values()
         return f"{broker.host}:{broker.port}"
 
+    def create_topic(self, address, name):
+        Producer({"bootstrap.servers": address, "enable.metrics.push": False}).list_topics(name, PATIENCE)
+
+    def test_it_waits_for_a_topic_that_does_not_exist_yet(self):
+        address = self.start_broker()
+        example = self.consume("-c", KILLED, "never", "0", EXAMPLE, address, "group", "later")
+
+        def wait_until(holds):
+            deadline = time.monotonic() + PATIENCE
+            while not holds():
+                self.assertTrue(example.poll() is None and time.monotonic() < deadline, self.said())
+                time.sleep(0.1)
+
+        wait_until(lambda: "waiting for the topic later" in self.said())
+        self.create_topic(address, "later")
+        producer = Producer({"bootstrap.servers": address, "enable.metrics.push": False})
+        producer.produce("later", b"first")
+        self.assertEqual(producer.flush(PATIENCE), 0)
+        wait_until(self.client.tasks)
+
     def test_each_message_is_one_task_across_crashes(self):
         address = self.start_broker()
         settings = {"bootstrap.servers": address, "enable.metrics.push": False}
