@@ -267,7 +267,7 @@ recipes! {
         varies: Some(r"SPEED .*|\w+ +worker +linux .*")
     }
     photos: "recipe-photos" { during: Some("rc-node map"), part: "magick photos/" }
-    music: "recipe-music" { during: Some("rc-node map"), part: "ffmpeg -v error -i Music/" }
+    music: "recipe-music" { during: Some("rc-node map"), part: "ffmpeg -v error -i Music/", varies: Some(r"(barn, cellar|cellar, barn)") }
     overnight: "recipe-overnight" {
         after: Some("rc-node map"),
         asleep_for: "films",
@@ -277,7 +277,7 @@ recipes! {
         after: Some("rc-node map"),
         asleep_for: "small",
         flags: ["", "--allow read_files,write_files --allowed-path /home/user/share"],
-        varies: Some(r"^done by .*|^submitted .*")
+        varies: Some(r"^done by .*|^limited by .*|^submitted .*")
     }
     video: "recipe-video" { during: Some("rc-node map"), part: "ffmpeg -v error -i piece" }
     speech: "recipe-speech" { during: Some("rc-node map"), part: "python transcribe.py" }
