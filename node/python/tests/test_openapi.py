@@ -154,6 +154,8 @@ class Described(NodeCase):
                 for name, bound, query, body, is_valid in requests:
                     # Some fields of a service need a port.
                     body = {"port": 80, **body} if body and path == "/v1/services" else body
+                    # A range of replicas begins at 1.
+                    body = {**body, "replicas": 1} if name == "replicas_max" and body[name] > 0 else body
                     said = self.refusal(method, filled, query, {**body, **rest} if body and rest else body)
                     # The number of devices to simulate also depends on the cluster.
                     is_refused = said and "to simulate" not in said if is_usable else f"{name}`" in said
