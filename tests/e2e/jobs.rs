@@ -288,3 +288,20 @@ fn the_node_names_what_keeps_a_job_from_its_slots() {
         assert!(shown.contains(&format!("limited by {limit}")), "{job}: {shown}");
     }
 }
+
+#[test]
+fn retry_and_result_say_what_they_leave_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = crate::trio::device(&dir, "attic", &["--allow=command"]);
+    node.start();
+    let place = rc_rig::shell::Workplace::new(&node);
+    for (name, flags) in [("sent", "--in do.sh"), ("folder", "--here"), ("bare", "")] {
+        place.run(&format!(
+            "echo false >do.sh; rc-node batch submit --name {name} {flags} --array 1-2 --wait -- sh do.sh"
+        ));
+        assert_eq!(place.run(&format!("rc-node retry {name}")).err.contains("as they were sent"), name != "bare");
+    }
+
+    place.run("rc-node map --name some 'test {} = 2' ::: 1 2");
+    assert!(place.run("rc-node result some").err.contains("1 of 2 files done, 1 failed"));
+}

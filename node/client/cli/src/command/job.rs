@@ -19,8 +19,9 @@ use crate::session::NodeSession;
 pub(super) use files::fetch;
 use rc_node_client::jobs::{JobFollower, JobIntent, JobTarget};
 use rc_node_model::api::{BatchDone, BatchView};
+use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::endpoint::ApiEndpoint;
-use rc_node_model::map_job::{FILES_LABEL, JOB_LABEL, MAP_KIND, MapJobView};
+use rc_node_model::map_job::{FILES_LABEL, JOB_LABEL, MAP_KIND, MapJobView, summary};
 use rc_node_model::routes::{
     BATCH, BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, JOB_TIMELINE, MAP_JOB, NOT_LIVE, RETRY_BATCH, RetryQuery,
     TASK,
@@ -273,7 +274,8 @@ pub(super) async fn unless_task(session: &mut NodeSession, text: &str) -> Option
     // The commands of a `map` in the foreground carry its name.
     let labels = TaskMetadata::decode(task.extra.as_ref()?.get().as_bytes()).labels.read()?;
     let map = labels.get(JOB_LABEL).filter(|_| labels.contains_key(FILES_LABEL) && text != task.task_id)?;
-    let notice = format!("rc-node: this is only one task of a map; for all results: rc-node result {map}");
+    let counts = summary(&look(session, map, TaskSelection::None, 1).await.ok()?, &Default::default());
+    let notice = format!("rc-node: this is only one task of a map ({counts}); for all results: rc-node result {map}");
     ProgressReporter::stderr().notice(&notice);
     None
 }
@@ -335,8 +337,19 @@ pub(super) fn tell_of_results(job: &MapJobView) {
     }
 }
 
+/// Whether files went along with the first failed task of a batch or a flow.
+async fn has_failed_with_files(session: &mut NodeSession, id: &str) -> Option<bool> {
+    let view = look(session, id, TaskSelection::Failed, 1).await.ok().filter(|view| view.kind != MAP_KIND)?;
+    let payload = session.client.call(TASK.of(&view.tasks.first()?.task_id).query(&NOT_LIVE)).await.ok()?.payload?;
+    Some(!CommandPayload::decode(payload.get().as_bytes()).files.is_unset())
+}
+
 /// Retries the failed tasks of a job, and on request the `cancelled` ones.
 pub(super) async fn retry(session: &mut NodeSession, id: &str, cancelled: bool) -> Result<BatchDone, CliError> {
+    if has_failed_with_files(session, id).await == Some(true) {
+        ProgressReporter::stderr()
+            .notice("rc-node: a retry has the files as they were sent; for the present ones, submit the tasks again");
+    }
     let done = session.client.call(RETRY_BATCH.of(id).query(&RetryQuery { cancelled })).await?;
     // Other batches have no such job.
     session.client.call(MAP_JOB.of(&done.batch_id)).await.iter().for_each(tell_of_results);
