@@ -132,6 +132,18 @@ impl ProgramSurvey {
         Arc::clone(&own.read.insert((dates, Arc::new(ProgramList { version, of_commands, of_shell }))).1)
     }
 
+    /// The version of that list.
+    pub fn own_version(&self) -> u64 {
+        self.own_list().version
+    }
+
+    /// The list of another device, if this version of it is here.
+    pub(crate) fn known_list(&self, device: DeviceId, version: u64) -> Option<Arc<ProgramList>> {
+        let slot = Arc::clone(locked(&self.lists).get(&device)?);
+        let (list, ..) = slot.try_lock().ok()?.clone()?;
+        (list.version == version).then_some(list)
+    }
+
     /// The id of this device.
     pub(crate) fn device(&self) -> Option<DeviceId> {
         Some(self.network.get()?.1)

@@ -75,6 +75,8 @@ pub struct RerunOptions {
     pub other_homes: Vec<DeviceId>,
     /// For a command that may get placeholders: the device on which it was submitted.
     pub submitter: Option<DeviceId>,
+    /// The version of that device's list of programs, if the task names it.
+    pub programs_version: Option<u64>,
     /// Identifies the task's job, or else the task.
     pub job: u64,
     /// The reason for running the task again.

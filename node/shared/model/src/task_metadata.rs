@@ -49,6 +49,9 @@ pub struct TaskMetadata<'a> {
     /// Whether the submitter has announced that it follows the output.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub(crate) followed: LazyField<'a, bool>,
+    /// The version of the submitter's list of programs, in hexadecimal. A device that has this list need not ask.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub(crate) programs: LazyField<'a, String>,
     /// The names in the payload of the tasks whose results it uses, in the order of `TaskSpec::uses`.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub(crate) uses: LazyField<'a, Vec<String>>,
@@ -94,6 +97,16 @@ impl<'a> TaskMetadata<'a> {
     pub fn encode(&self) -> Bytes {
         let bytes = serde_json::to_vec(self).expect("all keys are strings, and all paths were read from JSON");
         if bytes == b"{}" { Bytes::default() } else { bytes.into() }
+    }
+
+    /// The version of its submitter's list of programs, if a task names one.
+    pub fn programs_version(spec: &'a TaskSpec) -> Option<u64> {
+        u64::from_str_radix(&Self::mentioning(spec, b"\"programs\"").programs.read()?, 16).ok()
+    }
+
+    /// The bytes for `extra`, with that version.
+    pub fn with_programs_version(self, version: u64) -> Bytes {
+        Self { programs: Some(format!("{version:x}")).into(), ..self }.encode()
     }
 
     /// Adds a trace as the last field, and keeps all other bytes. `None` if `extra` is not an object: a program that

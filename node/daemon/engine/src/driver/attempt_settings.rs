@@ -9,6 +9,7 @@ use rc_node_model::conventions::{PURE_TASK_TYPES, keeps_files};
 use rc_node_model::guest_mark::marked_guest;
 use rc_node_model::task_data::{is_of_map, job_place};
 use rc_node_model::task_limits::SandboxOptions;
+use rc_node_model::task_metadata::TaskMetadata;
 use rc_node_model::task_types::checkpoint::names_file;
 use rc_node_model::task_types::volume::{reads_volume, short_hash};
 use rc_node_model::warm::affinity_key;
@@ -83,6 +84,7 @@ fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) 
         other_homes: homes.iter().map(|it| it.device).collect(),
         submitter: submitter
             .filter(|_| spec.task_type == CommandPayload::TASK_TYPE && !is_replica(spec) && !is_hopeless),
+        programs_version: TaskMetadata::programs_version(spec),
         job: TaskTraits::in_job(spec, job_place(spec), false).job.unwrap_or_else(|| short_hash(&start.task.0)),
         ..RerunOptions::default()
     }

@@ -9,8 +9,10 @@ use crate::secrets::operations::require_secrets;
 use crate::software::operations::{ChosenLocks, require_software};
 use rc_node_base::blocking::compute;
 use rc_node_model::api::{InvalidRequest, TaskRequest};
+use rc_node_model::conventions::is_followed;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
+use rc_node_model::task_metadata::TaskMetadata;
 use rc_scheduler::NewTask;
 use std::collections::BTreeMap;
 
@@ -55,9 +57,20 @@ pub(crate) async fn convert_part<N: NodeApi>(
     cluster.check_volumes(&tasks, at).await?;
     cluster.check_connections(&tasks, at).await?;
     require_software(cluster, &mut tasks, locks, at).await?;
+    name_own_programs(cluster, &mut tasks);
     // Last, because an approval covers all that the steps above have added.
     require_secrets(cluster, (&mut tasks[..], first), approvals.as_deref(), at).await?;
     Ok(tasks)
+}
+
+/// Saves a single command two round trips, in which its device would ask whether the programs here have changed.
+fn name_own_programs<N: NodeApi>(cluster: &ClusterOperations<N>, tasks: &mut [NewTask]) {
+    // A task with a key, whose id must not depend on the programs, is never marked as followed.
+    if let ([NewTask { spec, .. }], Some(node)) = (tasks, cluster.node().driver_handle())
+        && is_followed(spec)
+    {
+        spec.extra = TaskMetadata::of(spec).with_programs_version(node.commands().programs.own_version());
+    }
 }
 
 async fn check_dependencies_exist<N: NodeApi>(

@@ -152,7 +152,10 @@ impl CommandHandler {
         }
 
         let own = self.programs.own_list();
-        let wanted = self.programs.list_of(submitter, reruns.job, false).await;
+        let wanted = match reruns.programs_version.and_then(|version| self.programs.known_list(submitter, version)) {
+            Some(known) => known,
+            None => self.programs.list_of(submitter, reruns.job, false).await,
+        };
         let is_helping =
             !wanted.of_commands.is_empty() && (wanted.version == own.version || others.contains(&submitter));
         let asked = others.iter().filter(|_| !is_helping || !has_fallback);
