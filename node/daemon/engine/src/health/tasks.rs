@@ -40,6 +40,9 @@ pub(super) async fn troubles<N: NodeApi>(cluster: &ClusterOperations<N>) -> Resu
     while found.len() < LISTED_MAX
         && let Some(tasks) = examined.next()
     {
+        if is_dismissed(cluster, &tasks).await {
+            continue;
+        }
         let failed = failed_job(cluster, &tasks, &names, &found).await;
         found.extend(failed);
     }
@@ -124,9 +127,6 @@ async fn failed_job<N: NodeApi>(
     newer: &[TroubleView],
 ) -> Option<TroubleView> {
     tasks.iter().find(|task| !task.are_files_removed())?;
-    if is_dismissed(cluster, tasks).await {
-        return None;
-    }
     let is_cause = |task: &&&TaskReport| !matches!(task.error, Some((ErrorClass::DependencyFailed, _)));
     let task = TaskView::new(tasks.iter().find(is_cause).unwrap_or(&tasks[0]), names);
     let mut job = about(TroubleKind::TaskFailed, TroubleSeverity::Failure, &task, tasks.len());
