@@ -61,7 +61,7 @@ impl HelpingDevices {
         }
 
         let rows = client.call(EXPLAIN.of(task)).await.map(|view| view.rows).unwrap_or_default();
-        // Whoever keeps their own computer free needs no reminder after each job.
+        // Users may keep their own computer free, and need no reminder of that after each job.
         let is_kept_free =
             |row: &ExplainRowView| row.causes.iter().any(|it| matches!(it.kind(), ReasonKind::TypeNotAllowed { .. }));
         idle.retain(|peer| !peer.me || !rows.iter().any(|row| row.device_id == peer.id && is_kept_free(row)));
