@@ -57,6 +57,9 @@ ignored_for() {
 }
 idle='needs .*an idle machine'
 
+# share N: which of N shares of some tests has its turn, as K/N. At full depth, there is only one.
+share() { if $is_full; then echo 1/1; else echo "$((commit % $1 + 1))/$1"; fi; }
+
 # nextest NAME FLAG…: runs ignored tests, each in a process of its own.
 nextest() {
     step 'install nextest' from_conda cargo-nextest
