@@ -196,4 +196,7 @@ fn a_node_of_root_works_outside_of_tmp_and_clears_what_a_crash_has_left_there() 
     let id = fail(&node, &[], "echo why >log; exit 1", 1);
     assert_eq!(node.say(&["workdir", "cat", &id, "log"]).out, "why\n");
     assert_eq!(shell(temp.path(), "ls -A"), "");
+
+    drop(node);
+    assert!(!Path::new(&format!("/var/cache/rc-node/rc-node-work-{}", &hash[..16])).exists(), "tests leave no files");
 }

@@ -56,6 +56,7 @@ pub struct Device {
     /// The [settings](crate::settings) of all its processes.
     pub variables: Vec<(&'static str, &'static str)>,
     node: Option<Child>,
+    has_run: bool,
 }
 
 impl Device {
@@ -71,6 +72,7 @@ impl Device {
             log_level: None,
             variables: [&LOOPBACK[..], &NO_DOWNLOADS, &FIXED_HARDWARE].concat(),
             node: None,
+            has_run: false,
         }
     }
 
@@ -128,6 +130,7 @@ impl Device {
         command.envs(self.log_level.iter().map(|level| ("RC_NODE_LOG", level)));
         command.stdout(log.try_clone().expect("a log file")).stderr(log);
         self.node = Some(command.spawn().expect("a node starts"));
+        self.has_run = true;
     }
 
     /// Waits until the node answers.
@@ -266,6 +269,14 @@ fn read(file: &mut File) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
+/// A node of root keeps work directories and software outside of its data directory, so they would outlast the test.
+fn remove_files_of_root(data_dir: &Path) {
+    let hash = blake3::hash(data_dir.as_os_str().as_encoded_bytes()).to_hex();
+    for (place, kind) in [(PathBuf::from("/var/cache/rc-node"), "work"), (std::env::temp_dir(), "software")] {
+        _ = fs::remove_dir_all(place.join(format!("rc-node-{kind}-{}", &hash[..16])));
+    }
+}
+
 impl Drop for Device {
     fn drop(&mut self) {
         if let Some(mut node) = self.node.take() {
@@ -279,6 +290,8 @@ impl Drop for Device {
             let shown = &lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..];
             eprintln!("---- log of {} (last {} of {} lines)", self.name, shown.len(), lines.len());
             eprintln!("{}", shown.join("\n"));
+        } else if self.has_run {
+            remove_files_of_root(&self.dir);
         }
     }
 }
