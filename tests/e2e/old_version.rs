@@ -321,7 +321,8 @@ fn an_older_device_reads_records_with_blobs_and_gets_tasks_with_large_data() {
     // The other devices stay busy, so the older one is worth its transfer however slow this machine is.
     let place = rc_rig::shell::Workplace::new(attic);
     place.ok("for n in 1 2 3 4 5 6; do head -c 6000000 /dev/urandom > part$n; done");
-    let line = "rc-node map 'test $RC_DEVICE = barn || sleep 600; test -s {}' part?";
+    // Releases before 0.2.0 do not set the variable.
+    let line = "rc-node map 'case $RC_DEVICE in attic|cellar) sleep 600; esac; test -s {}' part?";
     let mut map = crate::map_jobs::start(&place, line);
     until("the older device has done a file", PATIENCE, || {
         let tasks = attic.json(&["ps", "--status", "completed"]);
