@@ -8,6 +8,16 @@ import sys
 import unittest
 from collections.abc import Iterator
 
+SINCE_0_2 = {
+    "test_the_node_accepts_each_bound": "it reads `replicas_max` from today's schema, and sends it with 0 replicas",
+}
+SINCE_0_3 = {
+    **SINCE_0_2,
+    "SharedTables.test_results": "it tests a private module",
+    "SharedTables.test_names": "the same",
+    "test_a_changed_input_is_kept_if": "it expects a backup of an input; today's test restores that with `undo`",
+    "test_results_replace_only_what_the_command_has_seen": "the same",
+}
 #: For each release: a part of the name of a file, a test or a subtest, and why it is left out.
 LEFT_OUT: dict[str, dict[str, str]] = {
     "b447ad51": {
@@ -19,12 +29,12 @@ LEFT_OUT: dict[str, dict[str, str]] = {
         "test_wheel": "it builds the release",
     },
     "89935ab1": {
+        **SINCE_0_2,
         "[variables are those of the first call]": "it expects stale values",
         "test_lambdas_and_new_definitions_see_current_values": "it expects a stale value",
         "test_a_variable_that_cannot_travel_is_refused": "it expects that a connection is refused",
         "[files]": "it expects no backups; today's test_oracle.py runs the same program",
         "[modes and dates]": "the same",
-        "test_results_replace_only_what_the_command_has_seen": "it expects no backup of an input that could be lost",
         "test_a_link_fails_the_next_step": "it expects an error for a link, which now arrives",
         "test_a_directory_arrives_as_with_exec": "it expects a link in place of data, which `tar` packed empty",
         "test_data_is_not_a_part_of_a_directory": "the same",
@@ -32,6 +42,7 @@ LEFT_OUT: dict[str, dict[str, str]] = {
         "test_wheel": "it builds the release",
     },
     "1293ec7d": {
+        **SINCE_0_3,
         "PageTest.test_a_command_names_its_software": "it expects backticks on the page",
         "test_software_is_listed_with_its_devices": "it expects MB, and the page has the command line's MiB",
         "test_a_map_is_one_job_with_the_command": "it expects a single link to a failed file",
@@ -41,6 +52,8 @@ LEFT_OUT: dict[str, dict[str, str]] = {
         "test_wheel": "it builds the release",
     },
     "715e4114": {
+        **SINCE_0_3,
+        "test_a_job_with_a_lost_device": "it gives today's page a made-up timeline without the node's `limit`",
         "test_wheel": "it builds the release",
     },
 }
