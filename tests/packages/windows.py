@@ -287,6 +287,11 @@ class WindowsTest(unittest.TestCase):
         said = subprocess.run(words, input=b"", capture_output=True, timeout=WAIT_SECONDS)
         self.assertEqual((said.returncode, said.stdout.strip()), (0, b"done"), said.stderr.decode(errors="replace"))
 
+    def test_demo(self):
+        """It kills a node that is starting commands. One that stayed behind would keep the output open."""
+        self.assertIn("each is right", Device("demo", program, is_windows=True).run("demo"))
+        self.assertEqual(processes("/O"), [])
+
     def test_service(self):
         """Wine runs no scheduled tasks. A stand-in notes the calls, and this test acts as the Task Scheduler."""
         device, calls = Device("service", program, is_windows=True), DRIVE / "calls"

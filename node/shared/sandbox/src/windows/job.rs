@@ -9,17 +9,20 @@ use std::collections::BTreeMap;
 use std::io;
 use std::os::windows::io::{AsRawHandle, OwnedHandle};
 use std::ptr::{null, null_mut};
-use std::sync::Mutex;
+use std::sync::{LazyLock, Mutex};
 use windows_sys::Win32::Foundation::HANDLE;
 use windows_sys::Win32::System::JobObjects::{
     AssignProcessToJobObject, CreateJobObjectW, IsProcessInJob, JOB_OBJECT_CPU_RATE_CONTROL_ENABLE,
     JOB_OBJECT_CPU_RATE_CONTROL_HARD_CAP, JOB_OBJECT_LIMIT_ACTIVE_PROCESS, JOB_OBJECT_LIMIT_DIE_ON_UNHANDLED_EXCEPTION,
-    JOB_OBJECT_LIMIT_JOB_MEMORY, JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE, JOBOBJECT_BASIC_ACCOUNTING_INFORMATION,
-    JOBOBJECT_CPU_RATE_CONTROL_INFORMATION, JOBOBJECT_EXTENDED_LIMIT_INFORMATION, JOBOBJECTINFOCLASS,
-    JobObjectBasicAccountingInformation, JobObjectBasicProcessIdList, JobObjectCpuRateControlInformation,
-    JobObjectExtendedLimitInformation, QueryInformationJobObject, SetInformationJobObject, TerminateJobObject,
+    JOB_OBJECT_LIMIT_JOB_MEMORY, JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE, JOB_OBJECT_LIMIT_SILENT_BREAKAWAY_OK,
+    JOBOBJECT_BASIC_ACCOUNTING_INFORMATION, JOBOBJECT_CPU_RATE_CONTROL_INFORMATION,
+    JOBOBJECT_EXTENDED_LIMIT_INFORMATION, JOBOBJECTINFOCLASS, JobObjectBasicAccountingInformation,
+    JobObjectBasicProcessIdList, JobObjectCpuRateControlInformation, JobObjectExtendedLimitInformation,
+    QueryInformationJobObject, SetInformationJobObject, TerminateJobObject,
 };
-use windows_sys::Win32::System::Threading::{OpenProcess, PROCESS_QUERY_INFORMATION, PROCESS_SUSPEND_RESUME};
+use windows_sys::Win32::System::Threading::{
+    GetCurrentProcess, OpenProcess, PROCESS_QUERY_INFORMATION, PROCESS_SUSPEND_RESUME,
+};
 
 /// The exit code of a process that the node has ended. No error of the system has the third highest bit.
 pub(super) const KILLED: u32 = 0xE000_0009;
@@ -46,6 +49,28 @@ pub(super) struct JobObject {
     handle: OwnedHandle,
     /// By process id. Windows counts suspensions, so each process gets one.
     suspended: Mutex<BTreeMap<u32, OwnedHandle>>,
+}
+
+/// Runs `spawn` so that its child ends with this process, even before a task's job has [adopted](JobObject::adopt) it.
+/// Children that start at other times, such as a browser, stay independent.
+pub(super) fn ending_with_node<T>(spawn: impl FnOnce() -> T) -> T {
+    static OWN_JOB: LazyLock<io::Result<Mutex<JobObject>>> = LazyLock::new(|| {
+        let job = JobObject::new(None, u64::MAX)?;
+        // SAFETY: both handles are valid.
+        check(unsafe { AssignProcessToJobObject(job.handle.as_raw_handle(), GetCurrentProcess()) })?;
+        Ok(Mutex::new(job))
+    });
+    let Ok(job) = OWN_JOB.as_ref().map(locked) else { return spawn() };
+    let set_flags = |flags| {
+        let mut limits = JOBOBJECT_EXTENDED_LIMIT_INFORMATION::default();
+        limits.BasicLimitInformation.LimitFlags = JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | flags;
+        _ = job.set(JobObjectExtendedLimitInformation, &limits);
+    };
+
+    set_flags(0);
+    let child = spawn();
+    set_flags(JOB_OBJECT_LIMIT_SILENT_BREAKAWAY_OK);
+    child
 }
 
 impl JobObject {

@@ -1,6 +1,6 @@
 //! Starts commands and workers, each in a job object.
 
-use super::job::JobObject;
+use super::job::{JobObject, ending_with_node};
 use super::process::SandboxedProcess;
 use super::program::{command, system_variables};
 use crate::{
@@ -27,7 +27,7 @@ async fn start(spec: ProgramSpec, job: io::Result<JobObject>, flags: u32) -> Res
             let mut command = command(&spec)?;
             command.stdin(if spec.stdin { Stdio::piped() } else { Stdio::null() });
             command.stdout(Stdio::piped()).stderr(Stdio::piped()).creation_flags(flags | CREATE_SUSPENDED);
-            SandboxedProcess::new(command.spawn()?, job)
+            SandboxedProcess::new(ending_with_node(|| command.spawn())?, job)
         };
         spawn().map_err(|source| LaunchError::Spawn { program: spec.program.to_string_lossy().into_owned(), source })
     });
