@@ -96,7 +96,9 @@ fn a_schedule_keeps_its_folder_and_neither_side_loses_a_change() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn every_verb_sees_the_same_files_at_each_sandbox_level() {
+    rc_rig::needs!(Python);
     const LISTED: &str = ".rc-node-home\nd\nlog\n";
     for (node, dir) in [2, 1, 0].map(alone) {
         let through = |flag| format!("rc-node exec {flag} job:v -- sh -c 'ls -A v/; cat v/.rc-node-home/seen >&2'");

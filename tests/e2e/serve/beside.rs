@@ -5,7 +5,9 @@ use rc_rig::served::SERVING;
 use rc_rig::shell::Workplace;
 
 #[test]
+#[ignore = "needs Python"]
 fn a_command_reaches_the_ports_and_processes_of_a_replica_that_has_the_only_slot() {
+    rc_rig::needs!(Python);
     let dir = tempfile::tempdir().unwrap();
     let mut attic = device(&dir, "attic", &[&SERVING[..], &["--max-concurrent-tasks", "1"]].concat());
     attic.start();
