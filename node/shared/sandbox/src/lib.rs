@@ -189,6 +189,9 @@ pub const CURRENT_SOFTWARE_SUFFIX: &str = "-env";
 /// A granted directory whose name ends like this is a volume. It is seen under one path on all devices.
 #[doc(hidden)]
 pub const VOLUME_SUFFIX: &str = ".rc-node-volume";
+/// The same for the placeholders of missing programs. A path in `/tmp` would cost the program its usual `/tmp`.
+#[doc(hidden)]
+pub const PLACEHOLDERS_SUFFIX: &str = ".rc-node-placeholders";
 
 /// The path under which a program with its own file system sees a granted path.
 #[cfg(unix)]
@@ -207,6 +210,9 @@ fn mounted_at(path: &std::path::Path) -> PathBuf {
             }
         }
         [name, ..] if name.as_encoded_bytes().ends_with(VOLUME_SUFFIX.as_bytes()) => PathBuf::from("/rc-node-volume"),
+        [name, ..] if name.as_encoded_bytes().ends_with(PLACEHOLDERS_SUFFIX.as_bytes()) => {
+            PathBuf::from("/rc-node-placeholders")
+        }
         _ => path.to_owned(),
     }
 }

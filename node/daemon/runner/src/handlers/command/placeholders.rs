@@ -18,7 +18,7 @@ use rc_node_base::shell::programs::is_listed_name;
 use rc_node_handler::TaskContext;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::directory::OpenDirectory;
-use rc_node_sandbox::{AccessPolicy, ProgramSpec, Sandbox};
+use rc_node_sandbox::{AccessPolicy, PLACEHOLDERS_SUFFIX, ProgramSpec, Sandbox};
 use rc_scheduler::RerunCause;
 
 use super::home::TaskDirs;
@@ -79,7 +79,7 @@ impl PlaceholderStore {
 impl PlaceholderDir {
     /// Blocks.
     fn create(root: &Path, shell: &Path, names: BTreeSet<String>) -> io::Result<Self> {
-        let dir = tempfile::Builder::new().prefix("programs-").tempdir_in(root)?;
+        let dir = tempfile::Builder::new().prefix("programs-").suffix(PLACEHOLDERS_SUFFIX).tempdir_in(root)?;
         let script = dir.path().join(".placeholder");
         std::fs::write(&script, format!("#!{}\n{SCRIPT}", shell.display()))?;
         [dir.path(), &script].into_iter().try_for_each(|path| system::set_mode(path, 0o755))?;
