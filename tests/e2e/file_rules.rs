@@ -52,6 +52,28 @@ fn results_beside_the_current_directory_come_back_or_fail_their_file() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
+fn a_folder_below_tmp_leaves_a_command_its_usual_tmp() {
+    let dir = tempfile::tempdir_in("/tmp").unwrap();
+    let mut node = device(&dir, "attic", &["--allow", "command"]);
+    node.start();
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
+    let place = Workplace::new(&node);
+    let there = |line: &str| format!("cd {}; mkdir -p folder; cd folder; {line}", dir.path().display());
+
+    place.ok(&there("echo 1 >a; echo 'head -c 70000000 /dev/zero >/tmp/large && rm /tmp/large' >large.sh"));
+    let said = place.run(&there("rc-node map --here 'cp {} /tmp/copy-{/}' a"));
+    assert!(said.err.contains("not fetched: /tmp/copy-a"), "{said:?}");
+    let kept = "rc-node exec --here -- sh -c 'cp a /tmp/b; false' || rc-node workdir get last --out ../kept";
+    assert_eq!(place.ok(&there(&format!("{kept}; cd ../kept/rc-node-tmp; ls -A; cat b"))), "b\n1\n");
+
+    for job in ["sh large.sh", "rm -rf $TMPDIR/*", "test ! -e /tmp/b", "! touch ../beside 2>/dev/null"] {
+        let said = place.run(&there(&format!("rc-node exec --here -- sh -c '{job} && cat $PWD/a'")));
+        assert!(said.code == 0 && said.out == "1\n" && !said.err.contains("/tmp"), "{job}: {said:?}");
+    }
+}
+
+#[test]
 fn lines_of_earlier_releases_find_their_files() {
     on_node(|place| {
         place.ok("mkdir a; echo 1 > a/b; echo 2 > .netrc; echo 'cat b a/b ~/b ~/.netrc' > job.sh");

@@ -10,6 +10,7 @@ mod cell;
 mod child;
 mod client;
 mod detours;
+mod disk_tmp;
 mod joined;
 mod landlock;
 mod loopback;

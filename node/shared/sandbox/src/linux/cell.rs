@@ -10,7 +10,7 @@
 //! | processes | all killed; ids start again |
 //! | file system, `/proc` | read-only |
 //! | init process | hidden; its capabilities and its filter keep programs from changing it |
-//! | loopback, terminals, a `/tmp` of its own | the cell ends if a program has left any trace there |
+//! | loopback, terminals, a `/tmp` in memory | the cell ends if a program has left any trace there |
 //! | the device's mounts, system files and granted paths | the cell ends if they have changed |
 //!
 //! The node then asks the spawner for a new cell, as it does for each program on kernels before 5.8.
@@ -24,6 +24,7 @@ use std::os::unix::net::UnixStream;
 use super::super::WORK;
 use super::super::sys::{check, convert};
 use super::child::{LaunchFailure, LaunchSite, PreparedLaunch, at};
+use super::disk_tmp::DiskTmp;
 use super::joined;
 use super::landlock::guards_signals;
 use super::loopback::{self, NetworkRecords};
@@ -45,6 +46,7 @@ struct SandboxCell<'a> {
     ended: OwnedFd,
     stack: Vec<u8>,
     shm: ShmMount,
+    tmp: Option<DiskTmp>,
     /// The node asks for sockets in the cell's network here.
     sockets: Option<OwnedFd>,
     /// The node may send programs that [join](joined) the running one.
@@ -95,6 +97,9 @@ pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStre
         drop(start);
         let report = cell.wait(program, is_spared);
         cell.shm.mark_leftovers();
+        if !is_spared && cell.tmp.take().is_some_and(|tmp| tmp.unmount().is_err()) {
+            cell.reuse = None;
+        }
         report.send(&cell.socket);
         if is_spared {
             // SAFETY: no status is asked for. Fails when no process is left.
@@ -134,6 +139,7 @@ impl<'a> SandboxCell<'a> {
         let mut shm = ShmMount::default();
         shm.prepare(first).map_err(at(LaunchStep::Root))?;
         site.own_tmp = !built.tmp_dirs.is_empty();
+        let tmp = disk_tmp(site, first).map_err(at(LaunchStep::Root))?;
         // A grant in the work directory would leave with it.
         let is_lasting = built.hides_init
             && first.shares_cell()
@@ -164,6 +170,7 @@ impl<'a> SandboxCell<'a> {
             ended,
             stack: vec![0; STACK_BYTES],
             shm,
+            tmp,
             sockets: None,
             is_joinable: first.is_spared,
             reuse,
@@ -250,6 +257,7 @@ impl<'a> SandboxCell<'a> {
         enter_mounts(&reuse.inner)?;
         root::attach_work(&work, &start.launch).ok()?;
         self.shm.prepare(&start.launch).ok()?;
+        self.tmp = disk_tmp(self.site, &start.launch).ok()?;
         ProgramReport::Accepted { cpu_micros: used_cpu_micros() }.send(&self.socket);
         Some(start)
     }
@@ -270,6 +278,11 @@ impl ReuseState {
         self.alias.iter().try_for_each(root::detach).ok()?;
         root::detach(self.mount_point).ok()
     }
+}
+
+/// `None` if `/tmp` is a link, or if the program has no temporary directory beside its work directory.
+fn disk_tmp(site: &LaunchSite, launch: &LaunchMessage) -> io::Result<Option<DiskTmp>> {
+    (site.own_tmp && launch.is_nested).then(|| DiskTmp::mount(launch)).transpose()
 }
 
 /// Enters a mount namespace, at its root.

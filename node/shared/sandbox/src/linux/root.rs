@@ -29,6 +29,7 @@ const STAGING: &str = "/tmp";
 /// The host name that programs see.
 const HOST_NAME: &str = "rc-node";
 /// The options of a `/tmp` that is not the work directory. It is in memory, and no limit of the task counts it.
+/// A command gets [one on its disk](super::disk_tmp) on top of it.
 const OWN_TMP: &CStr = c"mode=0700,size=64m,nr_inodes=4096";
 /// The options of the file system for pseudo-terminals, of which the whole device has a few thousand.
 const TERMINALS: &CStr = c"newinstance,ptmxmode=0666,mode=0600,max=64";
@@ -447,7 +448,7 @@ pub(super) fn staged_path(path: &Path) -> PathBuf {
 
 /// Creates an empty directory or file to mount on, unless one is there: a granted file may lie in a granted directory,
 /// and creating it again would empty it.
-fn make_mount_point(target: &Path, dir: bool) -> io::Result<()> {
+pub(super) fn make_mount_point(target: &Path, dir: bool) -> io::Result<()> {
     if target.exists() {
         return Ok(());
     }
