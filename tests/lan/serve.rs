@@ -149,3 +149,35 @@ fn a_program_in_the_devices_network_keeps_its_port_and_its_name() {
     let other = nas.say("rc-node serve add other --port 8000 --allow-network --start-timeout 2s -- sleep 99");
     assert!(other.err.contains("not ready"), "the port of another program does not count: {other:?}");
 }
+
+/// Repeats the record with which a responder for port 1 says goodbye, until this script is removed.
+const GOODBYE: &str = r#"
+import os, sys, time
+from socket import *
+mdns = socket(AF_INET, SOCK_DGRAM)
+mdns.bind((sys.argv[1], 5353))
+record = b"\3web\x08_rc-node\4_tcp\5local\0\0\x21\x80\1" + bytes(5) + b"\x11" + bytes(5) + b"\1\3web\5local\0"
+while os.path.exists(__file__):
+    mdns.sendto(b"\0\0\x84\0\0\0\0\1" + bytes(4) + record, ("224.0.0.251", 5353))
+    time.sleep(0.05)
+"#;
+
+#[test]
+#[ignore = "needs root and the tools of a LAN"]
+fn a_late_goodbye_from_another_port_takes_no_name_away() {
+    let mut lan = Lan::new(2, Family::Both);
+    lan.devices[0].flags = vec!["--allow=command,serve,publish".to_owned()];
+    lan.start(&[0]);
+    let (nas, phone, address) = (&lan.hosts[0], &lan.hosts[1], lan.net.address(0));
+    phone.write("android.py", ANDROID);
+    phone.write("goodbye.py", GOODBYE);
+
+    let goodbye = format!("python3 goodbye.py {}", lan.net.address(1));
+    std::thread::scope(|scope| {
+        scope.spawn(|| phone.run(&goodbye));
+        let said = nas.say("rc-node serve add web --port 8000 --publish -- python3 -m http.server 8000 2>&1");
+        phone.run("rm goodbye.py");
+        assert!(said.out.trim_end().ends_with(&format!("{address}:8000")), "{said:?}");
+    });
+    phone.run(&format!("python3 android.py {address} || python3 android.py {address}"));
+}

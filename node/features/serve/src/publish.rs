@@ -175,7 +175,8 @@ async fn answer_until_conflict(host: &str, port: u16, note: &PublicationNote) ->
     loop {
         match events.recv_async().await.map_err(|_| mdns_sd::Error::DaemonShutdown)? {
             DaemonEvent::Announce(..) => note.set(&PublicationState::Answers),
-            DaemonEvent::NameChange(_) => return Ok(()),
+            // Only the host's name counts. The service's also collides with our own goodbye from an earlier port.
+            DaemonEvent::NameChange(change) if !change.original.ends_with(SERVICE_TYPE) => return Ok(()),
             DaemonEvent::Error(error) => return Err(error),
             _ => {}
         }
