@@ -29,6 +29,7 @@ pub fn release() -> (PathBuf, String) {
         "89935ab1" => "0.2.0".to_owned(),
         "1293ec7d" => "0.3.0".to_owned(),
         "715e4114" => "0.4.0".to_owned(),
+        "fa048e7d" => "0.5.0".to_owned(),
         _ => panic!("{commit} is not a release"),
     };
     (PathBuf::from(&program), version)

@@ -49,6 +49,8 @@ pub enum NodeRelease {
     V0_4,
     /// 0.5.0.
     V0_5,
+    /// 0.6.0.
+    V0_6,
 }
 
 impl NodeRelease {
@@ -61,6 +63,7 @@ impl NodeRelease {
             Self::V0_3 => " (needs 0.3.0)",
             Self::V0_4 => " (needs 0.4.0)",
             Self::V0_5 => " (needs 0.5.0)",
+            Self::V0_6 => " (needs 0.6.0)",
         }
     }
 }
