@@ -1,5 +1,8 @@
 //! `undo`, and the files that results must not replace. The differential tests undo their generated runs.
 
+mod originals;
+mod space;
+
 use crate::here::{in_folder, says};
 use crate::trio::device;
 use rc_rig::shell::Workplace;
@@ -7,6 +10,16 @@ use rc_rig::shell::Workplace;
 /// Prints names, modes, dates and contents.
 const STATE: &str =
     "ls -lR --full-time | grep -v '^[dl]\\|^total'; find * -type l -printf %l; find * -type f | sort | xargs cat";
+
+/// Runs a script that mounts disks, and returns its output. Needs root.
+fn with_mounts(script: &str) -> String {
+    let mut output = String::new();
+    in_folder(|place| {
+        std::fs::write(place.here.join("script"), script).expect("room");
+        output = place.ok("unshare --mount sh -e script");
+    });
+    output
+}
 
 #[test]
 fn the_changes_of_every_verb_are_undone_and_redone() {
@@ -116,27 +129,12 @@ fn work_that_goes_into_git_has_a_backup_that_git_ignores() {
         place.ok("git init; git config user.name u; git config user.email u@example.org
             mkdir sub; echo one > f; git add f; git commit -m one; echo work > f; git worktree add ../other");
         assert!(!place.run("rc-node exec --here -- git status").err.contains("undo"));
+        says(place, "rc-node exec --here -- git tag v1", &["only its changes to files\n"]);
         says(place, "rc-node exec --here -- git stash", &["stashes do not come back", "rc-node undo"]);
         assert_eq!(place.ok("git status --short; cat .rc-node-backup/*"), "work\n");
         for dir in ["sub", "../other"] {
             says(place, &format!("cd {dir}; rc-node exec --here -- true"), &["git does not work in the copy"]);
         }
-    });
-}
-
-#[test]
-#[ignore = "needs root"]
-fn originals_stay_within_their_share_of_the_disk_and_give_way() {
-    rc_rig::needs!(Root);
-    in_folder(|place| {
-        let script = "mkdir disk; mount -t tmpfs -o size=40m none disk; cd disk
-            fill() { rc-node exec --here -- sh -c \"head -c $2 /dev/urandom > $1\"; }
-            kept() { find .rc-node-backup -type f | wc -l; }
-            for n in 1 2 3 4; do fill a 1500000; done; kept
-            fill a 5000000; fill a 1; kept
-            fill b 39800000; kept";
-        std::fs::write(place.here.join("script"), script).expect("room");
-        assert_eq!(says(place, "unshare --mount sh -e script", &["can no longer be undone whole"]), "2\n2\n1\n");
     });
 }
 

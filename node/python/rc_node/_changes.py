@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 from . import _notes, _project
 from ._errors import RemoteError
 from ._files import open_draft, sync, sync_group, sync_names, umask
-from ._saver import BACKUP_DIR, back_up, decide
-from ._undo import RunJournal
+from ._saver import back_up, decide
+from ._undo import BACKUP_DIR, RunJournal
 from ._worker import content
 from ._worker.files import APPEND, DATABASE, DIRECTORY, FILE, GONE, SYMLINK
 

@@ -23,7 +23,7 @@ from typing import Any
 from . import _modules, _packages
 from ._errors import Error, RemoteError
 from ._ignore import IgnoreRules
-from ._saver import BACKUP_DIR
+from ._undo import BACKUP_DIR
 from ._worker import content
 from ._worker.files import CLOSED, DIRECTORY, FILE, GONE, HIDDEN, STUB, SYMLINK, WANTED_BYTES_MAX
 from ._worker.guards import resolved

@@ -31,9 +31,8 @@ from ._files import (
     umask,
 )
 from ._results import Json, TaskOutcome
-from ._undo import RunJournal
+from ._undo import BACKUP_DIR, RunJournal, make_backup_directory
 
-BACKUP_DIR = ".rc-node-backup"
 _SECOND_NS = 1_000_000_000
 # Windows would take such a name for another place, a hidden stream, a shorter name or a device.
 _NOT_ON_WINDOWS = re.compile(r'(?is).*[<>:"\\|?*\x00-\x1f].*|.*[. ]|(con|prn|aux|nul|com[1-9]|lpt[1-9]) *(\..*)?')
@@ -97,11 +96,7 @@ def _backup_path(path: Path, content: Path, directory: Path) -> Path:
     with open(content, "rb") as file:
         while part := file.read(1 << 18):
             digest.update(part)
-    directory.mkdir(parents=True, exist_ok=True)
-    top = next(each for each in [directory, *directory.parents] if each.name == BACKUP_DIR)
-    if any((above / ".git").exists() for above in top.resolve().parents):
-        with suppress(OSError):
-            (top / ".gitignore").write_text("*\n")
+    make_backup_directory(directory)
     return directory / f"{path.name[:50]}.{digest.hexdigest()[:12]}~"
 
 

@@ -9,6 +9,7 @@ import shutil
 import stat
 import sys
 import time
+import weakref
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -23,9 +24,12 @@ from ._files import log
 ChangeMethod = Literal["unlinks", "backs_up", "overwrites", "preserves"]
 _IN_PLACE = ("overwrites", "preserves")
 
+BACKUP_DIR = ".rc-node-backup"
 _AGE_SECONDS_MAX = 7 * 86_400
-#: Originals take at most one part in this many of their disk.
-_DISK_SHARE = 10
+#: A copy leaves so much of the store's disk free if it can, because the node would soon take the room back.
+_STORE_SPARE_BYTES = 512 << 20
+#: A shorter file on another disk is copied into the store, so that its folder gets no further directory.
+_COPIED_BYTES_MAX = 1 << 20
 _PRUNE_EVERY_BYTES = 64 << 20
 
 
@@ -53,6 +57,51 @@ def _state(path: str) -> Any:
     if stat.S_ISLNK(found.st_mode):
         return {"link": {"target": _name(os.readlink(path))}}
     return {"file": {"bytes": found.st_size, "modified_ns": found.st_mtime_ns, "mode": mode}}
+
+
+def make_backup_directory(directory: Path, mode: int = 0o777) -> None:
+    """Creates the directory for backups, or one below it, and lets git ignore it."""
+    directory.mkdir(mode, parents=True, exist_ok=True)
+    top = next(each for each in [directory, *directory.parents] if each.name == BACKUP_DIR)
+    if any((above / ".git").exists() for above in top.resolve().parents):
+        with suppress(OSError):
+            (top / ".gitignore").write_text("*\n")
+
+
+def _copy(path: str, kept: Path, state: dict[str, int]) -> None:
+    """Copies a file as it was in a state, with its extended attributes."""
+    # The result needs room, too.
+    if 2 * state["bytes"] > shutil.disk_usage(kept.parent).free:
+        raise OSError("the disk has no room for all of its originals")
+
+    shutil.copyfile(path, kept)
+    os.truncate(kept, state["bytes"])
+    # FAT refuses some of this.
+    with suppress(OSError):
+        shutil.copystat(path, kept)
+        os.utime(kept, ns=(state["modified_ns"],) * 2)
+        kept.chmod(state["mode"] or 0o600)
+
+
+def _link(path: str, kept: Path) -> bool:
+    # Android and some file systems have no hard links.
+    with suppress(OSError, AttributeError):
+        os.link(path, kept)
+        return True
+    return False
+
+
+def _remove_run(run: Path) -> None:
+    """Removes a run, with the originals that it has kept in the user's folders."""
+    with open(run / "journal", "rb") as journal:
+        for line in journal:
+            with suppress(ValueError, KeyError, TypeError, OSError):
+                name = json.loads(line)["before"]["original"]["kept"]
+                kept = Path(name if isinstance(name, str) else os.fsdecode(bytes(name)))
+                if kept.parent.name == run.name:
+                    kept.unlink()
+                    kept.parent.rmdir()
+    shutil.rmtree(run)
 
 
 class RunJournal:
@@ -114,7 +163,11 @@ class RunJournal:
         if not file.tell():
             self._left.clear()
             words = [word.encode(errors="replace").decode() for word in ["python", *sys.argv[:8]]]
-            file.write(json.dumps({"folder": _name(_real(".")), "job": self._job, "words": words}).encode())
+            header: dict[str, Any] = {"folder": _name(_real(".")), "job": self._job, "words": words}
+            if os.name == "posix":
+                header["folder_id"] = {"inode": os.stat(".").st_ino}
+            file.write(json.dumps(header).encode())
+            self._mark_as_running()
             self._expire()
 
         mark = self._store / "writing" / self._id
@@ -122,13 +175,31 @@ class RunJournal:
         turn.callback(mark.unlink, missing_ok=True)
         return file
 
-    def _expire(self) -> None:
-        """Removes the old runs of Python programs, because a client with a URL may have no node that does."""
-        limit = f"py{time.time_ns() - _AGE_SECONDS_MAX * 10**9:x}"
-        for run in [self._store / name for name in os.listdir(self._store) if "py" < name < limit]:
+    def _mark_as_running(self) -> None:
+        if sys.platform != "win32":
+            import fcntl
+
+            directory = os.open(self._store / self._id, os.O_RDONLY)
+            weakref.finalize(self, os.close, directory)
             with suppress(OSError):
-                if (run / "journal").stat().st_mtime < time.time() - _AGE_SECONDS_MAX:
-                    shutil.rmtree(run)
+                fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+    def _expire(self) -> None:
+        """Removes the old runs of Python programs, because a client with a URL may have no node that does.
+
+        The clock may have jumped, so a run that seems old is only marked, and goes when the mark is old, too."""
+        limit = time.time() - _AGE_SECONDS_MAX
+        # A name has the time at which its run began.
+        names = [name for name in os.listdir(self._store) if "py" < name < f"py{int(limit) * 10**9:x}"]
+        for run in [self._store / name for name in names]:
+            mark = run / "overdue"
+            with suppress(OSError, ValueError):
+                if (run / "journal").stat().st_mtime >= limit:
+                    mark.unlink(missing_ok=True)
+                elif not mark.exists():
+                    mark.write_text(str(time.time()))
+                elif float(mark.read_text()) < limit:
+                    _remove_run(run)
 
     def _append(self, **line: Any) -> None:
         if self._file:
@@ -177,27 +248,35 @@ class RunJournal:
         return state if is_file and method == "preserves" else None
 
     def _keep(self, path: str, state: dict[str, int], may_link: bool) -> Path:
-        disk = shutil.disk_usage(self._store)
-        kept = self._store / self._id / str(self._kept_files)
+        in_store = self._store / self._id / str(self._kept_files)
         self._kept_files += 1
         if self._kept_bytes % _PRUNE_EVERY_BYTES + state["bytes"] >= _PRUNE_EVERY_BYTES:
             (self._store / "pruned").unlink(missing_ok=True)
         self._kept_bytes += state["bytes"]
 
-        has_room = self._kept_bytes <= disk.total // _DISK_SHARE
-        if may_link and has_room:
-            # Android and some file systems have no hard links.
-            with suppress(OSError, AttributeError):
-                os.link(path, kept)
-                return kept
-        if not has_room or 2 * state["bytes"] > disk.free:
-            raise OSError("the disk has no room for all of its originals")
+        if may_link and _link(path, in_store):
+            return in_store
 
-        shutil.copyfile(path, kept)
-        os.truncate(kept, state["bytes"])
-        os.utime(kept, ns=(state["modified_ns"],) * 2)
-        kept.chmod(state["mode"] or 0o600)
-        return kept
+        is_on_same_disk = os.stat(path).st_dev == self._store.stat().st_dev
+        has_room = shutil.disk_usage(self._store).free > 2 * state["bytes"] + _STORE_SPARE_BYTES
+        if not is_on_same_disk and (state["bytes"] > _COPIED_BYTES_MAX or not has_room):
+            with suppress(OSError):
+                on_own_disk = self._directory_beside(path) / in_store.name
+                if not (may_link and _link(path, on_own_disk)):
+                    _copy(path, on_own_disk, state)
+                return on_own_disk
+
+        _copy(path, in_store, state)
+        return in_store
+
+    def _directory_beside(self, path: str) -> Path:
+        """Creates the directory for the run's originals on the disk of a file."""
+        folder = Path(_real("."))
+        if folder not in Path(path).parents or folder.stat().st_dev != os.stat(path).st_dev:
+            folder = Path(path).parent
+        directory = folder / BACKUP_DIR / ".undo" / self._id
+        make_backup_directory(directory, 0o700)
+        return directory
 
     def make_directories(self, directory: Path) -> None:
         if not directory.is_dir():

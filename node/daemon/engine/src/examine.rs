@@ -131,6 +131,16 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
     }
 
+    /// Removes data that can be made again until the disk has so many bytes free.
+    #[doc(hidden)]
+    pub async fn drop_caches(&self, bytes: u64) {
+        if let Ok(node) = self.real_node() {
+            let kept = node.commands().kept.clone();
+            // An error means that the node is stopping.
+            drop(tokio::task::spawn_blocking(move || kept.drop_caches(bytes)).await);
+        }
+    }
+
     /// Describes the work directory of a failed command, and opens the content that `part` asks for.
     #[doc(hidden)]
     pub async fn work_dir(

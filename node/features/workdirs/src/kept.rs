@@ -96,6 +96,16 @@ pub struct KeptDirs(Arc<OnceLock<KeptDirsInner>>, Arc<KeptOriginals>);
 struct KeptOriginals {
     data_dirs: OnceLock<Vec<PathBuf>>,
     bytes: AtomicU64,
+    blob_cache: OnceLock<BlobEvictor>,
+}
+
+/// Evicts cached blobs until the disk has so many bytes free.
+struct BlobEvictor(Box<dyn Fn(u64) + Send + Sync>);
+
+impl std::fmt::Debug for BlobEvictor {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("BlobEvictor")
+    }
 }
 
 impl KeptDirs {
@@ -134,6 +144,11 @@ impl KeptDirs {
     /// Also looks after the originals in these data directories.
     pub fn add_originals(&self, data_dirs: &[PathBuf]) {
         self.1.data_dirs.get_or_init(|| data_dirs.to_vec());
+    }
+
+    /// Sets the function that evicts cached blobs before an original has to go.
+    pub fn add_blob_cache(&self, evict: impl Fn(u64) + Send + Sync + 'static) {
+        self.1.blob_cache.get_or_init(|| BlobEvictor(Box::new(evict)));
     }
 
     fn writer_dirs(&self) -> impl Iterator<Item = &PathBuf> {
@@ -230,8 +245,22 @@ impl KeptDirs {
     /// Removes the oldest directories until the limits hold and the disk has `needed` bytes free. Originals go last,
     /// because nothing can make them again.
     pub fn make_room(&self, needed: u64) {
-        self.remove_oldest(needed);
+        self.drop_caches(needed);
         self.in_undo_stores(|store| store.give_way(None, needed));
+    }
+
+    /// The same without the originals.
+    pub fn drop_caches(&self, needed: u64) {
+        self.remove_oldest(needed);
+        if let Some(BlobEvictor(evict)) = self.1.blob_cache.get()
+            && self.are_originals_at_risk(needed)
+        {
+            evict(needed);
+        }
+    }
+
+    fn are_originals_at_risk(&self, needed: u64) -> bool {
+        self.writer_dirs().any(|dir| UndoStore::new(dir).would_give_way(needed))
     }
 
     fn remove_oldest(&self, needed: u64) {

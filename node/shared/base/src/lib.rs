@@ -11,6 +11,7 @@ pub mod clock;
 pub mod disk_names;
 pub mod disk_space;
 pub mod durable;
+pub mod extended_attributes;
 pub mod file_details;
 pub mod file_lock;
 pub mod file_system;

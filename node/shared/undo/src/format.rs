@@ -23,6 +23,40 @@ pub struct RunHeader {
     pub is_undo: bool,
     /// The journal from which `--resume` knows the job, and the run's number there.
     pub resumed_from: Option<(BytePath, u32)>,
+    /// Recognises the folder at another path.
+    pub(crate) folder_id: Option<FolderId>,
+    /// The id of the run that `undo` has taken back with this one. That run stays until all of it is taken back.
+    pub takes_back: Option<String>,
+}
+
+/// Identifies a directory through renames and mounts. The number of its disk would not last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FolderId {
+    pub(crate) inode: u64,
+    /// `None` if the system does not tell.
+    born_ns: Option<i64>,
+}
+
+impl FolderId {
+    pub(crate) fn of(dir: &Path) -> Option<Self> {
+        let found = dir.symlink_metadata().ok().filter(std::fs::Metadata::is_dir)?;
+        let born_ns = found.created().ok().and_then(to_nanoseconds).filter(|born| *born > 0);
+        Some(Self { inode: file_id(&found)?.1, born_ns })
+    }
+
+    /// An inode alone is not enough: a new directory gets that of a removed one, and the tops of all disks share a few.
+    pub(crate) fn is_certainly(self, dir: &Path) -> bool {
+        self.born_ns.is_some() && Self::of(dir) == Some(self)
+    }
+
+    pub(crate) fn is_probably(self, dir: &Path) -> bool {
+        Self::of(dir).is_some_and(|found| found == self || (self.born_ns.is_none() && found.inode == self.inode))
+    }
+
+    /// FAT numbers its inodes anew at each mount.
+    pub(crate) fn has_birth_of(self, dir: &Path) -> bool {
+        self.born_ns.is_some() && Self::of(dir).is_some_and(|found| found.born_ns == self.born_ns)
+    }
 }
 
 /// All that can be seen of a path without reading it.
@@ -54,6 +88,13 @@ impl PathState {
         if let Self::File { bytes, .. } = self { Some(*bytes) } else { None }
     }
 
+    /// Whether both are files of one length, whose dates differ by at most so much.
+    pub(crate) const fn is_same_file(&self, other: &Self, tolerance_ns: u64) -> bool {
+        let Self::File { bytes, modified_ns, .. } = *self else { return false };
+        let Self::File { bytes: other_bytes, modified_ns: other_ns, .. } = *other else { return false };
+        bytes == other_bytes && modified_ns.abs_diff(other_ns) <= tolerance_ns
+    }
+
     pub(crate) const fn is_directory(&self) -> bool {
         matches!(self, Self::Directory { .. })
     }
@@ -77,6 +118,17 @@ pub(crate) struct OriginalPath {
     /// The run has written into the file, so that those names have changed, too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_in_place: bool,
+}
+
+impl OriginalPath {
+    pub(crate) fn kept_path(&self) -> Option<PathBuf> {
+        self.kept.as_ref().map(BytePath::to_path)
+    }
+
+    /// The file with its content, if that is there and whole.
+    pub(crate) fn intact_copy(&self) -> Option<PathBuf> {
+        self.kept_path().filter(|kept| PathState::of(kept).file_bytes() == self.state.file_bytes())
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -1,24 +1,27 @@
-//! Records each change before it is made, and keeps the original. A change is made even if that fails: the result matters
-//! more than the way back, and the caller tells the user.
+//! Records each change before it is made, and keeps the original. A result is written even if that fails: it matters more
+//! than the way back, and the caller tells the user. `undo` leaves such a file alone.
 
-use crate::format::{JournalLine, OriginalPath, PathState, RunHeader, linked_id};
-use crate::store::{StoredRun, UndoStore};
+use crate::format::{FolderId, JournalLine, OriginalPath, PathState, RunHeader, linked_id};
+use crate::keeping::{COPIED_BYTES_MAX, KeepMethod, part_from_other_names, real_path};
+use crate::originals::is_named_after;
+use crate::run::{ORIGINALS_DIR, StoredRun, UNDONE_MARK};
+use crate::store::UndoStore;
 use rc_node_base::clock::system_ms;
 use rc_node_base::disk_names::folded;
-use rc_node_base::disk_space::file_system_space;
-use rc_node_base::durable;
-use rc_node_base::file_details::{BACKUP_DIR, BytePath, from_nanoseconds};
-use rc_node_base::file_system::{FileId, create_private, directory_builder, give_owner, set_mode, set_modified};
+use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::file_details::{BACKUP_DIR, BytePath};
+use rc_node_base::file_lock::FileLock;
+use rc_node_base::file_system::{FileId, directory_builder};
+use rc_node_base::text::strip_os_error_code;
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// A shorter file on another disk is copied into the store, so that its folder gets no further directory. So is one
-/// with other names, because programs such as gzip mind their number.
-const COPIED_BYTES_MAX: u64 = 1 << 20;
+/// A run copies at most so many bytes of short files, because the store's disk may be far smaller than theirs.
+const COPIED_TOTAL_BYTES_MAX: u64 = 64 << 20;
 
 /// The effect of a change on the file that has its path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +61,8 @@ pub struct RunJournal {
     id: String,
     keeps_originals: bool,
     lock: Option<File>,
+    /// Tells other processes that the run goes on.
+    running_lock: Option<File>,
     file: Option<File>,
     /// The state in which the run has left each path. For a file whose content it has preserved, also the first state.
     left: HashMap<PathBuf, (PathState, Option<PathState>)>,
@@ -68,88 +73,64 @@ pub struct RunJournal {
     kept: Vec<PathBuf>,
     seen_after: Option<SystemTime>,
     unpruned_bytes: u64,
+    copied_bytes: u64,
     /// The folded names of the directories that the run has removed.
     removed_dirs: HashSet<String>,
     /// The first reason for which the run cannot be undone whole.
     gap: Option<String>,
 }
 
-/// Creates the directory for backups in `dir`, which git ignores.
-pub fn create_backup_dir(dir: &Path) -> io::Result<PathBuf> {
-    let backups = dir.join(BACKUP_DIR);
-    fs::create_dir_all(&backups)?;
-    if backups.canonicalize()?.ancestors().any(|above| above.join(".git").exists()) {
-        // It usually exists already.
-        drop(File::create_new(backups.join(".gitignore")).and_then(|mut file| file.write_all(b"*\n")));
-    }
-    Ok(backups)
-}
-
-/// A path without the links above its last part. Its directory must exist.
-pub(crate) fn real_path(path: &Path) -> io::Result<PathBuf> {
-    let path = std::path::absolute(path)?;
-    match path.parent().zip(path.file_name()) {
-        Some((dir, name)) => Ok(dir.canonicalize()?.join(name)),
-        None => path.canonicalize(),
-    }
-}
-
-/// Gives a file or directory the mode and the date of a state. Some file systems refuse both.
-pub(crate) fn apply_attributes(path: &Path, state: &PathState) {
-    if let PathState::File { modified_ns, .. } = state {
-        drop(set_modified(path, from_nanoseconds(*modified_ns)));
-    }
-    if let PathState::File { mode: Some(mode), .. } | PathState::Directory { mode: Some(mode) } = state {
-        drop(set_mode(path, *mode));
-    }
-}
-
-/// Copies as much of a file as it had in this state.
-fn copy_as(from: &Path, to: &Path, state: &PathState) -> io::Result<()> {
-    let source = File::open(from)?;
-    let copied = io::copy(&mut (&source).take(state.file_bytes().unwrap_or(0)), &mut create_private(to)?);
-    copied.inspect_err(|_| drop(fs::remove_file(to)))?;
-    drop(give_owner(to, &source.metadata()?));
-    apply_attributes(to, state);
-    Ok(())
-}
-
-/// Replaces a short backup with a copy if it is a hard link, through which later edits would change it.
-fn part_from_other_names(backup: &Path) {
-    let state = PathState::of(backup);
-    if linked_id(backup).is_some() && state.file_bytes() <= Some(COPIED_BYTES_MAX) {
-        drop(replace_with_copy(backup, backup, &state));
-    }
-}
-
-/// Like [`copy_as`], but in one step that lasts. The caller holds the lock.
-pub(crate) fn replace_with_copy(from: &Path, to: &Path, state: &PathState) -> io::Result<()> {
-    let draft = to.with_file_name(".rc-node-copy.part");
-    drop(fs::remove_file(&draft));
-    copy_as(from, &draft, state).and_then(|()| durable::sync(&draft)).and_then(|()| fs::rename(draft, to))
+fn new_run_id() -> String {
+    format!("{:012x}{:016x}", system_ms(), RandomState::new().hash_one(()))
 }
 
 impl RunJournal {
     /// A new run.
     pub fn new(store: UndoStore, header: RunHeader, keeps_originals: bool) -> Self {
-        let id = format!("{:012x}{:016x}", system_ms(), RandomState::new().hash_one(()));
-        let (lock, file, left, first_names, kept, seen_after, gap) = Default::default();
         Self {
             header,
             store,
-            id,
+            id: new_run_id(),
             keeps_originals,
-            lock,
-            file,
-            left,
-            first_names,
+            lock: None,
+            running_lock: None,
+            file: None,
+            left: HashMap::new(),
+            first_names: HashMap::new(),
             records: 0,
-            kept,
-            seen_after,
+            kept: Vec::new(),
+            seen_after: None,
             unpruned_bytes: 0,
+            copied_bytes: 0,
             removed_dirs: HashSet::new(),
-            gap,
+            gap: None,
         }
+    }
+
+    /// Adds the further changes to an earlier run, so that both are taken back together.
+    pub(crate) fn resume(&mut self, earlier: &StoredRun) -> io::Result<()> {
+        self.id.clone_from(&earlier.id);
+        self.records = earlier.lines()?.count() as u64;
+
+        for (path, history) in earlier.histories()? {
+            let now = PathState::of(&path);
+            let original = &history.original;
+            let is_safe = original.state.file_bytes().is_none() || original.intact_copy().is_some();
+            if is_safe && history.is_as_left(earlier, &path, &now) {
+                self.left.insert(path, (now, None));
+            }
+        }
+        Ok(())
+    }
+
+    /// Its [name in advice](StoredRun::undo_argument); `None` before its first change.
+    pub fn undo_argument(&self) -> Option<String> {
+        self.store.read_run(self.id.clone()).map(|run| run.undo_argument())
+    }
+
+    /// Whether `undo` makes the changes.
+    const fn takes_back(&self) -> bool {
+        self.header.takes_back.is_some()
     }
 
     /// Its file, which the caller syncs with the results.
@@ -160,11 +141,7 @@ impl RunJournal {
     /// Takes the lock for the results of one command; calls `on_delay` if that takes long. Returns the runs in the folder
     /// that were killed at such work.
     pub fn begin(&mut self, on_delay: impl FnOnce()) -> Vec<StoredRun> {
-        let waits_on = || {
-            on_delay();
-            true
-        };
-        self.lock = self.store.lock(waits_on).ok();
+        self.lock = self.store.wait_for_lock(on_delay).ok();
         self.store.take_interrupted(&self.header.folder.to_path())
     }
 
@@ -173,8 +150,9 @@ impl RunJournal {
         if self.file.take().is_some() {
             drop(fs::remove_file(self.store.writing().join(&self.id)));
             let dir = self.kept.last().and_then(|kept| kept.parent()).unwrap_or(&self.store.dir);
-            if self.store.is_due(dir, self.unpruned_bytes) {
-                self.store.prune();
+            // The user may be about to undo earlier runs.
+            if !self.takes_back() && self.store.is_due(dir, self.unpruned_bytes) {
+                self.store.prune(&self.header.folder.to_path());
                 self.unpruned_bytes = 0;
                 self.seen_after = None;
             }
@@ -191,15 +169,23 @@ impl RunJournal {
 
     /// Opens the journal for each command anew, because the run may have expired or been undone meanwhile.
     fn open(&mut self) -> io::Result<File> {
-        for dir in [self.store.dir.join(&self.id), self.store.writing()] {
+        if self.store.dir.join(&self.id).join(UNDONE_MARK).exists() {
+            self.id = new_run_id();
+        }
+        let own_dir = self.store.dir.join(&self.id);
+        for dir in [&own_dir, &self.store.writing()] {
             directory_builder(0o700).recursive(true).create(dir)?;
         }
+
         let mut file = File::options().create(true).append(true).open(self.path())?;
         if file.metadata()?.len() == 0 {
             self.left.clear();
             self.kept.clear();
+            self.running_lock = File::open(own_dir).ok().filter(|dir| FileLock::try_lock(dir).is_ok());
+            self.header.folder_id = FolderId::of(&self.header.folder.to_path());
             file.write_all(&serde_json::to_vec(&self.header)?)?;
         }
+
         // A further name costs less than a new file.
         let mark = self.store.writing().join(&self.id);
         fs::hard_link(self.path(), &mark).or_else(|_| fs::write(mark, "")).map(|()| file)
@@ -226,6 +212,13 @@ impl RunJournal {
         }
         let kept_before = self.kept.len();
         let recorded = self.record(&real, change);
+        if let Err(error) = &recorded
+            && self.takes_back()
+            && self.keeps_originals
+        {
+            let why = strip_os_error_code(error);
+            return Err(io::Error::other(format!("its present version cannot be kept ({why}); --no-backup drops it")));
+        }
 
         if let Err(error) = make() {
             // The original must neither be missing, nor keep a second name.
@@ -271,18 +264,29 @@ impl RunJournal {
         self.records += 1;
         // The line comes first, so that no kill can hide a file that was moved. A later line replaces it.
         let may_take = !is_in_place && original.state == now && (original.linked.is_none() || bytes > COPIED_BYTES_MAX);
+        let mut failure = io::Error::from(io::ErrorKind::StorageFull);
         for (method, place) in self.ways_to_keep(path, bytes, may_take, change.backup) {
             original.kept = Some(BytePath::of(&place));
             self.append(&before(Some(original.clone())))?;
             if method == KeepMethod::Nothing {
                 return Ok(None);
-            } else if method.keep(path, &place, &original).is_ok() {
-                self.kept.push(place);
-                self.unpruned_bytes += bytes;
-                return Ok(None);
             }
+            if let Err(error) = method.keep(path, &place, &original) {
+                failure = error;
+                continue;
+            }
+
+            self.kept.push(place);
+            self.unpruned_bytes += bytes;
+            if method == KeepMethod::Copy {
+                self.copied_bytes += bytes;
+            }
+            return Ok(None);
         }
 
+        if self.takes_back() {
+            return Err(failure);
+        }
         self.gap.get_or_insert_with(|| format!("the original of {} could not be kept", path.display()));
         original.kept = Some(BytePath::default());
         self.append(&before(Some(original))).map(|()| None)
@@ -304,25 +308,37 @@ impl RunJournal {
 
         let name = Path::new(&self.id).join(self.records.to_string());
         let in_store = self.store.dir.join(&name);
+        // The node would soon take the room back.
+        let has_room = !self.store.is_short_of(bytes + 2 * BLOB_SPARE_BYTES);
+        let prefers_copy = has_room && bytes <= COPIED_BYTES_MAX && self.copied_bytes < COPIED_TOTAL_BYTES_MAX;
+        let mut ways = Vec::new();
+
         if let Some(backup) = backup {
             // The user may move the backup back and edit it, so it gets no second name.
-            return (bytes <= COPIED_BYTES_MAX)
-                .then_some((Copy, in_store))
-                .into_iter()
-                .chain([(Nothing, backup)])
-                .collect();
-        }
-        let mut all = Vec::from_iter(may_take.then(|| (Link, in_store.clone())));
-        if may_take && bytes > COPIED_BYTES_MAX {
-            // Android, FAT and some shares have no hard links.
-            all.push((Rename, in_store.clone()));
-            let folder = Some(self.header.folder.to_path()).filter(|folder| path.starts_with(folder));
-            for dir in folder.as_deref().into_iter().chain(path.parent()) {
-                all.extend([Link, Rename].map(|method| (method, dir.join(BACKUP_DIR).join(".undo").join(&name))));
+            if prefers_copy && is_named_after(&backup, path) {
+                ways.push((Copy, in_store));
             }
+            ways.push((Nothing, backup));
+            return ways;
         }
-        all.push((Copy, in_store));
-        all
+
+        let folder = Some(self.header.folder.to_path()).filter(|folder| path.starts_with(folder));
+        let own_disk = folder.as_deref().into_iter().chain(path.parent());
+        let on_own_disk: Vec<_> = own_disk.map(|dir| dir.join(BACKUP_DIR).join(ORIGINALS_DIR).join(&name)).collect();
+        if may_take {
+            ways.push((Link, in_store.clone()));
+            if prefers_copy {
+                ways.push((Copy, in_store.clone()));
+            }
+            // Android, FAT and some shares have no hard links.
+            ways.push((Rename, in_store.clone()));
+            ways.extend(on_own_disk.iter().flat_map(|place| [(Link, place.clone()), (Rename, place.clone())]));
+        }
+
+        let mut for_copies = on_own_disk;
+        for_copies.insert(if has_room { 0 } else { for_copies.len() }, in_store);
+        ways.extend(for_copies.into_iter().map(|place| (Copy, place)));
+        ways
     }
 
     /// Creates a directory and those above it.
@@ -345,44 +361,5 @@ impl RunJournal {
             PathState::Directory { .. } => fs::remove_dir(path),
             _ => fs::remove_file(path),
         })
-    }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum KeepMethod {
-    Link,
-    Rename,
-    Copy,
-    Nothing,
-}
-
-impl KeepMethod {
-    fn keep(self, path: &Path, place: &Path, original: &OriginalPath) -> io::Result<()> {
-        let dir = place.parent().unwrap_or(place);
-        let is_new = !dir.exists();
-        if is_new {
-            let folder = dir.ancestors().skip_while(|above| !above.ends_with(BACKUP_DIR)).nth(1);
-            folder.map(create_backup_dir).transpose()?;
-            directory_builder(0o700).recursive(true).create(dir)?;
-        }
-
-        let bytes = original.state.file_bytes().unwrap_or(0);
-        let kept = match self {
-            Self::Link => fs::hard_link(path, place),
-            Self::Rename => fs::rename(path, place),
-            // The result needs room, too.
-            Self::Copy if file_system_space(dir).is_some_and(|(_, free)| free / 2 < bytes) => {
-                Err(io::ErrorKind::StorageFull.into())
-            }
-            Self::Copy if original.is_in_place => {
-                copy_as(path, place, &original.state).and_then(|()| durable::sync(place))
-            }
-            Self::Copy => copy_as(path, place, &original.state),
-            Self::Nothing => Ok(()),
-        };
-        if is_new && kept.is_err() {
-            dir.ancestors().take(3).for_each(|dir| drop(fs::remove_dir(dir)));
-        }
-        kept
     }
 }

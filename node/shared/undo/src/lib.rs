@@ -6,15 +6,24 @@
 
 #![forbid(unsafe_code)]
 
+mod age;
 mod format;
 mod journal;
+mod keeping;
+mod location;
+mod originals;
 mod plan;
+mod retention;
+mod run;
 mod store;
 #[cfg(test)]
 #[cfg(unix)]
 mod tests;
 
 pub use format::{RunHeader, fuzz_journal};
-pub use journal::{ChangeMethod, FileChange, RunJournal, create_backup_dir};
-pub use plan::{UndoPlan, UndoStep};
-pub use store::{StoredRun, UndoStore};
+pub use journal::{ChangeMethod, FileChange, RunJournal};
+pub use keeping::create_backup_dir;
+pub use originals::OriginalFile;
+pub use plan::{ReplacedResults, UndoPlan, UndoStep};
+pub use run::StoredRun;
+pub use store::UndoStore;

@@ -1,11 +1,12 @@
 //! Compares the journal of a run with the disk, and takes its changes back. That is a run itself, and so can be undone.
 
-use crate::format::{OriginalPath, PathHistory, PathState, histories, linked_id};
-use crate::journal::{ChangeMethod, RunJournal, apply_attributes, real_path, replace_with_copy};
-use crate::store::StoredRun;
+use crate::format::{OriginalPath, PathHistory, PathState, linked_id};
+use crate::journal::{ChangeMethod, RunJournal};
+use crate::keeping::{apply_attributes, has_same_content, hash_of, real_path, replace_with_copy};
+use crate::run::{StoredRun, UNDONE_MARK};
 use rc_node_base::disk_names::DiskNames;
 use rc_node_base::durable;
-use rc_node_base::file_details::{BACKUP_DIR, from_nanoseconds};
+use rc_node_base::file_details::{BACKUP_DIR, BytePath, from_nanoseconds};
 use rc_node_base::file_system::{file_id, set_mode, symlink};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -29,19 +30,41 @@ pub enum UndoStep {
     Spare(String),
 }
 
+/// The fate of the results that an undo replaces or removes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ReplacedResults {
+    /// They are kept, so that the undo can be undone. A result that cannot be kept stays in its place.
+    Kept,
+    /// They are deleted.
+    Dropped,
+}
+
 /// The steps that undo a run.
 #[derive(Debug)]
 pub struct UndoPlan {
     paths: BTreeMap<PathBuf, (UndoStep, OriginalPath)>,
+    /// An earlier attempt that has failed or was killed.
+    earlier_undo: Option<StoredRun>,
+    unrestored: Vec<(PathBuf, PathBuf)>,
 }
 
 fn has_hash(path: &Path, blob: &str) -> bool {
-    let (mut hasher, mut part) = (blake3::Hasher::new(), vec![0; 64 << 10]);
-    let Ok(mut file) = File::open(path) else { return false };
-    while let Ok(length @ 1..) = io::Read::read(&mut file, &mut part) {
-        hasher.update(&part[..length]);
-    }
-    hasher.finalize().to_hex().as_str() == blob
+    hash_of(path, u64::MAX).is_some_and(|hash| hash.to_hex().as_str() == blob)
+}
+
+/// Spares a path, and says where its original is.
+fn spare(why: &str, original: &OriginalPath) -> UndoStep {
+    UndoStep::Spare(match original.intact_copy() {
+        Some(kept) => format!("{why}; its original is {}", kept.display()),
+        None => why.to_owned(),
+    })
+}
+
+/// The undo that has begun to take a run back.
+fn earlier_undo(run: &StoredRun) -> Option<StoredRun> {
+    let mut all = run.store.runs().into_iter().filter(|other| !other.is_undone);
+    all.find(|other| other.header.takes_back.as_ref() == Some(&run.id) && other.folder() == run.folder())
 }
 
 /// The states of sorted paths. One that is reached through a link or another spelling is absent.
@@ -58,7 +81,7 @@ fn states_of<'a>(paths: impl Iterator<Item = &'a PathBuf>) -> BTreeMap<PathBuf, 
 
 impl PathHistory {
     /// Whether only the run has changed the path. Some editors keep the length and the date, so a hash counts more.
-    fn is_as_left(&self, run: &StoredRun, path: &Path, now: &PathState) -> bool {
+    pub(crate) fn is_as_left(&self, run: &StoredRun, path: &Path, now: &PathState) -> bool {
         let is_same = self.left.as_ref() == Some(now);
         let has_blob = || self.blob.as_ref().map(|blob| path.is_file() && has_hash(path, blob));
         match (now, self.is_finished) {
@@ -76,7 +99,7 @@ impl PathHistory {
     }
 
     /// `None` if the path is as before the run.
-    fn step(&self, run: &StoredRun, path: &Path, now: &PathState) -> Option<UndoStep> {
+    fn step(&self, path: &Path, now: &PathState, is_as_left: bool) -> Option<UndoStep> {
         let OriginalPath { state, kept, .. } = &self.original;
         let kept = kept.as_ref().map(|kept| kept.to_path());
         let source = PathState::of(kept.as_deref().unwrap_or(path));
@@ -84,7 +107,7 @@ impl PathHistory {
             Some(_) => source.file_bytes() == state.file_bytes(),
             None => source.file_bytes() >= state.file_bytes(),
         };
-        let is_as_left = self.is_as_left(run, path, now);
+
         // A result may have the length and the date of its original.
         let may_differ = kept.as_ref().is_some_and(|kept| is_kept || kept == Path::new(""));
         if now == state && !(is_as_left && may_differ) {
@@ -92,8 +115,7 @@ impl PathHistory {
         }
 
         Some(if !is_as_left {
-            let place = kept.filter(|_| is_kept).map(|kept| format!("; its original is {}", kept.display()));
-            UndoStep::Spare(format!("it was edited since{}", place.unwrap_or_default()))
+            spare("it was edited since", &self.original)
         } else if !is_kept {
             UndoStep::Spare(NOT_KEPT.to_owned())
         } else if *state == PathState::Absent {
@@ -107,14 +129,26 @@ impl PathHistory {
 impl UndoPlan {
     /// Looks at all paths of a run. Changes nothing.
     pub fn new(run: &StoredRun) -> io::Result<Self> {
-        let mut plan = Self { paths: BTreeMap::new() };
-        let histories = histories(run.lines()?);
+        let mut plan = Self { paths: BTreeMap::new(), earlier_undo: earlier_undo(run), unrestored: Vec::new() };
+        let histories = run.histories()?;
         let found = states_of(histories.keys());
+        let attempts = plan.earlier_undo.as_ref().map(StoredRun::histories).transpose()?.unwrap_or_default();
+
         // A directory depends on its content, and a database on its log.
         for ((path, history), now) in histories.into_iter().zip(found.into_values()).rev() {
-            let Some(step) = history.step(run, &path, &now) else { continue };
-            let obstacle = plan.obstacle(&path, &now, &history.original.state);
-            plan.paths.insert(path, (obstacle.map_or(step, |why| UndoStep::Spare(why.to_owned())), history.original));
+            let original = &history.original;
+            let mut is_as_left = history.is_as_left(run, &path, &now);
+            if let Some((attempt, undo)) = attempts.get(&path).zip(plan.earlier_undo.as_ref()) {
+                let was_restored = attempt.is_finished && attempt.left.as_ref() == Some(&original.state);
+                if was_restored {
+                    continue;
+                }
+                is_as_left |= attempt.is_as_left(undo, &path, &now);
+            }
+
+            let Some(step) = history.step(&path, &now, is_as_left) else { continue };
+            let step = plan.obstacle(&path, &now, &original.state).map_or(step, |why| spare(why, original));
+            plan.paths.insert(path, (step, history.original));
         }
 
         let lost = UndoStep::Spare(NOT_KEPT.to_owned());
@@ -145,6 +179,30 @@ impl UndoPlan {
         self.paths.iter().map(|(path, (step, _))| (path.as_path(), step))
     }
 
+    /// After a whole undo: the paths that had a further version, each with the file that keeps it. The user has edited
+    /// such a path between two results of the run, and has got the edited version back.
+    pub fn unrestored(&self) -> &[(PathBuf, PathBuf)] {
+        &self.unrestored
+    }
+
+    /// Removes a run that is taken back whole, except for the originals that exist nowhere else.
+    fn retire(&mut self, run: &StoredRun) -> io::Result<()> {
+        for (path, original) in run.recorded_originals() {
+            let Some(kept) = original.intact_copy().filter(|kept| run.owns(kept)) else { continue };
+            let is_restored = self.paths.get(&path).is_some_and(|(_, restored)| restored.kept == original.kept);
+            if is_restored || has_same_content(&kept, &original.state, &path) {
+                drop(fs::remove_file(kept));
+            } else {
+                self.unrestored.push((path, kept));
+            }
+        }
+
+        if self.unrestored.is_empty() && run.forget().is_ok() {
+            return Ok(());
+        }
+        fs::write(run.dir().join(UNDONE_MARK), "")
+    }
+
     /// Makes restored copies the names of one file again, if the folder still has that file as it was.
     fn join_hard_links(&self, journal: &mut RunJournal) {
         let mut copies = BTreeMap::<_, Vec<_>>::new();
@@ -171,15 +229,21 @@ impl UndoPlan {
         }
     }
 
-    /// Undoes a run; calls `on_delay` if another process writes for long. Returns the steps, of which those that have
-    /// failed spare their paths, and the reason if they cannot be undone whole.
-    pub fn carry_out(run: &StoredRun, on_delay: impl FnOnce()) -> io::Result<(Self, Option<String>)> {
+    /// Undoes a run, or finishes an earlier attempt; calls `on_delay` if another process writes for long. Returns the
+    /// steps, of which those that have failed spare their paths.
+    pub fn carry_out(run: &StoredRun, results: ReplacedResults, on_delay: impl FnOnce()) -> io::Result<Self> {
         let mut header = run.header.clone();
         header.is_undo = !header.is_undo;
-        let mut journal = RunJournal::new(run.store.clone(), header, true);
+        header.folder = BytePath::of(&run.folder());
+        header.takes_back = Some(run.id.clone());
+        let mut journal = RunJournal::new(run.store.clone(), header, results == ReplacedResults::Kept);
         journal.begin(on_delay);
 
         let mut plan = Self::new(run)?;
+        if let Some(earlier) = &plan.earlier_undo {
+            journal.resume(earlier)?;
+        }
+
         let found = states_of(plan.paths.keys());
         for_each(plan.paths.iter_mut(), |path, _| match found[path] {
             PathState::Directory { mode: Some(mode) } if mode & 0o700 != 0o700 => {
@@ -204,9 +268,10 @@ impl UndoPlan {
 
         durable::sync_names(plan.paths.keys().chain([&journal.path()]))?;
         if !plan.steps().any(|(_, step)| matches!(step, UndoStep::Spare(_))) {
-            run.forget();
+            plan.retire(run)?;
         }
-        Ok((plan, journal.end().map(str::to_owned)))
+        journal.end();
+        Ok(plan)
     }
 }
 
@@ -217,7 +282,7 @@ fn for_each<'a>(
 ) {
     for (path, (step, original)) in paths.filter(|(_, (step, _))| !matches!(step, UndoStep::Spare(_))) {
         if let Err(error) = work(path, original) {
-            *step = UndoStep::Spare(rc_node_base::text::strip_os_error_code(&error).to_lowercase());
+            *step = spare(&rc_node_base::text::strip_os_error_code(&error).to_lowercase(), original);
         }
     }
 }
@@ -232,7 +297,7 @@ fn restore(journal: &mut RunJournal, run: &StoredRun, path: &Path, original: &Or
     }
 
     let state = &original.state;
-    match (state, original.kept.as_ref().map(|kept| kept.to_path())) {
+    match (state, original.kept_path()) {
         (PathState::Link { target }, _) => {
             journal.change(path, ChangeMethod::Unlinks, || symlink(&target.to_path(), path))
         }
@@ -253,6 +318,8 @@ fn restore(journal: &mut RunJournal, run: &StoredRun, path: &Path, original: &Or
                     let mut file = File::options().write(true).open(path)?;
                     kept.map(|kept| io::copy(&mut File::open(kept)?, &mut file)).transpose()?;
                     file.set_len(*bytes)?;
+                    // The kept copy is about to be removed.
+                    durable::sync_file(&file)?;
                     apply_attributes(path, state);
                 }
                 Ok(())

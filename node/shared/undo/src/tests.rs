@@ -1,7 +1,7 @@
 //! Generated changes are undone and redone, also after a kill before or after any of them.
 
 use crate::format::PathState;
-use crate::{ChangeMethod, FileChange, RunHeader, RunJournal, UndoPlan, UndoStep, UndoStore};
+use crate::{ChangeMethod, FileChange, ReplacedResults, RunHeader, RunJournal, UndoPlan, UndoStep, UndoStore};
 use rc_node_base::file_details::BytePath;
 use rc_node_base::file_system::{set_mode, set_modified, symlink};
 use std::collections::BTreeMap;
@@ -53,7 +53,7 @@ fn change(journal: &mut RunJournal, folder: &Path, [kind, name, value]: [u8; 3])
 
 fn undo(store: &UndoStore) -> Vec<UndoStep> {
     let Some(run) = store.runs().into_iter().next() else { return Vec::new() };
-    UndoPlan::carry_out(&run, || ()).unwrap().0.steps().map(|(_, step)| step.clone()).collect()
+    UndoPlan::carry_out(&run, ReplacedResults::Kept, || ()).unwrap().steps().map(|(_, step)| step.clone()).collect()
 }
 
 #[test]
@@ -115,7 +115,47 @@ fn a_killed_run_is_named_once_and_an_old_one_expires() {
 
     for (days, runs) in [(6, 1), (8, 0)] {
         set_modified(&killed.path(), SystemTime::now() - Duration::from_hours(days * 24)).unwrap();
-        store.prune();
+        store.prune(dir.path());
         assert_eq!(store.runs().len(), runs);
     }
+}
+
+#[test]
+fn an_original_that_a_later_one_hides_outlasts_the_undo() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = UndoStore::new(dir.path());
+    let path = dir.path().join("a");
+    let mut journal = run_in(&store, dir.path());
+    for version in ["first", "edited meanwhile"] {
+        fs::write(&path, version).unwrap();
+        replace(&mut journal, &path, b"result").unwrap();
+    }
+
+    let plan = UndoPlan::carry_out(&store.runs()[0], ReplacedResults::Kept, || ()).unwrap();
+    store.prune(dir.path());
+    let [(_, kept)] = plan.unrestored() else { panic!("{plan:?}") };
+    assert_eq!([kept, &path].map(|file| fs::read_to_string(file).unwrap()), ["first", "edited meanwhile"]);
+}
+
+#[test]
+fn a_large_run_keeps_its_originals_until_it_has_ended_and_has_a_successor() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = UndoStore::new(dir.path());
+    let film = dir.path().join("film");
+    let (disk_bytes, _) = rc_node_base::disk_space::file_system_space(dir.path()).unwrap();
+    // The file is sparse.
+    File::create(&film).unwrap().set_len(disk_bytes / 5).unwrap();
+    let kept_bytes = || {
+        store.prune(dir.path());
+        store.runs().iter().map(crate::StoredRun::original_bytes).sum::<u64>()
+    };
+
+    let mut large = run_in(&store, dir.path());
+    large.remove(&film).unwrap();
+    set_modified(&large.path(), SystemTime::now() - Duration::from_secs(5)).unwrap();
+    replace(&mut run_in(&store, dir.path()), &dir.path().join("note"), b"result").unwrap();
+    assert_eq!(kept_bytes(), disk_bytes / 5);
+
+    drop(large);
+    assert_eq!(kept_bytes(), 0);
 }

@@ -2,12 +2,12 @@
 //! is complete. As with `>` in a shell, an existing file keeps its rights and its other names, a symbolic link leads to
 //! the file that is written, and a device or a pipe is written to.
 
-use super::rights::{copy_rights, new_mode};
+use super::rights::new_mode;
 use crate::client::TransferError;
 use crate::error::FilesError;
 use crate::system;
-use rc_node_base::durable;
 use rc_node_base::file_details::is_system_path;
+use rc_node_base::{durable, extended_attributes};
 use rc_node_undo::{ChangeMethod, FileChange, RunJournal, create_backup_dir};
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -253,7 +253,8 @@ impl TempDownload {
             }
             Some(_) if method == WriteMethod::Append => ChangeMethod::Preserves,
             Some(found) => {
-                let keeps_rights = system::give_owner(&self.0, found).and(copy_rights(path, &self.0)).is_ok();
+                let keeps_rights =
+                    system::give_owner(&self.0, found).and(extended_attributes::copy(path, &self.0)).is_ok();
                 let is_beside = directory_of(&self.0) == directory_of(&target);
                 let renames =
                     method == WriteMethod::Rename || (is_beside && keeps_rights && !system::has_other_names(found));
@@ -318,6 +319,8 @@ impl TempDownload {
     fn copy(from: &Path, to: &Path, attributes: FileAttributes) -> io::Result<()> {
         let (draft, _) = Self::create_in(directory_of(to))?;
         fs::copy(from, &draft.0)?;
+        // Some file systems have none.
+        drop(extended_attributes::copy(from, &draft.0));
         durable::sync(&draft.0)?;
         attributes.apply(&draft.0);
         fs::rename(&draft.0, to)

@@ -4,7 +4,7 @@ use super::arrival::{FetchedContent, FetchedFile};
 use super::draft::{DownloadWriter, FileAttributes, TempDownload};
 use super::is_below;
 use crate::LocalNode;
-use crate::client::{TransferError, download};
+use crate::client::{ApiClient, TransferError, download};
 use crate::error::FilesError;
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::system;
@@ -18,6 +18,7 @@ use rc_node_base::windows_names::check_name;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::command_result::{ResultArchive, ResultFiles, SKIPPED_SPECIAL};
+use rc_node_model::routes::{FREE_DISK, FreeDiskQuery};
 use rc_node_model::task_types::folder::repository_of;
 use rc_node_undo::{RunJournal, UndoStore};
 use serde_json::value::RawValue;
@@ -155,15 +156,37 @@ impl OutputFiles {
         lengths.fold(0, u64::saturating_add)
     }
 
-    /// Lets the originals of earlier runs give way: on the node's disk, which gets the files first, and on that of a result.
-    fn make_room(&self, node: &LocalNode, result: &Path) {
-        let (store, bytes) = (UndoStore::new(&node.data_dir), self.bytes());
-        let dir = result.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
-        if self.stored_blobs().next().is_some() {
-            store.give_way(None, bytes.saturating_mul(2).saturating_add(BLOB_SPARE_BYTES));
-        }
+    /// The room that the files take in the user's folder.
+    fn room_in_folder(&self) -> u64 {
         let files = self.single().len() + self.archive.as_ref().map_or(0, |archive| archive.files);
-        store.give_way(Some(dir), bytes.saturating_add((files as u64).saturating_mul(FILE_SLACK_BYTES)));
+        self.bytes().saturating_add((files as u64).saturating_mul(FILE_SLACK_BYTES))
+    }
+
+    /// The room that the node needs to pass the files on.
+    fn room_in_node(&self) -> u64 {
+        if self.stored_blobs().next().is_some() { self.bytes().saturating_add(BLOB_SPARE_BYTES) } else { 0 }
+    }
+
+    /// Lets the node drop cached data if its disk is short, so that no original gives way for that.
+    async fn drop_caches(&self, node: &LocalNode) {
+        let mut query = FreeDiskQuery::default();
+        query.bytes = self.room_in_node().saturating_add(self.room_in_folder());
+        if UndoStore::new(&node.data_dir).would_give_way(query.bytes) {
+            let call = FREE_DISK.call().query(&query);
+            // A node before 0.6.0 lacks the route.
+            drop(ApiClient::new(&node.socket).request(call.method, &call.uri, None).await);
+        }
+    }
+
+    /// Lets originals give way: on the node's disk, which gets the files first, and on that of a result.
+    fn make_room(&self, node: &LocalNode, result: &Path) {
+        let store = UndoStore::new(&node.data_dir);
+        let dir = result.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
+        let both = self.room_in_node().saturating_add(self.room_in_folder());
+        if store.is_short_of(both) {
+            store.give_way(None, if store.shares_disk_with(dir) { both } else { self.room_in_node() });
+        }
+        store.give_way(Some(dir), self.room_in_folder());
     }
 
     fn route(
@@ -182,6 +205,7 @@ impl OutputFiles {
         node: &LocalNode,
         router: &mut DestinationChooser<'_>,
     ) -> Result<Vec<FetchedFile>, FilesError> {
+        self.drop_caches(node).await;
         let mut all = self.download(node, router).await?;
         all.retain(|file| !file.is_query_trace());
         if self.withheld.is_some() {

@@ -9,7 +9,7 @@ use crate::notices::{NoticeKind, NoticeLog};
 use rc_node_base::disk_names::DiskNames;
 use rc_node_base::file_details::{BytePath, FileLink};
 use rc_node_tree::{ArrivedFiles, CACHE_MARKS, FolderIgnores, is_cache};
-use rc_node_undo::{RunHeader, RunJournal, UndoStore};
+use rc_node_undo::{RunHeader, RunJournal, StoredRun, UndoStore};
 use std::cell::{RefCell, RefMut};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -50,6 +50,8 @@ pub struct ResultWriter {
     backs_up: bool,
     journal: RefCell<RunJournal>,
     began: RefCell<Instant>,
+    /// Names the run in advice.
+    undo_argument: RefCell<Option<String>>,
     current: RefCell<CurrentCommand>,
     names: RefCell<DiskNames>,
     arrived: RefCell<ArrivedFiles>,
@@ -129,6 +131,7 @@ impl ResultWriter {
             backs_up,
             journal: RunJournal::new(UndoStore::new(&node.data_dir), header, backs_up).into(),
             began: Instant::now().into(),
+            undo_argument: RefCell::default(),
             current: RefCell::default(),
             names: RefCell::default(),
             arrived: ArrivedFiles::new(&node.data_dir).into(),
@@ -145,6 +148,7 @@ impl ResultWriter {
     pub fn split_after(&self, time: Duration) {
         if self.began.borrow().elapsed() > time {
             self.began.replace(Instant::now());
+            self.undo_argument.take();
             self.journal.replace_with(|old| {
                 RunJournal::new(UndoStore::new(&self.node.data_dir), old.header.clone(), self.backs_up)
             });
@@ -156,7 +160,15 @@ impl ResultWriter {
     }
 
     fn advise(&self, text: &str) {
-        self.tell(format!("{text}{}", if self.backs_up { "; to take the run back: rc-node undo" } else { "" }));
+        let argument = &mut *self.undo_argument.borrow_mut();
+        if argument.is_none() && self.backs_up {
+            *argument = self.journal().undo_argument();
+        }
+
+        self.tell(match argument {
+            Some(argument) => format!("{text}; to take the run back: rc-node undo {argument}"),
+            None => text.to_owned(),
+        });
     }
 
     fn shown(&self, path: &Path) -> String {
@@ -167,12 +179,7 @@ impl ResultWriter {
     pub fn begin(&self, left: &OutputFiles, terms: ResultTerms) -> WriterTurn<'_> {
         let on_delay = || self.tell("waiting for another rc-node that writes results".to_owned());
         for killed in self.journal().begin(on_delay) {
-            let RunHeader { job, words, .. } = killed.header;
-            let what = format!(
-                "an earlier run was killed while it wrote its results, so some are missing: {}",
-                words.join(" ")
-            );
-            self.tell(format!("{what}; to take it back: rc-node undo {job}"));
+            self.tell(interruption_notice(&killed));
         }
 
         let top = terms.folder.as_ref().and_then(|folder| folder.canonicalize().ok());
@@ -282,6 +289,18 @@ impl ResultWriter {
         let mut known =
             links.iter().filter_map(|link| reached(&folder.join(link.path.to_path()), &link.target.to_path()));
         reached(path, target).is_some_and(|real| known.any(|known| known == real))
+    }
+}
+
+fn interruption_notice(killed: &StoredRun) -> String {
+    let line = killed.header.words.join(" ");
+    match &killed.header.takes_back {
+        Some(run) => format!("an undo was killed while it took back: {line}; to finish it: rc-node undo {run}"),
+        None => format!(
+            "an earlier run was killed while it wrote its results, so some are missing: {line}; \
+             to take it back: rc-node undo {}",
+            killed.undo_argument()
+        ),
     }
 }
 

@@ -111,6 +111,7 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobR
         out,
     } = watch;
     let mut known = sampler.capabilities().clone();
+    kept.add_blob_cache(blobs.evictor());
     blobs.limit_uploads(published.upload_rate_max);
     let (usage, listed) = (published.cpu_usage_ppm, ListedBlobs::default());
     let mut warm_keys = warm.keys();

@@ -59,7 +59,7 @@ pub(super) fn is_for_agents(method: &Method, path: &str) -> bool {
     }
     any_of!(MAP_JOB, BEGIN_MAP_JOB, REPORT_MAP_JOB, PEERS, RESOLVE_SOFTWARE, SOFTWARE)
         || any_of!(SUBMIT, TASK, RESULT, WAIT, EXPLAIN, CANCEL)
-        || any_of!(BLOBS, PUT_BLOB, GET_BLOB, MISSING_BLOBS, RELEASE_BLOB, INLINE_ROOM, ARRIVAL)
+        || any_of!(BLOBS, PUT_BLOB, GET_BLOB, MISSING_BLOBS, RELEASE_BLOB, INLINE_ROOM, ARRIVAL, FREE_DISK)
 }
 
 /// An agent submits in the name of this device, but works for any member. So it gets nothing that depends on who asks.

@@ -6,7 +6,7 @@ use crate::state::AppState;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Query, State, rejection::QueryRejection};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, StatusCode};
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{RemoveRequest, RemovedView, StoresView, parse_json};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
@@ -15,6 +15,7 @@ use rc_node_model::routes::{self, PruneQuery, StoresQuery};
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::STORES, list::<N>);
     table.add(routes::PRUNE_STORES, prune::<N>);
+    table.add(routes::FREE_DISK, free_disk::<N>);
     table.add(routes::REMOVE_FILES, remove::<N>);
 }
 
@@ -30,6 +31,14 @@ async fn prune<N: NodeApi>(
     query: Result<Query<PruneQuery>, QueryRejection>,
 ) -> Result<Json<StoresView>, ApiProblem> {
     Ok(Json(app.prune_stores(query?.0).await?))
+}
+
+async fn free_disk<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    query: Result<Query<routes::FreeDiskQuery>, QueryRejection>,
+) -> Result<StatusCode, ApiProblem> {
+    app.drop_caches(query?.bytes).await;
+    Ok(StatusCode::NO_CONTENT)
 }
 
 async fn remove<N: NodeApi>(

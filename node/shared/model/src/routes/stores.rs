@@ -11,6 +11,8 @@ routes! {
     STORES: Quick = GET "/v1/stores" (StoresQuery) -> StoresView;
     /// Drops cached data and the inputs of ended tasks on every device that is online.
     PRUNE_STORES: Bulk = POST "/v1/stores/prune" (PruneQuery) -> StoresView;
+    /// Drops cached data on this device until its disk has so many bytes free, or no cached data is left.
+    FREE_DISK: Bulk = POST "/v1/stores/free" (FreeDiskQuery) -> ();
     /// Removes the files of ended tasks and batches from all devices.
     REMOVE_FILES: Bulk = POST "/v1/stores/remove" (; RemoveRequest) -> RemovedView;
 }
@@ -37,4 +39,15 @@ pub struct PruneQuery {
     #[serde(default)]
     #[serde(deserialize_with = "rc_node_base::switch::switch")]
     pub dry_run: bool,
+}
+
+/// The query of [`FREE_DISK`].
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct FreeDiskQuery {
+    /// The free space that the caller needs.
+    #[serde(default)]
+    pub bytes: u64,
 }

@@ -176,6 +176,17 @@ impl BlobRepository {
         self.with_store(BlobStore::prune).await
     }
 
+    /// A blocking function that evicts blobs until the disk has so many bytes free, or no evictable blob is left.
+    #[doc(hidden)]
+    pub fn evictor(&self) -> impl Fn(u64) + Send + Sync + use<> {
+        let store = Arc::downgrade(&self.inner().store);
+        move |bytes| {
+            if let Some(store) = store.upgrade() {
+                store.evict_towards(bytes);
+            }
+        }
+    }
+
     /// Removes blobs that give way until the disk has `bytes` free; none if that is not enough. Returns whether it has.
     #[doc(hidden)]
     pub async fn make_disk_room(&self, bytes: u64) -> bool {

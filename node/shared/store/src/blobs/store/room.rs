@@ -171,8 +171,16 @@ impl BlobStore {
     /// Removes the blobs whose time is over, and others if the disk is nearly full. Blocks. Returns their number.
     pub(in crate::blobs) fn collect(&self) -> usize {
         let expired = self.remove_files(BlobIndex::expire).blobs;
-        let short = LOW_DISK_BYTES.saturating_sub(self.free_bytes().unwrap_or(u64::MAX));
-        let evicted = self.remove_files(|index| {
+        let evicted = self.evict_towards(LOW_DISK_BYTES);
+        self.sync_results();
+        self.save();
+        expired + evicted.blobs
+    }
+
+    /// Evicts blobs until the disk has `bytes` free, or no evictable blob is left. Blocks.
+    pub(in crate::blobs) fn evict_towards(&self, bytes: u64) -> FreedSpace {
+        let short = bytes.saturating_sub(self.free_bytes().unwrap_or(u64::MAX));
+        self.remove_files(|index| {
             let evictable = index.survey();
             let evicted = index.evict(short.min(evictable)).unwrap_or_default();
             let freed = evicted.iter().map(|(_, bytes)| bytes).sum();
@@ -180,10 +188,7 @@ impl BlobStore {
             // An idle node needs no queue in its memory.
             index.queue = VecDeque::new();
             evicted
-        });
-        self.sync_results();
-        self.save();
-        expired + evicted.blobs
+        })
     }
 
     fn remove_files(&self, choose: impl FnOnce(&mut BlobIndex) -> EvictedFiles) -> FreedSpace {

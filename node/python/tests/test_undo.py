@@ -1,0 +1,36 @@
+"""The originals that Python keeps, without a node."""
+
+import shutil
+import tempfile
+import time
+import unittest
+from pathlib import Path
+from unittest import mock
+
+from rc_node._undo import RunJournal
+
+
+class Originals(unittest.TestCase):
+    def setUp(self):
+        self.top = Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.top)
+
+    def remove_in_a_run(self, size):
+        """Removes a sparse file. Returns the sizes of all originals."""
+        path = self.top / "file"
+        with path.open("wb") as file:
+            file.truncate(size)
+        with RunJournal(self.top).change(path, "unlinks"):
+            path.unlink()
+        return {kept.stat().st_size for kept in self.top.glob("undo/py*/0")}
+
+    def test_a_run_keeps_more_than_a_tenth_of_the_disk(self):
+        size = shutil.disk_usage(self.top).total // 5
+        self.assertEqual(self.remove_in_a_run(size), {size})
+
+    def test_a_jump_of_the_clock_expires_nothing(self):
+        self.remove_in_a_run(1)
+        now = time.time()
+        for days, is_kept in [(900, True), (906, True), (908, False)]:
+            with mock.patch("time.time", return_value=now + days * 86_400):
+                self.assertEqual(1 in self.remove_in_a_run(2), is_kept, days)
