@@ -70,6 +70,25 @@ fn a_link_stays_a_link_and_its_target_can_be_used() {
 }
 
 #[test]
+#[ignore = "needs Python"]
+fn a_file_is_renamed_into_and_out_of_a_linked_directory() {
+    rc_rig::needs!(Python);
+    in_folder(|place| {
+        place.ok("mkdir -p ../near/done ../../far; ln -s ../near/done near; ln -s $(realpath ../../far) far
+            echo 'import os, sys; os.rename(*sys.argv[1:]); print(os.getcwd(), sorted(os.listdir()))' > move.py");
+        for verb in ["exec --here -- sh -c 'CMD'", "map --here -N0 'CMD' 1"] {
+            let command = "echo 1 | tee a b near/c; for names in \"a near/a\" \"b far/b\" \"near/c c\"; do python3 move.py $names; done";
+            let take_results = "cat ../near/done/a ../../far/b c; rm near/a far/b c";
+            let there = place.ok(&format!("rc-node {}; {take_results}", verb.replace("CMD", command)));
+            if place.node.sandbox_level() == 2 {
+                assert_eq!(there, place.ok(&format!("{command}; {take_results}")), "{verb}");
+            }
+        }
+        place.fails("rc-node exec --here -- touch ../lost", "lost");
+    });
+}
+
+#[test]
 fn finished_files_can_be_had_after_a_signal_or_a_timeout() {
     in_folder(|place| {
         let command = "-- sh -c 'echo 1 > epoch; echo saved; sleep 300'";

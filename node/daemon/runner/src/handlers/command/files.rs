@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
 use super::data::copies::LentCopy;
 use super::data::placement::{DataMethod, DataPlacement, DataUsage, command_text};
-use super::folder::{FolderAlias, IdleFolders, LentFolder};
+use super::folder::{FolderAlias, IdleFolders, LentFolder, SharedMount};
 use super::home::{self, TaskDirs};
 use super::system;
 use super::trees::copy_trees;
@@ -108,6 +108,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) folder: Option<CommandFolder>,
     pub(super) lent_folder: Option<std::sync::Arc<LentFolder>>,
     pub(super) alias: Option<FolderAlias>,
+    /// Exists while a command runs whose folder has links to directories.
+    pub(super) shared_mount: Option<SharedMount>,
     pub(super) links: Vec<super::folder::links::RestoredLink>,
     /// The changes that no search finds, each with the reason.
     pub(super) stranded: Vec<String>,
@@ -285,6 +287,7 @@ impl WorkDirSnapshot {
             folder: None,
             lent_folder: None,
             alias: None,
+            shared_mount: None,
             links: Vec::new(),
             stranded: Vec::new(),
             placeholders: None,

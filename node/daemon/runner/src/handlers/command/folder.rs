@@ -5,11 +5,13 @@
 mod copy;
 pub(super) mod links;
 mod return_trip;
+mod shared_mount;
 #[cfg(unix)]
 mod state;
 
 #[cfg(windows)]
 pub(super) use super::absent::FolderState;
+pub(super) use shared_mount::SharedMount;
 #[cfg(unix)]
 pub(super) use state::FolderState;
 

@@ -13,7 +13,7 @@ use super::super::files::WorkDirSnapshot;
 use super::super::home::TaskDirs;
 use super::super::search::open_parent;
 use super::super::system;
-use super::FolderAlias;
+use super::{FolderAlias, SharedMount};
 
 /// A link in place of the copy of its target.
 pub(in super::super) struct RestoredLink {
@@ -37,7 +37,7 @@ fn without_dots(path: &Path) -> PathBuf {
 
 impl RestoredLink {
     /// The link that the sandbox needs, and its target.
-    pub(in super::super) fn detour(&self) -> Option<(PathBuf, PathBuf)> {
+    fn detour(&self) -> Option<(PathBuf, PathBuf)> {
         Some((self.outside.clone()?, Path::new(NESTED_WORK).join(&self.aside)))
     }
 
@@ -101,6 +101,47 @@ impl WorkDirSnapshot {
                 self.links.push(RestoredLink { path, target, original, aside, status, outside });
             }
         }
+        self.shared_mount = self.share_mount();
+    }
+
+    /// Lets the command move files between its folder and the directories behind its links.
+    fn share_mount(&self) -> Option<SharedMount> {
+        let alias = self.alias.as_ref()?;
+        let mut mount = SharedMount::plan(&self.dirs.top, alias)?;
+        let targets: Vec<_> =
+            self.links.iter().filter_map(|link| Some((link.outside.as_deref()?, link.aside.as_path()))).collect();
+
+        let has_directory = targets.iter().any(|(_, copy)| self.dirs.top.join(copy).is_dir());
+        let hides_mount = self.data_mounts.iter().any(|(_, place)| place.starts_with(&mount.path));
+        #[cfg(unix)]
+        let hides_mount = hides_mount || self.image.is_some();
+        if !has_directory || hides_mount {
+            return None;
+        }
+
+        if let Err(error) = mount.arrange(alias, &targets) {
+            tracing::warn!(%error, "cannot put a folder and the targets of its links on one mount");
+            drop(mount.dissolve());
+            return None;
+        }
+        Some(mount)
+    }
+
+    /// The directory that the sandbox shows at a path of the submitter, from the work directory, and that path.
+    pub(in super::super) fn mounted_alias(&self) -> Option<(PathBuf, PathBuf)> {
+        let alias = self.alias.as_ref()?;
+        Some(match &self.shared_mount {
+            Some(mount) => (alias.below.join(".."), mount.path.clone()),
+            None => (alias.below.clone(), alias.path.clone()),
+        })
+    }
+
+    /// The links that the sandbox has to make, with their targets.
+    pub(in super::super) fn detours(&self) -> Vec<(PathBuf, PathBuf)> {
+        match &self.shared_mount {
+            Some(mount) => mount.detours.clone(),
+            None => self.links.iter().filter_map(RestoredLink::detour).collect(),
+        }
     }
 
     /// `Some` if the command can find a target at its own path, with that path if the sandbox has to make it.
@@ -132,6 +173,10 @@ impl WorkDirSnapshot {
 
     /// Undoes [`Self::restore_links`] after the command's end. A link that is gone counts as removed.
     pub(in super::super) fn replace_links(&mut self) {
+        if let Some(Err(why)) = self.shared_mount.take().map(SharedMount::dissolve) {
+            self.stranded.push(format!("the changes in the directory above the folder stay there: {why}"));
+        }
+
         let links = std::mem::take(&mut self.links);
         for link in &links {
             if let Err(why) = link.put_back(self) {
