@@ -2,12 +2,28 @@
 //! services need a LAN: see `tests/lan/old_version.rs`.
 
 use super::since_0_3::{queue_in, run_in};
-use super::{COMMANDS, UPGRADED, old_cluster, upgrade};
+use super::{COMMANDS, UPGRADED, old_cluster, release, upgrade};
 use crate::map_jobs::counts;
 use crate::trio::PATIENCE;
 use rc_rig::served::{SERVING, must};
 use rc_rig::wait::until;
 use serde_json::json;
+
+#[test]
+#[ignore = "compares with a release"]
+fn a_stored_schedule_has_the_home_that_its_release_gave_it() {
+    let add = "rc-node schedule add job @yearly --here --only-device barn -- sh -c 'echo >>~/runs; wc -l <~/runs' >&2";
+    let run_twice = "for run in 1 2; do rc-node attach $(rc-node schedule run job --force); done | xargs";
+    let expected = if release().1 == "0.4.0" { ["1 1\n", "1 1\n", "1 2\n"] } else { ["1 2\n", "3 4\n", "5 6\n"] };
+    let mut trio = old_cluster(&SERVING);
+    let folder = tempfile::tempdir().expect("a temporary directory");
+
+    let before = run_in(&folder, &trio.nodes[1], &format!("touch page; {add}; {run_twice}"));
+    upgrade(&mut trio, &["barn"]);
+    let after = run_in(&folder, &trio.nodes[1], run_twice);
+    let updated = run_in(&folder, &trio.nodes[1], &format!("echo new >page; {add}; {run_twice}"));
+    assert_eq!([before, after, updated], expected);
+}
 
 #[test]
 #[ignore = "compares with a release"]

@@ -11,7 +11,7 @@ mod view;
 pub use disk::read_json;
 pub use homeward::{HomewardReport, bring_home};
 pub use update::{FolderUpdate, find_conflicts, provide_links};
-pub use view::{close_view, flatten, make_part, open_view, provide_home, unflatten};
+pub use view::{close_view, flatten, keeps_home, make_part, open_view, provide_home, unflatten};
 
 use crate::system;
 use rc_node_base::file_details::BytePath;
@@ -92,6 +92,8 @@ struct FolderRecord {
     links: BTreeSet<FolderPath>,
     /// A release after 0.4.0 has made the folder.
     hides_old_path: bool,
+    /// A release after 0.5.0 has taken in changes of the user.
+    keeps_home: bool,
     /// The files that commands of 0.4.0 have put beside the folder are in it now.
     is_gathered: bool,
 }

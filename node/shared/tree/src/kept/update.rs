@@ -237,6 +237,7 @@ impl FolderUpdate {
             return unpacked.map(|()| update);
         }
 
+        record.keeps_home = true;
         record.trees.retain(|known| *known != id);
         record.trees.push(id);
         record.trees.drain(..record.trees.len().saturating_sub(TREES_MAX));

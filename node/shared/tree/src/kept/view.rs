@@ -147,6 +147,16 @@ pub async fn unflatten<S: BlobSource>(
     Ok(())
 }
 
+/// Whether a folder's program keeps its home. 0.4.0 gave it a fresh one each time, on which the program may rely. That goes
+/// on until the user sends another version of the folder, unless a later release has left files in the home.
+///
+/// # Errors
+/// The disk fails.
+pub fn keeps_home(volume: &Path) -> Result<bool, TreeError> {
+    let record: FolderRecord = disk::read_json(&volume.join(RECORD_FILE))?.unwrap_or_default();
+    Ok(record.keeps_home || record.hides_old_path || has_home(volume))
+}
+
 /// Makes the home directory of a folder's program, with links to these `secrets` below `work`. A folder that comes from a
 /// view brings its home along.
 ///

@@ -7,7 +7,7 @@ use std::{fs, io};
 use rc_node_model::task_types::volume::VolumeUse;
 use rc_node_sandbox::directory::{FileKind, OpenDirectory};
 use rc_node_sandbox::removal::remove_path;
-use rc_node_tree::kept::{FILES_DIR, HOME_DIR, make_part, open_view};
+use rc_node_tree::kept::{FILES_DIR, HOME_DIR, keeps_home, make_part, open_view};
 use rustix::fs::{CWD, RenameFlags, renameat, renameat_with, symlinkat};
 
 use super::files::WorkDirSnapshot;
@@ -38,6 +38,10 @@ impl VolumeSite {
         let folder = VolumePart { inner: FILES_DIR.into(), place: FILES_DIR.into() };
         let home = VolumePart { inner: HOME_DIR.into(), place: Path::new("..").join(rc_node_sandbox::TASK_DIRS[1]) };
         self.place(inputs, &folder)?;
+        if !keeps_home(&self.dir).map_err(io::Error::other)? {
+            return Ok(vec![folder]);
+        }
+
         if self.is_mounted {
             inputs.data_mounts.push((self.seen.join(HOME_DIR), home.place.clone()));
         } else {
