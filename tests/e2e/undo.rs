@@ -155,6 +155,22 @@ fn a_result_replaces_a_file_that_was_left_out_only_if_a_command_has_made_that() 
 }
 
 #[test]
+fn a_build_replaces_a_local_one_that_was_left_out_and_backs_it_up() {
+    in_folder(|place| {
+        place.ok("printf 'build/\\ndist/*\\n/app\\n' > .rcignore; mkdir build dist");
+        for verb in ["exec --here -- sh -c 'CMD'", "map --here -N0 'CMD' 1"] {
+            place.ok("rm -rf .rc-node-backup */.rc-node-backup; echo local | tee build/a dist/a app");
+            let build = "mkdir -p build dist; echo new > build/a; cp build/a dist; cat /bin/sh > app";
+            let notices = ["replaced build/a", "replaced dist/a", "replaced app"];
+            says(place, &format!("rc-node {}", verb.replace("CMD", build)), &notices);
+
+            let contents = place.ok("cmp app /bin/sh; cat */a .rc-node-backup/* */.rc-node-backup/* | xargs");
+            assert_eq!(contents, "new new local local local\n");
+        }
+    });
+}
+
+#[test]
 #[ignore = "needs Python"]
 fn a_script_that_misses_tmp_at_level_1_empties_no_file() {
     rc_rig::needs!(Python);

@@ -27,6 +27,8 @@ pub enum LocalContent {
     Cached,
     /// `.rcignore` has kept it from the command, whose result is only a stand-in.
     LeftOut,
+    /// `.rcignore` has kept its whole directory from the command, or the result is machine code: it is an earlier build.
+    LeftOutBuild,
     /// The command had it under a name that only this disk takes for the same.
     OtherSpelling,
     /// It is machine code for this device, and the result is not.
@@ -66,7 +68,7 @@ impl LocalContent {
             (_, OverwriteBasis::Appended) | (Self::Sent, _) | (Self::Unsent, OverwriteBasis::Truncated) => {
                 FileVerdict::Write
             }
-            (Self::Unsent | Self::Stashed, _) => FileVerdict::BackUp,
+            (Self::Unsent | Self::Stashed | Self::LeftOutBuild, _) => FileVerdict::BackUp,
             (Self::Cached, _) => FileVerdict::Leave,
             _ => FileVerdict::SetAside,
         }

@@ -109,6 +109,12 @@ impl CurrentCommand {
         Some((ignores.left_out(below)?, top.join(below)))
     }
 
+    /// Whether `.rcignore` would leave out a file of any name beside this one, as with `build/` and `build/*`.
+    fn is_in_left_out_dir(&mut self, path: &Path) -> bool {
+        let is_at_top = self.below(path).is_none_or(|below| below.iter().count() == 1);
+        !is_at_top && self.left_out(&path.with_file_name("any name")).is_some()
+    }
+
     fn is_other_spelling(&self, names: &mut DiskNames, path: &Path) -> bool {
         let depth = self.below(path).map_or(0, |below| below.iter().count());
         path.ancestors().take(depth).any(|above| names.is_other_spelling(above))
@@ -218,10 +224,12 @@ impl ResultWriter {
         } else if let Some((named, file)) = current.left_out(path).filter(|_| !is_asked) {
             if self.arrived.borrow_mut().has(&named, &file) {
                 content
-            } else if differs() {
-                LocalContent::LeftOut
-            } else {
+            } else if !differs() {
                 LocalContent::Cached
+            } else if current.is_in_left_out_dir(path) || result.native_platform().is_some() {
+                LocalContent::LeftOutBuild
+            } else {
+                LocalContent::LeftOut
             }
         } else {
             content
