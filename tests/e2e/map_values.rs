@@ -18,6 +18,7 @@ fn values_and_blocks_are_resumed_and_detached() {
         ("seq 2 | rc-node map -k 'echo $(({} * 2)) | tee {}'", "2\n4\n", "1 is no file here"),
         ("seq 3 | rc-node map --resume 'echo $(({} * 2)) | tee {}'", "6\n", "2 done before"),
         ("seq 3 4 | rc-node map cat", "6\n", "4 failed: no such file"),
+        ("printf '0\\n1\\n2\\n' | rc-node map -k 'cat {} || echo new'", "new\n2\n4\n", "0 is no file here"),
         ("rc-node map echo x", "", "write ::: before"),
         ("rc-node map echo got ::: x; rc-node map --resume echo got ::: x x", "got x\ngot x\n", "1 done before"),
         ("rc-node map -k --env 'B={2}' 'cat {1}; echo $B' ::: $PWD/1 ::: a b", "2\na\n2\nb\n", "2 values done"),

@@ -68,22 +68,11 @@ pub enum ValueRule {
 pub struct ValueSorter {
     /// The rule for the next group.
     pub rule: Cell<ValueRule>,
-    /// The names after the first one show that it is a missing file.
-    lists_files: Cell<bool>,
     /// How often each group has occurred. Equal values are separate commands.
     seen: RefCell<HashMap<ShortHash, u32>>,
 }
 
 impl ValueSorter {
-    /// Looks at the names after a first one that is no file, and returns whether they list files. One of many values may be
-    /// the name of a file by chance.
-    pub fn look_ahead(&self, first: &Path, next: &[&Path]) -> bool {
-        let files: Vec<_> = next.iter().filter(|name| name.is_file()).collect();
-        let is_alike = |file: &&&Path| first.extension().is_some() && file.extension() == first.extension();
-        self.lists_files.set(2 * files.len() > next.len() || files.iter().any(is_alike));
-        self.lists_files.get()
-    }
-
     /// The subject of the next group. Commands create and remove files, so a later run goes by the keys that the
     /// journal `knows`.
     pub fn sort(&self, names: &[OsString], knows: impl Fn(ShortHash) -> bool) -> CommandSubject {
@@ -102,7 +91,7 @@ impl ValueSorter {
             let is_path = |name: &OsString| {
                 is_file(name) || Path::new(name).symlink_metadata().is_ok() || DevicePath::parse(name).is_some()
             };
-            if !knows(key) && (self.lists_files.get() || names.iter().any(is_path)) {
+            if !knows(key) && names.iter().any(is_path) {
                 self.rule.set(ValueRule::Never);
                 return CommandSubject::Files;
             }

@@ -2,7 +2,7 @@
 
 use super::name_list::{ListRefusal, NameList};
 use super::sent::SentCommand;
-use super::subject::{BlockSpool, InputBlock, ValueRule, ValueSorter};
+use super::subject::{BlockSpool, InputBlock, ValueRule};
 use super::work::FileCommand;
 use crate::args::MapArgs;
 use crate::error::{CliError, ExitKind};
@@ -28,9 +28,6 @@ use tokio::sync::mpsc;
 const AHEAD: usize = 100_000;
 /// The same for commands that were sent earlier, which take more memory.
 const SENT_AHEAD: usize = 64;
-/// Most lines after the first one that decide whether a list has files, and the time for a slow program to print them.
-const BEYOND_MAX: usize = 1_000;
-const BEYOND_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(1);
 /// The default of `--block`, as in GNU parallel.
 const BLOCK_BYTES: usize = 1 << 20;
 
@@ -309,37 +306,6 @@ impl NameSource {
         let paths = inputs.iter().chain(&own).filter_map(|name| real_file(&command.here, name.as_ref()).ok());
         let stream = Path::new("/dev/stdin").canonicalize().ok().filter(|_| args.pipe);
         command.file_flags.share_inputs(&command.here, paths.chain(stream).collect());
-        Ok(())
-    }
-
-    /// If the first line of a list is no file, lets the next ones decide whether it is a value.
-    pub(super) async fn look_beyond(
-        &mut self,
-        listed: Option<&ListedWork>,
-        values: &ValueSorter,
-    ) -> Result<(), CliError> {
-        let (ValueRule::ByFirst, Some(ListedWork::Named(first))) = (values.rule.get(), listed) else { return Ok(()) };
-        if Path::new(first).exists() {
-            return Ok(());
-        }
-
-        let deadline = tokio::time::Instant::now() + BEYOND_TIME_MAX;
-        let mut next = Vec::new();
-        while next.len() < BEYOND_MAX
-            && let Some(listed) = tokio::time::timeout_at(deadline, self.next()).await.unwrap_or(Ok(None))?
-        {
-            next.push(listed);
-        }
-        let names = next
-            .iter()
-            .filter_map(|listed| if let ListedWork::Named(name) = listed { Some(Path::new(name)) } else { None });
-        if values.look_ahead(first.as_ref(), &Vec::from_iter(names)) {
-            crate::progress::ProgressReporter::stderr()
-                .notice("rc-node: the lines are taken as files; for a list of values, write :::: FILE");
-        }
-
-        next.extend(&mut self.typed);
-        self.typed = next.into_iter();
         Ok(())
     }
 

@@ -28,7 +28,6 @@ pub(super) async fn print(place: &NodePaths, command: &FileCommand, mut names: N
         print_preview(&describe(place, command, number, &files, &mut known)?)
     };
     while let Some(listed) = names.next().await? {
-        names.look_beyond(Some(&listed), &command.values).await?;
         match listed {
             ListedWork::Named(name) | ListedWork::Found(name) => {
                 group.push(name, &command.template, &command.here).map(&mut show).transpose()?;

@@ -335,7 +335,6 @@ impl<'a> MapRun<'a> {
     async fn plan(&mut self, session: &mut NodeSession, listed: Option<ListedWork>) -> Result<(), CliError> {
         let (work, client) = (self.work, &mut session.client);
         self.has_more = listed.is_some();
-        self.names.look_beyond(listed.as_ref(), &work.command.values).await?;
         let (plan, sent) = match listed {
             Some(ListedWork::Omitted(omission, text)) => {
                 self.report.omit(omission, text);
