@@ -18,6 +18,11 @@ fn a_node_is_controlled_alike_however_it_was_started() {
         host.run("timeout 60 sh -c 'until rc-node peers --json | grep -w new; do sleep 0.2; done'");
         assert_eq!(host.say(&format!("rc-node show {task} --json")).json()["attempts"].as_array().unwrap().len(), 1);
 
+        for line in ["set tags new", "unset keep_tasks"] {
+            let said = host.say(&format!("rc-node config {line}"));
+            assert!(said.err.contains("unchanged") && !said.err.contains("restarted"), "{said:?}");
+        }
+
         let refused = host.say("rc-node config set http 192.0.2.1:80");
         assert!(refused.code == 1 && refused.err.contains("its earlier settings"), "{refused:?}");
         host.run("rc-node config unset http && rc-node restart && rc-node stop && rc-node stop && ! rc-node status");

@@ -97,19 +97,31 @@ impl LastRun {
         place.settings_with(flags.map_err(invalid)?, &variable)
     }
 
+    /// The value that its options or its variables give a setting.
+    pub(super) fn override_of(&self, key: &SettingKey) -> Option<String> {
+        let options: Vec<_> = self.options.iter().filter_map(|word| key.value_in(word)).collect();
+        if !options.is_empty() {
+            return Some(options.join(","));
+        }
+        self.variables.iter().find(|(name, _)| is_variable_of(name, key)).map(|(_, value)| value.clone())
+    }
+
     /// Forgets the options and the variable that would override a setting of the file.
     pub(super) fn drop_overrides(place: &NodePaths, key: &SettingKey) -> Result<(), CliError> {
         let Some(before) = Self::load(&place.data_dir) else { return Ok(()) };
         let mut run = before.clone();
         run.options.retain(|word| key.value_in(word).is_none());
-        let key_of = |name: &str| SettingKey::find(&name.trim_start_matches(VARIABLE_PREFIX).to_lowercase());
-        run.variables.retain(|name, _| key_of(name).as_ref() != Ok(key));
+        run.variables.retain(|name, _| !is_variable_of(name, key));
         if run == before {
             return Ok(());
         }
         place.user.notice("it replaces the value that the node was started with");
         run.save(place)
     }
+}
+
+fn is_variable_of(name: &str, key: &SettingKey) -> bool {
+    SettingKey::find(&name.trim_start_matches(VARIABLE_PREFIX).to_lowercase()).as_ref() == Ok(key)
 }
 
 /// A variable with a setting of the node, other than those that are passed on or only serve tests.
