@@ -83,6 +83,7 @@ mod removal;
 mod rename;
 mod reruns;
 mod resources;
+mod restarts;
 mod restore;
 mod retire_cluster;
 mod sandbox;

@@ -3,6 +3,7 @@
 
 mod blobs;
 mod connection;
+mod restart;
 
 #[cfg(unix)]
 pub use blobs::post_duplex;
@@ -10,3 +11,4 @@ pub(crate) use blobs::upload_as;
 pub use blobs::{TransferError, download, get_blob, put_blob, upload};
 pub use blobs::{bytes_moved, get_stream, post_pieces};
 pub use connection::{ApiClient, ApiResponse, ClientError, use_tunnel};
+pub use restart::report_restarts_to;

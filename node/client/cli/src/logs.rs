@@ -1,13 +1,14 @@
 //! Prints a task's output as it arrives, each stream to the matching stream of this process.
 
-use super::error::{CliError, ExitKind};
+use super::error::CliError;
 use super::output_writer::OutputWriter;
 use super::progress::ProgressReporter;
 use crate::client::ApiClient;
 use crate::files::COMPARED_BYTES;
+use rc_node_client::jobs::{OutputGaps, read_log};
 use rc_node_model::api::LogView;
 use rc_node_model::reasons::AttemptEnd;
-use rc_node_model::routes::{LOGS, LogsQuery, RESULT};
+use rc_node_model::routes::{LogsQuery, RESULT};
 use rc_node_model::states::StateWord;
 use rc_scheduler::{ErrorClass, Status};
 
@@ -21,7 +22,7 @@ pub(super) struct PrintedLog {
     pub(super) status: Option<StateWord<Status>>,
     /// Part of the output was not kept.
     pub(super) truncated: bool,
-    /// The output cannot be written any more; an error with [`ExitKind::Ok`] means that its reader is gone.
+    /// The output cannot be written any more; an error with `ExitKind::Ok` means that its reader is gone.
     pub(super) broken: Option<CliError>,
     /// The task has written something.
     pub(super) output: bool,
@@ -75,19 +76,17 @@ pub(super) async fn print(
         let has_result = result.status().is_some_and(|status| status.is_terminal() && status != Status::Cancelled);
         seen.counted_epoch = result.epoch.filter(|_| has_result);
     }
-    let call = LOGS.of(id).query(&query);
-    let mut invalid = None;
+
     let outlet = seen.outlet.clone();
-    let lines = client.get_lines(&call.uri, |line| {
-        match serde_json::from_slice(line) {
-            Ok(view) if format == TaskLogFormat::Json => {
-                seen.note(&view);
-                seen.out(&[line, b"\n"].concat());
-            }
-            Ok(view) => seen.show(&view, &mut progress),
-            Err(error) => invalid = Some(error.to_string()),
+    let gaps = if seen.command || seen.agent_output.is_some() { OutputGaps::Filled } else { OutputGaps::Reported };
+    let lines = read_log(client, id, query, gaps, |view| {
+        if format == TaskLogFormat::Json {
+            seen.note(view);
+            seen.out(&[&serde_json::to_vec(view).unwrap_or_default()[..], b"\n"].concat());
+        } else {
+            seen.show(view, &mut progress);
         }
-        invalid.is_none() && seen.broken.is_none()
+        seen.broken.is_none()
     });
     tokio::select! {
         done = lines => done?,
@@ -95,10 +94,7 @@ pub(super) async fn print(
     }
 
     seen.broken = outlet.broken();
-    match invalid {
-        Some(why) => Err(CliError::new(ExitKind::Failed, "cannot understand the node's answer", why, "")),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 impl PrintedLog {

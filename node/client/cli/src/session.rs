@@ -7,7 +7,6 @@ use super::launcher::{EngineError, NodeLaunchError, NodeLauncher, no_runtime};
 use super::system;
 use crate::client::{ApiClient, ClientError};
 use crate::dialog::StderrDialog;
-use crate::progress::ProgressReporter;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_client::LocalNode;
 use rc_node_config::{DaemonConfig, HttpSetting, LoadError, SettingsLayer, load_config, paths};
@@ -75,6 +74,7 @@ impl NodePaths {
             .clone()
             .or_else(|| Some(data_dir.join(OWN_CONFIG)).filter(|file| file.exists()))
             .or_else(|| given("RC_NODE_CONFIG"));
+        rc_node_client::client::report_restarts_to(&StderrDialog);
         let node = LocalNode { data_dir, socket, user: &StderrDialog };
         Ok(Self { node, config, by_flag: global.data_dir.is_some(), software_permissions: &[], launcher })
     }
@@ -168,21 +168,6 @@ struct EmbeddedNode {
 }
 
 impl NodeSession {
-    /// Returns the error, unless it says that the node has stopped, and the node runs again within the `limit`.
-    pub(crate) async fn outlast_restart(
-        &mut self,
-        error: CliError,
-        limit: Option<Duration>,
-        progress: &mut ProgressReporter,
-    ) -> Result<(), CliError> {
-        if error.exit != ExitKind::NoDaemon {
-            return Err(error);
-        }
-        progress.notice(ApiClient::RESTART_NOTICE);
-        let is_back = tokio::time::timeout(limit.unwrap_or(Duration::MAX), self.client.wait_for_restart()).await;
-        if is_back == Ok(true) { Ok(()) } else { Err(error) }
-    }
-
     /// Connects to the running node; an error if there is none.
     pub(super) async fn daemon(paths: &NodePaths) -> Result<Self, CliError> {
         let mut client = ApiClient::new(&paths.socket);

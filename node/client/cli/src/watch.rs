@@ -3,19 +3,20 @@
 use super::error::{CliError, ExitKind};
 use super::interrupt::InterruptListener;
 use super::progress::{ProgressReporter, transfers};
-use crate::client::ApiClient;
+use crate::client::{ApiClient, ClientError};
 use crate::software::SoftwareProgress;
 use rc_node_base::units::show_duration;
 use rc_node_client::jobs::NoFitTimer;
 pub(super) use rc_node_client::jobs::{NoFitReason, fits_nowhere};
 use rc_node_model::api::{ArrivalQuery, ResultView, TaskDetail};
-use rc_node_model::problem::ApiProblem;
+use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reasons::{CodedReason, ReasonKind, failed_attempt, optional_words};
 use rc_node_model::routes::{NOT_LIVE, TASK, WAIT, WaitRequest};
-pub(super) use rc_node_outcome::task_end::{end_of, is_end};
+pub(super) use rc_node_outcome::task_end::{end_of, is_end, outlast_restart};
 use rc_scheduler::Status;
 use serde::Deserialize;
 use std::cell::RefCell;
+use std::collections::HashSet;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -141,6 +142,7 @@ pub(super) async fn one(
     let mut software = SoftwareProgress::new(progress.share());
     // One look at least: on a busy machine the time may be over before the first one.
     let mut looked = false;
+    let mut absence: Option<ClientError> = None;
 
     loop {
         let deadline = sleep_until(limits.timeout.map(|timeout| start + timeout));
@@ -153,13 +155,25 @@ pub(super) async fn one(
             () = interrupt.hit() => return Ok(WaitOutcome::Interrupted),
             () = deadline, if looked => {
                 progress.clear();
+                if let Some(error) = absence {
+                    return Err(error.into());
+                }
                 return Ok(unfit.map_or(WaitOutcome::TimedOut(state), WaitOutcome::NoFit));
             }
             _ = tick.tick() => {}
         }
 
-        let task = poll.call(TASK.of(id).query(&NOT_LIVE)).await?;
         looked = true;
+        absence = None;
+        let task = match poll.call(TASK.of(id).query(&NOT_LIVE)).await {
+            // The request for the end waits for the node.
+            Err(error) if error.is_node_away() => {
+                absence = Some(error);
+                no_fit = NoFitTimer::default();
+                continue;
+            }
+            task => task?,
+        };
         if is_end(task.status()) {
             // The end is not final yet: it is stored on one disk only.
             continue;
@@ -260,47 +274,72 @@ pub(super) async fn many(
     progress: &mut ProgressReporter,
     mut settled: impl FnMut(Result<ResultView, UnreportedEnd>),
 ) -> Result<ManyEnded, CliError> {
-    let body = serde_json::to_vec(&WaitRequest { ids: ids.to_vec() })
-        .map_err(|error| CliError::new(ExitKind::Failed, "cannot send the request", error.to_string(), ""))?;
     let start = Instant::now();
     let total = ids.len();
     let mut done = 0;
-    let mut invalid = None;
-
-    let call = WAIT.call();
-    let stream = client.post_lines(&call.uri, body, |line| {
-        let view = serde_json::from_slice(line).map(Ok);
-        match view.or_else(|_| serde_json::from_slice(line).map(Err)) {
-            Ok(view) => settled(view),
-            Err(error) => invalid = Some(error.to_string()),
-        }
+    let report = |end| {
+        settled(end);
         done += 1;
-        let elapsed = format!("({})", show_duration(start.elapsed()));
         if done == total || done % 100 == 0 {
-            progress.tell(&format!("{done} of {total} done"), &elapsed);
+            progress.tell(&format!("{done} of {total} done"), &format!("({})", show_duration(start.elapsed())));
         }
-        invalid.is_none()
-    });
+    };
 
     let ended = tokio::select! {
-        ended = stream => ended.map(|()| ManyEnded::All)?,
-        () = interrupt.hit() => ManyEnded::Interrupted,
-        () = sleep_until(timeout.map(|timeout| start + timeout)) => ManyEnded::TimedOut,
+        ended = report_ends(client, ids, report) => ended.map(|()| ManyEnded::All),
+        () = interrupt.hit() => Ok(ManyEnded::Interrupted),
+        () = sleep_until(timeout.map(|timeout| start + timeout)) => Ok(ManyEnded::TimedOut),
     };
     progress.clear();
 
-    if let Some(why) = invalid {
-        return Err(CliError::new(ExitKind::Failed, "cannot understand the node's answer", why, ""));
+    if ended == Ok(ManyEnded::TimedOut) {
+        // The wait has failed if the node is away.
+        client.another().connect().await?;
     }
-    if ended == ManyEnded::All && done < total {
-        return Err(CliError::new(
-            ExitKind::NoDaemon,
-            "lost the connection to the node",
-            format!("{done} of {total} results had arrived"),
-            "check `rc-node status`, then wait again; accepted tasks are not lost",
-        ));
+    ended
+}
+
+/// Reports the end of each task once, also if the node restarts meanwhile.
+async fn report_ends(
+    client: &mut ApiClient,
+    ids: &[String],
+    mut report: impl FnMut(Result<ResultView, UnreportedEnd>),
+) -> Result<(), CliError> {
+    let mut open = ids.to_vec();
+    loop {
+        let mut ended = Vec::new();
+        let mut invalid = None;
+        let body = crate::request::to_json(&WaitRequest { ids: open.clone() }).into();
+        let read = client
+            .post_lines(&WAIT.call().uri, body, |line| {
+                match parse_end(line) {
+                    Ok(Err(end)) if *end.problem.code == *ErrorCode::Stopping.word() => {}
+                    Ok(end) => {
+                        ended.push(end.as_ref().map_or_else(|end| &end.task_id, |view| &view.task_id).clone());
+                        report(end);
+                    }
+                    Err(error) => invalid = Some(error.to_string()),
+                }
+                invalid.is_none()
+            })
+            .await;
+
+        if let Some(why) = invalid {
+            return Err(CliError::new(ExitKind::Failed, "cannot understand the node's answer", why, ""));
+        }
+        if ended.len() >= open.len() {
+            return Ok(());
+        }
+
+        let ended: HashSet<_> = ended.into_iter().collect();
+        open.retain(|id| !ended.contains(id));
+        let cut = ClientError::Broken(format!("{} of {} results had arrived", ids.len() - open.len(), ids.len()));
+        outlast_restart(client, read.err().unwrap_or(cut).into()).await?;
     }
-    Ok(ended)
+}
+
+fn parse_end(line: &[u8]) -> serde_json::Result<Result<ResultView, UnreportedEnd>> {
+    serde_json::from_slice(line).map(Ok).or_else(|_| serde_json::from_slice(line).map(Err))
 }
 
 #[cfg(test)]

@@ -29,7 +29,7 @@ use rc_node_model::api::ResultView;
 use rc_node_model::reasons::Repetition;
 use rc_node_outcome::command_output::{CommandOutput, command_output};
 use rc_node_outcome::task_end::TaskRun;
-use rc_node_outcome::task_end::end_of;
+use rc_node_outcome::task_end::{end_of, outlast_restart};
 use rc_scheduler::{RerunCause, Status};
 use std::collections::HashSet;
 use std::ffi::OsString;
@@ -204,16 +204,6 @@ impl MapContext {
         finished.notices.splice(..0, job.notices);
         Ok(finished)
     }
-
-    /// Waits for a node that is started again, which continues with its tasks; fails with `error` if none is.
-    async fn wait_for_node(&self, client: &mut ApiClient, error: CliError) -> Result<(), CliError> {
-        if !self.waits.replace(true) {
-            self.place.user.notice(ApiClient::RESTART_NOTICE);
-        }
-        let is_back = client.wait_for_restart().await;
-        self.waits.set(!is_back);
-        if is_back { Ok(()) } else { Err(error) }
-    }
 }
 
 impl MapJob<'_> {
@@ -280,7 +270,7 @@ impl MapJob<'_> {
             }
             self.repeated
                 .extend(may_run_twice.then(|| Repetition::new(cause, "", "the node stopped before it confirmed it")));
-            work.wait_for_node(self.client, error).await?;
+            outlast_restart(self.client, error).await?;
         };
         work.tasks.borrow_mut().insert(self.number, task.clone());
         work.earlier_tasks.add(&body, &task);
@@ -320,7 +310,7 @@ impl MapJob<'_> {
                 Err(error) => Err(error),
             };
             match ended {
-                Err(error) if error.exit == ExitKind::NoDaemon => work.wait_for_node(self.client, error).await?,
+                Err(error) if error.exit == ExitKind::NoDaemon => outlast_restart(self.client, error).await?,
                 ended => return ended,
             }
         }

@@ -158,8 +158,6 @@ pub struct MapContext {
     pub inline: RefCell<InlineWindow>,
     /// The tasks that have not ended, by the number of their command.
     pub tasks: RefCell<BTreeMap<u64, String>>,
-    /// The outage of the node was reported already.
-    pub(super) waits: Cell<bool>,
     /// The work behind each command under way, by its number.
     pub following: RefCell<BTreeMap<u64, FollowingWork>>,
     /// The devices whose slow results were reported already.
@@ -207,7 +205,6 @@ impl MapContext {
             submitter: TaskSubmitter::start(client),
             inline: RefCell::default(),
             tasks: RefCell::default(),
-            waits: Cell::new(false),
             following: RefCell::default(),
             slow_senders: RefCell::default(),
             hand_over: HandOver::default(),

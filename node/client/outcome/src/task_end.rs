@@ -1,6 +1,6 @@
 //! Waits for the end of a task, and describes its last run.
 
-use crate::error::CliError;
+use crate::error::{CliError, ExitKind};
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_client::client::ApiClient;
 use rc_node_model::api::{ResultView, UsageView};
@@ -15,14 +15,19 @@ pub fn is_end(status: Option<Status>) -> bool {
     status.is_some_and(Status::is_terminal)
 }
 
-/// Waits for a task's end, however long that takes.
+/// Waits for a task's end, however long that takes, and through restarts of the node.
 pub async fn end_of(client: &mut ApiClient, id: &str) -> Result<ResultView, CliError> {
     loop {
-        let view = client.call(RESULT.of(id).query(&ResultQuery { wait: Some(ASK_SECONDS) })).await?;
+        let view = client.call_through_restart(RESULT.of(id).query(&ResultQuery { wait: Some(ASK_SECONDS) })).await?;
         if is_end(view.status()) {
             return Ok(view);
         }
     }
+}
+
+/// Returns the error, unless it says that the node has stopped, and the node runs again soon.
+pub async fn outlast_restart(client: &mut ApiClient, error: CliError) -> Result<(), CliError> {
+    if error.exit == ExitKind::NoDaemon && client.wait_for_restart().await { Ok(()) } else { Err(error) }
 }
 
 /// The last attempt of a task.

@@ -1,5 +1,6 @@
 //! A connection to the node, opened when needed and kept open.
 
+use super::restart::NodeReturns;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
@@ -63,10 +64,6 @@ pub struct ApiResponse {
     pub body: Bytes,
 }
 
-/// Time for a node to be started again, and the pause between two looks.
-const RESTART_TIME_MAX: Duration = Duration::from_secs(60);
-const RESTART_PAUSE: Duration = Duration::from_millis(500);
-
 /// A client for one node.
 #[derive(Debug)]
 pub struct ApiClient {
@@ -76,13 +73,10 @@ pub struct ApiClient {
     follows: bool,
     early_batch: Option<BatchId>,
     takes_inline: bool,
+    pub(super) returns: NodeReturns,
 }
 
 impl ApiClient {
-    /// The notice before [`Self::wait_for_restart`].
-    #[doc(hidden)]
-    pub const RESTART_NOTICE: &str = "rc-node: the node on this device has stopped; waiting for it to start again";
-
     /// Creates a client for the node that listens on `socket`; connects with the first request.
     #[must_use]
     pub fn new(socket: &Path) -> Self {
@@ -93,6 +87,7 @@ impl ApiClient {
             follows: false,
             early_batch: None,
             takes_inline: false,
+            returns: NodeReturns::default(),
         }
     }
 
@@ -139,20 +134,6 @@ impl ApiClient {
         self.ready().await.map(|_| ())
     }
 
-    /// Waits up to a minute for a node that has stopped. Returns whether it runs again; it then continues with its tasks.
-    #[doc(hidden)]
-    pub async fn wait_for_restart(&mut self) -> bool {
-        let is_back = async {
-            loop {
-                tokio::time::sleep(RESTART_PAUSE).await;
-                if self.call(rc_node_model::routes::PEERS.call()).await.is_ok() {
-                    return;
-                }
-            }
-        };
-        tokio::time::timeout(RESTART_TIME_MAX, is_back).await.is_ok()
-    }
-
     async fn ready(&mut self) -> Result<&mut SendRequest<Full<Bytes>>, ClientError> {
         let open = match &mut self.sender {
             Some(sender) => !sender.is_closed() && sender.ready().await.is_ok(),
@@ -185,6 +166,7 @@ impl ApiClient {
         }
         let status = response.status();
         if status.is_success() {
+            super::restart::note_answer();
             return Ok(response);
         }
 

@@ -124,6 +124,15 @@ impl<'a> FileSaver<'a> {
 
     /// Writes the files of a task below `dir`. A file that cannot be written does not keep the others from it.
     pub async fn save(&self, mut client: ApiClient, view: &ResultView, dir: &Path) -> Result<(), FilesError> {
+        let saved = self.fetch_and_write(client.another(), view, dir).await;
+        // No file has changed if the node was lost.
+        if matches!(&saved, Err(FilesError::Node(error)) if error.is_node_away()) && client.wait_for_restart().await {
+            return self.fetch_and_write(client, view, dir).await;
+        }
+        saved
+    }
+
+    async fn fetch_and_write(&self, mut client: ApiClient, view: &ResultView, dir: &Path) -> Result<(), FilesError> {
         let left = OutputFiles::of(view.result.as_deref());
         if view.are_files_removed() && left.blobs().next().is_some() {
             return Err(files_removed(&view.task_id).into());

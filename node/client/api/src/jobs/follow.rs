@@ -15,12 +15,15 @@ const LOOK_MAX: Duration = Duration::from_secs(2);
 const LOOK_LAST: Duration = Duration::from_millis(20);
 /// For a large batch, it is at least this many times as long as a look takes.
 const LOOK_PAUSE_FACTOR: u32 = 10;
+/// A look that takes longer has waited for a restart of the node.
+const LOOK_COUNTED_MAX: Duration = Duration::from_secs(3);
 /// Open tasks that are examined; if the others could run, some of them would.
 pub(super) const EXAMINED_MAX: usize = 20;
 
 /// The counts of the job that a text means.
 pub async fn job_view(client: &mut ApiClient, text: &str) -> Result<BatchView, ClientError> {
-    client.call(BATCH.of(text).query(&BatchQuery { tasks: Some("none".to_owned()), ..BatchQuery::default() })).await
+    let query = BatchQuery { tasks: Some("none".to_owned()), ..BatchQuery::default() };
+    client.call_through_restart(BATCH.of(text).query(&query)).await
 }
 
 /// The ids of the first open tasks of a job; none without an answer.
@@ -71,7 +74,7 @@ impl JobFollower {
         self.pause = to_end.unwrap_or(Duration::MAX).clamp(LOOK_LAST, self.usual_pause);
         // Counting a million tasks is work for every device.
         if self.view.total > BATCH_TASKS_SHOWN_MAX {
-            self.pause = self.pause.max(asked.elapsed() * LOOK_PAUSE_FACTOR);
+            self.pause = self.pause.max(asked.elapsed().min(LOOK_COUNTED_MAX) * LOOK_PAUSE_FACTOR);
         }
         Ok(())
     }

@@ -194,6 +194,9 @@ pub(super) const fn over_code(view: &BatchView) -> u8 {
     }
 }
 
+/// Time for the look at the end of a wait with a time limit.
+const LAST_LOOK_TIME: Duration = Duration::from_secs(2);
+
 /// Waits until all tasks of a batch have ended; shows a progress bar on a terminal.
 pub(super) async fn wait_over(
     session: &mut NodeSession,
@@ -226,12 +229,11 @@ pub(super) async fn wait_over(
         let left = timeout.map_or(next, |timeout| timeout.saturating_sub(began.elapsed()).min(next));
         let look = async {
             tokio::time::sleep(left).await;
-            match job.look(&mut session.client).await {
-                Ok(()) => Ok(()),
-                Err(error) => {
-                    let left = timeout.map(|timeout| timeout.saturating_sub(began.elapsed()));
-                    session.outlast_restart(error.into(), left, &mut progress).await
-                }
+            let limit = timeout.map_or(Duration::MAX, |timeout| timeout.saturating_sub(began.elapsed()));
+            match tokio::time::timeout(limit.max(LAST_LOOK_TIME), job.look(&mut session.client)).await {
+                Ok(looked) => looked,
+                // The wait is over. It has failed if the node is still away.
+                Err(_) => session.client.another().connect().await,
             }
         };
         tokio::select! {

@@ -28,6 +28,9 @@ pub(super) async fn logs(place: &NodePaths, mut args: LogsArgs) -> Result<u8, Cl
             Ok(map) if map.has_agent => args.task.id = map.task_id,
             _ => return job::output::print(&mut session.client, &target.id, args.follow, format).await,
         }
+    } else if args.follow {
+        // A name may mean a newer task after a restart of the node.
+        args.task.id = target.id;
     }
 
     logs::print(

@@ -48,7 +48,7 @@ pub(super) async fn until_published(client: &mut ApiClient, mut view: ServiceVie
             break;
         }
         tokio::time::sleep(PAUSE_MAX / 2).await;
-        view = client.call(SERVICE.of(&view.name)).await?;
+        view = client.call_through_restart(SERVICE.of(&view.name)).await?;
     }
     Ok(view)
 }
@@ -76,7 +76,7 @@ pub(in crate::command) async fn wait(
     let (name, begun) = (&stored.name, Instant::now());
     let (mut last_task, mut steady) = (None, (ServiceStatus::Starting, begun));
     loop {
-        let view = client.call(SERVICE.of(name)).await?;
+        let view = client.call_through_restart(SERVICE.of(name)).await?;
         let own = || view.tasks.iter().filter(|replica| replica.revision == stored.revision);
         let shown = own().filter(|replica| replica.device.is_none()).find(|replica| replica.detail == view.detail);
         last_task = shown.or(own().next()).map(|replica| replica.task_id.clone()).or(last_task);

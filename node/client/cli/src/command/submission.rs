@@ -132,7 +132,8 @@ pub(super) async fn send_batch(
         };
 
         let Some(limit) = wait else { return Err(error) };
-        session.outlast_restart(error.clone(), limit, &mut ProgressReporter::stderr()).await?;
+        let is_back = crate::watch::outlast_restart(&mut session.client, error.clone());
+        tokio::time::timeout(limit.unwrap_or(Duration::MAX), is_back).await.map_err(|_| error.clone())??;
         // Only with a key does the same request find its batch again.
         if key.is_none() {
             let view = job_view(&mut session.client, &id.to_string()).await.map_err(|_| error)?;

@@ -20,6 +20,7 @@ use rc_node_base::file_details::SINGLE_FILES_MAX;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::inline_files::{InlineInputs, InlineRoom};
 use rc_node_model::problem::ErrorCode;
+use rc_node_outcome::task_end::outlast_restart;
 use rc_node_tree::FileList;
 use rc_scheduler::shell_word;
 use std::fs::{File, Metadata};
@@ -53,7 +54,7 @@ impl MapContext {
             return Ok(Ok(()));
         }
         match CliError::from(error) {
-            error if error.exit == ExitKind::NoDaemon => self.wait_for_node(client, error).await.map(Ok),
+            error if error.exit == ExitKind::NoDaemon => outlast_restart(client, error).await.map(Ok),
             // The node has no room for this one.
             error => Ok(Err(error.in_one_line())),
         }
@@ -287,7 +288,7 @@ impl MapJob<'_> {
                 .map_err(CliError::from)
             {
                 Ok(stored) => break stored,
-                Err(error) if error.exit == ExitKind::NoDaemon => work.wait_for_node(self.client, error).await?,
+                Err(error) if error.exit == ExitKind::NoDaemon => outlast_restart(self.client, error).await?,
                 Err(error) => return Ok(Err(error.in_one_line())),
             }
         };
@@ -319,7 +320,7 @@ impl MapJob<'_> {
             let stored = loop {
                 match work.inputs.get(&work.place, input, work.turns.is_contended(&input.place)).await {
                     Ok(stored) => break stored,
-                    Err(error) if error.exit == ExitKind::NoDaemon => work.wait_for_node(self.client, error).await?,
+                    Err(error) if error.exit == ExitKind::NoDaemon => outlast_restart(self.client, error).await?,
                     Err(error) => return Ok(Err(error.in_one_line())),
                 }
             };

@@ -63,6 +63,15 @@ impl LogView {
         }
     }
 
+    /// The line for output at an offset of a stream.
+    #[doc(hidden)]
+    pub fn of_output(stream: String, offset: u64, bytes: Vec<u8>) -> Self {
+        match String::from_utf8(bytes) {
+            Ok(text) => Self::Output { stream, offset, text: Some(text), base64: None },
+            Err(error) => Self::Output { stream, offset, text: None, base64: Some(BASE64.encode(error.as_bytes())) },
+        }
+    }
+
     /// The bytes of an output line; empty for other lines.
     #[must_use]
     pub fn bytes(&self) -> Vec<u8> {
@@ -143,11 +152,7 @@ impl LogLines {
 }
 
 fn line(stream: OutputStream, offset: u64, bytes: Vec<u8>) -> LogView {
-    let (text, base64) = match String::from_utf8(bytes) {
-        Ok(text) => (Some(text), None),
-        Err(error) => (None, Some(BASE64.encode(error.as_bytes()))),
-    };
-    LogView::Output { stream: word(stream).to_owned(), offset, text, base64 }
+    LogView::of_output(word(stream).to_owned(), offset, bytes)
 }
 
 #[cfg(test)]

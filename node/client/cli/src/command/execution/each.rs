@@ -15,12 +15,12 @@ use crate::watch::end_of;
 use futures_util::future::join_all;
 use rc_node_base::names::padded;
 use rc_node_base::units::show_duration;
-use rc_node_client::jobs::{NO_FIT_AFTER, NoFitTimer};
+use rc_node_client::jobs::{NO_FIT_AFTER, NoFitTimer, OutputGaps, read_log};
 use rc_node_model::api::{BatchAccepted, DeviceShareView, LogView, ResultView};
 use rc_node_model::reasons::words_or;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::request::each_device::{EachDevice, EachDeviceRequest};
-use rc_node_model::routes::{CANCEL, CANCEL_BATCH, LOGS, LogsQuery, NOT_LIVE, SUBMIT_BATCH, TASK};
+use rc_node_model::routes::{CANCEL, CANCEL_BATCH, LogsQuery, NOT_LIVE, SUBMIT_BATCH, TASK};
 use rc_scheduler::{ErrorClass, Status};
 use serde::Serialize;
 use std::cell::RefCell;
@@ -100,7 +100,7 @@ async fn follow(client: &mut ApiClient, task: &str, out: &mut PrefixedWriter<'_>
     let gone = async {
         let mut no_fit = NoFitTimer::default();
         loop {
-            let state = poll.call(TASK.of(task).query(&NOT_LIVE)).await?;
+            let state = poll.call_through_restart(TASK.of(task).query(&NOT_LIVE)).await?;
             if no_fit.verdict(&state).is_some() {
                 let why = software::unavailable(&state).map(str::to_owned);
                 return Ok::<_, CliError>(why.map_or(DeviceOutcome::Gone, DeviceOutcome::LacksSoftware));
@@ -110,14 +110,13 @@ async fn follow(client: &mut ApiClient, task: &str, out: &mut PrefixedWriter<'_>
     };
     let (mut has_output, mut is_whole) = (false, false);
     let ended = async {
-        let call = LOGS.of(task).query(&LogsQuery { follow: true });
-        let logged = client.get_lines(&call.uri, |line| {
-            match &serde_json::from_slice(line) {
-                Ok(view @ LogView::Output { stream, .. }) => {
+        let logged = read_log(client, task, LogsQuery { follow: true }, OutputGaps::Filled, |view| {
+            match view {
+                LogView::Output { stream, .. } => {
                     has_output = true;
                     out.write(stream != "stdout", &view.bytes());
                 }
-                Ok(LogView::Ended { truncated, .. }) => is_whole = !truncated,
+                LogView::Ended { truncated, .. } => is_whole = !truncated,
                 _ => {}
             }
             out.broken.borrow().is_none()

@@ -50,7 +50,9 @@ async fn print_tasks(client: &mut ApiClient, id: &str, follow: bool, format: Tas
     let mut job = JobFollower::begin(client, id).await?;
     let (mut printed, mut incomplete) = (HashSet::new(), None);
     loop {
-        for task in client.call(JOB_TASKS.of(id)).await?.into_iter().filter(|task| printed.insert(task.clone())) {
+        for task in
+            client.call_through_restart(JOB_TASKS.of(id)).await?.into_iter().filter(|task| printed.insert(task.clone()))
+        {
             let mut seen = PrintedLog::of_result();
             logs::print(client, &task, LogsQuery { follow }, format, &mut seen, ProgressReporter::terminal_only())
                 .await?;

@@ -203,7 +203,12 @@ impl BatchTasks {
         while !self.page.contains_key(&place) {
             let from = Some(place.saturating_sub(PAGE_TASKS as u32 / 2));
             let query = BatchQuery { tasks: Some("all".to_owned()), limit: Some(PAGE_TASKS), from };
-            let view = match self.client.call(BATCH.of(&self.batch).query(&query)).await.map_err(CliError::from) {
+            let view = match self
+                .client
+                .call_through_restart(BATCH.of(&self.batch).query(&query))
+                .await
+                .map_err(CliError::from)
+            {
                 Err(error) if error.exit == ExitKind::NotFound => return Ok(command),
                 view => view?,
             };

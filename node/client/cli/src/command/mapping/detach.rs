@@ -176,7 +176,7 @@ pub(super) async fn other_worker(
     let is_software =
         |kind: &ReasonKind| matches!(kind, ReasonKind::SoftwareNotInstalled | ReasonKind::InstallingSoftware { .. });
     loop {
-        let view = client.call(EXPLAIN.of(task)).await?;
+        let view = client.call_through_restart(EXPLAIN.of(task)).await?;
         let others = || view.rows.iter().filter(|row| row.device_id != me);
         if crate::watch::is_end(view.task.status()) || others().any(is_ready) {
             return Ok(Ok(()));

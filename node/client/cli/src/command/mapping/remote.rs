@@ -260,7 +260,7 @@ impl RemoteMap {
         progress: &mut ProgressReporter,
     ) -> Result<Result<String, String>, CliError> {
         let task = loop {
-            match client.call(MAP_JOB.of(&job.batch_id)).await?.progress.oldest_task {
+            match client.call_through_restart(MAP_JOB.of(&job.batch_id)).await?.progress.oldest_task {
                 Some(task) => break task,
                 None => tokio::time::sleep(LOOK_EVERY).await,
             }

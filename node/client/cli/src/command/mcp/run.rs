@@ -295,7 +295,7 @@ async fn settle(client: &mut ApiClient, id: &str, patience: Duration) -> Result<
     loop {
         let left = until.saturating_duration_since(Instant::now());
         let wait = Some(left.min(LOOK_EVERY).as_secs_f64());
-        let view = client.call(RESULT.of(&id).query(&ResultQuery { wait })).await?;
+        let view = client.call_through_restart(RESULT.of(&id).query(&ResultQuery { wait })).await?;
         // A name may mean a newer task in the meantime.
         id.clone_from(&view.task_id);
         if is_end(view.status()) || left.is_zero() {

@@ -38,7 +38,7 @@ pub(super) async fn logs(client: &mut ApiClient, service: &str, follow: bool) ->
     let (mut followed, mut printing) = (BTreeSet::new(), FuturesUnordered::new());
     let printed = async {
         loop {
-            let view = client.call(SERVICE.of(service)).await?;
+            let view = client.call_through_restart(SERVICE.of(service)).await?;
             for ReplicaView { task_id, device, .. } in
                 view.tasks.iter().filter(|it| followed.insert(it.task_id.clone()))
             {

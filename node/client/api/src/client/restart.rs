@@ -1,0 +1,104 @@
+//! Lets waiting clients outlast a restart of the node, which then continues with its tasks. All clients of a process share
+//! one notice and one deadline.
+
+use super::{ApiClient, ClientError};
+use crate::UserDialog;
+use rc_node_base::locks::locked;
+use rc_node_model::endpoint::ApiCall;
+use rc_node_model::problem::ErrorCode;
+use rc_node_model::routes::PEERS;
+use serde::de::DeserializeOwned;
+use std::sync::{Mutex, OnceLock};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Time for a node to be started again, and the pause between two looks.
+const RESTART_TIME_MAX: Duration = Duration::from_secs(60);
+const RESTART_PAUSE: Duration = Duration::from_millis(500);
+/// A request that breaks so often in a row, right after the node has answered, breaks for another reason.
+const RELAPSES_MAX: u32 = 5;
+
+static USER: OnceLock<&'static (dyn UserDialog + Sync)> = OnceLock::new();
+/// The time at which the node was first missed, until it answers again.
+static AWAY_SINCE: Mutex<Option<Instant>> = Mutex::new(None);
+
+/// The returns of the node that one client has seen.
+#[derive(Debug, Default)]
+pub(super) struct NodeReturns {
+    last_at: Option<Instant>,
+    relapses: u32,
+}
+
+/// Tells this user whenever a client begins to wait for the node.
+#[doc(hidden)]
+pub fn report_restarts_to(user: &'static (dyn UserDialog + Sync)) {
+    USER.get_or_init(|| user);
+}
+
+pub(super) fn note_answer() {
+    *locked(&AWAY_SINCE) = None;
+}
+
+/// Returns the end of the wait.
+fn note_absence() -> Instant {
+    let mut since = locked(&AWAY_SINCE);
+    if since.is_none()
+        && let Some(user) = USER.get()
+    {
+        user.notice(ApiClient::RESTART_NOTICE);
+    }
+    *since.get_or_insert_with(Instant::now) + RESTART_TIME_MAX
+}
+
+impl ClientError {
+    /// Whether the node has stopped, or is stopping.
+    #[doc(hidden)]
+    pub fn is_node_away(&self) -> bool {
+        match self {
+            Self::NoDaemon { .. } | Self::Broken(_) => true,
+            Self::Problem(problem) => ErrorCode::from_word(&problem.code) == Some(ErrorCode::Stopping),
+            Self::Nonsense(_) => false,
+        }
+    }
+}
+
+impl ApiClient {
+    /// The notice of [`Self::wait_for_restart`].
+    #[doc(hidden)]
+    pub const RESTART_NOTICE: &str = "rc-node: the node on this device has stopped; waiting for it to start again";
+
+    /// Waits up to a minute for a node that has stopped. Returns whether it runs again.
+    #[doc(hidden)]
+    pub async fn wait_for_restart(&mut self) -> bool {
+        let is_relapse = self.returns.last_at.is_some_and(|at| at.elapsed() < RESTART_PAUSE);
+        self.returns.relapses = if is_relapse { self.returns.relapses + 1 } else { 0 };
+        if self.returns.relapses >= RELAPSES_MAX {
+            return false;
+        }
+
+        let is_back = async {
+            loop {
+                tokio::time::sleep(RESTART_PAUSE).await;
+                if self.call(PEERS.call()).await.is_ok() {
+                    self.returns.last_at = Some(Instant::now());
+                    return;
+                }
+            }
+        };
+        tokio::time::timeout_at(note_absence(), is_back).await.is_ok()
+    }
+
+    /// Calls a route that changes nothing, and calls it again after a restart of the node.
+    #[doc(hidden)]
+    pub async fn call_through_restart<A: DeserializeOwned, Q>(
+        &mut self,
+        call: ApiCall<A, Q>,
+    ) -> Result<A, ClientError> {
+        loop {
+            let answer = self.request(call.method.clone(), &call.uri, call.body.clone()).await;
+            if !answer.as_ref().is_err_and(ClientError::is_node_away) || !self.wait_for_restart().await {
+                return answer?.json();
+            }
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Clients that wait for work on another device outlast a restart of their own node.
+
+use crate::trio::{PATIENCE, Trio};
+use rc_rig::device::finish;
+use rc_rig::receiver::WebhookReceiver;
+use rc_rig::shell::Workplace;
+use rc_rig::wait::until;
+
+/// Each line waits for `$JOB` on `barn`, and prints its output.
+const WAITING_LINES: [&str; 10] = [
+    r#"rc-node exec $ON --out result -- sh -c "$JOB; touch result"; test -e result"#,
+    r#"rc-node exec $ON --all -- sh -c "$JOB" | sed 's/.* //'"#,
+    r#"rc-node attach $(rc-node exec $ON --detach -- sh -c "$JOB")"#,
+    r#"rc-node logs -f $(rc-node exec $ON --detach -- sh -c "$JOB")"#,
+    r#"rc-node wait $(rc-node exec $ON --detach -- sh -c "$JOB")"#,
+    r#"id=$(rc-node exec $ON --detach -- sh -c "$JOB"); rc-node wait $(rc-node submit echo $AT) $id >&2; rc-node logs $id"#,
+    r#"rc-node submit command $ON -p "command=$JOB" --wait"#,
+    r#"rc-node map $ON -N0 "$JOB" ::: 1"#,
+    r#"rc-node batch submit $ON --name waited --array 1-1 --wait -- sh -c "$JOB" >&2; rc-node logs waited"#,
+    r#"rc-node logs -f $(rc-node batch submit $ON -o id --array 1-1 -- sh -c "$JOB")"#,
+];
+
+#[test]
+#[ignore = "needs curl"]
+fn every_waiting_verb_prints_its_output_once() {
+    rc_rig::needs!(Program("curl"));
+    let trio = Trio::start(&["--allow", "command,network_access", "--max-concurrent-tasks", "12"]);
+    let attic = &trio.nodes[0];
+    let starts = WebhookReceiver::start();
+    let job = format!("echo begun; curl -so /dev/null -d 1 {}; sleep 15; echo ended", starts.url());
+
+    std::thread::scope(|threads| {
+        for line in WAITING_LINES {
+            let script = format!("AT='--only-device barn'; ON=\"$AT --allow-network\"; JOB='{job}'; {line}");
+            threads.spawn(move || {
+                let said = Workplace::new(attic).run(&script);
+                let notices = said.err.matches("waiting for it to start again").count();
+                assert_eq!((said.code, &*said.out, notices), (0, "begun\nended\n", 1), "{line}\n{}", said.err);
+            });
+        }
+
+        until("all have begun", PATIENCE, || match starts.messages().len() {
+            count if count == WAITING_LINES.len() => Ok(()),
+            count => Err(count.to_string()),
+        });
+        Workplace::new(attic).ok("sleep 2; rc-node restart --now");
+    });
+    assert_eq!(starts.messages().len(), WAITING_LINES.len());
+}
+
+#[test]
+fn output_that_was_printed_while_the_node_was_away_arrives_whole() {
+    let mut trio = Trio::start(&["--allow", "command"]);
+    let job = "echo 0; sleep 3; seq 200000; sleep 12; echo 200001";
+    let exec = trio.nodes[0].command(&["exec", "--name", "rows", "--only-device", "barn", "--", "sh", "-c", job]);
+    let waiting = std::thread::spawn(|| finish(exec, b""));
+    let printed = |trio: &Trio, row: &str| {
+        Workplace::new(&trio.nodes[1]).ok(&format!("until rc-node logs rows | grep -qx {row}; do sleep 0.2; done"));
+    };
+
+    printed(&trio, "0");
+    trio.nodes[0].kill();
+    printed(&trio, "200000");
+    trio.nodes[0].start();
+
+    let said = waiting.join().expect("it has not panicked");
+    assert_eq!(said.code, 0, "{}", said.err);
+    assert!(said.out.lines().eq((0..=200_001).map(|row| row.to_string())), "{}", said.err);
+}
