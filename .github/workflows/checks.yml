@@ -3,6 +3,9 @@ on:
   push:
     branches: ["**"]
   pull_request:
+  # Advisories appear without a change of ours.
+  schedule:
+    - cron: "17 5 * * 1"
 permissions:
   contents: read
 concurrency:
@@ -20,6 +23,14 @@ jobs:
       - uses: actions/checkout@v5
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run lints tests
+
+  advisories:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v2
+      - run: micromamba create -qy --no-rc -p "$RUNNER_TEMP/deny" -c conda-forge cargo-deny=0.19
+      - run: '"$RUNNER_TEMP/deny/bin/cargo-deny" --locked check advisories'
 
   smoke:
     strategy:

@@ -46,6 +46,8 @@ jobs:
 
   publish:
     needs: [package, macos]
+    # One failed package does not hold back the others.
+    if: ${{ !cancelled() }}
     runs-on: ubuntu-24.04
     permissions:
       contents: write
