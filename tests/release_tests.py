@@ -56,6 +56,9 @@ LEFT_OUT: dict[str, dict[str, str]] = {
         "test_a_job_with_a_lost_device": "it gives today's page a made-up timeline without the node's `limit`",
         "test_wheel": "it builds the release",
     },
+    "fa048e7d": {
+        "test_wheel": "it builds the release",
+    },
 }
 
 

@@ -7,6 +7,7 @@ mod only_0_2;
 mod since_0_2;
 mod since_0_3;
 mod since_0_4;
+mod since_0_5;
 mod topics;
 
 use crate::doctor::shows_version;
