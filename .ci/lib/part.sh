@@ -5,8 +5,7 @@ set -euo pipefail
 
 part=${0##*/}
 is_full=${RC_CI_FULL:?start it with .ci/run $part}
-# A number from the commit chooses the samples.
-commit=$RC_CI_COMMIT
+seed=$RC_CI_SEED
 tmp=$(mktemp -d -p "$RC_CI_TMP")
 # Some tests run as an ordinary user.
 chmod 755 "$tmp"
@@ -51,14 +50,26 @@ ignored() {
     step "$2${RC_OLD_NODE:+ beside ${RC_OLD_NODE##*-}}" prints '... ok' timeout 40m cargo test --workspace --test "$1" -- --ignored "${@:2}"
 }
 
-# ignored_for REASON: nextest's filter for the ignored tests whose reason begins like this.
-ignored_for() {
-    printf 'test(/\\b(%s)$/)' "$(git grep -hA 2 "#\[ignore = \"$1" -- '*.rs' | grep -oP '\bfn \K\w+' | paste -sd '|')"
+# ignored_names REASON FILE…: the ignored tests in these files whose reason begins like this.
+ignored_names() {
+    [ $# -gt 1 ] || return 0
+    git grep -hA 2 "#\[ignore = \"$1" -- "${@:2}" | grep -oP '\bfn \K\w+' || true
+}
+
+# Turns the names on standard input into a filter of nextest.
+as_filter() { printf 'test(/(^|::)(%s)$/)' "$(paste -sd '|')"; }
+
+# chosen_tests REASON N: at full depth, all such tests. Otherwise those in changed files, and one in N of the others, which
+# depends only on their names.
+chosen_tests() {
+    local name files
+    ignored_names "$1" '*.rs' | while read -r name; do
+        if $is_full || (($(cksum <<<"$name" | cut -d ' ' -f 1) % $2 == 0)); then echo "$name"; fi
+    done
+    mapfile -t files < <(.ci/changed '*.rs')
+    ignored_names "$1" "${files[@]}"
 }
 idle='needs .*an idle machine'
-
-# share N: which of N shares of some tests has its turn, as K/N. At full depth, there is only one.
-share() { if $is_full; then echo 1/1; else echo "$((commit % $1 + 1))/$1"; fi; }
 
 # nextest NAME FLAG…: runs ignored tests, each in a process of its own.
 nextest() {

@@ -22,6 +22,8 @@ continue_in_mirror() {
     # Cargo never removes old builds.
     [ "$(du -sm "$CARGO_TARGET_DIR" | cut -f 1)" -lt 40000 ] || find "$CARGO_TARGET_DIR" -mindepth 1 -delete
     .ci/mirror "$mirror"
+    # The copy has no branches.
+    [ -z "${RC_CI_BASE:-}" ] || RC_CI_BASE=$(git rev-parse --verify "$RC_CI_BASE")
     echo "== checking a copy of this clone in $mirror"
     exec bash "$mirror/.ci/run" "$@"
 }
@@ -34,52 +36,30 @@ begin_run() {
     trap report EXIT
     trap 'exit 130' INT TERM
 
-    RC_CI_COMMIT=$((16#$(git rev-parse HEAD | cut -c 1-7)))
-    export RC_CI_TMP RC_CI_COMMIT RC_SOAK_SEED=$RC_CI_COMMIT RC_FUZZ_SEED=$RC_CI_COMMIT PATH=$RC_CI_TMP/bin:$PATH
+    export RC_CI_TMP PATH=$RC_CI_TMP/bin:$PATH
 }
 
-# Runs parts one after the other, also after a failure. Notes when each has passed, and with which files.
+use_seed() { export RC_CI_SEED=$1 RC_SOAK_SEED=$1 RC_FUZZ_SEED=$1; }
+
+# Runs parts one after the other, also after a failure.
 run_parts() {
-    local part began failures
-    mkdir -p "$CARGO_TARGET_DIR/passed"
+    local part began
     for part; do
-        began=$SECONDS failures=$(wc -c <"$RC_CI_TMP/failures")
-        echo '-1 failed' >"$CARGO_TARGET_DIR/passed/$part"
+        began=$SECONDS
         ".ci/parts/$part" </dev/null || echo "== $part has failed" >>"$RC_CI_TMP/failures"
         echo "== $part took $((SECONDS - began)) s"
-        if [ "$(wc -c <"$RC_CI_TMP/failures")" = "$failures" ]; then
-            echo "$(date +%s%N) $(git write-tree)" >"$CARGO_TARGET_DIR/passed/$part"
-        fi
         if $RC_CI_FULL && ((SECONDS - began >= 1800)); then
             echo "== $part took more than 30 minutes" >>"$RC_CI_TMP/failures"
         fi
     done
 }
 
-# Prints the name and the minutes of each long part whose paths have changed: a failed one first, then by waiting time.
-due_parts() {
-    local row time tree note
-    grep '^[a-z]' .ci/long-parts | while read -ra row; do
-        # The commit shuffles the parts that have never run here.
-        time=$(cksum <<<"$RC_CI_COMMIT ${row[0]}" | cut -d ' ' -f 1) tree=$(tail -n 1 .ci/releases)
-        note=$CARGO_TARGET_DIR/passed/${row[0]}
-        [ ! -e "$note" ] || read -r time tree <"$note"
-        git diff --cached --quiet "$tree" -- ".ci/parts/${row[0]}" "${row[@]:2}" 2>/dev/null || echo "$time ${row[*]:0:2}"
-    done | sort -n | cut -d ' ' -f 2-
-}
-
-# Runs the due parts that fit into RC_CI_MINUTES, and names the others.
-run_due_parts() {
-    local part minutes left=${RC_CI_MINUTES:-6} waiting=()
-    while read -r part minutes; do
-        if ((minutes <= left)); then
-            left=$((left - minutes))
-            run_parts "$part"
-        else
-            waiting+=("$part")
-        fi
-    done < <(due_parts)
-    [ ${#waiting[@]} -eq 0 ] || echo "due in the next runs: ${waiting[*]}" >>"$RC_CI_TMP/left-out"
+# Runs the long parts whose tests have changed.
+run_changed_parts() {
+    local row
+    while read -ra row; do
+        [ -z "$(.ci/changed "${row[@]:1}")" ] || run_parts "${row[0]}"
+    done < <(grep '^[a-z]' .ci/long-parts)
 }
 
 # Ends the run. Failures come last, where people look.

@@ -15,8 +15,8 @@ const SETUP: &str = r#"
     echo 1 | tee a b scheduler/src/rule; echo ignored >.gitignore
     commit() { git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m a; }
     git init -q; git add .; commit
-    git rev-parse HEAD >.ci/releases; sed -i 's| .ci/releases||' .ci/long-parts; git add .; commit
-    long() { .ci/run | sed -n 's/^== \(.*\) took .*/\1/p' | tail -n +4 | sort | xargs; }
+    git rev-parse HEAD >.ci/releases; git add .; commit
+    parts() { .ci/run | sed -n 's/^== \(.*\) took .*/\1/p' | xargs; }
 "#;
 
 fn check(script: &str) {
@@ -49,14 +49,16 @@ fn only_files_that_differ_get_new_dates() {
 
 #[test]
 #[ignore = "needs git, bash and flock"]
-fn a_changed_scheduler_meets_the_simulator_until_it_passes() {
+fn a_plain_run_has_the_same_tests_for_each_commit_and_those_of_changed_files() {
     check(
-        r#"simulations() { .ci/run |& grep -c '^== simulator took'; }
-        test $(simulations) = 0; echo 3 >scheduler/src/rule
-        test $(simulations) = 1; test $(simulations) = 0
-        echo 2 >scheduler/src/rule; touch fail-simulator
-        test $(simulations) = 1; .ci/run simulator || rm fail-simulator
-        test $(simulations) = 1; test $(simulations) = 0"#,
+        r##"tests() { for n in $(seq 30); do printf '#[%s = "needs root"]\nfn %s() {}\n' ignore $1_$n; done >$1.rs; }
+        tests old; tests edited; echo 'chosen_tests needs 3 | sed "s/^/chosen $seed /"' >>.ci/parts/tests
+        git add .; commit; git rev-parse HEAD >.ci/releases
+        chosen() { .ci/run "$@" | grep ^chosen | sort -u; }
+        chosen >$log; test $(wc -l <$log) -gt 5 -a $(wc -l <$log) -lt 40
+        for n in 1 2 3; do commit; chosen | diff $log -; done
+        echo >>edited.rs; test $(chosen | grep -c edited) = 30; diff <(chosen | grep old) <(grep old $log)
+        test $(chosen tests | wc -l) = 60"##,
     );
 }
 
@@ -64,7 +66,7 @@ fn a_changed_scheduler_meets_the_simulator_until_it_passes() {
 #[ignore = "needs git, bash and flock"]
 fn each_part_can_fail_the_run_which_names_the_slowest_tests() {
     check(
-        r#"export RC_CI_MINUTES=99
+        r#"mkdir -p tests/{e2e,lan}; touch tests/e2e/debian_and_npm.rs tests/lan/cookbook.rs
         for part in simulator lints tests sources cookbook python; do
             touch fail-$part
             if .ci/run $part || .ci/run >$log; then exit 1; fi
@@ -76,15 +78,14 @@ fn each_part_can_fail_the_run_which_names_the_slowest_tests() {
 
 #[test]
 #[ignore = "needs git, bash and flock"]
-fn changed_paths_choose_the_long_parts_which_take_turns() {
+fn a_plain_run_has_fixed_parts_and_those_whose_tests_have_changed() {
     check(
-        r#"mkdir -p node/src; echo 2 >a; test "$(long)" = ''
-        echo 1 >node/src/lib.rs; test "$(RC_CI_MINUTES=99 long)" = 'api depth programs upgrades'; test "$(long)" = ''
-        echo 2 >node/src/lib.rs; .ci/run | grep 'due in the next runs: '
-        for edit in 3 4 5 6; do echo $edit >node/src/lib.rs; long; done >$log
-        test "$(xargs -n 1 <$log | sort -u | xargs)" = 'api depth programs upgrades'
-        rm -r $CARGO_TARGET_DIR/passed; echo unknown >.ci/releases
-        test $(for run in {1..10}; do long; done | wc -w) = $(grep -c '^[a-z]' .ci/long-parts)"#,
+        r#"fixed='lints tests quiet simulator python programs'
+        test "$(parts)" = "$fixed"
+        mkdir -p tests/e2e; touch tests/e2e/images.rs
+        for run in 1 2; do test "$(parts)" = "$fixed images"; git add .; commit; done
+        test "$(RC_CI_BASE=HEAD~ parts)" = "$fixed"
+        echo unknown >.ci/releases; test "$(parts)" = "$fixed images""#,
     );
 }
 
