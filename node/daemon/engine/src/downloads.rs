@@ -354,12 +354,12 @@ impl UrlDownloader {
     /// Answers one request of another member, whose kind was already read. Only a member that `may_submit` tasks can
     /// start a download.
     pub(crate) async fn serve(self, peer: DeviceId, stream: Box<dyn PeerStream>, may_submit: bool) {
-        if let Err(error) = self.answer(stream, may_submit).await {
+        if let Err(error) = self.answer(peer, stream, may_submit).await {
             tracing::debug!(%peer, %error, "could not answer another device about a download");
         }
     }
 
-    async fn answer(&self, stream: Box<dyn PeerStream>, may_submit: bool) -> io::Result<()> {
+    async fn answer(&self, peer: DeviceId, stream: Box<dyn PeerStream>, may_submit: bool) -> io::Result<()> {
         let (mut stream, wanted, action) = StateStream::accept(stream).await?;
         // Read before the list of downloads, which gets its entry before the search ends.
         let search = locked(&self.0.searches).get(&wanted.url).map(watch::Sender::subscribe);
@@ -367,11 +367,11 @@ impl UrlDownloader {
         // The device that asks can have an old copy confirmed.
         let is_idle_look = matches!((action, &state), (DownloadAction::Look, DownloadState::Idle));
         if let Some(content) = self.here(&wanted.url).filter(|content| is_idle_look || wanted.accepts(content)) {
-            return stream.send(&DownloadState::Ended(Ok(content))).await;
+            return self.tell(peer, &mut stream, &DownloadState::Ended(Ok(content))).await;
         }
 
         let mut search = match (action, search) {
-            (DownloadAction::Look, _) => return stream.send(&state).await,
+            (DownloadAction::Look, _) => return self.tell(peer, &mut stream, &state).await,
             (DownloadAction::Follow, Some(search)) => search,
             (DownloadAction::Follow, None) => return Ok(()),
             (DownloadAction::Start, _) if may_submit && self.works_for_others().await => self.search(&wanted),
@@ -381,11 +381,19 @@ impl UrlDownloader {
         };
         loop {
             let state = next_state(&mut search).await;
-            stream.send(&state).await?;
+            self.tell(peer, &mut stream, &state).await?;
             if matches!(state, DownloadState::Ended(_)) {
                 return Ok(());
             }
         }
+    }
+
+    /// Sends the state of a download, and lets the peer fetch its content.
+    async fn tell(&self, peer: DeviceId, stream: &mut StateStream, state: &DownloadState) -> io::Result<()> {
+        if let DownloadState::Ended(Ok(content)) = state {
+            self.0.blobs.share_with(peer, content.blob.hash);
+        }
+        stream.send(state).await
     }
 
     /// Whether the owner lets this device download for others, and lets it work now.

@@ -158,7 +158,7 @@ impl CheckpointRepository {
     pub async fn serve(&self, peer: DeviceId, stream: Box<dyn PeerStream>) {
         let answer = |request: CheckpointRequest| async move {
             match request {
-                CheckpointRequest::Ask(tasks) => return Ok(self.held(&tasks)),
+                CheckpointRequest::Ask(tasks) => return Ok(self.offer(peer, &tasks).await),
                 CheckpointRequest::Keep(task, notes) if self.may_supply(peer, task).await => {
                     self.merge(task, notes).await?;
                 }
@@ -168,6 +168,17 @@ impl CheckpointRepository {
             Ok(Vec::new())
         };
         PROTOCOL.serve(peer, stream, answer).await;
+    }
+
+    /// The notes of tasks for a peer. A `worker-only` device may then fetch the checkpoints of the tasks that it runs.
+    async fn offer(&self, peer: DeviceId, tasks: &[TaskId]) -> Vec<HeldNotes> {
+        let all = self.held(tasks);
+        for held in &all {
+            if self.may_supply(peer, held.task).await {
+                held.whole.iter().for_each(|root| self.0.blobs.share_with(peer, *root));
+            }
+        }
+        all
     }
 
     pub(crate) fn held(&self, tasks: &[TaskId]) -> Vec<HeldNotes> {

@@ -84,9 +84,7 @@ impl TaskContext {
         let (class, why) = match Box::pin(blobs.may_read_for(guest, hash)).await {
             Ok(true) => return Ok(()),
             Ok(false) => (ErrorClass::PermissionDenied, "it is a private file of another device".to_owned()),
-            Err(error) => {
-                (ErrorClass::NetworkError, format!("the members have not said whether it is private: {error}"))
-            }
+            Err(error) => (ErrorClass::NetworkError, format!("a device has not said whose file it is: {error}")),
         };
         Err(TaskError::new(class, format!("the task of a guest cannot read {hash}: {why}")))
     }

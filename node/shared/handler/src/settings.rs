@@ -20,8 +20,8 @@ pub struct AttemptScope {
     pub is_for_guest: bool,
     /// The guest that is known to have asked for it.
     pub guest: Option<DeviceId>,
-    /// The cluster is certified, so guests may read the task, now or later.
-    pub may_have_guests: bool,
+    /// The task is private, and its cluster may have guests.
+    pub is_private: bool,
     /// It is a member's task that reads a volume which it does not have.
     pub may_read_volumes: bool,
     /// The volume that it may have.

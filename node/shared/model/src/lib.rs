@@ -31,6 +31,7 @@ mod openapi;
 pub mod output;
 pub mod payload_fields;
 pub mod placeholder;
+pub mod privacy;
 pub mod problem;
 pub mod quantity;
 pub mod reasons;

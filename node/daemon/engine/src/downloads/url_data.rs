@@ -31,6 +31,8 @@ pub(crate) struct UrlTransfers<'a> {
     pub(crate) vault: &'a SecretVault,
     /// See [`job_start`].
     pub(crate) job: Option<JobStart>,
+    /// The guest whose task it is.
+    pub(crate) guest: Option<DeviceId>,
     /// The blob that is being fetched from another device.
     pub(crate) current: &'a watch::Sender<Option<BlobHash>>,
     /// The download that the attempt waits for.
@@ -114,6 +116,9 @@ impl UrlTransfers<'_> {
             match self.blobs.ensure_for_task(blob.hash, Some(blob.bytes)).await {
                 Ok(_) => {
                     self.downloads.remember(&wanted.url, content).await;
+                    if let Some(guest) = self.guest {
+                        self.blobs.share_with(guest, blob.hash);
+                    }
                     return Ok(blob.hash);
                 }
                 Err(FetchError { error: BlobError::Missing { .. }, .. }) => {}

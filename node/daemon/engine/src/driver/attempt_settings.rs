@@ -7,6 +7,7 @@ use rc_node_model::capabilities::{
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::{PURE_TASK_TYPES, keeps_files};
 use rc_node_model::guest_mark::marked_guest;
+use rc_node_model::privacy::is_private;
 use rc_node_model::task_data::{is_of_map, job_place};
 use rc_node_model::task_limits::SandboxOptions;
 use rc_node_model::task_metadata::TaskMetadata;
@@ -17,7 +18,7 @@ use rc_node_store::blobs::TaskParties;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission, without_volume};
 use rc_scheduler::{
-    Capacity, DeviceId, DeviceRecord, Liveness, PlacementCandidate, RerunCause, SchedulerView, StartAttempt,
+    Capacity, DeviceId, DeviceRecord, Liveness, PlacementCandidate, RerunCause, SchedulerView, StartAttempt, TaskId,
     TaskTraits, fits_soon,
 };
 
@@ -36,8 +37,8 @@ pub(super) fn of(
     }
     let scope = AttemptScope {
         is_for_guest: may_be_for_guest(start, view),
-        guest: guest(start, view),
-        may_have_guests: view.members().is_certified(),
+        guest: guest_of(start.task, view),
+        is_private: view.members().is_certified() && is_private(&start.spec),
         may_read_volumes: may_read_volumes(start, view),
         volume: granted_volume(start, view),
         caches: cache_scope(start, view),
@@ -143,9 +144,10 @@ fn may_be_for_guest(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
     has_guests(view) && (is_passed_on() || acceptor(start, view).is_none_or(|device| !view.members().may_serve(device)))
 }
 
-fn guest(start: &StartAttempt, view: SchedulerView<'_>) -> Option<DeviceId> {
-    let record = view.record(start.task).filter(|_| view.members().is_certified())?;
-    TaskParties::of(record, marked_guest(&start.spec)).guest(|device| !view.members().may_serve(device))
+/// The guest whose task this is.
+pub(super) fn guest_of(task: TaskId, view: SchedulerView<'_>) -> Option<DeviceId> {
+    let record = view.record(task).filter(|_| view.members().is_certified())?;
+    TaskParties::of(record, view.spec(task).and_then(marked_guest)).guest(|device| !view.members().may_serve(device))
 }
 
 fn checks_guests(view: SchedulerView<'_>, device: DeviceId) -> bool {

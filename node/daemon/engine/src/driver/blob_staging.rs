@@ -102,6 +102,8 @@ pub(super) struct ResultDestinations {
     /// The device of the job, if it may make the result again. It gets the files of which the cluster keeps no copy.
     pub(super) home: Option<DeviceId>,
     pub(super) batch: Option<BatchId>,
+    /// The guest whose task it is.
+    pub(super) guest: Option<DeviceId>,
 }
 
 /// Ends the copying of a result. `superseded` implies `stop`.
@@ -180,7 +182,14 @@ impl BlobStaging {
     }
 
     /// Fetches the data of an attempt, however long that takes. `is_first`: its task had no other lease.
-    pub(super) fn fetch(&mut self, start: StartAttempt, is_first: bool, is_before_0_3: bool, job: Option<JobStart>) {
+    pub(super) fn fetch(
+        &mut self,
+        start: StartAttempt,
+        is_first: bool,
+        is_before_0_3: bool,
+        job: Option<JobStart>,
+        guest: Option<DeviceId>,
+    ) {
         let StartAttempt { task, epoch, .. } = start;
         let blobs = self.blobs.clone();
         let downloads = self.downloads.clone();
@@ -201,12 +210,13 @@ impl BlobStaging {
                 downloads: &downloads,
                 vault: &secrets.vault,
                 job,
+                guest,
                 current: &progress.blob,
                 progress: &progress.download,
             };
             let all = async {
                 kept.give_way(task_blobs::disk_needed(&blobs, &start)).await;
-                let payload = payload(&blobs, &secrets, &start, is_before_0_3, &progress.blob).await?;
+                let payload = payload(&blobs, &secrets, &start, is_before_0_3, guest, &progress.blob).await?;
                 let payload = urls.resolved(&start.spec, payload).await?;
                 if has_checkpoints(&start.spec) {
                     checkpoints.prepare(task, epoch.0, is_first, &progress.blob).await.map_err(PayloadError::Blob)?;
@@ -342,6 +352,7 @@ async fn payload(
     secrets: &SecretDistributor,
     start: &StartAttempt,
     is_before_0_3: bool,
+    guest: Option<DeviceId>,
     current: &watch::Sender<Option<BlobHash>>,
 ) -> Result<Vec<u8>, PayloadError> {
     let fetch = |hash, bytes| async move {
@@ -358,7 +369,7 @@ async fn payload(
         None => start.payload.to_vec(),
     };
     secrets.check(start, &payload).await.map_err(PayloadError::Approval)?;
-    let payload = placeholders::filled(blobs, start, payload, is_before_0_3).await?;
+    let payload = placeholders::filled(blobs, start, payload, is_before_0_3, guest).await?;
 
     for hash in blobs_read(&start.spec.task_type, &payload) {
         fetch(hash, None).await?;
@@ -395,6 +406,12 @@ async fn stored(
 
     let all: Vec<_> = refs.body.iter().chain(&refs.made).copied().collect();
     let _pins = blobs.pin(all.iter().chain(&refs.awaited).map(|blob| blob.hash));
+    if let Some(guest) = to.guest {
+        for blob in all.iter().chain(&refs.awaited) {
+            blobs.note_made_for(guest, blob.hash);
+        }
+    }
+
     if let Some(home) = to.home.filter(|_| outcome.is_ok() && !refs.awaited.is_empty()) {
         // If that device has no room now, its client fetches the files later.
         stop.run_until_cancelled(blobs.deliver(&refs.awaited, home)).await;

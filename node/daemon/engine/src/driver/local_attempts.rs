@@ -149,7 +149,8 @@ impl LocalAttempts {
             let is_other = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.epoch != start.epoch);
             let is_first = view.record(start.task).is_none_or(|record| !record.facts().any(is_other));
             let job = crate::downloads::url_data::job_start(&start, view);
-            self.staging.fetch(start, is_first, is_before_0_3, job);
+            let guest = attempt_settings::guest_of(start.task, view);
+            self.staging.fetch(start, is_first, is_before_0_3, job, guest);
         } else {
             self.execute(
                 StagedAttempt { payload: start.payload.to_vec(), start, later: None, is_before_0_3 },
@@ -404,14 +405,16 @@ impl LocalAttempts {
         let state = view.record(task).map(|record| record.resolve());
         let nearest =
             state.into_iter().flat_map(|state| [state.submitted.map(|it| it.by), state.lease.map(|it| it.by)]);
-        let prefer = nearest.flatten().chain(view.replica_set(task)).collect();
+        let guest = attempt_settings::guest_of(task, view);
+        let may_store = |device: &_| view.members().may_serve(*device) || guest == Some(*device);
+        let prefer = nearest.flatten().chain(view.replica_set(task)).filter(may_store).collect();
         let batch = view.spec(task).and_then(|spec| Some(spec.batch?.batch));
         self.staging.store(
             task,
             epoch,
             outcome,
             refs,
-            ResultDestinations { prefer, home: view.awaits_results(task), batch },
+            ResultDestinations { prefer, home: view.awaits_results(task), batch, guest },
         );
         None
     }
@@ -445,6 +448,9 @@ fn without_payload(view: SchedulerView<'_>, task: TaskId, error: PayloadError) -
         }
         PayloadError::Approval(ApprovalError::Refused(why)) => failed(ErrorClass::PermissionDenied, why.to_owned()),
         PayloadError::Approval(ApprovalError::Unreadable(why)) => failed(ErrorClass::Network, why),
+        PayloadError::Private => {
+            failed(ErrorClass::PermissionDenied, "the task of a guest cannot use a private result".to_owned())
+        }
         PayloadError::Blob(error) => without_data(view, task, error),
         PayloadError::Download(error, unable) => url_data::not_downloaded(view, error, &unable),
     }

@@ -14,7 +14,7 @@ use rc_node_model::number_literals::keep_spelling;
 use rc_node_model::secrets::TaskApproval;
 use rc_node_runner::passed_files::with_passed_files;
 use rc_node_store::blobs::{BlobError, BlobRepository, BodyBlobs, FetchError};
-use rc_scheduler::StartAttempt;
+use rc_scheduler::{DeviceId, StartAttempt};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -32,6 +32,8 @@ pub(crate) enum PayloadError {
     Fill(InterpolationError),
     /// A shell could run a part of a result.
     Unsafe(UnsafeValue),
+    /// The task of a guest uses the result of a private task.
+    Private,
     /// The task does not get its secrets.
     Approval(crate::secrets::ApprovalError),
 }
@@ -54,6 +56,7 @@ pub(super) async fn filled(
     start: &StartAttempt,
     payload: Vec<u8>,
     is_before_0_3: bool,
+    guest: Option<DeviceId>,
 ) -> Result<Vec<u8>, PayloadError> {
     if start.inputs.is_empty() {
         return Ok(payload);
@@ -61,11 +64,21 @@ pub(super) async fn filled(
     let mut left = BTreeMap::new();
     for (name, (_, body)) in used_names(&start.spec).into_iter().zip(&start.inputs) {
         let body = match BodyBlobs::of(body).body {
-            Some(blob) => blobs.load(blob, blobs.payload_bytes_max()).await?,
+            Some(blob) => {
+                if let Some(guest) = guest
+                    && !blobs.may_read_for(guest, blob.hash).await.map_err(BlobError::Io)?
+                {
+                    return Err(PayloadError::Private);
+                }
+                blobs.load(blob, blobs.payload_bytes_max()).await?
+            }
             None => body.to_vec(),
         };
         if let Some(files) = inline_outputs(&body) {
             store_inline_files(&files, blobs).await?;
+            if let Some(guest) = guest {
+                files.contents().for_each(|(hash, _)| blobs.note_made_for(guest, hash));
+            }
         }
         left.insert(name, String::from_utf8_lossy(&body).into_owned());
     }

@@ -3,10 +3,11 @@
 
 use rc_node_base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
 use rc_node_base::text::mentions;
-use rc_node_model::capabilities::HERE_CAPABILITY;
+use rc_node_model::catalog::BATCH_PART_KEPT_AS;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::guest_mark::marked_guest;
+use rc_node_model::privacy::{is_private, may_have_private_command};
 use rc_node_model::removal::{is_removed, removed_round};
 use rc_node_store::blobs::{BlobRepository, BodyBlobs, TaskBlobs, TaskParties, TaskStage};
 use rc_node_workdirs::KeptDirs;
@@ -45,15 +46,22 @@ fn stage_of(record: &FactRecord) -> TaskStage {
 pub(crate) fn of_record(me: DeviceId, record: &FactRecord, spec: Option<&TaskSpec>) -> TaskBlobs {
     let submitted = spec.zip(record.resolve().submitted);
     let read = submitted.map(|(spec, submitted)| blobs_read(&spec.task_type, &submitted.payload)).unwrap_or_default();
-    let is_private = submitted.is_some_and(|(spec, submitted)| has_folder(spec, &submitted.payload));
+    let is_private = submitted.is_some_and(|(spec, submitted)| has_private_blobs(spec, &submitted.payload));
     let parties = TaskParties::of(record, spec.and_then(marked_guest));
-    TaskBlobs::new(me, stage_of(record), record, spec, read).with_parties(parties, is_private)
+    let blobs = TaskBlobs::new(me, stage_of(record), record, spec, read).with_parties(parties, is_private);
+
+    match spec {
+        // The first blob has the tasks of the part, and the others are their inputs.
+        Some(spec) if spec.task_type == BATCH_PART_KEPT_AS => {
+            blobs.with_borrowed(spec.blobs.iter().skip(1).map(|blob| blob.hash))
+        }
+        _ => blobs,
+    }
 }
 
-/// Whether a task is a command with a folder, or the service or schedule that stores such a command.
-fn has_folder(spec: &TaskSpec, payload: &[u8]) -> bool {
-    spec.required_permissions.contains(HERE_CAPABILITY)
-        || (ENTRY_TYPES.contains(&spec.task_type.as_str()) && mentions(payload, b"\"here\":"))
+/// Whether a task is private, or is the service or schedule that stores a private command.
+fn has_private_blobs(spec: &TaskSpec, payload: &[u8]) -> bool {
+    is_private(spec) || (ENTRY_TYPES.contains(&spec.task_type.as_str()) && may_have_private_command(payload))
 }
 
 /// The blobs of a task whose facts were read from the disk, if it has any.

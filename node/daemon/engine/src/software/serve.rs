@@ -42,7 +42,11 @@ pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> Bo
             SoftwareCall::Pack { lock, platform } => {
                 // A guest gets the packs of the catalog's locks, and not of its own.
                 let lock = if is_trusted { lock } else { stored(&node, &lock.id).await?.reference() };
-                pack(&node, lock, platform).await
+                let packed = pack(&node, lock, platform).await;
+                if let Ok(SoftwareAnswer::Pack(root)) = &packed {
+                    node.blobs().share_with(from, *root);
+                }
+                packed
             }
             SoftwareCall::Resolve { with, .. } if with.has_image() && !is_trusted => Err(SoftwareFailure::of_device(
                 "it does not use its owner's logins and network for the image of a guest",

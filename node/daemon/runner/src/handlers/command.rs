@@ -490,6 +490,8 @@ impl CommandHandler {
                 break (ended, killed);
             }
         };
+        #[cfg(unix)]
+        agent::share_stored_files(ctx, &payload);
         inputs.replace_links();
         let done = self.conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {

@@ -74,6 +74,7 @@ impl BlobRepository {
 
     /// Copies local blobs to `copies` other devices, those in `prefer` first, and waits for that. Each device
     /// gets the time `within`, and more as long as it goes on fetching. Returns the devices that have all of them.
+    /// A guest is asked only if it is in `prefer`.
     pub async fn replicate(
         &self,
         blobs: &[BlobRef],
@@ -82,7 +83,9 @@ impl BlobRepository {
         within: Duration,
     ) -> BTreeSet<DeviceId> {
         let linked = self.inner().network.linked();
-        let others = linked.into_iter().filter(|peer| !prefer.contains(peer));
+        let is_guest = self.guest_test();
+        let stores_copies = |peer: DeviceId| is_guest.as_ref().is_none_or(|is_guest| !is_guest(peer));
+        let others = linked.into_iter().filter(|peer| !prefer.contains(peer) && stores_copies(*peer));
         self.replicate_among(blobs, copies, prefer.iter().copied().chain(others).collect(), within).await
     }
 

@@ -1,6 +1,7 @@
 //! The claims of tasks on blobs. They are a function of each task's record, held in memory and rebuilt at every start.
 
 use super::holdings::BlobUse;
+use super::withheld::BlobTie;
 use rc_node_base::blobs::BodyBlobs;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, Fact, FactRecord, LeaseEnd, TaskId, TaskSpec};
 use std::collections::{BTreeSet, HashMap};
@@ -45,6 +46,8 @@ pub struct TaskBlobs {
     pub(super) parties: TaskParties,
     /// Its blobs are kept from guests that are no party.
     pub(super) is_private: bool,
+    /// The blobs of other tasks that it keeps. Those tasks decide who may read them.
+    borrowed: Vec<BlobHash>,
 }
 
 /// The devices that have asked for a task, and those that may be running it.
@@ -106,6 +109,7 @@ impl TaskBlobs {
         let is_acceptor = record.facts().any(|fact| matches!(fact, Fact::Submitted(submitted) if submitted.by == me));
         let (decided, mut partner, mut holder) = (record.resolve().outcome, None, None);
         let acceptor = record.resolve().submitted.map(|submitted| submitted.by).filter(|device| *device != me);
+        let mut borrowed = Vec::new();
         for fact in record.facts() {
             let (body, [kept, awaited]) = match fact {
                 Fact::Closed(closed) => match &closed.close {
@@ -126,6 +130,9 @@ impl TaskBlobs {
                 Fact::Settled(_) | Fact::Committed(_) | Fact::Unknown { .. } => continue,
             };
             let body = BodyBlobs::of(body);
+            if matches!(fact, Fact::DepDone(_)) {
+                borrowed.extend(body.body.iter().chain(&body.made).chain(&body.awaited).map(|blob| blob.hash));
+            }
             // The acceptor has a result that equals an input, so the holder need not wait.
             let kind = |blob: &BlobRef| match awaited {
                 ClaimKind::AwaitedResult if !is_acceptor && inputs.contains(&blob.hash) => ClaimKind::SpareResult,
@@ -145,6 +152,7 @@ impl TaskBlobs {
             holder,
             parties: TaskParties::default(),
             is_private: false,
+            borrowed,
             is_of_batch: spec.is_some_and(|spec| spec.batch.is_some()),
         }
     }
@@ -153,6 +161,25 @@ impl TaskBlobs {
     #[must_use]
     pub fn with_parties(self, parties: TaskParties, is_private: bool) -> Self {
         Self { parties, is_private, ..self }
+    }
+
+    /// The same for a task that keeps these blobs for other tasks, and so does not make them public.
+    #[must_use]
+    pub fn with_borrowed(mut self, blobs: impl IntoIterator<Item = BlobHash>) -> Self {
+        self.borrowed.extend(blobs);
+        self
+    }
+
+    /// The tie by which guests may read one of its blobs. `author` is its guest, if it has one.
+    pub(super) fn opening(&self, hash: &BlobHash, author: Option<DeviceId>) -> Option<BlobTie> {
+        // The claims of checkpoints and volumes have no acceptor.
+        if self.parties.acceptors.is_empty() || self.borrowed.contains(hash) {
+            None
+        } else if self.is_private {
+            author.map(|guest| BlobTie::SharedWith { guest })
+        } else {
+            Some(BlobTie::Public)
+        }
     }
 
     /// Whether the task has no blobs.
@@ -277,6 +304,7 @@ impl TaskBlobs {
             is_of_batch: false,
             parties: TaskParties::default(),
             is_private: false,
+            borrowed: Vec::new(),
         }
     }
 }

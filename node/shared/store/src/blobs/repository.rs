@@ -22,7 +22,7 @@ use rc_node_base::boxed;
 use rc_node_base::locks::locked;
 use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
-use std::collections::{HashMap, HashSet};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -89,6 +89,8 @@ pub(super) struct BlobRepositoryInner {
     pub(super) background: BackgroundFetches,
     pub(super) removals: PendingRemovals,
     pub(super) withheld: Mutex<HashMap<String, HashSet<BlobHash>>>,
+    /// The ties that no record backs, the newest first.
+    pub(super) shared: Mutex<VecDeque<(BlobHash, super::withheld::BlobTie)>>,
     pub(super) roles: OnceLock<super::withheld::RoleSource>,
     pub(super) wake: Notify,
 }
@@ -144,6 +146,7 @@ impl BlobRepository {
             background: BackgroundFetches::default(),
             removals: PendingRemovals::default(),
             withheld: Mutex::default(),
+            shared: Mutex::default(),
             roles: OnceLock::new(),
             wake: Notify::new(),
         }));

@@ -1,10 +1,14 @@
-//! Keeps private blobs from guests: the snapshots of volumes, and the inputs and results of commands with a folder.
+//! Decides which blobs a guest gets. A blob is private until a task makes it public, or this device shares it with the
+//! guest. The blobs of private tasks and the snapshots of volumes stay private even then.
 //!
 //! Guests can read every task, and so know the hashes. The device that has a blob need not have the task, so it asks the
 //! other members what their tasks say about the blob.
 
 use super::repository::BlobRepository;
+use super::serve::in_time;
+use super::wire::{self, BlobWireRequest, BlobWireStatus};
 use futures_util::future::join_all;
+use rc_node_base::blobs::BlobError;
 use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
 use rc_node_base::side_protocol::{ExchangeError, JsonProtocol, StreamKind};
@@ -14,9 +18,12 @@ use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::time::Duration;
 
-const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::BlobReaders, Duration::from_secs(10));
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+const PROTOCOL: JsonProtocol = JsonProtocol::short(StreamKind::BlobReaders, ANSWER_TIME_MAX);
 /// The part of a blob that a proof covers, so that a phone makes one in time.
 const PROOF_BYTES_MAX: u64 = 4 << 20;
+/// Limit on the ties that no record backs. The oldest is dropped: a guest fetches a blob right after it was shared.
+const SHARED_MAX: usize = 2048;
 
 /// Tells whether a device is a guest.
 pub type GuestTest = Box<dyn Fn(DeviceId) -> bool + Send + Sync>;
@@ -33,6 +40,10 @@ pub(super) enum BlobTie {
     MadeFor { guest: DeviceId },
     /// This guest needs it to run a task.
     NeededBy { runner: DeviceId, author: Option<DeviceId> },
+    /// A task that is not private has made it, or its author had it.
+    Public,
+    /// This guest has brought it, or was given it outside of a task's record.
+    SharedWith { guest: DeviceId },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -46,20 +57,34 @@ enum ReaderQuestion {
 #[serde(default)]
 struct ReaderAnswer {
     ties: BTreeSet<BlobTie>,
+    /// The ties that 0.5.0 does not know. In `ties`, they would make it ignore the answer and give the blob away.
+    openings: BTreeSet<BlobTie>,
     proof: Option<BlobHash>,
 }
 
-/// Whether a guest may have a blob for itself. Naming a blob in a task gives no right to it.
+impl ReaderAnswer {
+    fn of(all: BTreeSet<BlobTie>) -> Self {
+        let (openings, ties) =
+            all.into_iter().partition(|tie| matches!(tie, BlobTie::Public | BlobTie::SharedWith { .. }));
+        Self { ties, openings, proof: None }
+    }
+}
+
+fn is_private_to_another(ties: &BTreeSet<BlobTie>, guest: DeviceId) -> bool {
+    ties.iter().any(|tie| matches!(tie, BlobTie::Private { author } if *author != Some(guest)))
+}
+
+/// Whether a guest may have a blob for itself.
 fn is_open_to(ties: &BTreeSet<BlobTie>, guest: DeviceId) -> bool {
-    ties.contains(&BlobTie::MadeFor { guest })
-        || !ties.iter().any(|tie| matches!(tie, BlobTie::Private { author } if *author != Some(guest)))
+    let is_opened = ties.contains(&BlobTie::Public) || ties.contains(&BlobTie::SharedWith { guest });
+    ties.contains(&BlobTie::MadeFor { guest }) || (is_opened && !is_private_to_another(ties, guest))
 }
 
 /// Whether a guest runs a task whose author may have the blob.
 fn is_needed_by(ties: &BTreeSet<BlobTie>, guest: DeviceId) -> bool {
     ties.iter().any(|tie| match *tie {
         BlobTie::NeededBy { runner, author } => runner == guest && author.is_none_or(|it| is_open_to(ties, it)),
-        BlobTie::Private { .. } | BlobTie::MadeFor { .. } => false,
+        BlobTie::Private { .. } | BlobTie::MadeFor { .. } | BlobTie::Public | BlobTie::SharedWith { .. } => false,
     })
 }
 
@@ -86,6 +111,27 @@ impl BlobRepository {
         locked(&self.inner().withheld).values().any(|lists| lists.contains(hash))
     }
 
+    /// Lets a guest and its tasks read a blob that no record names, with its members, unless they are private.
+    #[doc(hidden)]
+    pub fn share_with(&self, device: DeviceId, hash: BlobHash) {
+        if self.guest_test().is_some_and(|is_guest| is_guest(device)) {
+            self.add_tie(hash, BlobTie::SharedWith { guest: device });
+        }
+    }
+
+    /// Lets a guest fetch a result of its task before the record names that result.
+    #[doc(hidden)]
+    pub fn note_made_for(&self, guest: DeviceId, hash: BlobHash) {
+        self.add_tie(hash, BlobTie::MadeFor { guest });
+    }
+
+    fn add_tie(&self, hash: BlobHash, tie: BlobTie) {
+        let mut shared = locked(&self.inner().shared);
+        shared.retain(|known| *known != (hash, tie));
+        shared.truncate(SHARED_MAX - 1);
+        shared.push_front((hash, tie));
+    }
+
     /// Whether a peer may fetch a blob. Fails if a member is too slow to say.
     pub(super) async fn may_fetch(&self, peer: DeviceId, hash: BlobHash) -> io::Result<bool> {
         let Some(is_guest) = self.guest_test().filter(|is_guest| is_guest(peer)) else { return Ok(true) };
@@ -103,12 +149,19 @@ impl BlobRepository {
     /// Whether the task of a guest may read a blob. A guest's own file may equal a private one.
     ///
     /// # Errors
-    /// A member is too slow to say.
+    /// A member is too slow to say, or the guest is needed and does not answer.
     #[doc(hidden)]
     pub async fn may_read_for(&self, guest: DeviceId, hash: BlobHash) -> io::Result<bool> {
         let Some(is_guest) = self.guest_test() else { return Ok(true) };
-        if is_open_to(&self.all_ties(hash, &is_guest).await?, guest) {
+        let ties = self.all_ties(hash, &is_guest).await?;
+        if is_open_to(&ties, guest) {
             return Ok(true);
+        }
+        if !is_private_to_another(&ties, guest) {
+            let has_it = self.is_on_device(guest, hash).await;
+            // The reader reports a blob that no device has as missing.
+            let is_harmless = matches!(has_it, Ok(true)) || self.is_missing(hash).await;
+            return if is_harmless { Ok(true) } else { has_it };
         }
 
         let Some(proof) = self.ask_reader(guest, &ReaderQuestion::Proof(hash)).await?.proof else { return Ok(false) };
@@ -121,7 +174,9 @@ impl BlobRepository {
         let answer = |question| async move {
             let mut answer = ReaderAnswer::default();
             match (question, self.guest_test(), self.inner().background.driver.get()) {
-                (ReaderQuestion::Ties(hash), Some(is_guest), _) => answer.ties = self.own_ties(hash, &is_guest),
+                (ReaderQuestion::Ties(hash), Some(is_guest), _) => {
+                    answer = ReaderAnswer::of(self.own_ties(hash, &is_guest))
+                }
                 (ReaderQuestion::Proof(hash), _, Some((me, _))) => answer.proof = self.proof(*me, hash).await,
                 _ => {}
             }
@@ -130,13 +185,23 @@ impl BlobRepository {
         PROTOCOL.serve(peer, stream, answer).await;
     }
 
-    fn guest_test(&self) -> Option<GuestTest> {
+    pub(super) fn guest_test(&self) -> Option<GuestTest> {
         self.inner().roles.get()?()
     }
 
     fn own_ties(&self, hash: BlobHash, is_guest: &GuestTest) -> BTreeSet<BlobTie> {
         let snapshots = locked(&self.inner().withheld).values().flatten().copied().collect();
-        self.inner().store.ties(&hash, is_guest, &snapshots)
+        let me = self.inner().background.driver.get().map(|(me, _)| *me);
+        let mut ties = self.inner().store.ties(&hash, me, is_guest, &snapshots);
+
+        let lists = self.inner().store.lists_of(&hash);
+        for (shared, tie) in locked(&self.inner().shared).iter() {
+            let covers_members = matches!(tie, BlobTie::SharedWith { .. });
+            if *shared == hash || (covers_members && lists.contains(shared)) {
+                ties.insert(*tie);
+            }
+        }
+        ties
     }
 
     async fn all_ties(&self, hash: BlobHash, is_guest: &GuestTest) -> io::Result<BTreeSet<BlobTie>> {
@@ -144,7 +209,9 @@ impl BlobRepository {
         let members = self.inner().network.linked().into_iter().filter(|peer| !is_guest(*peer));
         let mut ties = self.own_ties(hash, is_guest);
         for answer in join_all(members.map(|member| self.ask_reader(member, &question))).await {
-            ties.extend(answer?.ties);
+            let answer = answer?;
+            ties.extend(answer.ties);
+            ties.extend(answer.openings);
         }
         Ok(ties)
     }
@@ -155,6 +222,24 @@ impl BlobRepository {
             Err(ExchangeError::Broken(error)) if error.kind() == io::ErrorKind::TimedOut => Err(error),
             answer => Ok(answer.unwrap_or_default()),
         }
+    }
+
+    /// Whether a peer offers a blob. Unlike a proof, this works with all versions.
+    async fn is_on_device(&self, peer: DeviceId, hash: BlobHash) -> io::Result<bool> {
+        let ask = async {
+            let mut stream = self.inner().network.open(peer).await?;
+            wire::send_request(&mut stream, BlobWireRequest::Get { hash, terms: None }).await?;
+            wire::read_status(&mut stream).await
+        };
+        match in_time(ANSWER_TIME_MAX, ask).await? {
+            BlobWireStatus::Here => Ok(true),
+            BlobWireStatus::Absent => Ok(false),
+            BlobWireStatus::Busy | BlobWireStatus::Full => Err(io::ErrorKind::ResourceBusy.into()),
+        }
+    }
+
+    async fn is_missing(&self, hash: BlobHash) -> bool {
+        self.ensure_for_task(hash, None).await.is_err_and(|failed| matches!(failed.error, BlobError::Missing { .. }))
     }
 
     /// Shows that `owner` has the content. No device gives away the proof for another one.

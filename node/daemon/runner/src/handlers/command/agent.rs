@@ -2,6 +2,7 @@
 //! devices. It runs in the sandbox of every command, so it reaches no file that a command could not.
 
 use rc_node_base::file_system::{directory_builder, set_mode};
+use rc_node_model::command_payload::CommandFile;
 use std::fs;
 use std::io;
 use std::os::unix::fs::{PermissionsExt, chown};
@@ -63,6 +64,22 @@ async fn check_blobs(ctx: &TaskContext, work: &serde_json::Value) -> Result<(), 
         }
     }
     Ok(())
+}
+
+/// Lets a guest read the granted files that an agent has stored for it. Only the agent's output names them.
+pub(super) fn share_stored_files(ctx: &TaskContext, payload: &CheckedCommand) {
+    // The output of other work is that of the guest's commands.
+    if payload.agent.as_ref().is_none_or(|request| request.work.get("store").is_none()) {
+        return;
+    }
+    let Some(guest) = ctx.settings().scope.guest else { return };
+    let Some(blobs) = ctx.blobs().and_then(|blobs| blobs.repository()) else { return };
+
+    let (stdout, _) = ctx.captured();
+    let stored: Vec<(CommandFile, serde_json::Value)> = serde_json::from_str(&stdout.text()).unwrap_or_default();
+    for hash in stored.iter().filter_map(|(file, _)| file.blob.parse().ok()) {
+        blobs.share_with(guest, hash);
+    }
 }
 
 impl CommandHandler {

@@ -67,8 +67,8 @@ pub(super) async fn store_outputs(
     let is_last_use =
         is_all && search.details.visible_outside().next().is_none() && whole_result.output.return_code == Some(0);
     let (single, packed) = divide(search.files, is_inline, |path| small_new_bytes(&root, &inputs, path));
-    // Guests can read every result.
-    let is_private = inputs.folder.is_some() && ctx.settings().scope.may_have_guests;
+    // Guests can read every record.
+    let is_private = ctx.settings().scope.is_private;
     let mut room = (is_inline && !is_private)
         .then(|| inline_room(whole_result, &json!((&search.details, &search.skipped, &search.withheld)), &single));
     // A directory that is kept or used again needs its files as they are, and another user could still change them.

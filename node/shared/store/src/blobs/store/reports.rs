@@ -110,6 +110,7 @@ impl BlobStore {
     pub(in crate::blobs) fn ties(
         &self,
         hash: &BlobHash,
+        me: Option<DeviceId>,
         is_guest: &GuestTest,
         snapshots: &BTreeSet<BlobHash>,
     ) -> BTreeSet<BlobTie> {
@@ -127,14 +128,27 @@ impl BlobStore {
                 ties.extend(task.is_private.then_some(BlobTie::Private { author }));
                 if is_result {
                     // A command can write a list of any hashes.
-                    ties.extend(author.filter(|_| claimed == hash).map(|guest| BlobTie::MadeFor { guest }));
+                    if claimed == hash {
+                        ties.extend(author.map(|guest| BlobTie::MadeFor { guest }));
+                        ties.extend(task.opening(claimed, author));
+                    }
                 } else {
+                    // A guest can write any hash into a payload, but its node names only the blobs that it has.
+                    let is_named = matches!(kind, ClaimKind::OpenNamedInput | ClaimKind::EndedNamedInput);
+                    if is_named || author.is_none() || author == me {
+                        ties.extend(task.opening(claimed, author));
+                    }
                     let runners = task.parties.runners.iter().copied().filter(|runner| is_guest(*runner));
                     ties.extend(runners.map(|runner| BlobTie::NeededBy { runner, author }));
                 }
             }
         }
         ties
+    }
+
+    /// The lists on this disk that a blob is a member of.
+    pub(in crate::blobs) fn lists_of(&self, hash: &BlobHash) -> BTreeSet<BlobHash> {
+        self.index().lists_of(hash).map(|(root, _)| *root).collect()
     }
 
     pub(in crate::blobs) fn is_of_batch(&self, task: TaskId) -> bool {
