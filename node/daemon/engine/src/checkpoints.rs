@@ -3,7 +3,6 @@
 use crate::driver::answer::answer;
 use crate::driver::blob_replicas::replica_hosts;
 use crate::driver::handle::NodeHandle;
-use crate::driver::request::DriverRequest;
 use crate::driver::weak_handle::WeakHandle;
 use crate::membership::MembershipRegistrar;
 use async_trait::async_trait;
@@ -19,7 +18,6 @@ use rc_node_model::reports::{DriverError, TaskReport};
 use rc_node_notify::{Notifier, TaskJob, TroubleReport};
 use rc_scheduler::{Capacity, DeviceId, Status, TaskId, TaskSpec};
 use std::time::Duration;
-use tokio::sync::oneshot;
 
 /// Time for the other devices to tell their checkpoints to somebody who looks at a task.
 const SHOW_TIME_MAX: Duration = Duration::from_secs(2);
@@ -45,7 +43,7 @@ impl CheckpointCluster {
             let Some(cause) = cause else { return notifier.end_job(&key, "has no trouble with checkpoints any more") };
             let (this, notifier, device) = (self.clone(), notifier.clone(), name.changes().borrow().clone());
             boxed::spawn(async move {
-                let found = this.task(task).await.ok();
+                let found = this.driver.task(task).await.ok();
                 let spec = found.as_ref().and_then(|found| found.spec.as_ref());
                 if spec.is_some_and(|spec| !TaskJob::of(task, spec).is_reported(u64::MAX)) {
                     return;
@@ -56,14 +54,6 @@ impl CheckpointCluster {
                 notifier.raise(&key, report.hint(&format!("rc-node show {task}")).field("task_id", task.to_string()));
             });
         })
-    }
-
-    async fn task(&self, task: TaskId) -> Result<TaskReport, DriverError> {
-        let (answer, answered) = oneshot::channel();
-        let requests = self.driver.0.upgrade().ok_or(DriverError::Stopping)?;
-        requests.send(DriverRequest::Task { task, answer }).await.map_err(|_| DriverError::Stopping)?;
-        drop(requests);
-        answered.await.map_err(|_| DriverError::Stopping)?
     }
 }
 
@@ -98,7 +88,7 @@ impl ClusterKnowledge for CheckpointCluster {
     }
 
     async fn has_run(&self, device: DeviceId, task: TaskId) -> bool {
-        self.task(task).await.is_ok_and(|report| report.attempts.iter().any(|attempt| attempt.device == device))
+        self.driver.task(task).await.is_ok_and(|report| report.attempts.iter().any(|attempt| attempt.device == device))
     }
 
     async fn stop_grace(&self) -> Option<Duration> {
@@ -107,7 +97,7 @@ impl ClusterKnowledge for CheckpointCluster {
     }
 
     async fn is_over(&self, task: TaskId) -> bool {
-        match self.task(task).await {
+        match self.driver.task(task).await {
             Ok(report) => matches!(report.status, Status::Completed | Status::Cancelled) || report.are_files_removed(),
             Err(error) => matches!(error, DriverError::NotFound),
         }

@@ -42,6 +42,7 @@ mod peers;
 mod pending;
 pub(crate) mod placeholders;
 pub(crate) mod ports;
+pub(crate) mod private_output;
 mod queries;
 pub(crate) mod report;
 pub(crate) mod request;

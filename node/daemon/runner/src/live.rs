@@ -59,6 +59,8 @@ pub trait LeaseLookup: Send + Sync {
     async fn holder(&self, task: TaskId, epoch: Epoch) -> Option<DeviceId>;
     /// The devices that get a copy of an attempt's output; empty if the node is stopping.
     async fn copies(&self, task: TaskId) -> Vec<DeviceId>;
+    /// Whether another device may read the output of a task.
+    async fn may_follow(&self, peer: DeviceId, task: TaskId) -> bool;
 }
 
 /// Wakes the task that sends copies, and names the attempts with new data.

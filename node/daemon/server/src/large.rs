@@ -1,4 +1,4 @@
-//! Results that are too long for a task's record and are stored as a blob. A single result is streamed into the answer;
+//! Results that are stored as a blob, because they are long or private. A single result is streamed into the answer;
 //! where an answer holds many results, each is loaded as a whole. Also takes small files out of a result for
 //! clients that fetch all files as blobs.
 
@@ -57,12 +57,22 @@ pub(super) async fn view<N: NodeApi>(app: &AppState<N>, report: &TaskReport, tak
 
 /// Fails if the body was among the task's files, and those were removed.
 pub(super) fn check_not_removed(report: &TaskReport) -> Result<(), ApiProblem> {
-    if report.are_files_removed() && body_of(report).is_some() { Err(files_removed(report.id)) } else { Ok(()) }
+    let is_long = report.outcome.as_ref().is_some_and(|outcome| BodyBlobs::of(&outcome.body).long_body().is_some());
+    if report.are_files_removed() && is_long { Err(files_removed(report.id)) } else { Ok(()) }
+}
+
+/// Explains to a guest why no device would give it the body.
+fn check_not_withheld<N: NodeApi>(node: &N, report: &TaskReport) -> Result<(), ApiProblem> {
+    if body_of(report).is_none() || node.driver_handle().is_none_or(|node| node.gets_output_of(report)) {
+        return Ok(());
+    }
+    Err(ApiProblem::result_private().hint("read the result on a full member or a worker"))
 }
 
 /// Loads the whole result into the report, for answers with many results.
 pub(super) async fn whole<N: NodeApi>(node: &N, report: &mut TaskReport) -> Result<(), ApiProblem> {
     check_not_removed(report)?;
+    check_not_withheld(node, report)?;
     if let (Some(blob), Some(blobs), Some(outcome)) = (body_of(report), node.blobs(), &mut report.outcome) {
         let refs = BodyBlobs { body: None, ..BodyBlobs::of(&outcome.body) };
         let body = blobs.load(blob, blobs.payload_bytes_max().max(blob.bytes)).await.map_err(unreachable)?;
@@ -82,6 +92,7 @@ pub(super) async fn result<N: NodeApi>(
         return Ok(axum::Json(view).into_response());
     };
 
+    check_not_withheld(node, report)?;
     let reader = blobs.open_blob(blob.hash, Some(blob.bytes)).await.map_err(unreachable)?;
     let mut head = match serde_json::to_value(&view) {
         Ok(Value::Object(mut fields)) => {

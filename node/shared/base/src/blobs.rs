@@ -1,7 +1,7 @@
 //! The errors and figures of the blob store, and the blobs that a result names. Both the store and the API use them.
 
 use crate::units::show_size;
-use rc_scheduler::{BlobHash, BlobRef};
+use rc_scheduler::{BlobHash, BlobRef, PAYLOAD_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 use std::io;
 
@@ -76,7 +76,7 @@ const BODY_MARK: &[u8] = b"{\"blob";
 /// The fields of an outcome's body that name blobs. The rest of the body is ignored here.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BodyBlobs {
-    /// The whole body, if it was too long for the fact.
+    /// The whole body, if it was too long for the fact or has private output.
     #[serde(rename = "blob_body", default, skip_serializing_if = "Option::is_none")]
     pub body: Option<BlobRef>,
     /// Number of disks that held that blob when the outcome was reported.
@@ -95,6 +95,20 @@ impl BodyBlobs {
     #[must_use]
     pub fn of(body: &[u8]) -> Self {
         if Self::may_be_in(body) { serde_json::from_slice(body).unwrap_or_default() } else { Self::default() }
+    }
+
+    /// The body, if it was too long for the fact. It then counts among the files of its task, and is removed with them.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn long_body(&self) -> Option<BlobRef> {
+        self.body.filter(|blob| blob.bytes > PAYLOAD_BYTES_MAX as u64)
+    }
+
+    /// The body, if only its private output keeps it out of the fact. It lasts as long as the record.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn short_body(&self) -> Option<BlobRef> {
+        self.body.filter(|blob| blob.bytes <= PAYLOAD_BYTES_MAX as u64)
     }
 
     /// Whether a body may name blobs; much faster than reading it.

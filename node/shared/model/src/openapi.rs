@@ -270,7 +270,8 @@ fn document() -> Value {
     let problem = answers.subschema_for::<ApiProblem>().to_value();
     let mut schemas = answers.take_definitions(true);
     let codes = ErrorCode::ALL.iter().map(|code| code.word());
-    let codes = codes.chain([crate::problem::TARGET_NOT_FOUND, crate::problem::MAY_NOT_NOTIFY]);
+    let codes =
+        codes.chain([crate::problem::TARGET_NOT_FOUND, crate::problem::MAY_NOT_NOTIFY, crate::problem::RESULT_PRIVATE]);
     schemas["Problem"]["properties"]["code"]["enum"] = codes
         .chain([
             crate::problem::SECRET_NOT_FOUND,

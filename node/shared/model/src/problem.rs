@@ -120,6 +120,8 @@ pub const SOFTWARE_UNAVAILABLE: &str = "software_unavailable";
 pub const TARGET_NOT_FOUND: &str = "target_not_found";
 /// The code for a device that has no part in the cluster's notifications.
 pub const MAY_NOT_NOTIFY: &str = "may_not_notify";
+/// The code for a result that a guest may not read.
+pub const RESULT_PRIVATE: &str = "result_private";
 /// The code for a work directory, or a path in it, that is not kept.
 pub const WORK_DIR_NOT_FOUND: &str = "workdir_not_found";
 /// The code for a name that no service has.
@@ -211,6 +213,13 @@ impl ApiProblem {
     #[doc(hidden)]
     pub fn target_not_found() -> Self {
         Self::new(ErrorCode::NotFound, "").named(TARGET_NOT_FOUND, "there is no such target")
+    }
+
+    /// This device is a guest, and the result is that of another device's private task.
+    #[doc(hidden)]
+    pub fn result_private() -> Self {
+        let detail = "this device is a guest, and the task uses a folder, a volume or --env-file of another device";
+        Self::new(ErrorCode::MayNotSubmit, detail).named(RESULT_PRIVATE, "the task's result is private")
     }
 
     /// This device is a guest, or its owner has switched notifications off.

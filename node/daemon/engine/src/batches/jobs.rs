@@ -1,6 +1,7 @@
 //! Lists what users have started, with one row for each job however many tasks it has, and finds the tasks of a job.
 
 use super::{BatchState, MapJob, TaskFilter, as_map_job};
+use crate::driver::private_output::hides_errors;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
@@ -163,7 +164,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         let read = crate::operations::concurrently::each(ended, |(_, task)| async move {
             let report = self.node().task(task).await.ok()?;
             let has_errors = |body: &[u8]| mentions(body, br#""stderr":"#) && !mentions(body, br#""stderr":"""#);
-            let success = report.outcome.filter(|it| it.is_ok()).map(|it| has_errors(&it.body));
+            let success =
+                report.outcome.filter(|it| it.is_ok()).map(|it| has_errors(&it.body) || hides_errors(&it.body));
             Some((report.cause, report.device.zip(success)))
         });
 

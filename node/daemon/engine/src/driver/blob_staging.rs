@@ -300,13 +300,14 @@ impl BlobStaging {
         drop(self.tell.send(StagingEvent::Stored { task, epoch, outcome }));
     }
 
-    /// Stores the result of an attempt and has it copied.
+    /// Stores the result of an attempt and has it copied. `public_body` stands in the record for a private body.
     pub(super) fn store(
         &mut self,
         task: TaskId,
         epoch: Epoch,
         outcome: AttemptOutcome,
         refs: BodyBlobs,
+        public_body: Option<Vec<u8>>,
         to: ResultDestinations,
     ) {
         let superseded = CancellationToken::new();
@@ -320,7 +321,7 @@ impl BlobStaging {
             let report = || async { drop(tell.send(StagingEvent::Transfer { task, epoch, text: text.to_owned() })) };
             let is_of_job = outcome.is_ok() && (to.home.is_some() || to.batch.is_some());
             let first = if is_of_job { REPORT_DELIVERY } else { REPORT_FIRST };
-            let mut outcome = reporting(stored(&blobs, outcome, refs, &to, &stop), first, report).await;
+            let mut outcome = reporting(stored(&blobs, outcome, refs, public_body, &to, &stop), first, report).await;
             if to.home.is_some() && superseded.is_cancelled() {
                 // A success would end the later attempt, and leave the job waiting for this device's link.
                 outcome = failed(ErrorClass::Preempted, "its results were late".to_owned());
@@ -378,20 +379,23 @@ async fn payload(
     Ok(payload)
 }
 
-/// Moves a body that is too long for a fact into a blob, and replicates the blobs of the outcome.
+/// Moves a body that is private or too long for a fact into a blob, and replicates the blobs of the outcome.
 async fn stored(
     blobs: &BlobRepository,
     mut outcome: AttemptOutcome,
     mut refs: BodyBlobs,
+    public_body: Option<Vec<u8>>,
     to: &ResultDestinations,
     stop: &CancellationToken,
 ) -> AttemptOutcome {
     let mut mark = outcome.rerun_mark();
     let over_own_limit = outcome.is_over_own_limit();
 
-    if outcome.body.len() > PAYLOAD_BYTES_MAX {
+    if outcome.body.len() > PAYLOAD_BYTES_MAX || public_body.is_some() {
         match blobs.put(&outcome.body[..], Some(outcome.body.len() as u64), blobs.payload_bytes_max()).await {
             Ok(blob) => refs.body = Some(blob),
+            // A full store must not repeat a command that may have changed a volume. Its output counts as cut.
+            Err(error) if public_body.is_some() => tracing::warn!(%error, "cannot store the output of a private task"),
             Err(error) => {
                 let what = format!("cannot store the result of {} bytes: {error}", outcome.body.len());
                 if outcome.error.is_none() {
@@ -427,7 +431,9 @@ async fn stored(
         refs.disks = refs.disks.or_else(|| u32::try_from(1 + holders.unwrap_or_default().len()).ok());
     }
 
-    outcome.body = if refs.body.is_some() {
+    outcome.body = if let Some(body) = public_body {
+        attempts::with_blobs(&refs, &body)
+    } else if refs.body.is_some() {
         attempts::with_blobs(&refs, &attempts::only_usage(&outcome.body))
     } else {
         attempts::with_blobs(&refs, &outcome.body)

@@ -6,6 +6,7 @@ use super::fetch_ahead::FetchesAhead;
 use super::log_fields::trace_id;
 use super::long_runs::LongRuns;
 use super::placeholders::PayloadError;
+use super::private_output::without_output;
 use super::{attempt_settings, attempts, overdue};
 use crate::downloads::url_data;
 use crate::secrets::ApprovalError;
@@ -16,6 +17,7 @@ use rc_node_checkpoint::CheckpointRepository;
 use rc_node_handler::AttemptSettings;
 use rc_node_model::capabilities::{BESIDE_CAPABILITY, required};
 use rc_node_model::conventions::{is_followed, keeps_files};
+use rc_node_model::privacy::is_private;
 use rc_node_model::software_notes::software_of;
 use rc_node_model::warm::affinity_key;
 use rc_node_runner::executor::{self, AttemptListener, ExecutorEvent, TaskExecutor};
@@ -397,7 +399,11 @@ impl LocalAttempts {
             refs.awaited = std::mem::take(&mut refs.made);
             refs.disks = Some(1);
         }
-        if outcome.body.len() <= PAYLOAD_BYTES_MAX && refs == BodyBlobs::default() {
+
+        let is_short = outcome.body.len() <= PAYLOAD_BYTES_MAX;
+        let has_private_output = view.members().is_certified() && view.spec(task).is_some_and(is_private);
+        let public_body = if is_short && has_private_output { without_output(&outcome.body) } else { None };
+        if is_short && public_body.is_none() && refs == BodyBlobs::default() {
             return Some(self.report_end(task, epoch, outcome, 0, view));
         }
 
@@ -414,6 +420,7 @@ impl LocalAttempts {
             epoch,
             outcome,
             refs,
+            public_body,
             ResultDestinations { prefer, home: view.awaits_results(task), batch, guest },
         );
         None

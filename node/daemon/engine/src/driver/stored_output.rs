@@ -70,7 +70,8 @@ impl StoredOutput {
         let named = report.outcome.as_ref().map(|outcome| BodyBlobs::of(&outcome.body)).unwrap_or_default();
         let (blobs, is_removed) = (handle.blobs(), report.are_files_removed());
         let bytes = match named.body {
-            Some(_) if is_removed => None,
+            Some(_) if is_removed && named.long_body().is_some() => None,
+            Some(_) if !handle.gets_output_of(report) => None,
             Some(blob) => blobs.load(blob, blobs.payload_bytes_max()).await.ok(),
             None => Some(report.outcome.as_ref().map(|outcome| outcome.body.to_vec()).unwrap_or_default()),
         };
@@ -98,12 +99,12 @@ impl StoredOutput {
         Self { streams, order: body.output_order }
     }
 
-    /// All output of a command that has ended with this attempt, as its journal has it. `None` unless the record alone
+    /// All output of a command that has ended with this attempt, as its journal has it. `None` unless a short result
     /// tells that.
     pub(crate) async fn journal(handle: &NodeHandle, report: &TaskReport, epoch: Epoch) -> Option<Vec<OutputChunk>> {
         let is_command = report.spec.as_ref()?.task_type == CommandPayload::TASK_TYPE;
-        let is_in_record = BodyBlobs::of(&report.outcome.as_ref()?.body).body.is_none();
-        if !(is_command && is_in_record && report.status.is_terminal() && report.decided == Some(epoch)) {
+        let is_short = BodyBlobs::of(&report.outcome.as_ref()?.body).long_body().is_none();
+        if !(is_command && is_short && report.status.is_terminal() && report.decided == Some(epoch)) {
             return None;
         }
         Self::of(handle, report).await.pieces()

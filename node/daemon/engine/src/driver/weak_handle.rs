@@ -1,15 +1,17 @@
 //! A handle to the driver that does not keep the node running, for subsystems that the driver itself uses.
 
 use super::answer::{ReplySender, answer};
+use super::attempt_settings::guest_of;
 use super::ended_tasks::ended_part;
 use super::report;
 use super::request::DriverRequest;
 use super::state::Driver;
 use crate::health::checkup::MemberLookup;
+use crate::operations::guests::is_open_to_guest;
 use crate::stats::EndedTasks;
 use async_trait::async_trait;
 use rc_node_base::boxed;
-use rc_node_model::reports::DriverError;
+use rc_node_model::reports::{DriverError, TaskReport};
 use rc_node_model::stats::row::EndedPart;
 use rc_node_runner::live::LeaseLookup;
 use rc_scheduler::{DeviceId, EndedAsk, Epoch, SchedulerView, TaskId};
@@ -29,6 +31,15 @@ impl WeakHandle {
         let requests = self.0.upgrade().ok_or(DriverError::Stopping)?;
         requests.send(DriverRequest::call(answer, call)).await.map_err(|_| DriverError::Stopping)?;
         answered.await.map_err(|_| DriverError::Busy)?
+    }
+
+    /// Looks up a task in the cluster.
+    pub(crate) async fn task(&self, task: TaskId) -> Result<TaskReport, DriverError> {
+        let (answer, answered) = oneshot::channel();
+        let requests = self.0.upgrade().ok_or(DriverError::Stopping)?;
+        requests.send(DriverRequest::Task { task, answer }).await.map_err(|_| DriverError::Stopping)?;
+        drop(requests);
+        answered.await.map_err(|_| DriverError::Stopping)?
     }
 
     /// Sends records to a device that has their blobs, without waiting.
@@ -69,6 +80,16 @@ impl LeaseLookup for WeakHandle {
     async fn copies(&self, task: TaskId) -> Vec<DeviceId> {
         self.read(move |view| copies(view, task)).await.unwrap_or_default()
     }
+
+    async fn may_follow(&self, peer: DeviceId, task: TaskId) -> bool {
+        if self.read(move |view| view.members().may_serve(peer)).await == Some(true) {
+            return true;
+        }
+
+        let Ok(report) = self.task(task).await else { return false };
+        let is_open = self.read(move |view| is_open_to_guest(&report, peer, |device| view.members().may_serve(device)));
+        is_open.await == Some(true)
+    }
 }
 
 #[async_trait]
@@ -88,7 +109,8 @@ fn copies(view: SchedulerView<'_>, task: TaskId) -> Vec<DeviceId> {
     let Some(state) = view.record(task).map(rc_scheduler::FactRecord::resolve) else { return Vec::new() };
     let mut devices: Vec<_> = state.lease.iter().map(|lease| lease.by).collect();
     devices.extend(state.submitted.iter().map(|submitted| submitted.by));
-    devices.retain(|device| *device != view.me());
+    let guest = guest_of(task, view);
+    devices.retain(|device| *device != view.me() && (view.members().may_serve(*device) || guest == Some(*device)));
     devices.dedup();
     if devices.is_empty() {
         devices.extend(view.replica_set(task).into_iter().find(|device| *device != view.me()));

@@ -6,8 +6,9 @@ use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use crate::software::peers::trust;
 use rc_node_model::api::InvalidRequest;
-use rc_node_model::capabilities::{BESIDE_CAPABILITY, CACHE_CAPABILITY, HERE_CAPABILITY, SNAPSHOT_CAPABILITY};
+use rc_node_model::capabilities::{BESIDE_CAPABILITY, CACHE_CAPABILITY, SNAPSHOT_CAPABILITY};
 use rc_node_model::guest_mark::marked_guest;
+use rc_node_model::privacy::is_private;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::TaskReport;
 use rc_scheduler::volume::VOLUME_PREFIX;
@@ -51,11 +52,23 @@ pub(crate) fn refuse_caches(tasks: &[NewTask]) -> Result<(), InvalidRequest> {
 /// Whether a peer may read the work directory that a task has left on this device.
 pub(crate) async fn may_read_work_dir(node: &NodeHandle, peer: DeviceId, task: TaskId) -> bool {
     let is_trusted = trust(node);
-    if is_trusted(peer) {
-        return true;
-    }
+    is_trusted(peer) || node.task(task).await.is_ok_and(|report| is_open_to_guest(&report, peer, is_trusted))
+}
 
-    let Ok(TaskReport { spec: Some(spec), acceptor: Some(acceptor), .. }) = node.task(task).await else { return false };
-    let author = if is_trusted(acceptor) { marked_guest(&spec) } else { Some(acceptor) };
-    author == Some(peer) || !spec.required_permissions.contains(HERE_CAPABILITY)
+/// Whether a guest may read the output and the work directory of a task.
+pub(crate) fn is_open_to_guest(report: &TaskReport, guest: DeviceId, is_trusted: impl Fn(DeviceId) -> bool) -> bool {
+    let TaskReport { spec: Some(spec), acceptor: Some(acceptor), .. } = report else { return false };
+    let author = if is_trusted(*acceptor) { marked_guest(spec) } else { Some(*acceptor) };
+    author == Some(guest) || !is_private(spec)
+}
+
+impl NodeHandle {
+    /// Whether this device has the output of a task, or gets it from the others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gets_output_of(&self, report: &TaskReport) -> bool {
+        let me = self.software().me();
+        let is_trusted = trust(self);
+        is_trusted(me) || report.device == Some(me) || is_open_to_guest(report, me, is_trusted)
+    }
 }

@@ -54,7 +54,7 @@ impl TaskFiles {
             name(blob.hash, "(payload)");
         }
         let body = state.outcome.map_or(&[][..], |outcome| &outcome.body[..]);
-        if let Some(blob) = BodyBlobs::of(body).body {
+        if let Some(blob) = BodyBlobs::of(body).long_body() {
             name(blob.hash, "(result)");
         }
         let mut has_work_dir = false;
@@ -72,6 +72,9 @@ impl TaskFiles {
             let single = files.single().iter().map(|file| (Some(&file.blob), file.path.as_str()));
             let results = single.chain(others).filter_map(|(hash, path)| Some((hash?.parse().ok()?, path)));
             results.for_each(|(hash, path)| name(hash, path));
+        }
+        if let Some(blob) = BodyBlobs::of(body).short_body() {
+            blobs.remove(&blob.hash);
         }
         let batch = spec.batch.map(|place| place.batch.whole());
         Some(Self {

@@ -29,6 +29,9 @@ const PART_BYTES: usize = 64 * 1024;
 pub(super) async fn serve(live: LiveFeeds, peer: DeviceId, mut stream: Box<dyn PeerStream>) {
     let request = in_time(ASK_TIME_MAX, LiveRequest::read(&mut stream)).await;
     let served = match request {
+        Ok(LiveRequest::Follow { key, .. }) if !may_follow(&live, peer, key).await => {
+            send(&mut stream, &[LiveFrame::Absent]).await
+        }
         Ok(LiveRequest::Follow { key, from, stay }) => follow(&live, key, from, stay, &mut stream).await,
         Ok(LiveRequest::Copy) => copies(&live, peer, &mut stream).await,
         Err(error) => Err(error),
@@ -36,6 +39,12 @@ pub(super) async fn serve(live: LiveFeeds, peer: DeviceId, mut stream: Box<dyn P
     if let Err(error) = served {
         tracing::debug!(%peer, %error, "a stream of live task output failed");
     }
+}
+
+async fn may_follow(live: &LiveFeeds, peer: DeviceId, (task, _): AttemptKey) -> bool {
+    // A node sets the lookup before it runs any attempt.
+    let Some(leases) = live.0.leases.get() else { return true };
+    peer == live.0.me || leases.may_follow(peer, task).await
 }
 
 async fn in_time<T>(limit: Duration, what: impl Future<Output = io::Result<T>>) -> io::Result<T> {

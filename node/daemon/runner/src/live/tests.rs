@@ -48,6 +48,9 @@ impl LeaseLookup for SingleHolder {
     async fn copies(&self, _: TaskId) -> Vec<DeviceId> {
         vec![self.0]
     }
+    async fn may_follow(&self, _: DeviceId, _: TaskId) -> bool {
+        true
+    }
 }
 
 fn device(me: DeviceId, lan: &Arc<Lan>) -> LiveFeeds {

@@ -37,6 +37,8 @@ pub struct TaskBlobs {
     pub(super) stage: TaskStage,
     /// Without duplicates. The length of an unnamed input is unknown, and 0 here.
     pub(super) blobs: Vec<(BlobRef, ClaimKind)>,
+    /// The claim that outlasts the removal of its files: its [short body](BodyBlobs::short_body), if it has one.
+    lasting: Box<[(BlobRef, ClaimKind)]>,
     /// The other device that waits for the reader of its results: on the acceptor the holder, and the reverse.
     pub(super) partner: Option<DeviceId>,
     /// The other devices on which its inputs and its results have originated.
@@ -144,9 +146,12 @@ impl TaskBlobs {
         blobs.sort_unstable();
         blobs.dedup_by_key(|(blob, kind)| (blob.hash, *kind));
         blobs.shrink_to_fit();
+
+        let short_body = decided.and_then(|outcome| BodyBlobs::of(&outcome.body).short_body());
         Self {
             stage,
             blobs,
+            lasting: short_body.into_iter().map(|blob| (blob, ClaimKind::Result)).collect(),
             partner,
             acceptor,
             holder,
@@ -198,7 +203,7 @@ impl TaskBlobs {
     }
 
     pub(super) fn claims(&self) -> &[(BlobRef, ClaimKind)] {
-        if self.stage == TaskStage::Removed { &[] } else { &self.blobs }
+        if self.stage == TaskStage::Removed { &self.lasting } else { &self.blobs }
     }
 }
 
@@ -298,6 +303,7 @@ impl TaskBlobs {
         Self {
             stage,
             blobs: blobs.iter().map(|blob| (*blob, kind)).collect(),
+            lasting: Box::default(),
             partner: None,
             acceptor: None,
             holder: None,
