@@ -64,6 +64,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("device_path", |bytes| {
         drop(rc_node_client::files::DevicePath::parse_named(String::from_utf8_lossy(bytes).as_ref().as_ref()));
     }),
+    ("env_blob", |bytes| drop(rc_node_model::privacy::read_env_blob(bytes))),
     ("env_file", rc_node_client::env_file::fuzz_env_file),
     ("native_header", rc_node_client::files::fuzz_native_header),
     ("database_log", rc_node_client::files::fuzz_database_log),
@@ -152,6 +153,7 @@ fn task_request(bytes: &[u8]) {
         TaskRequests::Many(many) => many,
     };
     for request in requests {
+        drop(rc_node_model::privacy::PrivateInputs::of(&request));
         let Ok(task) = request.into_task(&|_| Err("nobody".to_owned())) else { continue };
         let spec = rc_scheduler::wire::encode_spec(&task.spec);
         let back: Result<rc_scheduler::TaskSpec, _> = ciborium::from_reader(&spec[..]);

@@ -157,6 +157,7 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
         }
         "name_answer" => || vec![b"\0\0\x84\0\0\0\0\x01\0\0\0\0\0\0\x01\x80\x01\0\0\0\x0a\0\x04\x0a\0\0\x01".to_vec()],
         "pipe_blocks" => || texts(&["\x05x> \\n>a\nbc\n>d\n>efghijk\n", "\x03\x02  \\na\n\nb\nc\nd"]),
+        "env_blob" => || texts(&[r#"{"A":"b","LONG_NAME":"\u00fc\n"}"#]),
         "env_file" => || texts(&["# c\r\nexport A = b # c\nB=\"${A}\\n${C:-ü}\n\"\nC='\\''\nA\n"]),
         "folder_record" => || texts(&[r#"{"trees":["a"],"sent":{"d":"Directory","d/..-wal":{"File":["b",true]}}}"#]),
         "link_frames" => || vec![b"\0\0\0\x03abc\0\0\0\0".to_vec(), vec![0, 0x40, 0, 0]],

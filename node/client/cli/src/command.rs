@@ -58,6 +58,7 @@ mod peers;
 mod permissions;
 mod plan;
 mod policy;
+mod private_variables;
 mod ps;
 mod qr;
 mod register;

@@ -59,13 +59,13 @@ pub(crate) fn variable(text: &str) -> Result<String, CliError> {
 }
 
 impl CommandFlags {
-    /// Replaces `--env-file` with `--env`, for the variables that neither `--env` nor `--secret` sets.
-    pub(crate) fn expand_env_files(&mut self) -> Result<(), CliError> {
+    /// Replaces `--env-file` with `--env`, for the variables that neither `--env` nor `--secret` sets. Returns their names.
+    pub(crate) fn expand_env_files(&mut self) -> Result<Vec<String>, CliError> {
         let mut variables = EnvVariables::new();
         self.env_files.drain(..).try_for_each(|path| read_env_file(&path, &mut variables))?;
         variables.retain(|name, _| !self.env.iter().chain(&self.secrets).any(|it| it.split('=').next() == Some(name)));
         self.env.extend(variables.iter().map(|(name, value)| format!("{name}={value}")));
-        Ok(())
+        Ok(variables.into_keys().collect())
     }
 
     /// The facts that the names of the inputs depend on, for a command with these words.

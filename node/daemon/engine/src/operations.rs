@@ -11,6 +11,7 @@ mod hardware;
 mod inline_room;
 pub(crate) mod known_devices;
 pub(crate) mod listed_devices;
+mod private_inputs;
 pub(crate) mod registered;
 mod resolve;
 pub(crate) mod submit;

@@ -63,6 +63,9 @@ impl<N: NodeApi> ClusterOperations<N> {
             );
         }
         let mut work = ScheduledWork { task: request.task, flow: request.flow, ..ScheduledWork::default() };
+        if let Some(task) = &mut work.task {
+            self.hide_stored_inputs(task).await?;
+        }
         let CheckedWork { blobs, what, needs, approvals, tasks } = check(self, &request.name, &work).await?;
         work.approvals = approvals;
         work.devices = devices(self, &request.name, &work).await?;

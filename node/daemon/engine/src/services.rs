@@ -54,9 +54,10 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// Stores a service, or replaces the one of its name. Replicas that would be the same keep running.
     #[doc(hidden)]
-    pub async fn add_service(&self, request: ServiceRequest) -> Result<ServiceView, ApiProblem> {
+    pub async fn add_service(&self, mut request: ServiceRequest) -> Result<ServiceView, ApiProblem> {
         let invalid = |why| InvalidRequest::new("name", format!("{:?} is not a valid name: it {why}", request.name));
         let name = checked_name(&request.name).map_err(invalid)?;
+        self.hide_stored_inputs(&mut request.task).await?;
         let options = template::options(&request)?;
         let least = request.replicas.or(request.replicas_max.map(|_| 1));
         let replicas = least.map(|least| checked_count((least, request.replicas_max))).transpose()?;

@@ -66,6 +66,9 @@ pub const COMPRESSION_CAPABILITY: &str = "compression";
 /// The capability of a device that installs packages of Debian and npm, and single programs.
 pub const PACKAGES_CAPABILITY: &str = "packages";
 
+/// The capability of a device that reads the private variables of a command from a blob.
+pub const ENV_BLOB_CAPABILITY: &str = "env_blob";
+
 /// The permission that keeps a task away from the devices without a capability.
 #[derive(Clone, Copy)]
 enum CapabilityGuard {
@@ -94,7 +97,7 @@ struct Capability {
 /// A new field needs a new row: the rows of a released version never change.
 const CAPABILITIES: &[Capability] = {
     use CapabilityGuard::{Field, Rule, Unguarded};
-    use NodeRelease::{V0_2, V0_3, V0_4, V0_5};
+    use NodeRelease::{V0_2, V0_3, V0_4, V0_5, V0_6};
     use SupportedSystems::{All, Unix};
     macro_rules! table {
         ($($since:ident $systems:ident $guard:expr => $($field:literal)*;)+) => {
@@ -128,6 +131,7 @@ const CAPABILITIES: &[Capability] = {
         V0_5 Unix Field(SERVICE_CAPABILITY)        => "/payload/service";
         V0_5 Unix Rule(PARTS_CAPABILITY)           => ;
         V0_5 All  Rule(SCALING_CAPABILITY)         => ;
+        V0_6 All  Field(ENV_BLOB_CAPABILITY)       => "/payload/env_blob";
     }
 };
 

@@ -47,6 +47,9 @@ pub struct CommandPayload<'a> {
     /// Environment variables.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub env: LazyField<'a, CommandEnvironment<'a>>,
+    /// The hash of a blob with further variables, as a JSON object. They make the task private.
+    #[serde(skip_serializing_if = "LazyField::is_unset")]
+    pub env_blob: LazyField<'a, String>,
     /// Seconds without the device of `volume` after which another one continues from a snapshot.
     #[serde(skip_serializing_if = "LazyField::is_unset")]
     pub failover: LazyField<'a, f64>,

@@ -77,6 +77,11 @@ pub fn is_before_0_3(version: &str) -> bool {
     is_before_0_2(version) || version.starts_with("0.2.")
 }
 
+/// Whether this version runs a command with `env_blob`.
+pub fn takes_env_blob(version: &str) -> bool {
+    !is_before_0_3(version) && !["0.3.", "0.4.", "0.5."].iter().any(|release| version.starts_with(release))
+}
+
 /// Whether this version submits the runs of a schedule that needs 0.3.0, and lets older devices have them.
 pub fn submits_unguarded_runs(version: &str) -> bool {
     version.starts_with("0.3.")

@@ -94,6 +94,7 @@ fn blobs_in(task_type: &str, payload: &[u8], skips_placeholders: impl Fn() -> bo
         blob: Option<BlobHash>,
         directory: serde_json::Value,
         env: serde_json::Value,
+        env_blob: Option<BlobHash>,
         inline: Option<BTreeMap<BlobHash, IgnoredAny>>,
     }
     let may_have = match task_type {
@@ -120,6 +121,7 @@ fn blobs_in(task_type: &str, payload: &[u8], skips_placeholders: impl Fn() -> bo
     let files = payload.files.iter().filter_map(|file| file.blob.filter(|it| file.directory == true || is_stored(it)));
     let data = payload.data.iter().filter_map(|entry| entry.blob);
     let mut hashes: Vec<_> = files.chain(data).chain(payload.blob.filter(is_stored)).chain(archive).collect();
+    hashes.extend(payload.env_blob);
     hashes.sort_unstable();
     hashes.dedup();
     hashes

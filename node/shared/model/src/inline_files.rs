@@ -26,7 +26,7 @@ pub const OUTPUTS_FIELD: &str = "files_inline";
 pub struct InlineFiles(BTreeMap<String, String>);
 
 /// The hash that this content has as a blob.
-fn hash_of(content: &[u8]) -> BlobHash {
+pub(crate) fn hash_of(content: &[u8]) -> BlobHash {
     BlobHash(*blake3::hash(content).as_bytes())
 }
 

@@ -230,4 +230,7 @@ pub struct AgentStart {
     pub may_write: bool,
     /// A directory that outlasts the agent and the node.
     pub state_dir: PathBuf,
+    /// The private variables of its commands.
+    #[serde(default)]
+    pub variables: Vec<(String, String)>,
 }

@@ -1,19 +1,28 @@
 //! Decides which tasks are private. Guests can read the record of every task, but get neither the files nor the output
 //! of a private one. Does not know the roles of devices.
 
-use crate::capabilities::HERE_CAPABILITY;
+mod inputs;
+
+pub use inputs::{PRIVATE_NAMES_VARIABLE, PrivateInputs, read_env_blob, remove_private_names};
+
+use crate::capabilities::{ENV_BLOB_CAPABILITY, HERE_CAPABILITY};
 use crate::task_types::volume::reads_volume;
 use rc_node_base::text::mentions;
 use rc_scheduler::TaskSpec;
 use rc_scheduler::volume::volume_permission;
 
 /// The fields of a command's payload that make its task private, as JSON has them.
-const PRIVATE_FIELDS: &[&str] = &["\"here\"", "\"volume\"", "\"snapshot\"", "\"beside\"", "\"service\""];
+const PRIVATE_FIELDS: &[&str] =
+    &["\"here\"", "\"volume\"", "\"snapshot\"", "\"beside\"", "\"service\"", "\"env_blob\""];
 
-/// Whether a task is a command that can read a folder or a volume.
+/// Whether a task is a command that can read a folder, a volume or private variables.
 #[must_use]
 pub fn is_private(spec: &TaskSpec) -> bool {
-    spec.required_permissions.contains(HERE_CAPABILITY) || volume_permission(spec).is_some() || reads_volume(spec)
+    let requires = |name| spec.required_permissions.contains(name);
+    requires(HERE_CAPABILITY)
+        || requires(ENV_BLOB_CAPABILITY)
+        || volume_permission(spec).is_some()
+        || reads_volume(spec)
 }
 
 /// Whether JSON, such as a stored schedule, may contain a private command. Errs towards `true`.

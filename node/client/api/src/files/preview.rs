@@ -8,6 +8,7 @@ use rc_node_map::guess::{InputNaming, named_files};
 use rc_node_map::input::{NamedInput, resolved};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::data_entry::{DataEntry, without_login};
+use rc_node_model::privacy::PRIVATE_NAMES_VARIABLE;
 use rc_node_tree::EntryKind;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -50,7 +51,7 @@ impl CommandSpec {
             DataSpec::Url(entry) => format!("  data: {} ({})\n", entry.path, entry.url.as_deref().unwrap_or_default()),
         }));
 
-        let variables = Vec::from_iter(self.env.keys().cloned());
+        let variables = Vec::from_iter(self.env.keys().filter(|name| *name != PRIVATE_NAMES_VARIABLE).cloned());
         let lists = [
             ("cwd", self.cwd.as_slice()),
             ("env", &variables),

@@ -72,7 +72,7 @@ pub(super) async fn expand_flags(
         },
         _ => return Ok(SOFTWARE),
     };
-    flags.expand_env_files()?;
+    let private_names = flags.expand_env_files()?;
     warn_of_variables(&flags.env);
     flags.secrets.extend(flags.data.iter().filter_map(|word| url_secret(word.to_str()?)).map(str::to_owned));
     flags.needs_gpu = needs_gpu;
@@ -81,6 +81,7 @@ pub(super) async fn expand_flags(
     (programs.devices.only_devices, programs.devices.exclude_devices) = devices;
     programs.expand(flags, place)?;
     if let Some(place) = place {
+        super::private_variables::mark(flags, &private_names, place).await;
         programs.add_missing(flags, place).await;
         if runs_later && flags.with.is_empty() {
             programs.warn_of_missing(&ApiClient::new(&place.socket)).await;

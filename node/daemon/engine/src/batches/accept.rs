@@ -38,6 +38,10 @@ pub(crate) async fn accept_batch<N: NodeApi>(
     let named = requests.iter().filter(|request| head.flow && request.marks.barrier.is_none());
     let mut names: Vec<_> = named.map(|request| request.name.clone().unwrap_or_default()).collect();
     clock::confirmed().await;
+    // The run of a schedule must be the same on every device.
+    if !options.is_scheduled {
+        cluster.hide_inputs(&mut requests, &|tasks| placed(tasks, options)).await?;
+    }
     let fits = requests.len() <= TASKS_PER_REQUEST_MAX && dependencies(&requests) <= DEPENDENCIES_MAX;
     let is_direct = fits && numbering.barriers == 0;
     let mut accepted = match in_earlier_form(cluster, &requests, is_direct, head.flow, options, of).await? {

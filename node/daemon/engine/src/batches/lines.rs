@@ -91,6 +91,7 @@ async fn accept_lines<N: NodeApi>(
             }
             numbering.add(request, options.key).map_err(|error| error.of_tasks(index))?;
         }
+        cluster.hide_inputs(&mut requests, &|tasks| tasks).await?;
         writer.add(requests).await?;
         requests = if next.is_empty() { lines.next_lot().await? } else { std::mem::take(&mut next) };
     }

@@ -79,6 +79,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             request.followed |= options.follows;
         }
 
+        self.hide_inputs(&mut requests, &|tasks| tasks).await?;
         let unset = without_timeout(&requests);
         let tasks = convert(self, requests, &at).await?;
         Ok(chosen(self, tasks, unset).await)

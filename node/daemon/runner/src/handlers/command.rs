@@ -27,6 +27,7 @@ mod conclusion;
 mod connect;
 mod data;
 mod diagnosis;
+mod env_blob;
 #[cfg(unix)]
 mod environment;
 mod files;
@@ -364,6 +365,10 @@ impl TaskHandler for CommandHandler {
         }
         if let Some(checkpoint) = &mut payload.checkpoint {
             checkpoint.is_file &= !ctx.settings().scope.has_old_checkpoint;
+        }
+        if payload.agent.is_none() {
+            let private = env_blob::variables(&ctx, &payload).await?;
+            payload.env.extend(private);
         }
         self.add_secrets(&ctx, &mut payload)?;
         if !payload.software.has_image() {

@@ -29,12 +29,13 @@ use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 use rc_node_base::windows_names::check_name;
 
-pub(crate) const FIELDS: [&str; 30] = [
+pub(crate) const FIELDS: [&str; 31] = [
     "command",
     "shell",
     "argv",
     "cwd",
     "env",
+    "env_blob",
     "stdin",
     "stdin_blob",
     "timeout",
@@ -92,6 +93,8 @@ pub struct CheckedCommand {
     pub cwd: Option<PathBuf>,
     /// Environment variables.
     pub env: Vec<(String, String)>,
+    /// The blob with further, private variables.
+    pub env_blob: Option<BlobHash>,
     /// The standard input.
     pub stdin: Option<CommandStdin>,
     /// Applies in addition to the task's own timeout.
@@ -254,6 +257,7 @@ impl CheckedCommand {
             warm: crate::warm::asked_for(&fields, &env, stdin.as_ref())?,
             argv: argv.iter().map(|arg| shell_path(arg)).collect(),
             cwd: fields.string("cwd")?.map(directory).transpose()?,
+            env_blob: env_blob(&fields, &env)?,
             env: env.into_iter().map(|(k, v)| (k.to_owned(), v.into_owned())).collect(),
             stdin,
             timeout: fields.seconds("timeout", TIMEOUT_SECONDS_MAX)?.map(Duration::from_secs_f64),
@@ -280,9 +284,12 @@ impl CheckedCommand {
 }
 
 /// An agent talks to its node, so nothing of the submitter's may run in its place: no variable, no file, no software.
+/// The variables of `env_blob` are for the commands that it submits.
 fn agent(fields: &PayloadFields<'_>) -> Result<Option<AgentRequest>, TaskError> {
     let Some(request) = fields.value("map") else { return Ok(None) };
-    if let Some(other) = FIELDS.iter().find(|name| !["argv", "map"].contains(name) && fields.value(name).is_some()) {
+    if let Some(other) =
+        FIELDS.iter().find(|name| !["argv", "env_blob", "map"].contains(name) && fields.value(name).is_some())
+    {
         return Err(TaskError::invalid(format!("`map` cannot be combined with `{other}`")));
     }
     AgentRequest::read(request).map(Some).map_err(|error| TaskError::invalid(error.to_string()))
@@ -290,7 +297,7 @@ fn agent(fields: &PayloadFields<'_>) -> Result<Option<AgentRequest>, TaskError> 
 
 /// A command beside a replica has the files, the software and the connections of that replica.
 fn beside(fields: &PayloadFields<'_>) -> Result<Option<String>, TaskError> {
-    const OWN_FIELDS: &str = "argv command env inline pipes secrets shell stdin stdin_blob terminal timeout";
+    const OWN_FIELDS: &str = "argv command env env_blob inline pipes secrets shell stdin stdin_blob terminal timeout";
     let (field, replica) = match (fields.string("beside")?, fields.string("service")?) {
         (Some(task), _) => ("beside", task.to_owned()),
         (None, Some(service)) => ("service", crate::serve::replica_permission(service)),
@@ -301,6 +308,14 @@ fn beside(fields: &PayloadFields<'_>) -> Result<Option<String>, TaskError> {
         Some(other) => Err(TaskError::invalid(format!("`{field}` cannot be combined with `{other}`"))),
         None => Ok(Some(replica)),
     }
+}
+
+fn env_blob<V>(fields: &PayloadFields<'_>, env: &[(&str, V)]) -> Result<Option<BlobHash>, TaskError> {
+    let Some(hash) = fields.string("env_blob")? else { return Ok(None) };
+    if env.iter().any(|(name, _)| *name == crate::privacy::PRIVATE_NAMES_VARIABLE) {
+        return Err(TaskError::invalid("give `env_blob` or --env-file, not both"));
+    }
+    hash.parse().map(Some).map_err(|_| TaskError::invalid("`env_blob` must be the hash of a blob"))
 }
 
 fn terminal<V>(fields: &PayloadFields<'_>, env: &[(&str, V)], has_stdin: bool) -> Result<Option<String>, TaskError> {
@@ -441,7 +456,7 @@ fn shell_path(arg: &str) -> String {
     if shell.exists() { shell.display().to_string() } else { "/system/bin/sh".to_owned() }
 }
 
-fn check_variable(name: &str, value: &str) -> Result<(), TaskError> {
+pub(crate) fn check_variable(name: &str, value: &str) -> Result<(), TaskError> {
     let shown: String = name.chars().take(64).collect();
     if name.is_empty() || name.contains(['=', '\0']) || value.contains('\0') {
         return Err(TaskError::invalid(format!("`env.{shown}` is not a valid environment variable")));

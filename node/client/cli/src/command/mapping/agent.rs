@@ -94,6 +94,7 @@ async fn map(place: &NodePaths, start: AgentStart, work: AgentMap, mut args: Map
     let dirs = Vec::from_iter(paths.by_ref().take(work.dirs));
     enter(&mut args, &dirs, &Vec::from_iter(paths.by_ref().take(work.files)))?;
     args.to = work.has_to.then(|| paths.next()).flatten().map(PathBuf::into_os_string);
+    args.each.files.env.extend(start.variables.iter().map(|(name, value)| format!("{name}={value}")));
     check_inputs(&args, &grant)?;
     for (number, input) in work.inputs.iter().enumerate() {
         let path = match &input.stored {

@@ -7,6 +7,7 @@ use super::template::CommandTemplate;
 use super::work::{FileCommand, MapContext, NAME_CHARS_MAX, TaskSettings};
 use crate::args::{CommandFlags, EachFileFlags, MapArgs, TaskFlags, stored};
 use crate::client::ApiClient;
+use crate::command::private_variables;
 use crate::command::submission::awaited_command;
 use crate::command_files::CommandFiles;
 use crate::error::CliError;
@@ -96,7 +97,8 @@ pub(super) fn of_line(
     let unread = |error| CliError::file("read", "the current directory", &error);
     let here = std::env::current_dir().and_then(|here| here.canonicalize()).map_err(unread)?;
     let ins = files.ins.iter().chain(&files.stdin).map(|name| name.as_encoded_bytes());
-    let texts = files.outs.iter().chain(&files.env).map(String::as_bytes);
+    let variables = files.env.iter().filter(|entry| private_variables::names_in(entry).is_none());
+    let texts = files.outs.iter().chain(variables).map(String::as_bytes);
     let identity = [here.as_os_str().as_encoded_bytes(), line.as_bytes()].into_iter().chain(ins).chain(texts);
     let data = files.data.iter().map(|word| [b"--data=", word.as_encoded_bytes()].concat());
     let data = data.chain(files.here.then(|| b"--here".to_vec()));

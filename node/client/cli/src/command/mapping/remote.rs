@@ -6,8 +6,9 @@ use super::layout::JobLayout;
 use super::record::{self, json};
 use super::template::CommandTemplate;
 use crate::args::{MapArgs, TaskFlags, stored};
-use crate::client::ApiClient;
+use crate::client::{ApiClient, put_blob};
 use crate::command::agent_task::{AgentInput, AgentMap, AgentWork, InputFlag, agent_task, submit};
+use crate::command::private_variables;
 use crate::command::submission::warn_no_fit;
 use crate::command_files::variable;
 use crate::error::{CliError, ExitKind};
@@ -20,6 +21,7 @@ use crate::session::{NodePaths, NodeSession};
 use crate::stored::{LocalSource, SendOptions};
 use crate::watch::{NoFitReason, end_of, fits_nowhere};
 use rc_node_model::api::PeerView;
+use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::map_job::{MapJobRequest, MapJobView, job_of_agent};
 use rc_node_model::request::TaskRequest;
@@ -40,6 +42,18 @@ fn check_colon(dir: &OsStr) -> Result<(), CliError> {
             hint,
         ));
     }
+    Ok(())
+}
+
+/// Stores the private variables of an agent's commands. Guests could read them among its flags.
+async fn add_env_blob(task: &mut TaskRequest, content: Vec<u8>, paths: &NodePaths) -> Result<(), CliError> {
+    let bytes = content.len() as u64;
+    let stored = put_blob(&paths.socket, std::io::Cursor::new(content), Some(bytes)).await?;
+    task.blobs.extend(stored.blob.parse::<BlobHash>().map(Into::into));
+
+    let mut payload = CommandPayload::decode(task.payload.get().as_bytes());
+    payload.env_blob.set(stored.blob);
+    task.payload = payload.encode();
     Ok(())
 }
 
@@ -190,6 +204,7 @@ impl RemoteMap {
             format!("{}:{}", self.device, self.paths[0]),
         ];
         let mut work = std::mem::take(&mut self.work);
+        let variables = private_variables::take(&mut self.args.each.files);
         work.args = stored::given(&MapArgs { detach: false, ..self.args.clone() });
         self.work.job = work.job.clone();
 
@@ -205,6 +220,9 @@ impl RemoteMap {
         let TaskFlags { name, priority, submitter, labels, .. } = self.args.each.task.clone();
         request::apply_flags(&mut task, &TaskFlags { name, priority, submitter, labels, ..TaskFlags::default() })?;
         task.blobs = blobs;
+        if !variables.is_empty() {
+            add_env_blob(&mut task, json(&variables), place).await?;
+        }
         Ok(task)
     }
 

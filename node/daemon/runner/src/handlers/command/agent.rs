@@ -117,7 +117,15 @@ impl CommandHandler {
         };
         let paths = request.paths.iter().map(real).collect::<Result<_, _>>()?;
         let (may_write, state_dir) = (ctx.limits().sandbox.writes, self.work_root.join(AGENTS_DIR));
-        let start = AgentStart { work: request.work.clone(), paths, granted, may_write, state_dir: state_dir.clone() };
+        let variables = super::env_blob::variables(ctx, payload).await?;
+        let start = AgentStart {
+            work: request.work.clone(),
+            paths,
+            granted,
+            may_write,
+            state_dir: state_dir.clone(),
+            variables,
+        };
         let start = serde_json::to_vec(&start).map_err(|error| TaskError::invalid(error.to_string()))?;
 
         let [at, from_node, to_node] = AGENT_FILES.map(|name| work.join(name));

@@ -31,6 +31,7 @@ fn both_forms_are_read() {
         "in": [{"path": "d/x", "blob": "ab".repeat(32), "bytes": 7, "executable": true}], "out": ["*.png"]
     });
     let expected = CheckedCommand {
+        env_blob: None,
         argv: ["cat", "-", "1.5", "true"].map(String::from).to_vec(),
         cwd: Some("sub".into()),
         env: vec![("A".into(), "b".into()), ("N".into(), "7".into())],

@@ -1,0 +1,90 @@
+//! Stores the content of private commands as blobs before they become tasks, because guests can read every payload. Only
+//! a certified cluster can have guests.
+
+use super::ClusterOperations;
+use super::convert::convert;
+use super::earlier_releases::exist;
+use crate::node::api::NodeApi;
+use rc_node_base::blocking::compute;
+use rc_node_model::api::{InvalidRequest, TaskRequest, TaskRequests, parse_tasks};
+use rc_node_model::privacy::{PrivateInputs, remove_private_names};
+use rc_node_model::problem::ApiProblem;
+use rc_node_store::blobs::BlobRepository;
+use rc_scheduler::{BlobHash, NewTask};
+use serde_json::value::{RawValue, to_raw_value};
+use std::collections::BTreeMap;
+
+/// Gives converted tasks the form in which they are submitted, for example their places in a batch.
+type FinalForm<'a> = &'a (dyn Fn(Vec<NewTask>) -> Vec<NewTask> + Sync);
+
+impl<N: NodeApi> ClusterOperations<N> {
+    /// Moves the private content out of requests. A request with a key stays as it is if the cluster has its task in that
+    /// form: from an earlier release, or from before it was certified.
+    pub(crate) async fn hide_inputs(
+        &self,
+        requests: &mut Vec<TaskRequest>,
+        form: FinalForm<'_>,
+    ) -> Result<(), ApiProblem> {
+        let Some(blobs) = self.private_store() else {
+            requests.iter_mut().for_each(remove_private_names);
+            return Ok(());
+        };
+        let bytes = requests.iter().map(|request| request.payload.get().len()).sum();
+        let all: Vec<_> = compute(bytes, || requests.iter().map(PrivateInputs::of).collect());
+        let Some(first) = all.iter().position(Option::is_some) else { return Ok(()) };
+
+        if requests[first].idempotency_key.is_some() {
+            let mut plain = requests.clone();
+            plain.iter_mut().for_each(remove_private_names);
+            // An error is reported when the requests are submitted.
+            if let Ok(tasks) = Box::pin(convert(self, plain.clone(), &|error, _| error)).await {
+                let mut tasks = form(tasks);
+                tasks.truncate(first + 1);
+                if exist(self, tasks).await.last() == Some(&true) {
+                    *requests = plain;
+                    return Ok(());
+                }
+            }
+        }
+
+        for (request, inputs) in requests.iter_mut().zip(all) {
+            if let Some(inputs) = inputs {
+                store(blobs, &inputs).await?;
+                inputs.apply(request);
+            }
+        }
+        Ok(())
+    }
+
+    /// The same for the task of a service or a schedule, which is stored as JSON. An invalid task stays as it is.
+    pub(crate) async fn hide_stored_inputs(&self, task: &mut Box<RawValue>) -> Result<(), ApiProblem> {
+        let Some(blobs) = self.private_store() else { return Ok(()) };
+        let Ok(TaskRequests::One(request)) = parse_tasks(task.get().as_bytes()) else { return Ok(()) };
+        let Some(inputs) = PrivateInputs::of(&request) else { return Ok(()) };
+
+        store(blobs, &inputs).await?;
+        *task = with_payload(task, &inputs.payload).map_err(|error| InvalidRequest::new("task", error.to_string()))?;
+        Ok(())
+    }
+
+    /// The blob store, if the cluster is certified.
+    fn private_store(&self) -> Option<&BlobRepository> {
+        if self.node().registrar()?.roles().is_empty() { None } else { self.node().blobs() }
+    }
+}
+
+fn with_payload(task: &RawValue, payload: &RawValue) -> serde_json::Result<Box<RawValue>> {
+    let mut fields: BTreeMap<String, &RawValue> = serde_json::from_str(task.get())?;
+    fields.insert("payload".to_owned(), payload);
+    to_raw_value(&fields)
+}
+
+async fn store(blobs: &BlobRepository, inputs: &PrivateInputs) -> Result<(), ApiProblem> {
+    for content in &inputs.contents {
+        // The commands of a job have the same variables, which are written once.
+        if blobs.expect_task(&BlobHash(*blake3::hash(content).as_bytes())).is_none() {
+            blobs.put(&content[..], Some(content.len() as u64), u64::MAX).await?;
+        }
+    }
+    Ok(())
+}
