@@ -8,9 +8,12 @@ use super::request::DriverRequest;
 use super::state::Driver;
 use crate::health::checkup::MemberLookup;
 use crate::operations::guests::is_open_to_guest;
+use crate::software::driver::record_of;
 use crate::stats::EndedTasks;
 use async_trait::async_trait;
 use rc_node_base::boxed;
+use rc_node_model::capabilities::ENV_BLOB_CAPABILITY;
+use rc_node_model::privacy::is_private;
 use rc_node_model::reports::{DriverError, TaskReport};
 use rc_node_model::stats::row::EndedPart;
 use rc_node_runner::live::LeaseLookup;
@@ -109,11 +112,23 @@ fn copies(view: SchedulerView<'_>, task: TaskId) -> Vec<DeviceId> {
     let Some(state) = view.record(task).map(rc_scheduler::FactRecord::resolve) else { return Vec::new() };
     let mut devices: Vec<_> = state.lease.iter().map(|lease| lease.by).collect();
     devices.extend(state.submitted.iter().map(|submitted| submitted.by));
-    let guest = guest_of(task, view);
-    devices.retain(|device| *device != view.me() && (view.members().may_serve(*device) || guest == Some(*device)));
+    devices.retain(|device| may_get_copy(view, task, *device));
     devices.dedup();
     if devices.is_empty() {
-        devices.extend(view.replica_set(task).into_iter().find(|device| *device != view.me()));
+        devices.extend(view.replica_set(task).into_iter().find(|device| may_get_copy(view, task, *device)));
     }
     devices
+}
+
+fn may_get_copy(view: SchedulerView<'_>, task: TaskId, device: DeviceId) -> bool {
+    if device == view.me() {
+        return false;
+    }
+    if !view.members().is_certified() || !view.spec(task).is_some_and(is_private) {
+        return true;
+    }
+
+    // A device before 0.6.0 shows its copy to any guest.
+    let is_new = record_of(view, device).is_some_and(|it| it.capacity.permissions.contains(ENV_BLOB_CAPABILITY));
+    is_new && (view.members().may_serve(device) || guest_of(task, view) == Some(device))
 }
