@@ -159,6 +159,21 @@ fn many_tasks_on_all_devices_cause_one_download() {
 }
 
 #[test]
+fn a_download_reaches_the_task_of_a_guest_and_a_worker_only_device() {
+    let server = CountingServer::start();
+    let flags = ["--allow", "command,network_access", "--http-allow", &server.address];
+    let (_dir, [_attic, guest, _lent]) = crate::private_folders::household_with(&flags);
+
+    // With a checksum, `lent` need not ask the server, which it may not reach.
+    let url = server.url(&format!("/a.sh#sha256={PROGRAM_SHA256}"));
+    for device in ["attic", "lent"] {
+        let said = guest.say(&["exec", "--only-device", device, "--data", &url, "--", "./a.sh"]);
+        assert_eq!(said.out, "ran\n", "{said:?}");
+    }
+    assert_eq!(server.count("/a.sh"), 1);
+}
+
+#[test]
 fn another_device_takes_over_from_one_that_dies() {
     let server = CountingServer::start();
     let mut trio = Trio::start(&["--allow", "command,network_access", "--http-allow", &server.address]);

@@ -1,16 +1,26 @@
-//! The files of `--here` in a cluster with guests, who can read every task and so know the hashes.
+//! Folders, volumes and `--env-file` in a cluster with guests, who can read every task and so know the hashes.
+
+mod guest_work;
+mod planted_words;
 
 use crate::trio::{PATIENCE, device};
 use rc_rig::device::Device;
 use rc_rig::served::{SERVING, must};
 use rc_rig::shell::Workplace;
 use rc_rig::wait::until;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
 
 /// A full member, a `submit-only` guest and a `worker-only` device.
 fn household() -> (TempDir, [Device; 3]) {
+    household_with(&SERVING)
+}
+
+/// The same with these flags for the member.
+pub fn household_with(flags: &[&str]) -> (TempDir, [Device; 3]) {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut attic = device(&dir, "attic", &SERVING);
+    let mut attic = device(&dir, "attic", flags);
     attic.start();
     must(&attic, &["peers", "certify"]);
     let [guest, lent] = [("guest", "submit-only"), ("lent", "worker-only")].map(|(name, role)| {
@@ -22,6 +32,17 @@ fn household() -> (TempDir, [Device; 3]) {
     let all = [attic, guest, lent];
     meet(&all);
     (dir, all)
+}
+
+/// The same with a member that grants the first directory, which has the file `granted.txt`.
+fn household_with_share() -> ([TempDir; 2], [Device; 3]) {
+    let share = tempfile::tempdir().expect("a directory");
+    std::fs::set_permissions(&share, Permissions::from_mode(0o755)).expect("it is ours");
+    std::fs::write(share.path().join("granted.txt"), "granted\n").expect("room");
+
+    let path = share.path().to_str().expect("UTF-8");
+    let (dir, all) = household_with(&["--allow", "command,serve,network_access,read_files", "--allowed-path", path]);
+    ([share, dir], all)
 }
 
 fn meet(all: &[Device]) {

@@ -21,7 +21,7 @@ pub struct Api {
 pub struct Answer {
     /// The HTTP status.
     pub status: u16,
-    /// The whole body.
+    /// The whole body, with replacement characters for bytes that are not UTF-8.
     pub body: String,
 }
 
@@ -74,13 +74,14 @@ impl Api {
 
 /// Returns `None` if the answer is incomplete.
 fn parse(bytes: &[u8]) -> Option<Answer> {
-    let text = std::str::from_utf8(bytes).ok()?;
-    let (head, body) = text.split_once("\r\n\r\n")?;
+    let end = bytes.windows(4).position(|window| window == b"\r\n\r\n")?;
+    let head = std::str::from_utf8(&bytes[..end]).ok()?;
+    let body = &bytes[end + 4..];
     let status = head.split(' ').nth(1)?.parse().ok()?;
     let length = head.lines().find_map(|line| {
         let (name, value) = line.split_once(':')?;
         name.eq_ignore_ascii_case("content-length").then(|| value.trim().parse::<usize>().ok())?
     });
     let whole = length.is_none_or(|length| body.len() == length);
-    whole.then(|| Answer { status, body: body.to_owned() })
+    whole.then(|| Answer { status, body: String::from_utf8_lossy(body).into_owned() })
 }
