@@ -38,7 +38,7 @@ pub struct TaskBlobs {
     /// Without duplicates. The length of an unnamed input is unknown, and 0 here.
     pub(super) blobs: Vec<(BlobRef, ClaimKind)>,
     /// The claim that outlasts the removal of its files: its [short body](BodyBlobs::short_body), if it has one.
-    lasting: Box<[(BlobRef, ClaimKind)]>,
+    pub(super) lasting: Box<[(BlobRef, ClaimKind)]>,
     /// The other device that waits for the reader of its results: on the acceptor the holder, and the reverse.
     pub(super) partner: Option<DeviceId>,
     /// The other devices on which its inputs and its results have originated.
@@ -49,7 +49,7 @@ pub struct TaskBlobs {
     /// Its blobs are kept from guests that are no party.
     pub(super) is_private: bool,
     /// The blobs of other tasks that it keeps. Those tasks decide who may read them.
-    borrowed: Vec<BlobHash>,
+    pub(super) borrowed: Vec<BlobHash>,
 }
 
 /// The devices that have asked for a task, and those that may be running it.
