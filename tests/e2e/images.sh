@@ -95,7 +95,8 @@ chown -R app "$PGDATA" /var/run/postgresql
 chmod 700 "$PGDATA"
 [ "$(id -u)" != 0 ] || exec /usr/bin/setpriv --reuid app --regid app --clear-groups "$0" "$@"
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
-    echo "$PGPASSWORD" | initdb --no-sync -U postgres -A scram-sha-256 --pwfile /dev/stdin
+    # As in the usual image, only clients other than localhost need the password.
+    echo "$PGPASSWORD" | initdb --no-sync -U postgres -A trust --pwfile /dev/stdin
     echo 'host all all all scram-sha-256' >>"$PGDATA/pg_hba.conf"
 fi
 [ ! -e /migration.sql ] || postgres --single </migration.sql postgres

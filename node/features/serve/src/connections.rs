@@ -8,6 +8,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::origin::ClientOrigin;
+
 /// A connection gives its place to a new one after it has been idle for this long.
 const IDLE_TIME_MIN: Duration = Duration::from_secs(3);
 /// After a longer pause, an answer is over.
@@ -36,6 +38,7 @@ enum LastTraffic {
 /// A connection whose traffic is noted.
 #[derive(Debug)]
 pub(crate) struct WatchedConnection {
+    pub(crate) origin: ClientOrigin,
     opened: Instant,
     last: Mutex<LastTraffic>,
     /// When the program began its latest answer.
@@ -46,9 +49,10 @@ pub(crate) struct WatchedConnection {
 
 impl WatchedConnection {
     /// A connection that waits for a program.
-    pub(crate) fn new() -> Arc<Self> {
+    pub(crate) fn new(origin: ClientOrigin) -> Arc<Self> {
         let last = Mutex::new(LastTraffic::Request);
         Arc::new(Self {
+            origin,
             opened: Instant::now(),
             last,
             answered: Instant::now().into(),

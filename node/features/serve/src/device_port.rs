@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::forward::listen;
+use crate::origin::ClientOrigin;
 
 /// The listeners that give way get this pause so many times.
 const YIELD_PAUSE: Duration = Duration::from_millis(10);
@@ -76,6 +77,8 @@ pub struct ServiceListener {
     socket: Option<TcpListener>,
     /// `None` if it never gives way.
     shared: Option<SharedPort>,
+    /// The origin of the clients that connect from a loopback address.
+    local_origin: ClientOrigin,
 }
 
 #[derive(Debug)]
@@ -87,20 +90,25 @@ struct SharedPort {
     held: Option<PortClaim>,
 }
 
-impl From<TcpListener> for ServiceListener {
-    fn from(socket: TcpListener) -> Self {
-        Self { socket: Some(socket), shared: None }
-    }
-}
-
 impl ServiceListener {
-    /// Listens on an address of the device, whenever that does not lead to the service anyway.
+    /// Uses the socket through which a command reaches a service.
+    pub const fn of_command(socket: TcpListener, origin: ClientOrigin) -> Self {
+        Self { socket: Some(socket), shared: None, local_origin: origin }
+    }
+
+    /// Listens on an address of the device, whenever that does not lead to the service anyway. Clients on this device
+    /// have `local_origin`, and all others are strangers.
     ///
     /// # Errors
     /// The system refuses.
-    pub fn shared(claims: &PortClaims, service: &str, address: SocketAddr) -> io::Result<Self> {
+    pub fn shared(
+        claims: &PortClaims,
+        service: &str,
+        address: SocketAddr,
+        local_origin: ClientOrigin,
+    ) -> io::Result<Self> {
         let shared = SharedPort { claims: claims.clone(), service: service.to_owned(), address, held: None };
-        let mut this = Self { socket: None, shared: Some(shared) };
+        let mut this = Self { socket: None, shared: Some(shared), local_origin };
         this.follow_claims().map(|()| this)
     }
 
@@ -124,13 +132,15 @@ impl ServiceListener {
     }
 
     /// The next connection; `None` if it has given way, and cannot listen again.
-    pub(crate) async fn accept(&mut self) -> Option<io::Result<TcpStream>> {
+    pub(crate) async fn accept(&mut self) -> Option<io::Result<(TcpStream, ClientOrigin)>> {
         let mut changes = self.shared.as_ref().map(|shared| shared.claims.0.subscribe());
         loop {
             self.follow_claims().ok()?;
             let accepted = async { Some(self.socket.as_ref()?.accept().await) };
             tokio::select! {
-                Some(accepted) = accepted => return Some(accepted.map(|(client, _)| client)),
+                Some(accepted) = accepted => {
+                    return Some(accepted.map(|(client, from)| (client, self.local_origin.for_address(from.ip()))));
+                }
                 Some(_) = async { Some(changes.as_mut()?.changed().await) } => {}
             }
         }

@@ -24,6 +24,7 @@ use crate::connections::{ConnectionPlace, ConnectionSet, ConnectionSide, Watched
 use crate::device_port::ServiceListener;
 use crate::hub::{CountedConnection, ReplicaHub};
 use crate::link_window::LinkWindow;
+use crate::origin::ClientOrigin;
 use crate::tunnel;
 
 /// Longest wait of a connection for a replica.
@@ -46,6 +47,8 @@ pub struct ListedReplica {
     pub device: DeviceId,
     /// Its program has to start first.
     pub is_idle: bool,
+    /// Its device accepts [`StreamKind::MemberForward`].
+    pub knows_origins: bool,
 }
 
 /// Knows where the replicas of services are.
@@ -177,8 +180,8 @@ impl ServiceForwarder {
     }
 
     /// Serves a stream that another device has opened, after its first byte.
-    pub async fn serve(&self, peer: DeviceId, mut link: Box<dyn PeerStream>) {
-        let connection = WatchedConnection::new();
+    pub async fn serve(&self, peer: DeviceId, origin: ClientOrigin, mut link: Box<dyn PeerStream>) {
+        let connection = WatchedConnection::new(origin);
         let connect = async {
             let service = String::from_utf8(FrameFormat::Short.read(&mut link).await?).map_err(io::Error::other)?;
             let connected = self.0.hub.connect(&service, &connection).await.ok_or(io::ErrorKind::NotFound)?;
@@ -212,8 +215,8 @@ impl ServiceForwarder {
                 () = &mut closing => break,
                 Some(_) = tasks.join_next() => {}
                 accepted = listener.accept() => match accepted {
-                    Some(Ok(client)) => {
-                        let connection = WatchedConnection::new();
+                    Some(Ok((client, origin))) => {
+                        let connection = WatchedConnection::new(origin);
                         let place = open.admit(&connection).await;
                         let carry = self.clone().carry(client, connection, Arc::clone(&service), Arc::clone(&directory));
                         tasks.spawn(carry.map(|()| drop(place)));
@@ -275,10 +278,16 @@ impl ServiceForwarder {
             listed.retain(|it| !is_waiting || (!it.is_idle && Instant::now() >= hedge_at));
             if let Some(chosen) = self.choose(service, &listed) {
                 let device = chosen.1.1;
+                let knows_origins = listed.iter().any(|it| it.device == device && it.knows_origins);
+                let kind = match connection.origin {
+                    ClientOrigin::Member if knows_origins => StreamKind::MemberForward,
+                    _ => StreamKind::Forward,
+                };
+
                 asked.insert(device);
-                answers.push(
-                    async move { (device, self.ask(device, service, connection).await.map(|end| (end, chosen))) },
-                );
+                answers.push(async move {
+                    (device, self.ask(device, kind, service, connection).await.map(|end| (end, chosen)))
+                });
                 hedge_at = Instant::now() + HEDGE_AFTER;
             }
             tokio::select! {
@@ -301,7 +310,13 @@ impl ServiceForwarder {
         Some(ChosenReplica(self.clone(), key))
     }
 
-    async fn ask(&self, device: DeviceId, service: &str, connection: &Arc<WatchedConnection>) -> Option<UpstreamEnd> {
+    async fn ask(
+        &self,
+        device: DeviceId,
+        kind: StreamKind,
+        service: &str,
+        connection: &Arc<WatchedConnection>,
+    ) -> Option<UpstreamEnd> {
         if device == self.0.me {
             let (program, counted) = self.0.hub.connect(service, connection).await?;
             return Some(UpstreamEnd::Here(program, counted));
@@ -310,7 +325,7 @@ impl ServiceForwarder {
         let place = lane.streams.admit(connection).await;
         let mut link = self.0.network.open(device).await.ok()?;
         FrameFormat::Short.append(&mut request, service.as_bytes()).ok()?;
-        StreamKind::Forward.begin(&mut link, &request).await.ok()?;
+        kind.begin(&mut link, &request).await.ok()?;
         (link.read_u8().await.ok()? == ACCEPTED).then(|| UpstreamEnd::There(link, lane, place))
     }
 }

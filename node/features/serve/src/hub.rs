@@ -261,7 +261,7 @@ impl ReplicaHub {
         let mut states = slot.state.subscribe();
         let awake = states.wait_for(|state| state.phase != ReplicaPhase::Idle).await;
         let port = awake.ok().and_then(|state| state.port.clone().filter(|_| state.phase == ReplicaPhase::Ready))?;
-        let stream = port.connect().await.inspect_err(|_| slot.refused.notify_one()).ok()?;
+        let stream = port.connect(connection.origin).await.inspect_err(|_| slot.refused.notify_one()).ok()?;
         counted.place.replace(slot.accepted.admit(connection).await);
         Some((stream, counted))
     }

@@ -7,8 +7,11 @@ use std::time::Duration;
 
 use rc_node_base::side_protocol::within;
 use rc_node_base::text::strip_os_error_code;
+use rc_node_sandbox::STRANGER_ADDRESSES;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
+
+use crate::origin::ClientOrigin;
 
 /// Time for a program to accept a connection, and to answer a check.
 pub(crate) const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
@@ -27,6 +30,8 @@ pub struct ProgramPort {
     pub(crate) declared_use: Option<bool>,
     /// `None` if the program is in the device's network.
     sockets: Option<rc_node_sandbox::SocketSource>,
+    /// Strangers must not reach the program from a loopback address.
+    separates_strangers: bool,
 }
 
 impl std::fmt::Debug for ProgramPort {
@@ -38,7 +43,12 @@ impl std::fmt::Debug for ProgramPort {
 impl ProgramPort {
     /// A port on the loopback of the network in which `sockets` makes them, or else on that of the device.
     pub const fn new(number: u16, sockets: Option<rc_node_sandbox::SocketSource>) -> Self {
-        Self { number, probe: None, declared_use: None, sockets }
+        Self { number, probe: None, declared_use: None, sockets, separates_strangers: false }
+    }
+
+    /// Connects strangers from another address than localhost, or not at all. Only the sandbox of an image supports this.
+    pub const fn separate_strangers(&mut self) {
+        self.separates_strangers = true;
     }
 
     /// Accepts the `declared` port of the device, too. Another program may have that, so `listens_on` has to tell whether
@@ -63,16 +73,28 @@ impl ProgramPort {
         Ok(std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
     }
 
-    async fn connect_to(&self, host: IpAddr) -> io::Result<TcpStream> {
+    /// The address from which strangers connect to the loopback address `host`.
+    fn stranger_address(&self, host: IpAddr) -> io::Result<IpAddr> {
+        let addresses = if self.sockets.is_some() { STRANGER_ADDRESSES.to_vec() } else { device_addresses()? };
+        let address = addresses.into_iter().find(|address| address.is_ipv6() == host.is_ipv6());
+        address.ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
+    }
+
+    async fn connect_to(&self, host: IpAddr, origin: ClientOrigin) -> io::Result<TcpStream> {
         let socket = async {
             if let Some(sockets) = &self.sockets {
                 return sockets.socket(host.is_ipv6()).await;
             }
             if host.is_ipv6() { TcpSocket::new_v6() } else { TcpSocket::new_v4() }
         };
-        let stream = socket.await?.connect((host, self.number).into()).await?;
+        let socket = socket.await?;
+        if self.separates_strangers && origin == ClientOrigin::Stranger {
+            socket.bind((self.stranger_address(host)?, 0).into())?;
+        }
+
+        let stream = socket.connect((host, self.number).into()).await?;
         // The kernel may choose the wanted port for this end while nothing listens there.
-        if stream.local_addr()?.port() == self.number {
+        if stream.local_addr()? == (host, self.number).into() {
             stream.set_zero_linger()?;
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
@@ -80,15 +102,15 @@ impl ProgramPort {
     }
 
     /// Some programs take `localhost` for `::1` alone.
-    async fn connect_to_either(&self) -> io::Result<TcpStream> {
-        match self.connect_to(Ipv4Addr::LOCALHOST.into()).await {
-            Err(error) => self.connect_to(Ipv6Addr::LOCALHOST.into()).await.map_err(|_| error),
+    async fn connect_to_either(&self, origin: ClientOrigin) -> io::Result<TcpStream> {
+        match self.connect_to(Ipv4Addr::LOCALHOST.into(), origin).await {
+            Err(error) => self.connect_to(Ipv6Addr::LOCALHOST.into(), origin).await.map_err(|_| error),
             connected => connected,
         }
     }
 
-    pub(crate) async fn connect(&self) -> io::Result<TcpStream> {
-        within(ANSWER_TIME_MAX, self.connect_to_either()).await
+    pub(crate) async fn connect(&self, origin: ClientOrigin) -> io::Result<TcpStream> {
+        within(ANSWER_TIME_MAX, self.connect_to_either(origin)).await
     }
 
     /// Checks that the port accepts a connection, and that a request for `path` succeeds, before `time_up` completes. The
@@ -106,7 +128,8 @@ impl ProgramPort {
     async fn ask(&self, path: Option<&str>) -> Result<(), String> {
         let number = self.number;
         let refused = |error| format!("cannot connect to its port {number}: {}", strip_os_error_code(&error));
-        let mut stream = BufReader::new(self.connect_to_either().await.map_err(refused)?.take(ANSWER_BYTES_MAX));
+        let stream = self.connect_to_either(ClientOrigin::Member).await.map_err(refused)?;
+        let mut stream = BufReader::new(stream.take(ANSWER_BYTES_MAX));
         let Some(path) = path else { return Ok(()) };
         let mut line = Vec::new();
         let ask = async {
@@ -122,6 +145,16 @@ impl ProgramPort {
             None => Err(format!("GET {path} gets no HTTP answer")),
         }
     }
+}
+
+/// The addresses of this device, other than localhost, that can connect to its loopback.
+fn device_addresses() -> io::Result<Vec<IpAddr>> {
+    let mut addresses = Vec::from_iter(if_addrs::get_if_addrs()?.iter().map(if_addrs::Interface::ip));
+    addresses.retain(|address| match address {
+        IpAddr::V4(address) => !address.is_loopback(),
+        IpAddr::V6(address) => !address.is_loopback() && !address.is_unicast_link_local(),
+    });
+    Ok(addresses)
 }
 
 /// The status in the first line of an HTTP answer.

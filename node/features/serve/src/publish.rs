@@ -15,6 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::device_port::ServiceListener;
 use crate::forward::{ServiceDirectory, ServiceForwarder};
 use crate::hub::ReplicaHub;
+use crate::origin::ClientOrigin;
 
 /// The library announces a host only with a service. Which protocol the port speaks is unknown.
 const SERVICE_TYPE: &str = "_rc-node._tcp.local.";
@@ -102,7 +103,9 @@ async fn publish(
     let note = PublicationNote { hub: forwarder.hub().clone(), service: Arc::clone(&service) };
     for pause in pauses() {
         let claims = forwarder.hub().claims();
-        let open = || ServiceListener::shared(claims, &service, (Ipv4Addr::UNSPECIFIED, port).into());
+        // A client on this device may be a reverse proxy, or a guest's command.
+        let open =
+            || ServiceListener::shared(claims, &service, (Ipv4Addr::UNSPECIFIED, port).into(), ClientOrigin::Stranger);
         let opened = match open() {
             // A listener for the same service may have one of the addresses.
             Err(_) => {

@@ -16,10 +16,11 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::connections::{ConnectionSet, ConnectionSide, WatchedConnection};
 use crate::forward::ReplicaLoads;
 use crate::link_window::LinkWindow;
+use crate::origin::ClientOrigin::Member;
 use crate::{ListedReplica, ProgramPort, ReplicaHub, ReplicaStop, tunnel};
 
 async fn carry(socket: TcpStream, link: DuplexStream, window: Arc<LinkWindow>) {
-    tunnel::carry((ConnectionSide::Client, socket), Box::new(link), &window, &WatchedConnection::new()).await;
+    tunnel::carry((ConnectionSide::Client, socket), Box::new(link), &window, &WatchedConnection::new(Member)).await;
 }
 
 /// A socket whose other end is carried over the link.
@@ -96,7 +97,7 @@ async fn the_window_holds_what_the_link_carries_in_a_period() {
 
 #[test]
 fn a_connection_goes_to_the_replica_with_the_fewest_and_equal_ones_take_turns() {
-    let listed = [1, 2, 3].map(|id| ListedReplica { device: DeviceId([id; 16]), is_idle: false });
+    let listed = [1, 2, 3].map(|id| ListedReplica { device: DeviceId([id; 16]), is_idle: false, knows_origins: true });
     let (mut loads, web) = (ReplicaLoads::default(), Arc::<str>::from("web"));
     // The first connection stays open.
     assert_eq!(loads.open(&web, &listed).unwrap().1, listed[0].device);
@@ -122,12 +123,12 @@ async fn a_program_that_fails_its_checks_gets_no_connections_and_is_stopped() {
     let replica = hub.register("service/web/1/0", "task", options);
     let port = ProgramPort::new(number, None);
     let fall_ill = async {
-        while hub.connect("web", &WatchedConnection::new()).await.is_none() {
+        while hub.connect("web", &WatchedConnection::new(Member)).await.is_none() {
             hub.changed().await;
         }
         status.store(503, Relaxed);
         replica.slot.refused.notify_one();
-        while hub.connect("web", &WatchedConnection::new()).await.is_some() {
+        while hub.connect("web", &WatchedConnection::new(Member)).await.is_some() {
             hub.changed().await;
         }
     };
@@ -137,7 +138,7 @@ async fn a_program_that_fails_its_checks_gets_no_connections_and_is_stopped() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_connection_displaces_the_idlest_one_and_never_one_that_waits_for_an_answer() {
-    let (set, all) = (ConnectionSet::new(3), [(); 4].map(|()| WatchedConnection::new()));
+    let (set, all) = (ConnectionSet::new(3), [(); 4].map(|()| WatchedConnection::new(Member)));
     let mut places = Vec::new();
     for connection in &all[..3] {
         places.push(set.admit(connection).await);
@@ -159,14 +160,14 @@ async fn a_new_connection_displaces_the_idlest_one_and_never_one_that_waits_for_
 /// The seconds for which a check waits if a connection has had this traffic, and `later` after five minutes.
 async fn patience(traffic: &[(ConnectionSide, usize)], later: (ConnectionSide, usize)) -> u64 {
     let replica = ReplicaHub::default().register("service/web/1/0", "task", ServeOptions::default());
-    let (connection, begun) = (WatchedConnection::new(), Instant::now());
+    let (connection, begun) = (WatchedConnection::new(Member), Instant::now());
     let _place = replica.slot.accepted.admit(&connection).await;
     traffic.iter().for_each(|(side, bytes)| connection.sent(*side, *bytes));
 
     let others = async {
         sleep(Duration::from_secs(299)).await;
         // This client comes after the check, and cannot be what it waits for.
-        let _place = replica.slot.accepted.admit(&WatchedConnection::new()).await;
+        let _place = replica.slot.accepted.admit(&WatchedConnection::new(Member)).await;
         connection.sent(later.0, later.1);
         sleep(Duration::from_hours(1)).await;
     };

@@ -52,7 +52,7 @@ pub enum StreamKind {
     Notifications = 20,
     /// Tells of a changed secret, or asks for one to be shared.
     Secrets = 21,
-    /// Carries a connection to a replica of a service.
+    /// Carries a connection to a replica of a service. The client may be a stranger.
     Forward = 22,
     /// Asks about other members: their records, and the numbers of their tasks.
     Roster = 25,
@@ -64,10 +64,12 @@ pub enum StreamKind {
     ProgramList = 28,
     /// Asks whether a guest may read a blob.
     BlobReaders = 29,
+    /// Carries the connection of a member's own client to a replica of a service.
+    MemberForward = 32,
 }
 
 impl StreamKind {
-    const ALL: [Self; 23] = [
+    const ALL: [Self; 24] = [
         Self::Blobs,
         Self::LiveOutput,
         Self::PolicyOrder,
@@ -91,6 +93,7 @@ impl StreamKind {
         Self::Programs,
         Self::ProgramList,
         Self::BlobReaders,
+        Self::MemberForward,
     ];
 
     /// The byte on the wire.
@@ -277,7 +280,7 @@ mod tests {
             "1 Blobs, 2 LiveOutput, 3 PolicyOrder, 5 Stats, 8 Clock, 9 Membership, 10 Checkup, 12 Aliases, \
              13 Stores, 14 Downloads, 15 Arrival, 16 Software, 17 Checkpoints, 18 WorkDirs, \
              19 Terminal, 20 Notifications, 21 Secrets, 22 Forward, 25 Roster, 26 Volumes, 27 Programs, \
-             28 ProgramList, 29 BlobReaders"
+             28 ProgramList, 29 BlobReaders, 32 MemberForward"
         );
     }
 

@@ -69,6 +69,9 @@ pub const PACKAGES_CAPABILITY: &str = "packages";
 /// The capability of a device that reads the private variables of a command from a blob.
 pub const ENV_BLOB_CAPABILITY: &str = "env_blob";
 
+/// The capability of a device that shows strangers to an image at another address than localhost.
+pub const IMAGE_SERVICES_CAPABILITY: &str = "image_services";
+
 /// The permission that keeps a task away from the devices without a capability.
 #[derive(Clone, Copy)]
 enum CapabilityGuard {
@@ -132,6 +135,7 @@ const CAPABILITIES: &[Capability] = {
         V0_5 Unix Rule(PARTS_CAPABILITY)           => ;
         V0_5 All  Rule(SCALING_CAPABILITY)         => ;
         V0_6 All  Field(ENV_BLOB_CAPABILITY)       => "/payload/env_blob";
+        V0_6 Unix Rule(IMAGE_SERVICES_CAPABILITY)  => ;
     }
 };
 

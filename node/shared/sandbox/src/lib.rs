@@ -109,6 +109,7 @@ use linux as platform;
 use unsupported as platform;
 
 use std::ffi::OsString;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -379,6 +380,11 @@ pub struct SandboxEntrance {
     #[cfg(target_os = "linux")]
     socket: std::sync::Arc<std::sync::Mutex<std::os::unix::net::UnixStream>>,
 }
+
+/// The addresses besides localhost from which a [`SocketSource`] can connect in the network of an image. They are
+/// private addresses, because some programs accept only clients from a LAN.
+pub const STRANGER_ADDRESSES: [IpAddr; 2] =
+    [IpAddr::V4(Ipv4Addr::new(10, 0, 2, 100)), IpAddr::V6(Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, 0x100))];
 
 /// A directory with the `usr`, `etc`, `var` and `opt` of a Linux system.
 #[derive(Debug, Clone)]

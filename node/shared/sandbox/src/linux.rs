@@ -13,6 +13,7 @@ mod detours;
 mod disk_tmp;
 mod joined;
 mod landlock;
+mod local_route;
 mod loopback;
 mod overlay;
 mod own_system;

@@ -97,7 +97,7 @@ pub(super) async fn expand_flags(
     })
 }
 
-fn has_image(flags: &CommandFlags) -> bool {
+pub(super) fn has_image(flags: &CommandFlags) -> bool {
     flags.with.iter().any(|value| value.trim().starts_with(IMAGE))
 }
 

@@ -151,7 +151,7 @@ pub(super) struct ServeAddArgs {
     /// Kill the program if it has not ended this long after SIGTERM [default: 10s]
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = "Service")]
     stop_timeout: Option<Duration>,
-    /// Let every host in your network reach the port at NAME.local, through a device that allows `publish`
+    /// Let every host in your network reach the port at NAME.local, through a device that allows `publish`. Unless the program is an image, it sees these hosts as localhost
     #[arg(long, requires = "port", help_heading = "Service")]
     publish: bool,
     /// Publish it at this port in place of its own
@@ -342,6 +342,11 @@ async fn request_of(place: &NodePaths, session: &NodeSession, args: &ServeAddArg
     if args.port.is_some() && args.task.allow_network == Some(true) {
         ProgressReporter::stderr().notice(
             "rc-node: with --allow-network, every host in your LAN can reach the program, unless it listens only on 127.0.0.1",
+        );
+    }
+    if (args.publish || args.publish_port.is_some()) && !super::flag_expansion::has_image(&args.files) {
+        ProgressReporter::stderr().notice(
+            "rc-node: with --publish, the program sees every host in your LAN as localhost (127.0.0.1); make sure that it does not trust that address",
         );
     }
     Ok(request::to_json(&request))

@@ -8,6 +8,7 @@ use rc_node_base::side_protocol::{StreamKind, within};
 use rc_node_base::{boxed, clock};
 use rc_node_device::policy::serve_order;
 use rc_node_model::member_role::MembershipRole;
+use rc_node_serve::ClientOrigin;
 use rc_p2p::{IncomingStreams, NetworkClient, PeerId, Stream};
 use std::io::Cursor;
 use std::time::Duration;
@@ -68,9 +69,11 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
         Some(StreamKind::Checkpoints) => subsystems.checkpoints.serve(device, Box::new(stream)).await,
         Some(StreamKind::Secrets) => crate::secrets::serve(node, device, Box::new(stream)).await,
         Some(StreamKind::Volumes) => crate::volumes::serve(node, device, Box::new(stream)).await,
-        Some(StreamKind::Forward) => {
+        Some(StreamKind::Forward | StreamKind::MemberForward) => {
+            let is_member = kind == Some(StreamKind::MemberForward) && !is_guest();
+            let origin = if is_member { ClientOrigin::Member } else { ClientOrigin::Stranger };
             if node.may_connect(device).await {
-                subsystems.forwarder.serve(device, Box::new(stream)).await;
+                subsystems.forwarder.serve(device, origin, Box::new(stream)).await;
             }
         }
         Some(StreamKind::Roster) => node.serve_roster(device, Box::new(stream)).await,

@@ -7,7 +7,7 @@ use crate::driver::handle::NodeHandle;
 use crate::driver::request::DriverRequest;
 use crate::driver::state::Driver;
 use async_trait::async_trait;
-use rc_node_model::capabilities::CONNECT_CAPABILITY;
+use rc_node_model::capabilities::{CONNECT_CAPABILITY, IMAGE_SERVICES_CAPABILITY};
 use rc_node_model::catalog::version_of;
 use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{
@@ -339,7 +339,8 @@ impl ServiceDirectory for NodeHandle {
             let own = listed_replicas(&record.capacity).filter(|(id, _)| id.service == service);
             let phases = own.filter_map(|(_, note)| Some(ReplicaNote::decode(note)?.phase));
             let is_idle = phases.filter(|it| it.takes_connections()).map(|it| it == ReplicaPhase::Idle).min()?;
-            Some(ListedReplica { device: record.device, is_idle })
+            let knows_origins = record.capacity.permissions.contains(IMAGE_SERVICES_CAPABILITY);
+            Some(ListedReplica { device: record.device, is_idle, knows_origins })
         };
         let all = move |driver: &mut Driver| {
             let view = driver.core.view();

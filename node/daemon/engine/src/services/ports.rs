@@ -8,7 +8,7 @@ use rc_node_base::text::strip_os_error_code;
 use rc_node_model::api::InvalidRequest;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::serve::ForwardRule;
-use rc_node_serve::{ServiceDirectory, ServiceListener};
+use rc_node_serve::{ClientOrigin, ServiceDirectory, ServiceListener};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 type OpenPort = (SocketAddr, BoxFuture<'static, ()>);
 
 fn open(node: &NodeHandle, service: &str, address: SocketAddr) -> Result<OpenPort, ApiProblem> {
-    let listener = ServiceListener::shared(node.forwarder().hub().claims(), service, address).map_err(|error| {
+    let claims = node.forwarder().hub().claims();
+    let listener = ServiceListener::shared(claims, service, address, ClientOrigin::Member).map_err(|error| {
         let why = format!("cannot listen on {address}: {}", strip_os_error_code(&error));
         ApiProblem { title: "the port was not opened".into(), ..ApiProblem::new(ErrorCode::InvalidRequest, why) }
             .hint("choose another port with --listen")

@@ -4,8 +4,13 @@
 use super::driver::{KeptServices, records};
 use crate::driver::NodeHandle;
 use rc_node_model::api::{DeviceNames, ServiceView};
-use rc_node_model::serve::{ADDRESS_NOTE_PREFIX, KILLED_NOTE_PREFIX, PUBLISH_PERMISSION, PublicationState};
+use rc_node_model::capabilities::IMAGE_SERVICES_CAPABILITY;
+use rc_node_model::serve::{
+    ADDRESS_NOTE_PREFIX, KILLED_NOTE_PREFIX, PUBLISH_PERMISSION, PublicationState, ReplicaNote,
+};
+use rc_node_model::software_request::SoftwareRequest;
 use rc_node_serve::ServicePublication;
+use rc_scheduler::service::listed_replicas;
 use rc_scheduler::{DeviceId, DeviceRecord, SchedulerView};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,6 +63,19 @@ impl ServicePublisher {
     }
 }
 
+/// Whether a device runs the image of a service with a version that shows every client as localhost.
+fn exposes_image(view: SchedulerView<'_>, record: &DeviceRecord, service: &str) -> bool {
+    if record.capacity.permissions.contains(IMAGE_SERVICES_CAPABILITY) {
+        return false;
+    }
+
+    listed_replicas(&record.capacity)
+        .filter(|(id, _)| id.service == service)
+        .filter_map(|(_, note)| ReplicaNote::decode(note)?.task.parse().ok())
+        .filter_map(|task| view.record(task)?.resolve().submitted)
+        .any(|task| SoftwareRequest::of_payload(&task.payload).is_ok_and(|software| software.has_image()))
+}
+
 /// The notes of the devices about one service.
 #[derive(Default)]
 pub(super) struct ServiceNotes {
@@ -65,6 +83,8 @@ pub(super) struct ServiceNotes {
     publishers: Vec<(DeviceId, Option<PublicationState>)>,
     /// The devices that have killed its program, each with the time that it had.
     kills: Vec<(DeviceId, String)>,
+    /// The devices on which its image sees strangers as localhost.
+    exposing: Vec<DeviceId>,
     address: Option<String>,
     cannot_scale: bool,
 }
@@ -80,6 +100,7 @@ impl ServiceNotes {
                     .collect(),
                 address: publishers(view)
                     .find_map(|it| it.capacity.notes.get(&format!("{ADDRESS_NOTE_PREFIX}{service}")).cloned()),
+                exposing: records(view).filter(|it| exposes_image(view, it, &service)).map(|it| it.device).collect(),
                 cannot_scale: !rc_scheduler::service::can_scale(view),
                 kills: records(view).filter_map(|it| Some((it.device, it.capacity.notes.get(&key)?.clone()))).collect(),
             }
@@ -92,6 +113,15 @@ impl ServiceNotes {
         for (device, time) in self.kills {
             let device = names.name(device);
             view.warnings.push(format!("on {device}, its program had not ended {time} after SIGTERM, and was killed; --stop-timeout gives it longer"));
+        }
+
+        if view.port.is_some() {
+            for device in self.exposing {
+                let device = names.name(device);
+                view.warnings.push(format!(
+                    "its image sees every client as localhost, and may ask for no password; upgrade rc-node on {device}"
+                ));
+            }
         }
 
         if self.cannot_scale && view.replicas_max.is_some() {

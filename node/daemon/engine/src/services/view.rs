@@ -169,6 +169,7 @@ pub(super) async fn of<N: NodeApi>(
         |row: &ReplicaView| Some(format!("the replica on {}: {}", row.device.as_ref()?, row.detail.as_ref()?));
     let progress = view.tasks.iter().filter(|_| is_changing).find_map(of_replica);
     view.detail = failure.or(waits.pop().and_then(|(_, words)| words)).or(progress);
+    (view.port, view.ready, view.idle) = (spec.options.port, spec.options.ready, spec.options.idle);
     if let Some(node) = cluster.node().driver_handle() {
         view.host = spec.options.publish.then(|| published_host(name));
         view.replicas_max = spec.replicas_max;
@@ -179,6 +180,5 @@ pub(super) async fn of<N: NodeApi>(
     }
     (view.name, view.replicas, view.revision, view.command) =
         (name.to_owned(), spec.replicas, spec.revision, spec.what);
-    (view.port, view.ready, view.idle) = (spec.options.port, spec.options.ready, spec.options.idle);
     view
 }

@@ -126,6 +126,9 @@ impl<'a> SandboxCell<'a> {
         let loopback = !first.network && loopback::enter().is_ok();
         if first.sockets {
             loopback.then(loopback::open_low_ports).ok_or((LaunchStep::Network, io::Error::last_os_error()))?;
+            if first.is_spared && first.overlay.is_some() {
+                loopback::add_stranger_addresses();
+            }
         }
         // A file that is replaced loses the mount on it.
         let guarded = first.guards.iter().map(|(path, _)| root::path_of(path));

@@ -13,6 +13,8 @@ use rustix::net::{
 };
 
 use super::super::sys::check;
+use super::local_route;
+use crate::STRANGER_ADDRESSES;
 
 /// The files of `/proc/net` in which any use shows: the number of sockets, the counters of packets and of failed
 /// attempts, and flow labels, which outlive their sockets. Each has whether only its first line is about this namespace.
@@ -40,6 +42,13 @@ pub(super) fn open_low_ports() {
     let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
 }
 
+/// Lets the node connect from the [`STRANGER_ADDRESSES`]. If the system does not allow that, only those connections fail.
+pub(super) fn add_stranger_addresses() {
+    for address in STRANGER_ADDRESSES {
+        let _ = local_route::add(address);
+    }
+}
+
 /// Answers a request of a [`SocketSource`](crate::SocketSource). Fails if the node has closed its end.
 pub(super) fn send_socket(node: &OwnedFd) -> io::Result<()> {
     let mut is_v6 = [0];
@@ -48,6 +57,12 @@ pub(super) fn send_socket(node: &OwnedFd) -> io::Result<()> {
     }
     let family = if is_v6 == [0] { AddressFamily::INET } else { AddressFamily::INET6 };
     let socket = socket_with(family, SocketType::STREAM, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None);
+    if family == AddressFamily::INET6
+        && let Ok(socket) = &socket
+    {
+        // With IPv6, a local route is not enough to bind an address.
+        let _ = rustix::net::sockopt::set_ipv6_freebind(socket, true);
+    }
     send(node, socket.ok())
 }
 

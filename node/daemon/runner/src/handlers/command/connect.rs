@@ -11,7 +11,7 @@ use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::connect::ConnectedService;
 use rc_node_sandbox::{PortDetours, ProgramSpec, SocketSource};
-use rc_node_serve::{ReplicaHub, ServiceConnector, listen};
+use rc_node_serve::{ClientOrigin, ReplicaHub, ServiceConnector, ServiceListener, listen};
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -120,7 +120,11 @@ impl ServiceRoutes {
     }
 
     /// Carries the connections of the program that has started, until the result is dropped.
-    pub(super) async fn serve(self, sockets: Option<&SocketSource>) -> Result<Option<DropGuard>, TaskError> {
+    pub(super) async fn serve(
+        self,
+        sockets: Option<&SocketSource>,
+        origin: ClientOrigin,
+    ) -> Result<Option<DropGuard>, TaskError> {
         let Some(connector) = self.connector else { return Ok(None) };
         let ended = CancellationToken::new();
         let guard = ended.clone().drop_guard();
@@ -130,8 +134,9 @@ impl ServiceRoutes {
                 (None, Some(sockets)) => sockets.listener().await.map_err(failed)?,
                 (None, None) => return Err(failed(io::Error::from(io::ErrorKind::Unsupported))),
             };
+            let listener = ServiceListener::of_command(listener, origin);
             let (connector, ended) = (Arc::clone(&connector), ended.clone());
-            tokio::spawn(async move { connector.forward(listener.into(), &service, ended).await });
+            tokio::spawn(async move { connector.forward(listener, &service, ended).await });
         }
         Ok(Some(guard))
     }

@@ -11,6 +11,7 @@ use rc_node_sandbox::{
     LaunchError, PortDetours, ProgramChannels, ProgramSpec, SandboxEntrance, SandboxTier, SandboxedProcess,
     SocketSource, TaskCgroup,
 };
+use rc_node_serve::ClientOrigin;
 use tokio_util::sync::DropGuard;
 
 use super::connect::ServiceRoutes;
@@ -42,11 +43,13 @@ pub(super) struct LaunchSite<'a> {
     pub(super) own_service: Option<&'a ConnectedService>,
     /// The sandbox in which it runs instead of a new one.
     pub(super) joins: Option<&'a SandboxEntrance>,
+    /// It is the program of a published service, and may pass on the connections of strangers as a proxy.
+    pub(super) is_published: bool,
 }
 
 impl<'a> LaunchSite<'a> {
     pub(super) const fn new(inputs: &'a WorkDirSnapshot, given: (&'a TaskData, &'a EnvironmentGuard)) -> Self {
-        Self { inputs, given, beside: None, own_service: None, joins: None }
+        Self { inputs, given, beside: None, own_service: None, joins: None, is_published: false }
     }
 }
 
@@ -67,7 +70,7 @@ impl CommandHandler {
         &self,
         ctx: &TaskContext,
         payload: &CheckedCommand,
-        LaunchSite { inputs, given: (data, environment), beside, own_service, joins }: LaunchSite<'_>,
+        LaunchSite { inputs, given: (data, environment), beside, own_service, joins, is_published }: LaunchSite<'_>,
         access: ProgramAccess<'_>,
         adjust: impl FnOnce(&mut ProgramSpec),
     ) -> Result<LaunchedCommand, TaskError> {
@@ -187,7 +190,9 @@ impl CommandHandler {
             process.stop_signal = image.settings.stop_signal();
         }
         let sockets = process.take_sockets();
-        let routes = routes.serve(sockets.as_ref()).await?;
+        let is_stranger = is_published || ctx.settings().scope.guest.is_some();
+        let origin = if is_stranger { ClientOrigin::Stranger } else { ClientOrigin::Member };
+        let routes = routes.serve(sockets.as_ref(), origin).await?;
         ctx.set_device_fault(None);
         drop(hold);
         let bounds = UsageLimits {

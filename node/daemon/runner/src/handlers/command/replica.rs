@@ -51,7 +51,7 @@ pub(super) struct ReplicaRun<'a> {
     pub(super) service: Option<ConnectedService>,
     /// The sandbox of its program, while that runs.
     pub(super) sandbox: Mutex<Option<SandboxEntrance>>,
-    stop_time: Duration,
+    options: ServeOptions,
 }
 
 impl ReplicaRun<'_> {
@@ -101,10 +101,9 @@ impl CommandHandler {
     ) -> Result<Value, TaskError> {
         let options = payload.env.extract_if(.., |(name, _)| name == OPTIONS_VARIABLE).last();
         let options: ServeOptions = options.and_then(|(_, json)| serde_json::from_str(&json).ok()).unwrap_or_default();
-        let stop_time = options.stop_timeout();
         let entry = ReplicaId::parse(key).zip(options.port).map(|(id, port)| format!("{}:{port}", id.service));
         let service = entry.and_then(|entry| ConnectedService::parse(&entry).ok());
-        let replica = self.replicas.register(key, ctx.task(), options);
+        let replica = self.replicas.register(key, ctx.task(), options.clone());
         let run = ReplicaRun {
             ctx,
             payload,
@@ -113,7 +112,7 @@ impl CommandHandler {
             replica,
             service,
             sandbox: Mutex::default(),
-            stop_time,
+            options,
         };
 
         let ended = CancellationToken::new();
@@ -169,7 +168,7 @@ impl CommandHandler {
 
     /// Runs the program until it ends, or has been stopped for the reason that is returned.
     async fn run_once(&self, run: &ReplicaRun<'_>) -> Result<(CommandEnd, Option<ReplicaStop>), TaskError> {
-        let ReplicaRun { ctx, payload, inputs, given, replica, service, sandbox, stop_time } = run;
+        let ReplicaRun { ctx, payload, inputs, given, replica, service, sandbox, options } = run;
         let declared = service.as_ref().and_then(|service| service.port);
         let has_own_network = ctx.limits().sandbox.allow_network != Some(true);
         let port = declared.map(|port| if has_own_network { Ok(port) } else { ProgramPort::free_number() }).transpose();
@@ -186,14 +185,23 @@ impl CommandHandler {
             let mut words = payload.argv.iter().chain(payload.env.iter().map(|(_, value)| value));
             replica.free_declared_port(words.any(|word| word.contains("{port}") || word.contains("PORT"))).await;
         }
-        let site = LaunchSite { own_service: service.as_ref(), ..LaunchSite::new(inputs, *given) };
+        let site = LaunchSite {
+            own_service: service.as_ref(),
+            is_published: options.publish,
+            ..LaunchSite::new(inputs, *given)
+        };
         let launched = self.launch(ctx, payload, site, access, adjust).await?;
         let LaunchedCommand { process, mut bounds, group, sockets, routes: _routes } = launched;
-        bounds.stop_time = *stop_time;
+        bounds.stop_time = options.stop_timeout();
         #[cfg(target_os = "linux")]
         locked(sandbox).clone_from(&process.entrance());
 
         let (mut port, mut stop) = (port.map(|number| ProgramPort::new(number, sockets)), None);
+        if let Some(port) = &mut port
+            && payload.software.has_image()
+        {
+            port.separate_strangers();
+        }
         if let Some((port, declared)) = port.as_mut().zip(of_device) {
             let processes = process.processes();
             port.accept_declared(declared, move |number| processes.listens_on(number));
