@@ -61,6 +61,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         let options = template::options(&request)?;
         let least = request.replicas.or(request.replicas_max.map(|_| 1));
         let replicas = least.map(|least| checked_count((least, request.replicas_max))).transpose()?;
+        let options = self.options_to_store(&name, &request, options).await?;
         let (template, what) = template::of(self, &name, &request.task, &options).await?;
         let edit = if replicas.is_some() { EntryEdit::DefineAndSet } else { EntryEdit::Define };
         clock::confirmed().await;
@@ -91,6 +92,29 @@ impl<N: NodeApi> ClusterOperations<N> {
         let (replicas, replicas_max) = replicas;
         let spec = ServiceSpec { version, revision, replicas, replicas_max, what, options, watched, before_0_3: false };
         self.store_service(&name, (spec, stamps), &template, before).await
+    }
+
+    /// Leaves out `image_defaults` if the request only repeats a revision that lacks them, so that nothing restarts.
+    async fn options_to_store(
+        &self,
+        name: &str,
+        request: &ServiceRequest,
+        options: ServeOptions,
+    ) -> Result<ServeOptions, ApiProblem> {
+        if !options.image_defaults {
+            return Ok(options);
+        }
+
+        let earlier = ServeOptions { image_defaults: false, ..options.clone() };
+        if let Ok(stored) = self.service_named(name).await
+            && !stored.metadata.options.image_defaults
+        {
+            let (repeated, _) = template::of(self, name, &request.task, &earlier).await?;
+            if self.catalog().payload(&stored).await.is_ok_and(|template| template == repeated) {
+                return Ok(earlier);
+            }
+        }
+        Ok(options)
     }
 
     /// Changes the number of replicas.

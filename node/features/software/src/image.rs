@@ -7,6 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::LockedPackage;
 
+/// Begins the entry of `Env` that has the image's `User`. With a field of its own, 0.5.0 would compute another digest
+/// for the lock's section. No release passes this variable to a command.
+const USER_ENTRY: &str = "RC_IMAGE_USER=";
+
 /// An image for one architecture.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -32,6 +36,26 @@ pub struct ImageSettings {
     volumes: Option<BTreeMap<String, serde_json::Value>>,
 }
 
+/// `config` as an image has it.
+#[derive(Default, Deserialize)]
+pub(crate) struct PublishedSettings {
+    #[serde(rename = "User")]
+    user: Option<String>,
+    #[serde(flatten)]
+    settings: ImageSettings,
+}
+
+impl From<PublishedSettings> for ImageSettings {
+    fn from(PublishedSettings { user, mut settings }: PublishedSettings) -> Self {
+        if let Some(user) = user
+            && !user.is_empty()
+        {
+            settings.env.get_or_insert_default().push(format!("{USER_ENTRY}{user}"));
+        }
+        settings
+    }
+}
+
 impl ImageSettings {
     /// The entrypoint with these arguments, or without any with the image's own.
     pub fn command(&self, arguments: &[String]) -> Vec<String> {
@@ -51,6 +75,27 @@ impl ImageSettings {
     /// The directory in which the entrypoint starts.
     pub fn directory(&self) -> PathBuf {
         Path::new("/").join(self.working_dir.as_deref().unwrap_or_default())
+    }
+
+    /// The `HOME` that the image sets, or else the home of its user in `passwd`, the text of its `/etc/passwd`.
+    pub(crate) fn home(&self, passwd: &str) -> PathBuf {
+        let home = self.last_entry("HOME=").or_else(|| self.home_of_user(passwd));
+        Path::new("/").join(home.unwrap_or_default())
+    }
+
+    fn home_of_user<'a>(&self, passwd: &'a str) -> Option<&'a str> {
+        let user_and_group = self.last_entry(USER_ENTRY).unwrap_or_default();
+        let user = user_and_group.split(':').next().filter(|user| !user.is_empty()).unwrap_or("0");
+
+        passwd.lines().find_map(|line| match Vec::from_iter(line.split(':'))[..] {
+            [name, _, id, _, _, home, ..] if name == user || id == user => Some(home),
+            _ => None,
+        })
+    }
+
+    /// The rest of the last entry of `Env` with this beginning.
+    fn last_entry(&self, prefix: &str) -> Option<&str> {
+        self.env.iter().flatten().rev().find_map(|entry| entry.strip_prefix(prefix))
     }
 
     /// The directories in which its program keeps data.

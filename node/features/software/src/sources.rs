@@ -347,6 +347,7 @@ pub fn fuzz_sources(bytes: &[u8]) {
     settings::fuzz(&text);
     drop((conda::read_solution(&text), conda::messages(&text), failure::unbuilt_release(&text)));
     wheels::fuzz(&text);
+    drop(crate::ImageSettings::default().home(&text));
     drop((debian::read_solution(&text), crate::npm_lock::NpmLock::read(&text).packages(&platform)));
     drop((failure::of_conda_solver(&text, &platform), failure::of_uv(&text), skopeo::layers_in(&text)));
     drop(failure::of_tool("uv", &text, "here", Path::new("")));

@@ -69,7 +69,8 @@ pub const PACKAGES_CAPABILITY: &str = "packages";
 /// The capability of a device that reads the private variables of a command from a blob.
 pub const ENV_BLOB_CAPABILITY: &str = "env_blob";
 
-/// The capability of a device that shows strangers to an image at another address than localhost.
+/// The capability of a device that shows strangers to an image at another address than localhost, and knows
+/// [`image_defaults`](crate::serve::ServeOptions::image_defaults).
 pub const IMAGE_SERVICES_CAPABILITY: &str = "image_services";
 
 /// The permission that keeps a task away from the devices without a capability.

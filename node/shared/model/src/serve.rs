@@ -52,6 +52,10 @@ pub struct ServeOptions {
     /// The port at which they do, if it is another one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub publish_port: Option<u16>,
+    /// If its work directory is empty, it gets the directory and the `HOME` of its image. Revisions from before 0.6.0
+    /// lack this.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub image_defaults: bool,
 }
 
 impl ServeOptions {
@@ -59,6 +63,12 @@ impl ServeOptions {
     pub fn of_payload(payload: &[u8]) -> Self {
         let payload: serde_json::Value = serde_json::from_slice(payload).unwrap_or_default();
         serde_json::from_str(payload["env"][OPTIONS_VARIABLE].as_str().unwrap_or_default()).unwrap_or_default()
+    }
+
+    /// The options among the variables of a replica's command.
+    pub fn of_variables(variables: &[(String, String)]) -> Self {
+        let variable = variables.iter().rfind(|(name, _)| name == OPTIONS_VARIABLE);
+        variable.and_then(|(_, json)| serde_json::from_str(json).ok()).unwrap_or_default()
     }
 
     /// The time that the program has to end.

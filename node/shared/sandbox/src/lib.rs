@@ -397,6 +397,8 @@ pub struct SystemRoot {
     /// The directory is a whole root. The program's changes go to this existing directory in [`Self::OVERLAYS`], and its
     /// changes of owner do nothing.
     pub overlay: Option<String>,
+    /// The home directory in the program's account, if it is not the task's. Java and OpenSSH ignore `HOME`.
+    pub home: Option<PathBuf>,
 }
 
 impl SystemRoot {
@@ -409,7 +411,7 @@ impl SystemRoot {
 
     /// The read-only system in this directory.
     pub const fn new(path: PathBuf) -> Self {
-        Self { path, is_installing: false, overlay: None }
+        Self { path, is_installing: false, overlay: None, home: None }
     }
 
     /// The same as a container image. The name has only letters and digits.

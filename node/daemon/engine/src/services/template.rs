@@ -4,15 +4,17 @@ use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;
 use rc_node_model::api::{InvalidRequest, ServiceRequest, TaskRequest, TaskRequests, input, parse_tasks, shorten};
-use rc_node_model::capabilities::STOP_TIMEOUT_CAPABILITY;
+use rc_node_model::capabilities::{IMAGE_SERVICES_CAPABILITY, STOP_TIMEOUT_CAPABILITY};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::{NO_TIMEOUT, NOTIFY_IF_LONG, NOTIFY_LABEL, NOTIFY_OFF, SECONDS_MAX};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::serve::{
     OPTIONS_VARIABLE, OWN_NETWORK, ReplicaTemplate, SERVICE_LABEL, STOP_SECONDS_MAX, ServeOptions,
 };
+use rc_node_model::software_request::SoftwareRequest;
 use rc_node_model::warm::WARM_VARIABLE;
 use rc_scheduler::service::SERVE_PERMISSION;
+use rc_scheduler::volume::volume_permission;
 use rc_scheduler::{Backoff, ErrorClass, PAYLOAD_BYTES_MAX, RetryPolicy, TimeSpan};
 use serde_json::value::{RawValue, to_raw_value};
 use std::collections::BTreeMap;
@@ -26,6 +28,7 @@ type JsonFields = BTreeMap<String, Box<RawValue>>;
 pub(super) fn options(request: &ServiceRequest) -> Result<ServeOptions, InvalidRequest> {
     let ServiceRequest { port, ready, idle, start_timeout, stop_timeout, publish, publish_port, .. } = request.clone();
     let publish = publish || publish_port.is_some();
+    let image_defaults = has_image(&request.task);
     for (field, seconds) in [("idle", idle), ("start_timeout", start_timeout)] {
         if seconds.is_some_and(|seconds| !(1.0..=SECONDS_MAX).contains(&seconds)) {
             return Err(InvalidRequest::new(field, "must be 1s to 365d"));
@@ -59,8 +62,13 @@ pub(super) fn options(request: &ServiceRequest) -> Result<ServeOptions, InvalidR
         _ if !ready.iter().all(is_path) => {
             Err(InvalidRequest::new("ready", "must be the path of a URL, such as /health"))
         }
-        _ => Ok(ServeOptions { port, ready, idle, start_timeout, stop_timeout, publish, publish_port }),
+        _ => Ok(ServeOptions { port, ready, idle, start_timeout, stop_timeout, publish, publish_port, image_defaults }),
     }
+}
+
+fn has_image(task: &RawValue) -> bool {
+    let Ok(TaskRequests::One(task)) = parse_tasks(task.get().as_bytes()) else { return false };
+    SoftwareRequest::of_payload(task.payload.get().as_bytes()).is_ok_and(|software| software.has_image())
 }
 
 /// Whether the author of a request waits for the service at a terminal.
@@ -146,6 +154,10 @@ pub(super) async fn of<N: NodeApi>(
     task.spec.required_permissions.insert(SERVE_PERMISSION.to_owned());
     task.spec.requirements.enforced.extend((options.port.is_some() && !has_network).then(|| OWN_NETWORK.to_owned()));
     task.spec.required_permissions.extend(options.stop_timeout.map(|_| STOP_TIMEOUT_CAPABILITY.to_owned()));
+    // An older device would show the LAN as localhost, or let the program write beside its volume.
+    if options.image_defaults && (options.publish || volume_permission(&task.spec).is_some()) {
+        task.spec.required_permissions.insert(IMAGE_SERVICES_CAPABILITY.to_owned());
+    }
     task.spec.timeout = NO_TIMEOUT;
     task.spec.retry = RetryPolicy {
         max_retries: u32::MAX,

@@ -387,7 +387,7 @@ impl TaskHandler for CommandHandler {
         ctx.set_device_fault(Some(DeviceFault::Unable));
         let environment = self.environment(&ctx, &payload)?;
         #[cfg(unix)]
-        let image_dir = environment.image().map_or(Ok(None), |image| image::apply(&ctx, &image, &mut payload))?;
+        let image_dirs = environment.image().map(|image| image::apply(&ctx, &image, &mut payload)).transpose()?;
         let data = self.data.acquire(&ctx, &payload.data).await?;
         #[cfg(unix)]
         if let Some(task) = self.warm_task(&ctx, (&json, &payload), &data, &environment) {
@@ -412,8 +412,10 @@ impl TaskHandler for CommandHandler {
         let mut borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
         inputs.iter_mut().for_each(|inputs| inputs.alias = self.alias(&ctx, &payload));
         #[cfg(unix)]
-        if let Ok(inputs) = &mut inputs {
-            (inputs.image, inputs.image_dir) = (environment.image(), image_dir);
+        if let (Ok(inputs), Some(dirs)) = (&mut inputs, image_dirs) {
+            inputs.image = environment.image();
+            inputs.image_dir = dirs.start;
+            inputs.image_home = dirs.home;
         }
         let lent = inputs.as_ref().ok().and_then(|inputs| inputs.lent_folder.clone());
         let command = payload.volume.as_ref().map_or(0, |_| short_hash(json.to_string().as_bytes()));

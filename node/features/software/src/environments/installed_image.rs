@@ -4,7 +4,7 @@
 //! sandbox mounts them read-only.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, Read};
 use std::os::unix::fs::{MetadataExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 
@@ -16,6 +16,9 @@ use super::files::walk;
 use super::image_layers::{ImageSize, LayerUnpacker, resolve_in};
 use crate::image::{ImageSettings, LockedImage};
 use crate::lock::PACK_LAYERS;
+
+/// Limit on the bytes that are read of an image's `/etc/passwd`.
+const PASSWD_BYTES_MAX: u64 = 1 << 20;
 
 /// Fills the directory of an environment. `user` runs the commands of a node of root. Blocks.
 pub(super) fn unpack(
@@ -68,6 +71,20 @@ impl InstalledImage {
     pub fn real_path(&self, path: &Path) -> PathBuf {
         let real = self.place_of(path).and_then(|real| Some(Path::new("/").join(real.strip_prefix(&self.root).ok()?)));
         real.unwrap_or_else(|| path.to_owned())
+    }
+
+    /// The home directory of its user.
+    ///
+    /// # Errors
+    /// It has an `/etc/passwd` that cannot be read.
+    pub fn home(&self) -> io::Result<PathBuf> {
+        let mut passwd = Vec::new();
+        if let Some(path) = self.place_of("/etc/passwd".as_ref())
+            && path.is_file()
+        {
+            File::open(path)?.take(PASSWD_BYTES_MAX).read_to_end(&mut passwd)?;
+        }
+        Ok(self.settings.home(&String::from_utf8_lossy(&passwd)))
     }
 
     /// Whether it has a file at this path.

@@ -14,7 +14,7 @@ use tokio::process::Command;
 
 use super::tool::ToolSession;
 use super::{cache, failure, python_tools};
-use crate::image::{ImageSettings, LockedImage};
+use crate::image::{ImageSettings, LockedImage, PublishedSettings};
 use crate::lock::PackageKind;
 use crate::{LockedPackage, PackageSources, SoftwareError, SoftwareLock, SoftwarePlatform};
 
@@ -55,7 +55,7 @@ struct ImageConfiguration {
     os: String,
     architecture: String,
     variant: String,
-    config: Option<ImageSettings>,
+    config: Option<PublishedSettings>,
 }
 
 impl ImageConfiguration {
@@ -208,7 +208,7 @@ impl ImageFetcher<'_, '_> {
     ) -> Result<ImageSettings, SoftwareError> {
         let about: ImageConfiguration = read(&self.inspect(dir, &["--config", source]).await?)?;
         about.rank(device).ok_or_else(|| lacks(device, std::iter::once(&about)))?;
-        Ok(about.config.unwrap_or_default())
+        Ok(about.config.unwrap_or_default().into())
     }
 
     /// The image for a device. Its tag means the digest that the lock already has.

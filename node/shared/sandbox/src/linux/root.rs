@@ -209,8 +209,9 @@ pub(super) fn mount_memory(dir: &Path) -> io::Result<()> {
 /// Writes the files of `/etc` that describe the cell into `dir`.
 fn write_settings(site: &LaunchSite, launch: &LaunchMessage, dir: &Path) -> io::Result<()> {
     make_dir(dir)?;
-    let [_, home, _] = launch.directories();
-    let mut settings = view::generated_settings(site.user.within_namespace(), &home, HOST_NAME, launch.network);
+    let [_, task_home, _] = launch.directories();
+    let home = launch.home.as_deref().unwrap_or(&task_home);
+    let mut settings = view::generated_settings(site.user.within_namespace(), home, HOST_NAME, launch.network);
     settings.extend(launch.network.then(|| (view::HOSTS, view::device_hosts_with(HOST_NAME))));
     settings.extend(launch.hosts.iter().map(|(name, address)| (view::HOSTS, format!("{address} {name}\n"))));
     for (path, text) in settings {

@@ -104,6 +104,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) image: Option<rc_node_software::InstalledImage>,
     /// The directory of that image, if the command starts there.
     pub(super) image_dir: Option<PathBuf>,
+    /// The home directory of that image's user, if the command gets it.
+    pub(super) image_home: Option<PathBuf>,
     /// The folder of `--here`, its copy, and its absolute path.
     pub(super) folder: Option<CommandFolder>,
     pub(super) lent_folder: Option<std::sync::Arc<LentFolder>>,
@@ -284,6 +286,7 @@ impl WorkDirSnapshot {
             #[cfg(unix)]
             image: None,
             image_dir: None,
+            image_home: None,
             folder: None,
             lent_folder: None,
             alias: None,

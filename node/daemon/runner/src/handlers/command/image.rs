@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use rc_node_base::image_name::ENTRYPOINT;
+use rc_node_base::text::strip_os_error_code;
 use rc_node_handler::{OutputStream, TaskContext};
-use rc_node_model::task_error::TaskError;
+use rc_node_model::serve::ServeOptions;
+use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::removal::remove_path;
 use rc_node_sandbox::{NESTED_WORK, SystemRoot};
@@ -15,12 +17,18 @@ use rc_node_software::InstalledImage;
 use super::files::WorkDirSnapshot;
 use super::{replica, system};
 
-/// Puts the entrypoint into a command that asks for it. Returns the image's directory if the command starts there.
+/// The directories of an image that a command gets in place of its task's.
+pub(super) struct ImageDirs {
+    pub(super) start: Option<PathBuf>,
+    pub(super) home: Option<PathBuf>,
+}
+
+/// Puts the entrypoint into a command that asks for it, and chooses the command's directories.
 pub(super) fn apply(
     ctx: &TaskContext,
     image: &InstalledImage,
     payload: &mut CheckedCommand,
-) -> Result<Option<PathBuf>, TaskError> {
+) -> Result<ImageDirs, TaskError> {
     let refused = |why: String| {
         ctx.set_device_fault(None);
         Err(TaskError::invalid(why))
@@ -35,7 +43,7 @@ pub(super) fn apply(
         Some(_) => !arguments.is_empty(),
         None => payload.cwd.is_some() || (has_files && !arguments.is_empty()),
     };
-    let dir = arguments.filter(|it| !stays(it)).map(|_| image.settings.directory());
+    let start = arguments.filter(|it| !stays(it)).map(|_| image.settings.directory());
     if let Some(arguments) = arguments {
         payload.argv = image.settings.command(arguments);
     }
@@ -48,10 +56,39 @@ pub(super) fn apply(
             "the image starts {manager}, which needs several users and process id 1; write the command of its program after --"
         ));
     }
+
     if replica::key_of(ctx).is_some() {
         warn_of_volumes(ctx, image, payload);
+        if ServeOptions::of_variables(&payload.env).image_defaults && !uses_work_dir(payload) {
+            return default_dirs(image, payload);
+        }
     }
-    Ok(dir)
+    Ok(ImageDirs { start, home: None })
+}
+
+/// Whether a service has anything in its work directory. Its command may name that by a relative path, or below `~`.
+fn uses_work_dir(payload: &CheckedCommand) -> bool {
+    let mut volume_dirs = payload.volume.iter().chain(&payload.snapshot).flat_map(|volume| volume.dirs());
+
+    payload.folder.is_some()
+        || payload.input_archive.is_some()
+        || !payload.input_files.is_empty()
+        || !payload.input_trees.is_empty()
+        || !payload.directories.is_empty()
+        || !payload.links.is_empty()
+        || !payload.data.is_empty()
+        || payload.secrets.iter().any(|secret| secret.file.is_some())
+        || volume_dirs.any(|dir| dir.is_relative())
+}
+
+/// The directories that `docker run` would give a command.
+fn default_dirs(image: &InstalledImage, payload: &CheckedCommand) -> Result<ImageDirs, TaskError> {
+    let home = image.home().map_err(|error| {
+        let message = format!("cannot read the image's /etc/passwd: {}", strip_os_error_code(&error));
+        TaskError::new(ErrorClass::ResourceExhausted, message)
+    })?;
+    let start = payload.cwd.is_none().then(|| image.settings.directory());
+    Ok(ImageDirs { start, home: Some(home) })
 }
 
 fn service_manager(image: &InstalledImage, program: &Path) -> Option<&'static str> {
@@ -73,7 +110,11 @@ fn warn_of_volumes(ctx: &TaskContext, image: &InstalledImage, payload: &CheckedC
 }
 
 /// Gives a system the directory for the changes of a task, which lasts as long as the work directory.
-pub(super) fn with_changes(ctx: &TaskContext, inputs: &WorkDirSnapshot, root: SystemRoot) -> io::Result<SystemRoot> {
+pub(super) fn with_changes(
+    ctx: &TaskContext,
+    inputs: &WorkDirSnapshot,
+    mut root: SystemRoot,
+) -> io::Result<SystemRoot> {
     let top = &inputs.dirs.top;
     let (all, mode) = (top.join(SystemRoot::OVERLAYS), top.metadata()?.mode());
     if !all.exists() {
@@ -83,6 +124,8 @@ pub(super) fn with_changes(ctx: &TaskContext, inputs: &WorkDirSnapshot, root: Sy
     }
     system::directory_builder(0o700).recursive(true).create(all.join(ctx.task()))?;
     system::hand_over(&all.join(ctx.task()), inputs.user)?;
+
+    root.home.clone_from(&inputs.image_home);
     Ok(root.with_overlay(ctx.task()))
 }
 

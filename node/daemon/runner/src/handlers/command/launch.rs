@@ -76,7 +76,7 @@ impl CommandHandler {
     ) -> Result<LaunchedCommand, TaskError> {
         let dirs = &inputs.dirs;
         let mut seen = self.dirs_seen(dirs);
-        seen.home = inputs.kept_home.clone().unwrap_or(seen.home);
+        seen.home = inputs.kept_home.clone().or_else(|| inputs.image_home.clone()).unwrap_or(seen.home);
         let terminal = if let ProgramAccess::Terminal(it) = access
             && !payload.has_pipes
         {

@@ -99,8 +99,8 @@ impl CommandHandler {
         inputs: WorkDirSnapshot,
         given: (&TaskData, &EnvironmentGuard),
     ) -> Result<Value, TaskError> {
-        let options = payload.env.extract_if(.., |(name, _)| name == OPTIONS_VARIABLE).last();
-        let options: ServeOptions = options.and_then(|(_, json)| serde_json::from_str(&json).ok()).unwrap_or_default();
+        let options = ServeOptions::of_variables(&payload.env);
+        payload.env.retain(|(name, _)| name != OPTIONS_VARIABLE);
         let entry = ReplicaId::parse(key).zip(options.port).map(|(id, port)| format!("{}:{port}", id.service));
         let service = entry.and_then(|entry| ConnectedService::parse(&entry).ok());
         let replica = self.replicas.register(key, ctx.task(), options.clone());
