@@ -114,6 +114,20 @@ pub fn could_run(spec: &TaskSpec, record: &DeviceRecord) -> bool {
     !unmet(spec, &PlacementCandidate::new(record)).iter().any(UnmetRequirement::is_lasting)
 }
 
+/// Whether a device has installed the software that a task requires, if it requires any.
+#[must_use]
+pub fn has_software(spec: &TaskSpec, has: &Capacity) -> bool {
+    let mut software = spec.required_permissions.iter().filter(|name| name.starts_with(Capacity::SOFTWARE_PREFIX));
+    software.all(|name| has.permissions.contains(name))
+}
+
+/// Whether a replica that has to make room for its successor may be the cause of an unmet requirement (rule 33f).
+#[must_use]
+pub fn is_lack_of_room(unmet: &UnmetRequirement) -> bool {
+    matches!(unmet, UnmetRequirement::Refused | UnmetRequirement::MinMemory { .. })
+        || unmet.services_in_the_way().is_some()
+}
+
 /// Whether a device takes work, or will when its own tasks use less of its CPU.
 pub(crate) fn is_available(has: &Capacity) -> bool {
     has.blocked.iter().all(|by| *by == Blocked::Busy)

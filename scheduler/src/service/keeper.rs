@@ -3,9 +3,12 @@
 
 use super::scaling::{self, ReplicaRange};
 use super::stage::is_ready_note;
-use super::{ReplicaId, ReplicaStage, SERVICES_CAPABILITY, could_run, is_available, listed_replicas};
+use super::{
+    ReplicaId, ReplicaStage, SERVICES_CAPABILITY, could_run, has_software, is_available, is_lack_of_room,
+    listed_replicas,
+};
 use crate::id::{DeviceId, TaskId};
-use crate::placement::{PlacementCandidate, UnmetRequirement, unmet};
+use crate::placement::{PlacementCandidate, unmet};
 use crate::schedule::{TURN_MAX, TURN_MS};
 use crate::task::{ErrorClass, TaskSpec};
 use crate::volume::volume_permission;
@@ -116,15 +119,13 @@ impl<'a> ReplicaState<'a> {
     /// Whether this replica cannot start on a device until one of the replicas there has ended.
     fn is_kept_from(&self, record: &DeviceRecord) -> bool {
         let (has, needs) = (&record.capacity, &self.spec.requirements);
-        let is_taken = |unmet: &_| {
-            matches!(unmet, UnmetRequirement::Refused | UnmetRequirement::MinMemory { .. })
-                || unmet.services_in_the_way().is_some()
-        };
         let held = listed_replicas(has).filter(|(other, _)| *other != self.id).count();
         let is_full = held >= has.max_concurrent_tasks as usize || needs.exclusive || needs.requires_gpu;
         let has_own = listed_replicas(has).any(|(other, _)| other != self.id && other.service == self.id.service);
         let has_started = held < listed_replicas(has).count();
-        has_own && !has_started && (is_full || unmet(self.spec, &PlacementCandidate::new(record)).iter().any(is_taken))
+        has_own
+            && !has_started
+            && (is_full || unmet(self.spec, &PlacementCandidate::new(record)).iter().any(is_lack_of_room))
     }
 }
 
@@ -244,8 +245,13 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
         let fitting: Vec<_> = online(view).filter(may_run).filter(|record| could_run(next.spec, record)).collect();
         if fitting.iter().all(|record| next.is_kept_from(record)) {
             let is_in_the_way = |it: &&&ReplicaState<'_>| it.holder.is_some_and(|at| fitting.contains(&at));
-            // If none is in the way, there are fewer devices than replicas.
-            let retired = leaving.iter().rfind(is_in_the_way).or(leaving.last().filter(|_| !others.is_empty()));
+            let in_the_way = Vec::from_iter(leaving.iter().filter(is_in_the_way));
+            let retired = if in_the_way.is_empty() && !others.is_empty() {
+                // There are fewer devices than replicas.
+                leaving.last()
+            } else {
+                in_the_way.into_iter().rfind(|it| it.holder.is_some_and(|at| has_software(next.spec, &at.capacity)))
+            };
             steps.extend(retired.map(|it| KeeperStep::Cancel(it.task)));
         }
     }

@@ -24,7 +24,7 @@ mod year;
 
 pub(crate) use away::LAPTOP;
 pub use list::ALL;
-pub(crate) use services::{FOR_EVER, VOLUME, replica};
+pub(crate) use services::{FOR_EVER, SOFTWARE, VOLUME, replica};
 pub(crate) use year::{DUE, EVENING, NAS};
 
 use crate::scenario::Scenario;

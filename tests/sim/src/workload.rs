@@ -175,6 +175,8 @@ pub enum ServiceRole {
     Drain(TrueMicros),
     /// No task: the script's device lists the volume between these times.
     VolumeHome(TrueMicros, TrueMicros),
+    /// No task: the script's device has the software of the update from this time on.
+    Installed(TrueMicros),
     /// No task: from this time on, clients need so many percent of one replica. The service may then use all devices.
     Demand(TrueMicros, u64),
 }

@@ -7,6 +7,7 @@ pub(crate) mod revision;
 pub(crate) use operations::StandingUser;
 
 use crate::driver::NodeHandle;
+use crate::services::driver::records;
 use crate::software::driver::record_of;
 use crate::software::peers::trust;
 use async_trait::async_trait;
@@ -14,12 +15,14 @@ use rc_node_base::network::PeerStream;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::health::of_set_aside;
 use rc_node_model::reports::DriverError;
+use rc_node_model::software_notes::software_of;
 use rc_node_model::task_types::volume::{VolumeUse, short_hash, volume_settings};
 use rc_node_notify::TroubleReport;
 use rc_node_volumes::{ClusterPicture, VolumeDemand, VolumeEvent, VolumeHost, VolumeRegistry};
 use rc_scheduler::schedule::RUN_KEY_PREFIX;
+use rc_scheduler::service::{could_run, has_software};
 use rc_scheduler::volume::{VOLUME_PREFIX, VolumeSettings, is_full_for, volume_permission, without_volume};
-use rc_scheduler::{CommandRefusal, DeviceId, ExplanationRow, NewTask, Reason, SchedulerView, TaskSpec};
+use rc_scheduler::{CommandRefusal, DeviceId, DeviceRecord, ExplanationRow, NewTask, Reason, SchedulerView, TaskSpec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +48,14 @@ fn network_hash() -> u64 {
     short_hash(&Vec::from_iter(addresses))
 }
 
+/// Whether no device that could run a replica has its software. Moving the volume for such an update would stop the
+/// earlier revision before the installation has succeeded.
+fn awaits_software(view: SchedulerView<'_>, spec: &TaskSpec) -> bool {
+    let needs = without_volume(spec);
+    let is_prepared = |record: &DeviceRecord| could_run(&needs, record) && has_software(spec, &record.capacity);
+    software_of(spec).is_some() && !records(view).any(is_prepared)
+}
+
 #[async_trait]
 impl VolumeHost for VolumeNode {
     async fn picture(&self, demands: BTreeMap<String, VolumeDemand>) -> Option<ClusterPicture> {
@@ -59,7 +70,9 @@ impl VolumeHost for VolumeNode {
                 // After a failed update, the replica that counts is not that of the latest command.
                 for spec in driver.tasks.services.wanted_replicas(view) {
                     let name = volume_permission(spec).and_then(|name| name.strip_prefix(VOLUME_PREFIX));
-                    if let Some(demand) = name.and_then(|name| demands.get_mut(name)) {
+                    if let Some(demand) = name.and_then(|name| demands.get_mut(name))
+                        && !(demand.is_service && awaits_software(view, spec))
+                    {
                         (demand.needs, demand.is_service) = (without_volume(spec), true);
                     }
                 }

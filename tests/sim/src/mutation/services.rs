@@ -61,6 +61,10 @@ mutations! {
         "service/keeper.rs": "let is_calm = steps" => "let is_calm = !MUTANT && steps";
     }
 
+    "a service stops before its new software is installed" breaks "33f" in Scene("service-installs") => {
+        "service/keeper.rs": "has_software(next.spec, &at.capacity)" => "MUTANT || has_software(next.spec, &at.capacity)";
+    }
+
     "a service makes room twice for one replica" breaks "33f" in Scene("service-updates") => {
         "service/keeper.rs": "let is_outdated = online" => "let is_outdated = !MUTANT && online";
     }

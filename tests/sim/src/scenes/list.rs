@@ -400,6 +400,7 @@ pub const ALL: &[Scene] = &[
     Scene { name: "commands-with-a-volume", about: "commands share a volume that moves", draw: services::with_volume },
     Scene { name: "service-updates", about: "a service is updated, well and badly", draw: services::updates },
     Scene { name: "service-fixed-port", about: "two revisions need the same port", draw: services::fixed_port },
+    Scene { name: "service-installs", about: "an update waits for its software", draw: services::slow_installation },
     Scene {
         name: "service-half-updated",
         about: "one device cannot run an update",

@@ -15,6 +15,8 @@ use rc_scheduler::{Backoff, ErrorClass, RetryPolicy, TaskSpec, TimeSpan};
 const STEP: TrueMicros = SETTLES_WITHIN + 5 * SECOND;
 /// The permission that stands for a volume.
 pub(crate) const VOLUME: &str = "volume:db";
+/// The permission that stands for the software of an update.
+pub(crate) const SOFTWARE: &str = "software:2";
 pub(crate) const FOR_EVER: TrueMicros = 100_000 * SECOND;
 
 /// The time of the change with this number.
@@ -105,6 +107,25 @@ pub(super) fn fixed_port(seed: u64) -> Scenario {
     let (mut scenario, mut rng) = service(seed, FaultClass::None, replicas + seed as usize % 2, replicas, 2);
     define(&mut scenario, step(1), rng.index(replicas), 2, replicas);
     add(&mut scenario, ServiceRole::FixedPort, Scenario::nothing());
+    scenario
+}
+
+/// A service on a fixed port of every device is updated to software that takes a while to install.
+pub(super) fn slow_installation(seed: u64) -> Scenario {
+    let devices = 1 + seed as usize % 3;
+    let (mut scenario, mut rng) = service(seed, FaultClass::None, devices, devices, 2);
+    add(&mut scenario, ServiceRole::FixedPort, Scenario::nothing());
+    define(&mut scenario, step(1), rng.index(devices), 2, devices);
+
+    for script in scenario.scripts.values_mut() {
+        if ReplicaId::of(&script.spec).is_some_and(|id| id.revision == 2) {
+            script.spec.required_permissions.insert(SOFTWARE.to_owned());
+        }
+    }
+    for device in 0..devices {
+        let installed = ServiceRole::Installed(step(1) + rng.between(5, 30) * SECOND);
+        add(&mut scenario, installed, TaskScript { device, ..Scenario::nothing() });
+    }
     scenario
 }
 

@@ -7,7 +7,7 @@ use super::event::SimEvent;
 use super::{AttemptStage, SimAttempt, SimWorld};
 use crate::clock::{MS, SECOND, TrueMicros};
 use crate::invariants;
-use crate::scenes::VOLUME;
+use crate::scenes::{SOFTWARE, VOLUME};
 use crate::workload::{AttemptPattern, ClientOp, ServiceRole};
 use rc_scheduler::service::{
     BESIDE_CAPABILITY, KeeperStep, LOAD_NOTE_PREFIX, LOAD_WINDOW_MS, PORT_NOTE_PREFIX, READY_WORDS, ReplicaId,
@@ -46,6 +46,18 @@ impl SimWorld {
 
     pub(crate) fn has_fixed_port(&self) -> bool {
         self.scripts.iter().any(|script| script.in_service == Some(ServiceRole::FixedPort))
+    }
+
+    /// Whether a device has yet to install the software of an update.
+    pub(crate) fn lacks_software(&self, device: usize) -> bool {
+        self.installed_at(device).is_some_and(|at| self.now < at)
+    }
+
+    fn installed_at(&self, device: usize) -> Option<TrueMicros> {
+        self.scripts.iter().find_map(|script| match script.in_service? {
+            ServiceRole::Installed(at) if script.device == device => Some(at),
+            _ => None,
+        })
     }
 
     /// The name of the replica that an attempt runs.
@@ -149,6 +161,9 @@ impl SimWorld {
             [SERVE_PERMISSION, SERVICES_CAPABILITY, BESIDE_CAPABILITY, SCALING_CAPABILITY, "write_files"]
                 .map(str::to_owned),
         );
+        if self.installed_at(device).is_some_and(|at| at <= self.now) {
+            has.permissions.insert(SOFTWARE.to_owned());
+        }
         let drains = |role| matches!(role, Some(ServiceRole::Drain(at)) if at <= self.now);
         if self.has_service() && self.scripts.iter().any(|script| script.device == device && drains(script.in_service))
         {

@@ -106,7 +106,9 @@ pub(in crate::command) async fn wait(
             ServiceStatus::Partial if steady.1.elapsed() >= NO_DEVICE_TIME => return Ok(view),
             ServiceStatus::Waiting if steady.1.elapsed() >= NO_DEVICE_TIME => {
                 let task = last_task.unwrap_or_default();
-                let hint = format!("it is stored, and starts when a device can run it; see `rc-node explain {task}`");
+                let subject = if has_older { "the earlier revision keeps running; the update" } else { "it" };
+                let hint =
+                    format!("{subject} is stored, and starts when a device can run it; see `rc-node explain {task}`");
                 return Err(CliError::new(ExitKind::NoFit, format!("no device can run {name} now"), why, hint));
             }
             _ => {

@@ -139,7 +139,7 @@ pub(crate) fn options_of(view: SchedulerView<'_>, task: TaskId) -> ServeOptions 
 }
 
 /// The records of this device and of all others that are not lost.
-pub(super) fn records(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRecord> {
+pub(crate) fn records(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRecord> {
     let peers = view.peers().filter(|peer| matches!(peer.liveness, Liveness::Online | Liveness::NotResponding));
     peers.filter_map(|peer| peer.record).chain([view.own()])
 }

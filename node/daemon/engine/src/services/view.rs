@@ -2,13 +2,15 @@
 
 use super::driver::SeenReplica;
 use super::publish::ServiceNotes;
+use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{DeviceNames, ReplicaView, ServiceStatus, ServiceView};
 use rc_node_model::reasons::{AttemptEnd, optional_words};
 use rc_node_model::serve::{FAILED_STATE, OWN_NETWORK, ReplicaPhase, ServeOptions, ServiceSpec, published_host};
-use rc_scheduler::service::ReplicaStage;
-use rc_scheduler::{ExplanationRow, Reason, TaskId, UnmetRequirement};
+use rc_node_model::software_notes::SoftwareNote;
+use rc_scheduler::service::{ReplicaStage, is_lack_of_room};
+use rc_scheduler::{DeviceId, ExplanationRow, Reason, TaskId, UnmetRequirement};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why a replica has no device.
@@ -22,12 +24,49 @@ enum ReplicaWait {
     Unfit,
 }
 
+/// The devices that could take a replica after its predecessor. If the home of its volume could not, the volume will move.
+fn possible_holders(rows: &[ExplanationRow]) -> Vec<DeviceId> {
+    let may_pass = |unmet: &UnmetRequirement| unmet.reason() == Reason::Resources || is_lack_of_room(unmet);
+    let mut fitting = Vec::from_iter(rows.iter().filter(|row| row.unmet.iter().all(may_pass)));
+    if fitting.is_empty() {
+        let may_pass_by_move = |unmet: &UnmetRequirement| may_pass(unmet) || unmet.missing_volume().is_some();
+        fitting.extend(rows.iter().filter(|row| row.unmet.iter().all(may_pass_by_move)));
+    }
+    fitting.iter().map(|row| row.device).collect()
+}
+
+/// The state of the installation, if all possible holders of a replica are installing its software or have failed to.
+async fn installation_wait(
+    node: &NodeHandle,
+    task: TaskId,
+    rows: &[ExplanationRow],
+    names: &(dyn DeviceNames + Sync),
+) -> Option<(ReplicaWait, String)> {
+    let notes = node.software_notes(task, possible_holders(rows)).await?;
+    let (device, note) = notes.into_iter().min_by_key(|(_, note)| note.has_given_up())?;
+    let device = names.name(device);
+
+    match note {
+        SoftwareNote::Preparing(step) => Some((ReplicaWait::Passing, format!("{device} is {step}"))),
+        SoftwareNote::Failed(message) | SoftwareNote::Lacks(message) => {
+            Some((ReplicaWait::Unfit, format!("{device} lacks its software: {message}")))
+        }
+        _ => None,
+    }
+}
+
 async fn why_waiting<N: NodeApi>(
     node: &N,
     task: TaskId,
     names: &(dyn DeviceNames + Sync),
 ) -> Option<(ReplicaWait, String)> {
     let explained = node.explain(task).await.ok()?;
+    if let Some(node) = node.driver_handle()
+        && let Some(wait) = installation_wait(node, task, &explained.rows, names).await
+    {
+        return Some(wait);
+    }
+
     let words = optional_words(explained.cause.as_ref(), explained.detail.as_ref()).unwrap_or_default().to_owned();
     let is_passing = |unmet: &UnmetRequirement| unmet.reason() == Reason::Resources;
     let near: Vec<_> = explained.rows.iter().filter(|row| row.unmet.iter().all(is_passing)).collect();

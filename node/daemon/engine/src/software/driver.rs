@@ -7,9 +7,10 @@ use crate::driver::handle::NodeHandle;
 use rc_node_model::reports::DriverError;
 use rc_node_model::software_notes::{SoftwareNote, software_of, software_permission};
 use rc_scheduler::reservation::Reservation;
-use rc_scheduler::service::{is_replica, keeper_turn};
+use rc_scheduler::service::{ReplicaId, could_run, is_replica, keeper_turn, listed_replicas};
 use rc_scheduler::{
-    Blocked, Capacity, DeviceId, ExplanationRow, Fact, Liveness, SchedulerView, Status, TaskSpec, UnmetRequirement,
+    Blocked, Capacity, DeviceId, ExplanationRow, Fact, Liveness, SchedulerView, Status, TaskId, TaskSpec,
+    UnmetRequirement,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -44,6 +45,21 @@ impl NodeHandle {
             in_use
         })
         .await
+    }
+
+    /// The notes of these devices about the software of a task; `None` unless each has one.
+    pub(crate) async fn software_notes(
+        &self,
+        task: TaskId,
+        devices: Vec<DeviceId>,
+    ) -> Option<Vec<(DeviceId, SoftwareNote)>> {
+        let notes = self.query(move |driver| {
+            let view = driver.core.view();
+            let permission = software_permission(software_of(view.spec(task)?)?);
+            let note_of = |device| SoftwareNote::decode(capacity_of(view, device)?.notes.get(&permission)?);
+            devices.into_iter().map(|device| Some((device, note_of(device)?))).collect()
+        });
+        notes.await.ok()?
     }
 
     /// Changes the words about software in this device's record.
@@ -128,6 +144,17 @@ fn demands(view: SchedulerView<'_>) -> Vec<SoftwareDemand> {
     groups.into_iter().map(with_devices).collect()
 }
 
+/// Whether a device runs an earlier revision of a replica's service, and may run the replica in its place. The earlier
+/// revision frees its port, memory and cores only after the installation (rule 33f).
+fn awaits_update(view: SchedulerView<'_>, spec: &TaskSpec, row: &ExplanationRow) -> bool {
+    let (Some(new), Some(record)) = (ReplicaId::of(spec), record_of(view, row.device)) else { return false };
+    let is_working = record.capacity.blocked.iter().all(|by| *by == Blocked::Busy);
+    let has_earlier =
+        listed_replicas(&record.capacity).any(|(old, _)| old.service == new.service && old.revision < new.revision);
+
+    has_earlier && is_working && could_run(spec, record) && !row.unmet.contains(&UnmetRequirement::Unreachable)
+}
+
 /// The devices that could run a task if they had its software, the best first.
 fn fitting(view: SchedulerView<'_>, spec: &TaskSpec, permission: &str) -> Vec<FittingDevice> {
     // Each device that may get a service's volume stands by for it.
@@ -138,7 +165,8 @@ fn fitting(view: SchedulerView<'_>, spec: &TaskSpec, permission: &str) -> Vec<Fi
         let is_busy = |unmet: &UnmetRequirement| matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. });
         let has = capacity_of(view, row.device).filter(|has| has.notes.contains_key(PLATFORM_NOTE))?;
         let slots = if needs_all { 1 } else { Reservation::of(spec).slots_on(has) };
-        row.unmet.iter().all(is_busy).then(|| FittingDevice {
+        let should_install = row.unmet.iter().all(is_busy) || awaits_update(view, &without, &row);
+        should_install.then(|| FittingDevice {
             id: row.device,
             free_slots: if row.unmet.is_empty() { slots.saturating_sub(row.active_tasks) as usize } else { 0 },
             is_ready: has.permissions.contains(permission),
