@@ -203,9 +203,9 @@ pub struct VolumeLedger {
     pub snapshots: Vec<VolumeSnapshot>,
     /// See [`VolumeSettings`].
     pub settings: VolumeSettings,
-    /// The highest revision of a service that has used it.
+    /// The highest revision of a service that has used it, plus one for each return to an earlier command since.
     pub revision: u64,
-    /// A hash of that revision's command.
+    /// A hash of the command and the software of the last replica.
     pub(super) command: u64,
     /// The volumes of this name that were removed, by [`HomeNote::born`].
     pub(super) removed: BTreeSet<u64>,
@@ -348,6 +348,7 @@ impl VolumeLedger {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::volume::{VolumeSituation, VolumeState, VolumeUser};
 
     /// The ages in hours of the snapshots that stay, of one every 20 minutes for ten days.
     fn kept_hours(bytes: u64) -> Vec<u64> {
@@ -374,6 +375,25 @@ mod tests {
 
         assert!(ledger.history().skip(1).all(|it| it.number % 3 == 2), "each is the last of its hour");
         ledger.history().map(|it| last / 3 - it.number / 3).collect()
+    }
+
+    #[test]
+    fn each_try_of_an_update_marks_a_snapshot_but_no_restart_or_rollback() {
+        let here = VolumeSituation::default();
+        let mut state = VolumeState::default();
+        state.declare(VolumeSettings::default(), &here.me, &here);
+        state.filled(1, state.ledger.note.clone().unwrap(), None);
+
+        // The first start, a restart, an update, its rollback, and the same update again.
+        for (run, (revision, command)) in (1..).zip([(100, 1), (200, 1), (300, 2), (200, 1), (400, 2)]) {
+            let ledger_of_peer = state.ledger.clone();
+            state.begin_use(VolumeUser::Replica(revision, command));
+            state.merge(ledger_of_peer, &here);
+            state.snapshot_made((BlobRef { hash: crate::BlobHash([run; 32]), bytes: 1 }, 1), true, &here);
+        }
+
+        let marked = state.ledger.history().filter(|it| it.is_before_update).map(|it| it.number);
+        assert_eq!(Vec::from_iter(marked), [4, 2]);
     }
 
     #[test]

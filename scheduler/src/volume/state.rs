@@ -224,7 +224,14 @@ impl VolumeState {
             let newest = self.ledger.history().next().filter(|_| command != self.ledger.command).cloned();
             newest.into_iter().for_each(|it| self.ledger.add(VolumeSnapshot { is_before_update: true, ..it }));
             (self.ledger.revision, self.ledger.command) = (revision, command);
+        } else if let VolumeUser::Replica(_, command) = user
+            && command != self.ledger.command
+        {
+            // An update was withdrawn, so its next try is an update again. The higher number wins when ledgers merge.
+            self.ledger.revision = self.ledger.revision.saturating_add(1);
+            self.ledger.command = command;
         }
+
         if let Some(directory) = &mut self.directory {
             directory.is_dirty = true;
             self.used_in = Some(directory.note.term);

@@ -68,7 +68,7 @@ impl VolumeRegistry {
     }
 
     /// Waits until this device may give a volume to a command. `label` is the key of its replica, or the id of its task;
-    /// `command` is a hash of its payload. A task that `keeps_folder` is the run of a schedule.
+    /// `command` is a hash of its payload and its software. A task that `keeps_folder` is the run of a schedule.
     ///
     /// # Errors
     /// The volume is unknown, or the disk fails.

@@ -7,7 +7,7 @@ use rc_node_base::locks::locked;
 use rc_node_base::network::PeerNetwork;
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::volume::{VOLUME_PREFIX, VolumeKeeper, VolumeState};
-use rc_scheduler::{Capacity, DeviceId, TaskId};
+use rc_scheduler::{BlobRef, Capacity, DeviceId, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -69,6 +69,17 @@ impl VolumeRegistry {
     /// All volumes, also those that were removed.
     pub(crate) fn all(&self) -> Vec<Arc<Volume>> {
         locked(&self.volumes).values().cloned().collect()
+    }
+
+    /// The revisions that the snapshots of all volumes name.
+    #[must_use]
+    pub fn revisions(&self) -> BTreeSet<BlobRef> {
+        let mut revisions = BTreeSet::new();
+        for volume in self.all() {
+            let ledger = &volume.data().state.ledger;
+            revisions.extend(ledger.history().chain(ledger.set_aside()).filter_map(|snapshot| snapshot.revision));
+        }
+        revisions
     }
 
     /// The volume of this name, unless it was removed.

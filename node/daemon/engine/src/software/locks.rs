@@ -1,7 +1,8 @@
 //! The locks in the catalog, and the cache that spares most submits a look at it.
 //!
 //! An entry is named by its request, and keeps the lock as a blob. Entries never change: another platform or a removal
-//! is a further entry for the same id. Locks that were replaced or removed stay for a while, for their tasks.
+//! is a further entry for the same id. Locks that were replaced or removed stay for a while, for their tasks,
+//! and for as long as a revision of a service has them.
 
 use super::attachments::LockAttachments;
 use super::peers;
@@ -33,7 +34,7 @@ const LOCK_BYTES_MAX: u64 = 9 << 20;
 const CONNECT_TIME: Duration = Duration::from_secs(2);
 /// After this time, a cached lock is checked beside the submit: the news of an update may have been lost.
 const REFRESH_AFTER: Duration = Duration::from_secs(60);
-/// Time for the blob of a lock to arrive, if it is only to be shown.
+/// Time for the blob of a lock to arrive, if it is only to be shown, and for the revisions of services.
 const LOAD_TIME_MAX: Duration = Duration::from_secs(3);
 const CACHED_MAX: usize = 256;
 
@@ -173,7 +174,7 @@ impl LockCatalog {
     }
 
     /// The entries that nothing needs any more. Those that would take the place of another come before it.
-    fn garbage(&self, now_ms: u64) -> Vec<TaskId> {
+    fn garbage(&self, now_ms: u64, needed_ids: &BTreeSet<String>) -> Vec<TaskId> {
         let is_old = |time_ms| clock::are_comparable(time_ms, now_ms) && now_ms.saturating_sub(time_ms) > RETIRED_MS;
         let mut garbage = self.outdated.clone();
         for locks in self.requests.values() {
@@ -181,7 +182,8 @@ impl LockCatalog {
             let replaced = old.map_or(locks.len(), |at| at + 1);
             // The removal itself stays, for a device that returns with the lock.
             let is_gone = locks[0].record.is_removed && is_old(locks[0].stored_as.wall_ms());
-            garbage.extend(locks[if is_gone { 1 } else { replaced }..].iter().rev().map(|lock| lock.stored_as));
+            let retired = locks[if is_gone { 1 } else { replaced }..].iter().rev();
+            garbage.extend(retired.filter(|lock| !needed_ids.contains(&lock.record.id)).map(|lock| lock.stored_as));
         }
         garbage
     }
@@ -196,7 +198,12 @@ pub(crate) async fn add(node: &NodeHandle, name: &str, entries: &[(LockRecord, B
         let blobs = &Vec::from_iter([*blob].into_iter().chain(attached).map(|hash| hash.to_string()));
         cluster.catalog().add(&NewEntry::<LockKind> { name, metadata, payload: &(), blobs }, None).await?;
     }
-    let garbage = LockCatalog::list(node).await?.garbage(clock::now().wall_ms);
+
+    let catalog = LockCatalog::list(node).await?;
+    let garbage = match timeout(LOAD_TIME_MAX, Box::pin(cluster.locks_of_revisions())).await {
+        Ok(Some(needed_ids)) => catalog.garbage(clock::now().wall_ms, &needed_ids),
+        _ => catalog.outdated,
+    };
     // The next change removes what is left.
     drop(cluster.catalog().remove_versions(garbage).await);
     Ok(())
@@ -315,12 +322,18 @@ mod tests {
         let of = |entries| {
             let catalog = LockCatalog::of(entries);
             let current = catalog.current("n").map(|lock| (lock.record.id.clone(), lock.blob.0[0]));
-            (current, catalog.garbage(NOW).iter().map(|task| task.0[15]).collect::<Vec<_>>())
+            (current, catalog.garbage(NOW, &BTreeSet::new()).iter().map(|task| task.0[15]).collect::<Vec<_>>())
         };
         let forwards = of(entries.clone());
         entries.reverse();
         assert_eq!(of(entries), forwards);
         forwards
+    }
+
+    #[test]
+    fn the_lock_of_a_revision_stays_at_any_age() {
+        let catalog = LockCatalog::of(vec![entry(1, "a", 0, 90), entry(2, "b", 1, 80), entry(3, "c", 2, 70)]);
+        assert_eq!(catalog.garbage(NOW, &["a".to_owned()].into()), [catalog.by_id("b").unwrap().stored_as]);
     }
 
     #[test]

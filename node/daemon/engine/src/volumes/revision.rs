@@ -10,6 +10,7 @@ use rc_node_model::catalog::ScheduleKind;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
 use rc_node_model::serve::{ReplicaTemplate, ServeOptions, ServiceKind};
+use rc_node_model::software_notes::software_of;
 use rc_node_store::blobs::{LIST_MEMBERS_MAX, encode_list, read_list};
 use rc_scheduler::BlobRef;
 use rc_scheduler::service::ReplicaId;
@@ -94,6 +95,22 @@ impl ClusterOperations<NodeHandle> {
         let mut rest = &bytes[..];
         read_list(&mut rest).ok()??;
         serde_json::from_slice(rest).ok()
+    }
+
+    /// The ids of the locks that services have, or get back with a snapshot; `None` if a revision cannot be read now.
+    pub(crate) async fn locks_of_revisions(&self) -> Option<BTreeSet<String>> {
+        let mut templates = Vec::new();
+        for entry in self.catalog().versions::<ServiceKind>().await.ok()? {
+            templates.push(self.catalog().payload(&entry).await.ok()?);
+        }
+        for blob in self.node().volumes().revisions() {
+            if let StoredRevision::Service(_, revision) = self.load_revision(blob).await? {
+                templates.push(revision.template);
+            }
+        }
+
+        let specs = templates.iter().filter_map(ReplicaTemplate::spec);
+        Some(specs.filter_map(|spec| software_of(&spec).map(str::to_owned)).collect())
     }
 
     /// Replaces the files of a volume. Its service or schedule returns to `revision` if that is `wanted`, or by default if

@@ -96,7 +96,7 @@ use launch::{LaunchSite, LaunchedCommand, ProgramAccess};
 use launch_error::group_failed;
 use output::StdinFeed;
 use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskPermission};
-use rc_node_model::conventions::NOTICE_VARIABLE;
+use rc_node_model::conventions::{NOTICE_VARIABLE, SOFTWARE_VARIABLE};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
@@ -126,6 +126,12 @@ async fn stdin_feed(ctx: &TaskContext, stdin: Option<CommandStdin>) -> Result<Op
         Some(CommandStdin::Bytes(bytes)) => Some(StdinFeed::Bytes(bytes)),
         None => None,
     })
+}
+
+/// Tells an update of a service from a restart. `software update` changes only the lock, which is not in the payload.
+fn command_hash(ctx: &TaskContext, payload: &Value) -> u64 {
+    let lock = ctx.env().iter().find(|(name, _)| name == SOFTWARE_VARIABLE).map_or("", |(_, lock)| lock);
+    short_hash(format!("{payload}{lock}").as_bytes())
 }
 
 /// Permissions that the owner of the device grants to commands, if a task asks for them.
@@ -418,7 +424,7 @@ impl TaskHandler for CommandHandler {
             inputs.image_home = dirs.home;
         }
         let lent = inputs.as_ref().ok().and_then(|inputs| inputs.lent_folder.clone());
-        let command = payload.volume.as_ref().map_or(0, |_| short_hash(json.to_string().as_bytes()));
+        let command = payload.volume.as_ref().map_or(0, |_| command_hash(&ctx, &json));
         let mut state = None;
         let inputs = async { self.add_folder_state(returning, inputs?, &mut state).await }.await;
         let inputs = async { self.add_snapshot(&ctx, &payload, inputs?).await }.await;

@@ -81,7 +81,8 @@ impl CommandHandler {
         Ok(inputs)
     }
 
-    /// Adds the volume of a command, if it has one, to a work directory that has its inputs. `command` is a hash of its payload.
+    /// Adds the volume of a command, if it has one, to a work directory that has its inputs. `command` is a hash of its payload
+    /// and its software.
     pub(super) async fn add_volume(
         &self,
         ctx: &TaskContext,
