@@ -222,6 +222,85 @@ fn a_database_keeps_its_rows_through_moves_and_a_bad_update() {
 
 #[test]
 #[ignore = "builds images as root"]
+fn a_database_asks_strangers_for_its_password() {
+    let select = "psql -wqAt -h db -c 'select inet_client_addr()'";
+    // The connections of a published service count as those of strangers.
+    let add_proxy = "rc-node serve add proxy --with image:$R/db --connect db --port 80 --publish -- httpd -f >&2";
+    ImageScene::start(false).check(&[
+        ("base; database; rc-node serve add db --with image:$R/db --port 5432 --env PGPASSWORD=sesame >&2", ""),
+        (&format!("rc-node exec --connect db --with image:$R/db -- {select}"), "127.0.0.1"),
+        (&format!("{add_proxy}; rc-node serve exec proxy -- {select}"), "!no password supplied"),
+        (&format!("rc-node serve exec proxy --env PGPASSWORD=sesame -- {select}"), "10.0.2.100"),
+    ]);
+}
+
+#[test]
+#[ignore = "builds images as root"]
+fn a_service_without_files_has_the_directory_and_the_home_that_podman_gives() {
+    let scene = ImageScene::start(false);
+    let seen = |flags: &str| {
+        format!(
+            "rc-node serve add s {flags} -- sh -c 'echo $(pwd) $HOME >/seen; exec sleep 999' >&2
+            rc-node serve exec s -- cat /seen"
+        )
+    };
+
+    scene.check(&[("base", "")]);
+    for (name, settings) in [("root", ""), ("id", "--user 999:0"), ("set", "--env HOME=/var"), ("named", "--user app")]
+    {
+        let theirs = format!("account {name} {settings}; oracle {name} sh -c 'echo $(pwd) $HOME' >theirs");
+        scene.check(&[(&format!("{theirs}; {} | diff theirs -", seen(&format!("--with image:$R/{name}"))), "")]);
+    }
+
+    let in_task = "/rc-node/task /rc-node/home";
+    scene.check(&[
+        ("rc-node serve exec s -- sh -c 'echo ~task'", "/home/app"),
+        (&seen("--with image:$R/named --cwd /var --env HOME=/old"), "/var /old"),
+        (&format!("touch file; {}", seen("--with image:$R/named --in file")), in_task),
+        (&seen("--with image:$R/named --volume relative:data"), in_task),
+        ("rc-node exec --with image:$R/named -- sh -c 'echo $(pwd) $HOME'", in_task),
+        (
+            "rc-node serve add kept --with image:$R/named --volume kept:/data,/home/app/.app -- \
+                sh -c 'echo a >db; echo b >~/.app/db; exec sleep 999' >&2
+            rc-node volume get kept copy >&2; cat copy/data/db copy/home/app/.app/db",
+            "a\nb",
+        ),
+    ]);
+}
+
+#[test]
+#[ignore = "builds images as root"]
+fn an_update_installs_first_and_can_be_taken_back_after_further_snapshots() {
+    let add = "rc-node serve add db --with image:$R/store --volume db:/data >&2";
+    let update = format!("rc-node software update image:$R/store >&2; {add}");
+    let ready = r#"rc-node serve show db -o json | jq -e '.tasks[] | select(.state == "ready") | .task_id'"#;
+    let word = "rc-node serve exec db -- cut -d' ' -f1 /data/db";
+    ImageScene::start(false).check(&[
+        (&format!("base; release good; {add} --only-device attic; {ready} >replica"), ""),
+        (&format!("release lost; lose_layer; {update}"), "!the earlier revision keeps running"),
+        (&format!("{add} --only-device barn"), "!barn lacks its software"),
+        (&format!("{ready} | diff replica -; {word}"), "good"),
+        (&format!("release bad; {update}; {word}"), "bad"),
+        ("for n in 1 2 3; do rc-node serve restart db; done >&2", ""),
+        ("rc-node volume ls db -o json | jq '.[] | select(.before_update) | .number' >marked; wc -l <marked", "1"),
+        ("rc-node volume get db copy --snapshot $(cat marked) >&2; cut -d' ' -f1 copy/db", "good"),
+        ("rm -r $STATE/stored; rc-node volume restore db --snapshot $(cat marked) >&2", ""),
+        (&format!("rc-node serve scale db 1 >&2; {word}"), "good"),
+    ]);
+}
+
+#[test]
+#[ignore = "builds images as root"]
+fn an_update_is_installed_while_the_old_replica_fills_the_device() {
+    let add = "rc-node serve add db --with image:$R/store --only-device barn --exclusive >&2";
+    ImageScene::start(false).check(&[
+        (&format!("base; release old; {add}; release new; rc-node software update image:$R/store >&2"), ""),
+        (&format!("{add}; rc-node serve exec db -- cut -d' ' -f1 /data/db"), "new"),
+    ]);
+}
+
+#[test]
+#[ignore = "builds images as root"]
 fn the_first_example_of_the_manual_runs_with_images_of_our_own() {
     let example = include_str!("../../node/docs/guides/jobs/images.md").split("```").nth(1).unwrap();
     let lines = example["sh".len()..].replace("image:", "image:$R/").replace(" --publish", "");

@@ -67,6 +67,27 @@ END
     publish app --entrypoint '["enter"]' --cmd '["cat", "word"]' --workingdir /app --env 'GREETING=a b=c'
 }
 
+# account NAME SETTING…: an image whose second user has a home.
+account() {
+    begin base
+    mkdir -p "$root/home/app" "$root/data"
+    sed -i 's|999::/:|999::/home/app:|' "$root/etc/passwd"
+    publish "$@" --workingdir /data
+}
+
+# release WORD: a version of the image `store`, which keeps overwriting /data/db.
+release() {
+    begin base
+    echo "while :; do echo $1 \$((n += 1)) >/data/new; mv /data/new /data/db; sleep 0.1; done" | script /bin/store
+    publish store --cmd '["store"]' --volume /data
+}
+
+# Deletes the top layer of the image `store` from the registry.
+lose_layer() {
+    sum=$(skopeo inspect --raw --tls-verify=false "docker://$R/store" | jq -r '.layers[-1].digest[7:]')
+    rm "$STATE"/stored/docker/registry/v2/blobs/sha256/*/"$sum/data"
+}
+
 web() {
     begin base
     bring /usr/sbin/nginx

@@ -24,6 +24,8 @@ mod home;
 mod host;
 mod hosts;
 mod household;
+mod images;
+mod images_of_0_5;
 mod lan;
 mod logs;
 mod manual;
