@@ -1,6 +1,7 @@
 //! Reads a line for the shell as far as that is possible without running it: its words, their roles, and the syntax that
 //! only bash has. Accepts any text; the shell itself reports syntax errors. Knows nothing of files and tasks.
 
+mod certainty;
 pub mod needs;
 pub mod paths;
 pub mod programs;
@@ -87,6 +88,15 @@ impl<T> ShellWord<T> {
     }
 }
 
+/// The connection of a simple command to an earlier one.
+#[derive(Clone, Copy, Debug)]
+struct CommandLink {
+    /// The number of the earlier command.
+    from: usize,
+    /// The operator or parenthesis between the two; `None` if the command is the first one inside the earlier command.
+    operator: Option<&'static str>,
+}
+
 /// A line for the shell, with placeholders of type `T`.
 #[derive(Clone, Debug)]
 pub struct ShellLine<T = ()> {
@@ -100,6 +110,8 @@ pub struct ShellLine<T = ()> {
     pub operators: BTreeSet<&'static str>,
     /// It has syntax that a POSIX shell refuses or, worse, reads in another way.
     pub needs_bash: bool,
+    /// For each simple command, by its number. The first command follows itself.
+    links: Vec<CommandLink>,
 }
 
 impl ShellLine {

@@ -1,6 +1,7 @@
 //! Collects the programs that a command and its shell scripts name. The list is a guess, so a caller must check each name
 //! against a device. Reads no files.
 
+use super::certainty::{self, StartCertainty};
 use super::{ShellLine, ShellWord, WordPiece, WordRole, takes_line};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -22,10 +23,11 @@ const DEPTH_MAX: usize = 4;
 #[derive(Debug, Default)]
 pub struct ShellNeeds {
     programs: BTreeSet<String>,
-    /// Functions, and programs whose presence is tested.
-    optional: BTreeSet<String>,
-    /// The programs and scripts that are started outside of any condition or function.
-    certain: BTreeSet<String>,
+    functions: BTreeSet<String>,
+    /// The programs whose presence is tested.
+    pub probed: BTreeSet<String>,
+    /// The programs and the paths of scripts, each with the certainty of its most certain start.
+    starts: BTreeMap<String, StartCertainty>,
     /// The names of the files that a shell may run, without their directories.
     pub scripts: BTreeSet<String>,
     /// Error output is redirected somewhere, and with it the reports of the shell.
@@ -36,7 +38,7 @@ impl ShellNeeds {
     /// Reads a command.
     pub fn of(argv: &[String]) -> Self {
         let mut needs = Self::default();
-        needs.add_command(&Vec::from_iter(argv.iter().map(String::as_str)), 0, true);
+        needs.add_command(&Vec::from_iter(argv.iter().map(String::as_str)), 0, StartCertainty::Required);
         needs
     }
 
@@ -44,37 +46,48 @@ impl ShellNeeds {
     pub fn add_script(&mut self, text: &str) {
         let first_line = text.lines().next().and_then(|line| line.strip_prefix("#!"));
         if first_line.is_none_or(|line| line.split_whitespace().any(|word| takes_line(word, "-c"))) {
-            self.add_line(text, 0, true);
+            self.add_line(text, 0, StartCertainty::Required);
         }
     }
 
     /// The programs that the command expects on every device, and [`SHARED_TMP`] if it names a path there.
     pub fn programs(&self) -> impl Iterator<Item = &str> {
-        let expected = self.programs.difference(&self.optional).map(String::as_str);
-        expected.filter(|name| !is_built_in(name))
+        self.programs.iter().map(String::as_str).filter(|name| self.is_expected(name))
     }
 
     /// The programs without which the command cannot work, and the paths of such scripts.
     pub fn certain(&self) -> impl Iterator<Item = &str> {
-        let certain = self.certain.difference(&self.optional).map(String::as_str);
-        certain.filter(|name| name.contains('/') || self.programs.contains(*name) && !is_built_in(name))
+        self.starts_with_at_least(StartCertainty::Required)
     }
 
-    fn add_line(&mut self, text: &str, depth: usize, is_certain: bool) {
+    /// The programs that the command starts, even if it deals with their failure, and the paths of such scripts.
+    pub fn started(&self) -> impl Iterator<Item = &str> {
+        self.starts_with_at_least(StartCertainty::Started)
+    }
+
+    fn starts_with_at_least(&self, least: StartCertainty) -> impl Iterator<Item = &str> {
+        let names =
+            self.starts.iter().filter(move |(_, certainty)| **certainty >= least).map(|(name, _)| name.as_str());
+        names.filter(|name| self.is_expected(name) && (name.contains('/') || self.programs.contains(*name)))
+    }
+
+    fn is_expected(&self, name: &str) -> bool {
+        !self.functions.contains(name) && !self.probed.contains(name) && !is_built_in(name)
+    }
+
+    fn add_start(&mut self, name: String, certainty: StartCertainty) {
+        let known = self.starts.entry(name).or_insert(certainty);
+        *known = certainty.max(*known);
+    }
+
+    fn add_line(&mut self, text: &str, depth: usize, certainty: StartCertainty) {
         self.hides_errors |= ["2>", "&>", "|&"].iter().any(|operator| text.contains(operator));
         let functions = text.rsplit("()").skip(1).filter_map(|before| before.split_whitespace().next_back());
-        self.optional.extend(functions.map(str::to_owned));
+        self.functions.extend(functions.map(str::to_owned));
 
         let line = ShellLine::plain(text);
         let (mut commands, mut values) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
-        let (mut open_blocks, mut conditional) = (Vec::new(), BTreeSet::new());
         for word in &line.words {
-            match word.text().filter(|_| word.role != WordRole::Argument) {
-                Some("if" | "case" | "{" | "while" | "until") => open_blocks.push(true),
-                Some("for") => open_blocks.push(open_blocks.last() == Some(&true)),
-                Some("fi" | "esac" | "}" | "done") => _ = open_blocks.pop(),
-                _ => conditional.extend((open_blocks.last() == Some(&true)).then_some(word.command)),
-            }
             let start = if let [WordPiece::Text(text), ..] = &word.pieces[..] { text.as_str() } else { "" };
             let value = start.rsplit('=').next().unwrap_or_default();
             self.programs.extend(Path::new(value).starts_with(SHARED_TMP).then(|| SHARED_TMP.to_owned()));
@@ -88,20 +101,23 @@ impl ShellNeeds {
         if commands.values().any(|words| words[0].is_empty()) {
             values.into_iter().for_each(|value| self.add_program(value));
         }
-        let tested = tested_words(text);
+
+        let certainties = certainty::of_commands(&line);
         for (command, words) in &commands {
-            let is_tested = conditional.contains(command) || tested.contains(words[0]);
-            self.add_command(words, depth, is_certain && !is_tested);
+            self.add_command(words, depth, certainty.min(certainties[*command]));
         }
     }
 
-    fn add_command(&mut self, words: &[&str], depth: usize, is_certain: bool) {
+    fn add_command(&mut self, words: &[&str], depth: usize, certainty: StartCertainty) {
         let starts = match words {
             ["command", "-v" | "-V", names @ ..] | ["which" | "type" | "hash", names @ ..] => {
-                return self.optional.extend(names.iter().map(|name| (*name).to_owned()));
+                return self.probed.extend(names.iter().map(|name| (*name).to_owned()));
             }
-            ["function", name, ..] => return self.optional.extend([(*name).to_owned()]),
-            ["." | "source", script, ..] => return self.scripts.extend([file_name(script).to_owned()]),
+            ["function", name, ..] => return self.functions.extend([(*name).to_owned()]),
+            ["." | "source", script, ..] => {
+                self.scripts.insert(file_name(script).to_owned());
+                return self.add_start(format!("./{script}"), certainty.min(StartCertainty::Started));
+            }
             [first, ..] if STARTERS.contains(&file_name(first)) => words.len(),
             _ => 1,
         };
@@ -109,7 +125,10 @@ impl ShellNeeds {
             let is_value = word.contains('=') || word.starts_with(|c: char| c == '-' || c.is_ascii_digit());
             starts == 1 || **word == "find" || !is_value && !STARTERS.contains(&file_name(word))
         };
-        self.certain.extend(words.iter().find(is_started).filter(|_| is_certain).map(|word| (*word).to_owned()));
+        if let Some(word) = words.iter().find(is_started) {
+            self.add_start((*word).to_owned(), certainty);
+        }
+
         for (at, word) in words.iter().enumerate().take(starts) {
             self.add_program(word);
             if !takes_line(word, "-c") {
@@ -120,11 +139,11 @@ impl ShellNeeds {
                 |pair: &&[&str]| pair[1].starts_with('-') || pair[0].starts_with('-') && pair[0].ends_with('o');
             match words[at..].windows(2).find(|pair| !is_option(pair)) {
                 Some([option, line]) if takes_line(word, option) && depth < DEPTH_MAX => {
-                    self.add_line(line, depth + 1, is_certain)
+                    self.add_line(line, depth + 1, certainty)
                 }
                 Some([_, script]) => {
                     self.scripts.insert(file_name(script).to_owned());
-                    self.certain.extend(is_certain.then(|| format!("./{script}")));
+                    self.add_start(format!("./{script}"), certainty);
                 }
                 _ => {}
             }
@@ -142,13 +161,6 @@ impl ShellNeeds {
 
 fn is_built_in(name: &str) -> bool {
     BUILT_IN.split(' ').any(|built_in| built_in == name)
-}
-
-/// The words of the lines in which the success of one command decides about another.
-fn tested_words(text: &str) -> BTreeSet<&str> {
-    let has_test = |line: &str| line.split([' ', ';']).any(|word| ["[", "[[", "test", "grep", "cmp"].contains(&word));
-    let lines = text.lines().filter(|line| line.contains("||") || line.contains("&&") && has_test(line));
-    lines.flat_map(|line| line.split(|c: char| c.is_whitespace() || ";&|()'\"`".contains(c))).collect()
 }
 
 /// Whether a word could be found in the `PATH`, or is a path in one of its usual directories.
@@ -182,6 +194,27 @@ mod tests {
         ] {
             let needs = ShellNeeds::of(&["sh", "-c", line].map(String::from));
             assert_eq!(Vec::from_iter(needs.certain()).join(" "), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_program_is_started_unless_it_is_in_a_branch_or_optional() {
+        for (script, expected) in [
+            ("a || exit 1; b | c || d; e", "a b c e"),
+            ("a || true; b 2>&- || :; c | d || true", "c d"),
+            ("[ -f x ] && a | b; c && d", "c d"),
+            ("a ||\n  b\nc || (d; e)\nf || { g; h; }\ni", "a c f i"),
+            ("x=$(a | b); c || y=$(d; e)", "a b c"),
+            ("{ a; b; } > log 2>&1; (c; d) | e", "a b c d e"),
+            ("a | while read x; do b; if c; then d; else e; fi; done", "a b c"),
+            ("f() { a; }\ng()\n{\n b; f\n}\nh() { c; }\nd || h\ng", "a b d"),
+            ("function f {\n a\n}\nfunction g {\n b\n}\nf", "a"),
+            ("case $1 in x) a;; *) b;; esac; c", "c"),
+            ("which a && a && b; . lib; c || sh other", "./lib c"),
+        ] {
+            let mut needs = ShellNeeds::default();
+            needs.add_script(script);
+            assert_eq!(Vec::from_iter(needs.started()).join(" "), expected, "{script}");
         }
     }
 

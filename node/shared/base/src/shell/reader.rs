@@ -1,6 +1,6 @@
 //! Splits a line for the shell into words, in one pass.
 
-use super::{ShellLine, ShellPlaceholder, ShellQuoting, ShellWord, WordPiece, WordRole};
+use super::{CommandLink, ShellLine, ShellPlaceholder, ShellQuoting, ShellWord, WordPiece, WordRole};
 use std::collections::BTreeSet;
 
 /// A longer operator stands before those that it begins with.
@@ -78,7 +78,6 @@ struct ShellParser<T> {
     line: ShellLine<T>,
     frame: NestingFrame<T>,
     outer: Vec<NestingFrame<T>>,
-    commands: usize,
     /// The words that end the here-documents which begin on the next line.
     delimiters: Vec<String>,
 }
@@ -94,9 +93,11 @@ pub(super) fn read<T: Copy>(
     mut find: impl FnMut(usize, ShellQuoting) -> Option<(T, usize)>,
 ) -> ShellLine<T> {
     let (variables, operators) = (BTreeSet::new(), BTreeSet::new());
-    let line = ShellLine { words: Vec::new(), placeholders: Vec::new(), variables, operators, needs_bash: false };
+    let links = vec![CommandLink { from: 0, operator: Some(";") }];
+    let line =
+        ShellLine { words: Vec::new(), placeholders: Vec::new(), variables, operators, needs_bash: false, links };
     let frame = NestingFrame::new(ShellNesting::Line, 0);
-    let mut reader = ShellParser { line, frame, outer: Vec::new(), commands: 0, delimiters: Vec::new() };
+    let mut reader = ShellParser { line, frame, outer: Vec::new(), delimiters: Vec::new() };
     // The here-documents end at `documents_end`.
     let (mut at, mut documents_end) = (0, 0);
     while let Some(c) = text[at..].chars().next() {
@@ -192,11 +193,11 @@ impl<T: Copy> ShellParser<T> {
                 // An array, or arithmetic as a command.
                 let is_array = matches!(frame.pieces.last(), Some(WordPiece::Text(text)) if text.ends_with('='));
                 self.line.needs_bash |= is_array || rest.starts_with("((");
-                self.end_command();
+                self.end_command("(");
                 self.enter(ShellNesting::Parentheses);
             }
             // It ends a pattern of `case`.
-            ')' => self.end_command(),
+            ')' => self.end_command(")"),
             _ => {
                 frame.is_pattern |= matches!(c, '*' | '?') || (c == ']' && frame.has_bracket);
                 frame.has_bracket |= c == '[';
@@ -264,7 +265,7 @@ impl<T: Copy> ShellParser<T> {
             ">&" | "<&" => ShellRedirection::Descriptor,
             "<<" | "<<-" => ShellRedirection::Document,
             "<<<" => ShellRedirection::Text,
-            _ => return self.end_command(),
+            _ => return self.end_command(operator),
         };
         // The 2 of `2>` is no word.
         let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
@@ -281,9 +282,15 @@ impl<T: Copy> ShellParser<T> {
         self.enter(nesting);
     }
 
+    /// Returns the number of a new command that follows the current one.
+    fn add_command(&mut self, operator: Option<&'static str>) -> usize {
+        self.line.links.push(CommandLink { from: self.frame.command, operator });
+        self.line.links.len() - 1
+    }
+
     fn enter(&mut self, nesting: ShellNesting) {
-        self.commands += 1;
-        self.outer.push(std::mem::replace(&mut self.frame, NestingFrame::new(nesting, self.commands)));
+        let command = self.add_command(None);
+        self.outer.push(std::mem::replace(&mut self.frame, NestingFrame::new(nesting, command)));
     }
 
     fn leave(&mut self) {
@@ -293,10 +300,10 @@ impl<T: Copy> ShellParser<T> {
         }
     }
 
-    fn end_command(&mut self) {
+    fn end_command(&mut self, operator: &'static str) {
         self.end_word();
-        self.commands += 1;
-        self.frame = NestingFrame::new(self.frame.nesting, self.commands);
+        let command = self.add_command(Some(operator));
+        self.frame = NestingFrame::new(self.frame.nesting, command);
     }
 
     fn end_word(&mut self) {
