@@ -26,7 +26,7 @@ mod takeover;
 mod transfers;
 
 pub(crate) use coordinated::CoordinatedTask;
-pub use faults::DROPPED_FROM_JOB;
+pub use faults::{DROPPED_FROM_JOB, FAILING_IN_JOB};
 pub(crate) use faults::{traits_of, why_avoided};
 pub(crate) use live::{handle_live, progress};
 pub(crate) use locality::{data_of, is_stored_at};

@@ -93,7 +93,7 @@ pub use blob::{BLOBS_PER_TASK_MAX, BlobHash, BlobRef, ParseHashError};
 pub use bytes::Bytes;
 pub use config::SchedulerConfig;
 #[doc(hidden)]
-pub use coordinator::{DROPPED_FROM_JOB, DelayCause, WorkDelay};
+pub use coordinator::{DROPPED_FROM_JOB, DelayCause, FAILING_IN_JOB, WorkDelay};
 #[doc(hidden)]
 pub use deprecated::*;
 #[doc(hidden)]

@@ -5,7 +5,7 @@ use super::Coordinator;
 use super::jobs::{is_smaller, memory_needs};
 use super::offer::{PlacementHistory, past};
 use super::reruns::PendingRerun;
-use super::siblings::{SiblingEvidence, may_try_again};
+use super::siblings::{SiblingEvidence, compared_job};
 use crate::core::{LocalContext, PendingWork};
 use crate::device::{DeviceRecord, DeviceRecords};
 use crate::id::{DeviceId, TaskId};
@@ -87,18 +87,20 @@ pub(crate) struct DevicePenalties<'a> {
 }
 
 /// The task must not run again there.
-const BARRED: u16 = 256;
+const BARRED: u16 = 512;
 /// The owner does not grant the paths that the task uses.
-const PATHS: u16 = 128;
+const PATHS: u16 = 256;
 /// The device has less memory than the task or its job has turned out to need.
-const SMALL: u16 = 64;
+const SMALL: u16 = 128;
 /// The last holder has named other devices for the task.
-pub(super) const UNNAMED: u16 = 32;
+pub(super) const UNNAMED: u16 = 64;
 /// The device was at fault with the task, or could not run the same kind of work, since the task was submitted or
 /// retried. Or the task has failed, and is not worth a try there.
-const TRIED: u16 = 16;
+const TRIED: u16 = 32;
 /// It has failed commands of the job that succeeded elsewhere.
-const DROPPED: u16 = 8;
+const DROPPED: u16 = 16;
+/// It has failed all its commands of a job that gets no second tries, while another device does better.
+const FAILING: u16 = 8;
 /// It would run the task in another way.
 const OLDER: u16 = 4;
 /// It failed the task or crashed with it before.
@@ -120,6 +122,12 @@ impl DevicePenalties<'_> {
     /// Whether the last holder has only passed the task on, so that it waits for none of the devices that it named.
     pub(super) fn is_passed_on(&self) -> bool {
         self.rerun.as_ref().is_some_and(|rerun| rerun.mark.cause == RerunCause::PassedOn)
+    }
+
+    /// Whether these objections make the task wait for a better device, even one that is overloaded or has handed it back.
+    pub(crate) fn are_worth_waiting(&self, against: u16) -> bool {
+        let awaits_program = self.rerun.as_ref().is_some_and(|rerun| rerun.mark.cause == RerunCause::AwaitsProgram);
+        against & FAILING != 0 || awaits_program && against & UNNAMED != 0
     }
 
     /// Whether placement would choose, among these devices, one that was not at fault with the task.
@@ -145,6 +153,7 @@ impl DevicePenalties<'_> {
         }
         if let Some(siblings) = &self.siblings {
             add(siblings.is_dropped(device), DROPPED);
+            add(siblings.is_failing(record), FAILING);
             add(siblings.may_move() && !siblings.is_worth_trying(record, self.env.me()), TRIED);
             add(siblings.may_move() && !siblings.is_proven(device), FAULTY);
         }
@@ -154,6 +163,10 @@ impl DevicePenalties<'_> {
 
 /// The objection to a device that gets no more commands of a job (rule 24j).
 pub const DROPPED_FROM_JOB: &str = "commands of this job failed there, and then succeeded on another device";
+
+/// The same for a job that gets no second tries.
+pub const FAILING_IN_JOB: &str =
+    "its first commands of this job failed or could not start, unlike those of another device";
 
 /// Why a device with objections is chosen only if no other one fits, in words.
 pub(crate) const fn why_avoided(against: u16) -> &'static str {
@@ -167,6 +180,8 @@ pub(crate) const fn why_avoided(against: u16) -> &'static str {
         "another device has a program that the task needs"
     } else if against & DROPPED != 0 {
         DROPPED_FROM_JOB
+    } else if against & FAILING != 0 {
+        FAILING_IN_JOB
     } else if against & OLDER != 0 {
         "its older rc-node would run the task in another way"
     } else if against & BLAMED != 0 {
@@ -280,8 +295,7 @@ impl Coordinator {
         holder: DeviceId,
         outcome: &AttemptOutcome,
     ) -> bool {
-        let traits = traits_of(env, entry);
-        let job = traits.job.filter(|_| may_try_again(&traits));
+        let job = compared_job(env, entry);
         job.is_some_and(|job| self.siblings.learn(env.now(), (job, entry), holder, outcome))
     }
 
@@ -299,9 +313,8 @@ impl Coordinator {
         match outcome.cause() {
             None => self.siblings.evidence(env, entry)?.may_move().then_some(0),
             Some(RerunCause::PassedOn) => Some(0),
-            Some(cause) if cause.is_kill() || matches!(cause, RerunCause::Placeholder | RerunCause::Fallback) => {
-                Some(1)
-            }
+            Some(RerunCause::AwaitsProgram | RerunCause::Placeholder | RerunCause::Fallback) => Some(1),
+            Some(cause) if cause.is_kill() => Some(1),
             Some(_) => {
                 let objections = self.objections(env, peers, devices, entry);
                 objections.is_best_untried(devices.get(to).into_iter()).then_some(0)
@@ -346,9 +359,9 @@ pub(super) fn learn_needs(env: &LocalContext, entry: &mut RecordEntry) {
     }
 }
 
-/// Whether a cause speaks against the device. With the other two, the device has offered to run the task itself.
+/// Whether a cause speaks against the device. With the other causes, the device would run the task if no other could.
 pub(super) const fn is_fault(cause: RerunCause) -> bool {
-    !matches!(cause, RerunCause::PassedOn | RerunCause::Fallback)
+    !matches!(cause, RerunCause::PassedOn | RerunCause::AwaitsProgram | RerunCause::Fallback)
 }
 
 /// The faults of devices with a task, since it was submitted or retried.

@@ -10,7 +10,7 @@ use super::jobs::{is_too_small, memory_needs};
 use crate::core::LocalContext;
 use crate::device::DeviceRecord;
 use crate::id::{DeviceId, Epoch, Incarnation, TaskId};
-use crate::placement::{PlacementCandidate, explain, fits, nearest};
+use crate::placement::{PlacementCandidate, explain, fits, fits_soon, nearest};
 use crate::record::{Fact, FactRecord, LeaseEnd, ReleaseReason};
 use crate::session::{PeerSession, PeerSessions};
 use crate::task::{Priority, Reason};
@@ -164,6 +164,19 @@ impl<'a> DeviceChooser<'a> {
             for offer in &mut offers {
                 offer.against &= !UNNAMED;
                 offer.avoid = offer.against > 0;
+            }
+        }
+
+        if offers.iter().any(|offer| objections.are_worth_waiting(offer.against)) {
+            let awaitable = offers.iter().filter(|offer| {
+                offer.candidate.reachable
+                    && fits_soon(entry.spec(), &PlacementCandidate { refused: false, ..offer.candidate })
+            });
+            let least = awaitable.map(|offer| offer.against).min().unwrap_or(u16::MAX);
+            for offer in &mut offers {
+                if offer.against > least && objections.are_worth_waiting(offer.against) {
+                    offer.room = LeaseRoom::No;
+                }
             }
         }
         offers

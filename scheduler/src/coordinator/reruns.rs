@@ -129,7 +129,7 @@ impl DecisionInputs<'_> {
             Some(Cause::Kill | Cause::SuspectedKill | Cause::OutOfMemory | Cause::SuspectedMemory) => {
                 Some(self.after_kill().filter(|_| !is_lost_too_often).unwrap_or_else(fail))
             }
-            Some(Cause::PassedOn | Cause::Placeholder | Cause::Fallback) => {
+            Some(Cause::PassedOn | Cause::AwaitsProgram | Cause::Placeholder | Cause::Fallback) => {
                 let pause = TimeSpan(LOSS_PAUSE.0 * u64::from(lease.losses.saturating_sub(LOSSES_FREE)));
                 Some(if is_lost_too_often { fail() } else { self.lease_from(ended + pause) })
             }

@@ -68,6 +68,7 @@ impl Coordinator {
         for (device, hash) in before.into_iter().filter(|lease| !now.contains(lease)).flatten() {
             let took = self.leased.remove(&(device, task)).unwrap_or_default();
             self.account_mut(device).close(hash, took);
+            self.siblings.note_closed(device, task);
             self.sightings.closed(env, entry, device);
             self.note_arrival(env, entry, (device, task));
             self.changed_devices.insert(device);
@@ -80,6 +81,7 @@ impl Coordinator {
             let takes = self.runs.takes(task_type, entry.coordinated().size(), device);
             self.leased.insert((device, task), takes);
             self.account_mut(device).open(hash, takes);
+            self.siblings.note_leased(env, entry, device, task);
             self.sightings.leased(env, entry, device);
         }
         true

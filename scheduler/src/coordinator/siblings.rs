@@ -5,7 +5,7 @@ use super::faults::traits_of;
 use super::jobs::JOBS_MAX;
 use crate::core::LocalContext;
 use crate::device::DeviceRecord;
-use crate::id::DeviceId;
+use crate::id::{DeviceId, TaskId};
 use crate::record::{AttemptOutcome, FactRecord};
 use crate::store::RecordEntry;
 use crate::task::{ErrorClass, RerunCause, RunSandboxes, TaskSpec, TaskTraits, may_rerun};
@@ -15,6 +15,8 @@ use alloc::vec::Vec;
 
 /// After this many failures and no success, a device gets no second tries: the job probably fails everywhere.
 const FAILURES_MAX: u32 = 3;
+/// After this many failures and no success, a device is suspected of failing a job that gets no second tries.
+const FIRST_FAILURES: u32 = 2;
 /// Most devices that try one command. A record keeps only a few outcomes (rule 9).
 const TRIES_MAX: usize = 4;
 /// A device stays in a job while it has this many successes for each wrong failure: some commands fail by chance.
@@ -50,14 +52,19 @@ struct JobOutcomes {
 
 /// The outcomes of the latest jobs.
 #[derive(Clone, Debug, Default)]
-pub(super) struct SiblingOutcomes(BTreeMap<u64, JobOutcomes>);
+pub(super) struct SiblingOutcomes {
+    jobs: BTreeMap<u64, JobOutcomes>,
+    /// The job of each open lease of this coordinator.
+    leases: BTreeMap<(DeviceId, TaskId), u64>,
+}
 
 /// The conclusions from a job's outcomes for one of its commands.
 pub(super) struct SiblingEvidence<'a> {
     job: &'a JobOutcomes,
+    leases: &'a BTreeMap<(DeviceId, TaskId), u64>,
     /// The devices on which the command has failed; empty unless another device may try it now.
     failed_on: Vec<DeviceId>,
-    is_idempotent: bool,
+    traits: TaskTraits,
 }
 
 /// Whether a command has failed in a way that says nothing about its cause.
@@ -71,11 +78,27 @@ fn plain_failures(record: &FactRecord) -> impl Iterator<Item = DeviceId> {
 }
 
 /// Whether a command could get a second try, on suitable devices.
-pub(super) fn may_try_again(traits: &TaskTraits) -> bool {
+fn may_try_again(traits: &TaskTraits) -> bool {
     traits.wants_second_try && may_rerun(traits, RerunCause::FailureInJob, RunSandboxes::BOTH).is_ok()
 }
 
+/// The job of a command whose outcome is compared with those of its siblings.
+pub(super) fn compared_job(env: &LocalContext, entry: &RecordEntry) -> Option<u64> {
+    let traits = traits_of(env, entry);
+    if traits.wants_second_try || traits.is_job_command { traits.job } else { None }
+}
+
 impl SiblingOutcomes {
+    pub(super) fn note_leased(&mut self, env: &LocalContext, entry: &RecordEntry, device: DeviceId, task: TaskId) {
+        if let Some(job) = compared_job(env, entry) {
+            self.leases.insert((device, task), job);
+        }
+    }
+
+    pub(super) fn note_closed(&mut self, device: DeviceId, task: TaskId) {
+        self.leases.remove(&(device, task));
+    }
+
     /// Learns from the end of an attempt. Returns whether that may change the decisions about other commands.
     pub(super) fn learn(
         &mut self,
@@ -84,23 +107,23 @@ impl SiblingOutcomes {
         holder: DeviceId,
         outcome: &AttemptOutcome,
     ) -> bool {
-        if outcome.waits_for_data() || !outcome.cause().is_none_or(super::faults::is_fault) {
+        if outcome.waits_for_data() || matches!(outcome.cause(), Some(RerunCause::PassedOn | RerunCause::Fallback)) {
             return false;
         }
-        if self.0.len() >= JOBS_MAX
-            && !self.0.contains_key(&id)
-            && let Some((&oldest, _)) = self.0.iter().min_by_key(|(_, job)| job.last_end)
+        if self.jobs.len() >= JOBS_MAX
+            && !self.jobs.contains_key(&id)
+            && let Some((&oldest, _)) = self.jobs.iter().min_by_key(|(_, job)| job.last_end)
         {
-            self.0.remove(&oldest);
+            self.jobs.remove(&oldest);
         }
-        let job = self.0.entry(id).or_default();
+        let job = self.jobs.entry(id).or_default();
         job.last_end = now;
 
         let own = job.devices.entry(holder).or_default();
         if !outcome.is_ok() {
             own.failures = own.failures.saturating_add(1);
             job.has_failures = true;
-            return own.successes == 0 && own.failures == FAILURES_MAX;
+            return own.successes == 0 && own.failures <= FAILURES_MAX;
         }
         own.successes = own.successes.saturating_add(1);
 
@@ -116,8 +139,8 @@ impl SiblingOutcomes {
 
     /// Forgets an earlier run of a job whose command arrives while none runs: the user may have fixed something.
     pub(super) fn begin_run(&mut self, job: u64, entry: &RecordEntry) {
-        if self.0.get(&job).is_some_and(|earlier| entry.seen().round() > earlier.last_end + RUN_GAP) {
-            self.0.remove(&job);
+        if self.jobs.get(&job).is_some_and(|earlier| entry.seen().round() > earlier.last_end + RUN_GAP) {
+            self.jobs.remove(&job);
         }
     }
 
@@ -134,9 +157,9 @@ impl SiblingOutcomes {
         record: &FactRecord,
     ) -> Option<SiblingEvidence<'_>> {
         // Finding the job takes longer.
-        self.0.values().find(|job| job.has_failures)?;
+        self.jobs.values().find(|job| job.has_failures)?;
         let traits = traits();
-        let job = self.0.get(&traits.job?).filter(|job| job.has_failures)?;
+        let job = self.jobs.get(&traits.job?).filter(|job| job.has_failures)?;
 
         let state = record.resolve();
         let may_move = state.settled.is_none()
@@ -144,7 +167,7 @@ impl SiblingOutcomes {
             && !spec.retry.retries(ErrorClass::Task)
             && may_try_again(&traits);
         let failed_on = if may_move { plain_failures(record).collect() } else { Vec::new() };
-        Some(SiblingEvidence { job, failed_on, is_idempotent: traits.is_idempotent })
+        Some(SiblingEvidence { job, leases: &self.leases, failed_on, traits })
     }
 }
 
@@ -161,6 +184,20 @@ impl SiblingEvidence<'_> {
     /// Whether a device fails commands of the job that succeed elsewhere.
     pub(super) fn is_dropped(&self, device: DeviceId) -> bool {
         self.on(device).is_dropped()
+    }
+
+    /// Whether a device has only failed while another one does better, and no second try could make up for that.
+    pub(super) fn is_failing(&self, record: &DeviceRecord) -> bool {
+        let there = self.on(record.device);
+        let has_second_tries = may_try_again(&self.traits) && (self.traits.is_idempotent || record.capacity.confines());
+        if has_second_tries || there.successes > 0 || there.failures < FIRST_FAILURES {
+            return false;
+        }
+
+        // A device that fails fast would use up the job before the first success.
+        let mut at_work = self.leases.iter().filter(|(_, job)| Some(**job) == self.traits.job);
+        self.job.devices.values().any(|other| other.successes > other.failures)
+            || at_work.any(|((device, _), _)| self.on(*device).failures < FIRST_FAILURES)
     }
 
     /// Whether commands of the job succeed on a device.
@@ -180,7 +217,7 @@ impl SiblingEvidence<'_> {
 
         // The first failures come before any success, which may take hours.
         let is_unknown = there.failures < FAILURES_MAX && !there.is_dropped();
-        let is_confined = self.is_idempotent || record.capacity.confines();
+        let is_confined = self.traits.is_idempotent || record.capacity.confines();
         there.is_proven() || is_unknown && (is_confined && self.failed_on.len() == 1 || record.device == me)
     }
 }

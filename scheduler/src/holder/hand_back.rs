@@ -35,7 +35,11 @@ impl Scheduler {
         let Some(record) = self.devices.get(back.to) else { return };
         let there = PlacementCandidate::new(record);
         let could_start = |entry: &RecordEntry| {
-            fits(entry.spec(), &there) && has_room_for(entry.spec(), &record.capacity) && !has_been_at(entry, back.to)
+            let objections = self.coordinator.objections(&self.env, &self.peers, &self.devices, entry);
+            fits(entry.spec(), &there)
+                && has_room_for(entry.spec(), &record.capacity)
+                && !has_been_at(entry, back.to)
+                && !objections.are_worth_waiting(objections.against(record))
         };
         let (now, after) = (self.env.now(), self.env.config().move_after);
         let slots = u64::from(self.devices.own().capacity.max_concurrent_tasks.max(1));

@@ -174,7 +174,8 @@ impl AttemptOutcome {
     #[doc(hidden)]
     #[must_use]
     pub fn has_started(&self) -> bool {
-        !matches!(self.cause(), Some(RerunCause::NotStarted | RerunCause::PassedOn)) && !self.waits_for_data()
+        !matches!(self.cause(), Some(RerunCause::NotStarted | RerunCause::PassedOn | RerunCause::AwaitsProgram))
+            && !self.waits_for_data()
     }
 
     /// Whether the driver says that memory was short.

@@ -53,6 +53,8 @@ words! {
         LostCall = 19 "lost_call",
         /// A Python call that has begun needs a further file or a module, or its writes conflict.
         CallRestart = 20 "call_restart",
+        /// The device has not started it, because it certainly starts a program that only other devices have.
+        AwaitsProgram = 21 "awaits_program",
     }
 }
 
@@ -104,7 +106,7 @@ pub fn may_rerun(traits: &TaskTraits, cause: RerunCause, sandboxes: RunSandboxes
     let is_harmless = is_confined(sandboxes.earlier || sandboxes.next);
 
     match cause {
-        Cause::NotStarted | Cause::PassedOn => Ok(()),
+        Cause::NotStarted | Cause::PassedOn | Cause::AwaitsProgram => Ok(()),
         Cause::LostDevice | Cause::Kill | Cause::OutOfMemory | Cause::RetrySetting => Ok(()),
         Cause::LostCall => has_retries,
         // Released command lines rely on reaching the device that has their program.

@@ -54,7 +54,13 @@ impl TaskTraits {
         }
     }
 
-    /// The same with its job, as the driver reads that from the parts that the core does not interpret.
+    /// Whether a second run could repeat an effect even in a sandbox.
+    #[must_use]
+    pub const fn has_outside_effects(&self) -> bool {
+        self.grant.is_some() && !self.is_idempotent
+    }
+
+    /// The traits with the task's job, as the driver reads that from the parts that the core does not interpret.
     #[must_use]
     pub fn in_job(spec: &TaskSpec, place: Option<JobPlace>, is_bulk: bool) -> Self {
         let batch = spec.batch.map(|it| u128::from_le_bytes(it.batch.whole().0)).map(|id| (id ^ id >> 64) as u64);

@@ -5,7 +5,6 @@ use rc_node_base::units::show_duration;
 use rc_node_model::api::{PeerView, UsageView};
 use rc_node_model::routes::{EXPLAIN, JOB_TIMELINE, PEERS};
 pub(crate) use rc_node_outcome::task_end::TaskRun;
-use rc_scheduler::DROPPED_FROM_JOB;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -42,9 +41,14 @@ pub(crate) struct JobTally {
 /// The devices that got no more commands of this task's job, and a line that says so.
 pub(crate) async fn dropped_devices(client: &mut ApiClient, task: &str) -> Option<(Vec<String>, String)> {
     let rows = client.call(EXPLAIN.of(task)).await.ok()?.rows;
-    let dropped = rows.into_iter().filter(rc_node_model::compat::is_dropped_from_job);
-    let names = Vec::from_iter(dropped.map(|row| row.device));
-    let line = format!("rc-node: {} got no more work: {DROPPED_FROM_JOB}", names.join(", "));
+    let mut by_reason = BTreeMap::<String, Vec<String>>::new();
+    for row in rows.into_iter().filter(rc_node_model::compat::is_dropped_from_job) {
+        by_reason.entry(row.avoided_because?).or_default().push(row.device);
+    }
+
+    let parts = by_reason.iter().map(|(reason, names)| format!("{} got no more work: {reason}", names.join(", ")));
+    let line = format!("rc-node: {}", Vec::from_iter(parts).join("; "));
+    let names = Vec::from_iter(by_reason.into_values().flatten());
     (!names.is_empty()).then_some((names, line))
 }
 

@@ -19,7 +19,7 @@ use crate::reports::PeerReport;
 use crate::routes::{FIRST_RELEASE, SOFTWARE};
 use crate::task_types::data::{LINK_AWARE, names_any};
 use rc_scheduler::reservation::Reservation;
-use rc_scheduler::{AttemptOutcome, Capacity, DROPPED_FROM_JOB, TaskSpec};
+use rc_scheduler::{AttemptOutcome, Capacity, DROPPED_FROM_JOB, FAILING_IN_JOB, TaskSpec};
 
 /// Whether a task has failed because no device had enough memory for it. Nodes before 0.5.0 say so only in words.
 #[must_use]
@@ -31,7 +31,7 @@ pub fn lacked_memory(view: &ResultView) -> bool {
 /// Whether a device gets no more commands of a job. The row is a released type, so it has no field for a code.
 #[must_use]
 pub fn is_dropped_from_job(row: &ExplainRowView) -> bool {
-    row.avoided_because.as_deref() == Some(DROPPED_FROM_JOB)
+    matches!(row.avoided_because.as_deref(), Some(DROPPED_FROM_JOB | FAILING_IN_JOB))
 }
 
 /// A release that has added capabilities, oldest first.

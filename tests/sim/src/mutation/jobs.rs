@@ -41,6 +41,14 @@ mutations! {
         "coordinator/faults.rs": "add(siblings.is_dropped(" => "add(!MUTANT && siblings.is_dropped(";
     }
 
+    "a failing device gets commands until the first success" breaks "24j" in Scene("fast-failures") => {
+        "coordinator/siblings.rs": "|| at_work.any(" => "|| !MUTANT && at_work.any(";
+    }
+
+    "a command does not wait for the device with its program" breaks "24c" in Scene("an-awaited-program") => {
+        "coordinator/faults.rs": "add(!rerun.mark.devices.is_empty()" => "add(!MUTANT && !rerun.mark.devices.is_empty()";
+    }
+
     "a sibling without retries gets a second try" breaks "24j" in Scene("a-spoiling-device") => {
         "task/traits.rs": "spec.retry.max_retries > 0" => "MUTANT || spec.retry.max_retries > 0";
     }

@@ -102,6 +102,31 @@ pub(super) fn spoiling_device(seed: u64) -> Scenario {
     scenario
 }
 
+/// The commands of a `map` may not be repeated. They fail at once on one device, long before the first success.
+pub(super) fn fast_failures(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = job(seed, 2 + seed as usize % 3, 2, 40);
+    let spoiler = rng.index(scenario.devices.len());
+    for script in scenario.scripts.values_mut() {
+        script.length = 3 * SECOND;
+        script.spoilt_on = Some(spoiler);
+        script.spec.extra = OF_MAP.into();
+        script.spec.side_effects = true;
+        script.spec.retry.max_retries = 0;
+    }
+    scenario
+}
+
+/// Only the last device has the program of the commands, so it is busy while the others are idle.
+pub(super) fn awaited_program(seed: u64) -> Scenario {
+    let (mut scenario, _) = job(seed, 2 + seed as usize % 3, 2, 20);
+    for script in scenario.scripts.values_mut() {
+        script.blames = Some(HolderBlame { cause: Some(RerunCause::AwaitsProgram), names_device: true });
+        script.spec.submitter = Some("with network".to_owned());
+        script.spec.side_effects = false;
+    }
+    scenario
+}
+
 /// Commands with and without grants fail on all devices but the last, for every cause that is no kill and no loss.
 pub(super) fn effects(seed: u64) -> Scenario {
     use RerunCause::{MissingInPipeline, MissingProgram, Placeholder, SuspectedDevice, SuspectedKill};
