@@ -162,3 +162,21 @@ fn a_command_that_resumes_loses_no_output_that_equals_its_earlier_one() {
     let exec = format!("rc-node exec --checkpoint state/ --checkpoint-every 1s -- sh -c '{script}'");
     assert_eq!(Workplace::new(&trio.nodes[0]).ok(&exec), "tick\ntick\n");
 }
+
+#[test]
+#[ignore = "needs curl"]
+fn neither_an_own_kill_nor_a_full_store_repeats_a_request() {
+    let trio = Trio::start_with(&["--allow=command,network_access", "--blobs-max-bytes=2MB"], |_| ());
+    let place = Workplace::new(&trio.nodes[0]);
+    for end in ["exec timeout -s KILL 0.2 sleep 9", "trap \"kill $$\" EXIT", "head -c 5000000 /dev/urandom > big"] {
+        for client in ["exec FLAGS -- sh -c LINE", "map FLAGS LINE ::: 1"] {
+            let counter = WebhookReceiver::start();
+            let line = format!("': {{}}; curl -sd 1 {}; {end}'", counter.url());
+            let client = client.replace("FLAGS", "--allow-network --out big").replace("LINE", &line);
+
+            let said = place.run(&format!("rc-node {client}"));
+            assert_ne!(said.code, 0, "{client}");
+            assert_eq!(counter.messages().len(), 1, "{client}\n{said:?}");
+        }
+    }
+}

@@ -104,6 +104,8 @@ pub(super) struct ResultDestinations {
     pub(super) batch: Option<BatchId>,
     /// The guest whose task it is.
     pub(super) guest: Option<DeviceId>,
+    /// The task may run again if this device has no room for its result.
+    pub(super) may_run_again: bool,
 }
 
 /// Ends the copying of a result. `superseded` implies `stop`.
@@ -389,7 +391,7 @@ async fn stored(
     stop: &CancellationToken,
 ) -> AttemptOutcome {
     let mut mark = outcome.rerun_mark();
-    let over_own_limit = outcome.is_over_own_limit();
+    let mut is_final = outcome.is_over_own_limit();
 
     if outcome.body.len() > PAYLOAD_BYTES_MAX || public_body.is_some() {
         match blobs.put(&outcome.body[..], Some(outcome.body.len() as u64), blobs.payload_bytes_max()).await {
@@ -398,7 +400,9 @@ async fn stored(
             Err(error) if public_body.is_some() => tracing::warn!(%error, "cannot store the output of a private task"),
             Err(error) => {
                 let what = format!("cannot store the result of {} bytes: {error}", outcome.body.len());
-                if outcome.error.is_none() {
+                if outcome.error.is_none() && !to.may_run_again {
+                    is_final = true;
+                } else if outcome.error.is_none() {
                     // Another device may have room for it.
                     mark = Some(RerunCause::SuspectedKill.into());
                 }
@@ -438,7 +442,7 @@ async fn stored(
     } else {
         attempts::with_blobs(&refs, &outcome.body)
     };
-    attempts::marked(outcome, mark, over_own_limit)
+    attempts::marked(outcome, mark, is_final)
 }
 
 /// The outcome of an attempt that never started.

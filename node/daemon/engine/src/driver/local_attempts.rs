@@ -30,7 +30,7 @@ use rc_scheduler::service::is_beside;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::{
     AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, Fact, MonoTime, NewTask,
-    PAYLOAD_BYTES_MAX, SchedulerInput, SchedulerView, StartAttempt, StopReason, TaskId,
+    PAYLOAD_BYTES_MAX, SchedulerInput, SchedulerView, StartAttempt, StopReason, TaskId, TaskTraits,
 };
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -415,13 +415,14 @@ impl LocalAttempts {
         let may_store = |device: &_| view.members().may_serve(*device) || guest == Some(*device);
         let prefer = nearest.flatten().chain(view.replica_set(task)).filter(may_store).collect();
         let batch = view.spec(task).and_then(|spec| Some(spec.batch?.batch));
+        let may_run_again = !view.spec(task).is_some_and(|spec| TaskTraits::of(spec).has_outside_effects());
         self.staging.store(
             task,
             epoch,
             outcome,
             refs,
             public_body,
-            ResultDestinations { prefer, home: view.awaits_results(task), batch, guest },
+            ResultDestinations { prefer, home: view.awaits_results(task), batch, guest, may_run_again },
         );
         None
     }

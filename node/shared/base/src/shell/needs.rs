@@ -55,6 +55,11 @@ impl ShellNeeds {
         self.programs.iter().map(String::as_str).filter(|name| self.is_expected(name))
     }
 
+    /// Whether the command may start one of these programs or built-in commands.
+    pub fn names_any(&self, names: &[&str]) -> bool {
+        self.programs.iter().any(|program| names.contains(&file_name(program)))
+    }
+
     /// The programs without which the command cannot work, and the paths of such scripts.
     pub fn certain(&self) -> impl Iterator<Item = &str> {
         self.starts_with_at_least(StartCertainty::Required)
@@ -113,6 +118,7 @@ impl ShellNeeds {
             ["command", "-v" | "-V", names @ ..] | ["which" | "type" | "hash", names @ ..] => {
                 return self.probed.extend(names.iter().map(|name| (*name).to_owned()));
             }
+            ["trap", line, ..] if depth < DEPTH_MAX => return self.add_line(line, depth + 1, StartCertainty::Possible),
             ["function", name, ..] => return self.functions.extend([(*name).to_owned()]),
             ["." | "source", script, ..] => {
                 self.scripts.insert(file_name(script).to_owned());

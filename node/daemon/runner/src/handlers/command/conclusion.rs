@@ -10,8 +10,9 @@ use super::files::WorkDirSnapshot;
 use super::memory::SystemKills;
 use super::supervise::{CommandEnd, CommandEndCause};
 use super::watch::ExceededLimit;
-use super::{CommandHandler, layout_hints, missing, outputs, surroundings};
+use super::{CommandHandler, layout_hints, missing, outputs, surroundings, unequipped};
 use rc_node_base::disk_space::file_system_space;
+use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_base::units::show_duration;
 use rc_node_handler::TaskContext;
 use rc_node_model::command_result::{CommandResult, HINT_FIELD, MissingSoftware};
@@ -66,6 +67,7 @@ impl CommandHandler {
             CommandEndCause::Stopped => Some(TaskError::stopped()),
             CommandEndCause::OverLimit(what) => {
                 match cause_of_limit(ctx, &what) {
+                    Some(RerunCause::SuspectedKill) => self.after_lack_of_room(ctx, &payload).await,
                     Some(cause) => _ = rerun(cause).await,
                     None => ctx.set_over_own_limit(),
                 }
@@ -93,13 +95,13 @@ impl CommandHandler {
             && let Err(error) = outputs::store_outputs(ctx, Arc::clone(&inputs), globs, is_inline, &mut result).await
         {
             if error.class == ErrorClass::ResourceExhausted && !ctx.is_over_own_limit() {
-                // This device has no room for the files.
-                rerun(RerunCause::SuspectedKill).await;
+                self.after_lack_of_room(ctx, &payload).await;
             }
             return Err(error.with_result(result.to_value()));
         }
 
         let (stdout, stderr) = (&result.output.stdout, &result.output.stderr);
+        let needs = if code > 128 { unequipped::named_in(&payload, &inputs) } else { ShellNeeds::default() };
         let diagnosis = diagnose(ExitFacts {
             argv: &payload.argv,
             software: &payload.software,
@@ -114,6 +116,8 @@ impl CommandHandler {
             peak_bytes: ctx.usage().memory_bytes_max.unwrap_or(0),
             has_memory_limit: ctx.limits().memory_bytes_max.is_some(),
             is_android: rc_node_base::android::is_android(),
+            needs: &needs,
+            has_outside_effects: ctx.settings().reruns.traits.has_outside_effects(),
         });
         let Some(ExitDiagnosis { message, hint, cause, missing, is_doubt }) = diagnosis else {
             return Ok(result.to_value());
@@ -177,6 +181,16 @@ impl CommandHandler {
             _ => (reruns.permits_here(cause) || !others.is_empty()).then(Vec::new),
         };
         devices.map(|devices| ctx.set_rerun(RerunMark::new(cause, devices))).is_some()
+    }
+
+    /// Leaves a command whose files do not fit to another device. With outside effects it fails for good, because the
+    /// default retry policy would repeat them.
+    async fn after_lack_of_room(&self, ctx: &TaskContext, payload: &CheckedCommand) {
+        if ctx.settings().reruns.traits.has_outside_effects() {
+            ctx.set_over_own_limit();
+        } else {
+            self.ask_for_rerun(ctx, payload, RerunCause::SuspectedKill, None).await;
+        }
     }
 
     /// Sends a command that has started a placeholder to the devices with that program, or else back to this one.

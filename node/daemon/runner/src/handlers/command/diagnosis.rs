@@ -3,6 +3,7 @@
 //! Exit codes, signals and the kernel's counters are observed. Words in the output only give a hint and a suspected cause,
 //! and fail no command, except for a shell's own report of a missing program.
 
+use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_model::command_result::MissingSoftware;
 use rc_node_model::software_request::{MissingModule, SoftwareRequest};
 use rc_node_sandbox::Signal;
@@ -34,6 +35,19 @@ pub(super) struct ExitFacts<'a> {
     pub(super) peak_bytes: u64,
     pub(super) has_memory_limit: bool,
     pub(super) is_android: bool,
+    /// The names in the command and its scripts, if a signal may have ended it.
+    pub(super) needs: &'a ShellNeeds,
+    pub(super) has_outside_effects: bool,
+}
+
+impl ExitFacts<'_> {
+    /// Whether the command may have sent itself the signal that ended it. No system names the sender, and
+    /// `timeout -s KILL` kills its whole process group.
+    fn may_be_own_kill(&self) -> bool {
+        let is_unexplained = self.code == KILLED_CODE && self.has_system_killed == Some(false);
+        let sends_signals = self.needs.names_any(&["kill", "killall", "pkill"]);
+        self.needs.names_any(&["timeout", "gtimeout"]) || self.has_outside_effects && (is_unexplained || sends_signals)
+    }
 }
 
 /// The reason for the end of a command that has failed, or may have a wrong result.
@@ -59,23 +73,26 @@ pub(super) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
         Some(ExitDiagnosis { message, hint: Some(hint), cause, missing: None, is_doubt: code == 0 })
     };
 
+    let kill = if facts.may_be_own_kill() { SuspectedKill } else { Kill };
+
     // A shell goes on without a killed child, and may even succeed.
     let (is_killed, is_large) = (code == KILLED_CODE, facts.peak_bytes >= VICTIM_BYTES_MIN);
     let is_victim = has_system_killed.map_or(is_killed, |has| has && (is_killed || mentions_kill(stderr)));
     if facts.was_hit || is_large && is_victim {
-        return no_memory(OutOfMemory, format!("the system killed it at {} MB", facts.peak_bytes / 1_000_000));
+        let cause = if has_system_killed.is_some() || kill == Kill { OutOfMemory } else { SuspectedMemory };
+        return no_memory(cause, format!("the system killed it at {} MB", facts.peak_bytes / 1_000_000));
     }
-    // A program that fails ends itself by other signals; these come from its system or its owner.
+    // A program that fails ends itself by other signals.
     if let Some(signal) = facts.signal.filter(|signal| *signal != Signal::ILL.as_raw()) {
         let is_sent = [Signal::KILL, Signal::TERM].iter().any(|sent| sent.as_raw() == signal);
         let is_abort_for_memory = !is_sent && !facts.has_memory_limit && ends_with_failed_allocation(stderr);
         if !is_abort_for_memory {
-            return failure(is_sent.then_some(Kill), format!("the command was killed by signal {signal}"));
+            return failure(is_sent.then_some(kill), format!("the command was killed by signal {signal}"));
         }
     }
     if is_killed {
         // Where the system counts its kills, this one was more likely the script's own.
-        return failure(Some(if has_system_killed.is_some() { SuspectedKill } else { Kill }), exited());
+        return failure(Some(if has_system_killed.is_some() { SuspectedKill } else { kill }), exited());
     }
 
     if code != 0 && !facts.has_memory_limit && ends_with_failed_allocation(stderr) {
@@ -119,8 +136,8 @@ mod tests {
     use RerunCause::*;
 
     /// The cause and whether the command fails, on Linux without a kill, after one, on a Mac and on Android.
-    fn causes(code: i32, stderr: &str) -> [Option<(Option<RerunCause>, bool)>; 4] {
-        let (argv, software) = (["sh", "-c", "tool a | sort"].map(String::from), SoftwareRequest::default());
+    fn causes(line: &str, code: i32, signal: Option<i32>, stderr: &str) -> [Option<(Option<RerunCause>, bool)>; 4] {
+        let (argv, software) = (["sh", "-c", line].map(String::from), SoftwareRequest::default());
         [(Some(false), false), (Some(true), false), (None, false), (None, true)].map(
             |(has_system_killed, is_android)| {
                 let facts = ExitFacts {
@@ -128,7 +145,7 @@ mod tests {
                     software: &software,
                     software_remark: "",
                     code,
-                    signal: None,
+                    signal,
                     stdout: "",
                     stderr,
                     scripts: "",
@@ -137,10 +154,25 @@ mod tests {
                     peak_bytes: VICTIM_BYTES_MIN,
                     has_memory_limit: false,
                     is_android,
+                    needs: &ShellNeeds::of(&argv),
+                    has_outside_effects: true,
                 };
                 diagnose(facts).map(|found| (found.cause, !found.is_doubt))
             },
         )
+    }
+
+    #[test]
+    fn a_kill_that_may_be_the_commands_own_is_only_suspected() {
+        for (line, signal, expected) in [
+            ("/usr/bin/timeout -s KILL 4 a", 9, [SuspectedKill, OutOfMemory, SuspectedMemory, SuspectedMemory]),
+            ("a", 9, [SuspectedKill, OutOfMemory, OutOfMemory, OutOfMemory]),
+            ("a; kill 0", 15, [SuspectedKill; 4]),
+            ("a", 15, [Kill; 4]),
+        ] {
+            let expected = expected.map(|cause| Some((Some(cause), true)));
+            assert_eq!(causes(line, 128 + signal, Some(signal), ""), expected, "{line} {signal}");
+        }
     }
 
     #[test]
@@ -175,7 +207,7 @@ mod tests {
             (139, "Segmentation fault\n", [plain; 4]),
             (1, "no such file", [plain; 4]),
         ] {
-            assert_eq!(causes(code, stderr), expected, "{code} {stderr}");
+            assert_eq!(causes("tool a | sort", code, None, stderr), expected, "{code} {stderr}");
         }
     }
 }

@@ -19,6 +19,29 @@ use crate::programs::{ProgramPlaces, ProgramSurvey, useful_answers};
 /// Most scripts that start each other, one below the other.
 pub(super) const DEPTH_MAX: usize = 4;
 
+/// The names in a command and in all its scripts.
+pub(super) fn named_in(command: &CheckedCommand, inputs: &WorkDirSnapshot) -> ShellNeeds {
+    read_with_scripts(command, inputs, |needs| needs.scripts.clone())
+}
+
+/// `scripts` chooses the names of the files to read.
+fn read_with_scripts(
+    command: &CheckedCommand,
+    inputs: &WorkDirSnapshot,
+    scripts: fn(&ShellNeeds) -> BTreeSet<String>,
+) -> ShellNeeds {
+    let mut needs = ShellNeeds::of(&command.argv);
+    let mut read = BTreeSet::new();
+    for _ in 0..DEPTH_MAX {
+        let unread = &scripts(&needs) - &read;
+        for text in missing::input_texts(inputs, &unread) {
+            needs.add_script(&text);
+        }
+        read.extend(unread);
+    }
+    needs
+}
+
 impl CommandHandler {
     /// Lets commands go to devices with their programs. Call it after [`with_software`](Self::with_software).
     #[must_use]
@@ -68,12 +91,7 @@ impl CommandHandler {
             return Ok(());
         }
 
-        let (mut needs, mut read) = (ShellNeeds::of(&command.argv), BTreeSet::new());
-        for _ in 0..DEPTH_MAX {
-            let unread = &needs.scripts - &read;
-            missing::input_texts(inputs, &unread).iter().for_each(|text| needs.add_script(text));
-            read.extend(unread);
-        }
+        let needs = named_in(command, inputs);
         let has_placeholder = |name: &str| inputs.placeholders.as_ref().is_some_and(|dir| dir.has(name));
         let has_all_placeholders = inputs.placeholders.is_some() && reruns.permits_here(RerunCause::Fallback);
         let is_covered = |name: &str| {
