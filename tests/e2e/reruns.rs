@@ -98,17 +98,22 @@ fn a_missing_program_is_noticed_when_it_is_started() {
     .enumerate()
     {
         let line = format!("sh -c 'f{at}() {{ :; }}; f{at}; {script}'");
-        let (local, said) =
-            (place.ok(&format!("{path}{line}")), place.run(&format!("{path}rc-node exec --in Makefile -- {line}")));
-        assert_eq!((said.code, &said.out), (0, &local), "{script}\n{said:?}");
+        let local = place.ok(&format!("{path}{line}"));
+        place.ok(&format!("{path}rc-node exec --detach --in Makefile -- {line}; rc-node wait last"));
         assert_eq!(place.ok("rc-node logs last"), local, "{script}");
-        for text in [said.err, place.ok("rc-node show last")] {
-            assert!(text.contains("repeated an attempt on barn: the shell cannot find `rare`"), "{script}\n{text}");
-        }
+        let shown = place.ok("rc-node show last");
+        assert!(shown.contains("repeated an attempt on barn: the shell cannot find `rare`"), "{script}\n{shown}");
+
+        // With streamed output, a named program is found before the start.
+        let line = line.replace(&format!("f{at}"), &format!("g{at}"));
+        let said = place.run(&format!("{path}rc-node exec --in Makefile -- {line}"));
+        assert_eq!((said.code, &said.out), (0, &local), "{script}\n{said:?}");
+        let is_unnamed = script.starts_with("make") || script.starts_with("python3");
+        assert_eq!(said.err.contains("repeated an attempt on barn"), is_unnamed, "{script}\n{said:?}");
     }
 
-    let unused = place.run(&format!("{path}rc-node exec -- sh -c 'echo $RC_DEVICE 2>&1 || rare'"));
-    assert_eq!((&*unused.out, &*unused.err), ("barn\n", ""));
+    let unused = place.run(&format!("{path}rc-node map 'echo $RC_DEVICE 2>&1 || rare {{}}' ::: 1"));
+    assert!(unused.out == "barn\n" && !unused.err.contains("rare"), "{unused:?}");
 
     // No device has it, so the job runs as it does without placeholders, and says so once for each device.
     let line = "if command -v fancy >/dev/null; then fancy; else echo plain {}; fi";
@@ -178,5 +183,60 @@ fn neither_an_own_kill_nor_a_full_store_repeats_a_request() {
             assert_ne!(said.code, 0, "{client}");
             assert_eq!(counter.messages().len(), 1, "{client}\n{said:?}");
         }
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_command_with_the_network_waits_for_the_device_with_its_program() {
+    let (trio, _programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    place.ok("echo 'get() { sleep 0.5 || exit; rare $1 | sort; }; get $1' > get.sh");
+
+    let out = place.ok("rc-node map -k --allow-network 'sh get.sh {} 2>/dev/null' ::: $(seq 8)");
+    assert_eq!(out, place.ok("seq -f 'rare %g' 8"));
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_device_that_fails_fast_does_not_use_up_a_job_with_the_network() {
+    let (trio, _programs) = unequal();
+    let line = "'test $RC_DEVICE = attic && sleep 1 && echo {}'";
+    let said = Workplace::new(&trio.nodes[0]).run(&format!("rc-node map --allow-network {line} ::: $(seq 14)"));
+    assert!(said.out.lines().count() >= 9 && said.err.contains("barn got no more work"), "{said:?}");
+}
+
+#[test]
+#[ignore = "needs sandbox level 2 and make"]
+fn no_placeholder_repeats_output_that_the_user_has() {
+    let (trio, _programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    // No check beforehand can read this name. The rows do not fit into a pipe, so they have left before it is used.
+    for end in ["${r}re 2>&- || true", "if command -v ${r}re; then ${r}re; fi"] {
+        let out = place.ok(&format!("rc-node exec -- sh -c 'r=ra; echo $RC_DEVICE; seq 300000; {end}'"));
+        assert_eq!((out.lines().next(), out.lines().count()), (Some("barn"), 300_001), "{end}");
+    }
+
+    // A command that needs the program still reaches it.
+    place.ok(r"printf 'all:\n\t@seq 50000\n\t@rare a\n' > Makefile");
+    for line in ["sh -c 'seq 50000; rare a 2>&- | cat'", "make -s"] {
+        let out = place.ok(&format!("rc-node exec --in Makefile -- {line}"));
+        assert_eq!((out.lines().last(), out.lines().count()), (Some("rare a"), 50_001), "{line}");
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_command_sees_named_devices_as_they_are() {
+    let (trio, _programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    let line = "'command -v rare >/dev/null || echo $RC_DEVICE lacks it; : {}'";
+    for client in [
+        format!("exec --only-device barn -- sh -c {line}"),
+        format!("exec --only-device barn --only-device attic -- sh -c {line}"),
+        format!("exec --all -- sh -c {line}"),
+        format!("map --only-device barn {line} ::: 1"),
+    ] {
+        assert!(place.ok(&format!("rc-node {client}")).contains("barn lacks it"), "{client}");
     }
 }

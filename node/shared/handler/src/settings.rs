@@ -69,6 +69,10 @@ pub struct RerunOptions {
     pub has_run_unsandboxed: bool,
     /// The task has been started or passed on before.
     pub is_repeated: bool,
+    /// Its submitter may print its output while it runs.
+    pub is_streamed: bool,
+    /// Its submitter has named the devices for it.
+    pub has_named_devices: bool,
     /// Some other devices; the submitter's comes first.
     pub others: Vec<OtherDevice>,
     /// Some other devices that could run the task if they had its volume.
@@ -98,6 +102,11 @@ impl RerunOptions {
     /// The other devices on which the task may run again.
     pub fn permitted(&self, cause: RerunCause) -> Vec<DeviceId> {
         self.others.iter().filter(|other| self.permits(cause, other.is_sandboxed)).map(|other| other.id).collect()
+    }
+
+    /// Whether placeholders may stand for all missing programs, from the start of the command to its end.
+    pub const fn allows_all_placeholders(&self) -> bool {
+        !self.is_streamed && !self.has_named_devices
     }
 
     /// Takes the reason that the runner has given.

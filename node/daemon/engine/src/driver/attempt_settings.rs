@@ -5,7 +5,7 @@ use rc_node_model::capabilities::{
     CACHE_CAPABILITY, CHECKPOINT_CAPABILITY, HERE_CAPABILITY, PROJECTS_CAPABILITY, VOLUME_CAPABILITY,
 };
 use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::conventions::{PURE_TASK_TYPES, keeps_files};
+use rc_node_model::conventions::{PURE_TASK_TYPES, is_followed, keeps_files};
 use rc_node_model::guest_mark::marked_guest;
 use rc_node_model::privacy::is_private;
 use rc_node_model::task_data::{is_of_map, job_place};
@@ -15,6 +15,7 @@ use rc_node_model::task_types::checkpoint::names_file;
 use rc_node_model::task_types::volume::{reads_volume, short_hash};
 use rc_node_model::warm::affinity_key;
 use rc_node_store::blobs::TaskParties;
+use rc_scheduler::schedule::RUN_KEY_PREFIX;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission, without_volume};
 use rc_scheduler::{
@@ -76,7 +77,13 @@ fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) 
     let is_hopeless = has_had(RerunCause::Fallback)
         && (has_had(RerunCause::MissingProgram) || has_had(RerunCause::MissingInPipeline));
 
+    let job = TaskTraits::in_job(spec, job_place(spec), false).job;
+    // A task with a key does not say whether it is followed.
+    let has_users_key = spec.idempotency_key.as_ref().is_some_and(|key| !key.starts_with(RUN_KEY_PREFIX));
+
     RerunOptions {
+        is_streamed: job.is_none() && (is_followed(spec) || has_users_key),
+        has_named_devices: !spec.requirements.only_devices.is_empty(),
         traits: TaskTraits::of(spec),
         lacks_sandbox: !has.confines(),
         has_run_unsandboxed: record.is_some_and(|record| !view.were_failures_sandboxed(record)),
@@ -86,7 +93,7 @@ fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) 
         submitter: submitter
             .filter(|_| spec.task_type == CommandPayload::TASK_TYPE && !is_replica(spec) && !is_hopeless),
         programs_version: TaskMetadata::programs_version(spec),
-        job: TaskTraits::in_job(spec, job_place(spec), false).job.unwrap_or_else(|| short_hash(&start.task.0)),
+        job: job.unwrap_or_else(|| short_hash(&start.task.0)),
         ..RerunOptions::default()
     }
 }

@@ -467,7 +467,7 @@ impl CommandHandler {
     ) -> Result<Value, TaskError> {
         // A system of its own has the same programs on all devices.
         if environment.system().is_none() {
-            let placeholders = Box::pin(self.placeholders(ctx, &payload, &inputs.dirs));
+            let placeholders = Box::pin(self.placeholders(ctx, &payload, &inputs));
             inputs.placeholders =
                 ctx.cancel_token().run_until_cancelled(placeholders).await.ok_or_else(TaskError::stopped)?;
             self.check_named_programs(ctx, &payload, &inputs, environment).await?;
@@ -505,6 +505,9 @@ impl CommandHandler {
         };
         #[cfg(unix)]
         agent::share_stored_files(ctx, &payload);
+        if let Some(placeholders) = &inputs.placeholders {
+            placeholders.withdraw();
+        }
         inputs.replace_links();
         let done = self.conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {

@@ -123,6 +123,8 @@ impl CommandHandler {
             return Ok(result.to_value());
         };
         let program = if let Some(MissingSoftware::Program(name)) = &missing { Some(name.as_str()) } else { None };
+        let is_program_unfound = inputs.placeholders.as_ref().is_some_and(|it| it.is_reported_in(stderr));
+        let cause = cause.or(is_program_unfound.then_some(RerunCause::SuspectedDevice));
         let runs_again = match cause {
             Some(cause) => self.ask_for_rerun(ctx, &payload, cause, program).await,
             None => false,

@@ -77,6 +77,15 @@ fn reported(line: &str) -> Option<&str> {
     is_missing.then_some(program)
 }
 
+/// The names in the reports of missing files, without their directories.
+pub(super) fn unfound_names(stderr: &str) -> impl Iterator<Item = &str> {
+    let phrases = ["No such file or directory", "executable file not found", "ENOENT"];
+    let reports = stderr.lines().filter_map(move |line| phrases.iter().find_map(|phrase| line.split_once(phrase)));
+    let neighbours =
+        reports.flat_map(<[&str; 2]>::from).map(|text| last_path(text.trim_end_matches([':', ' ', '\'', '"'])));
+    neighbours.filter_map(|path| path.rsplit('/').next())
+}
+
 /// The path with which a text ends.
 fn last_path(text: &str) -> &str {
     text.rsplit(|c: char| !c.is_alphanumeric() && !"/._+-".contains(c)).next().unwrap_or_default()

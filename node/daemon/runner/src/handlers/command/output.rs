@@ -122,6 +122,7 @@ pub(super) async fn collect(
 ) {
     let mut buffer = vec![0; CHUNK_BYTES];
     let mut left: Option<usize> = None;
+    let placeholders = spill.lock().await.placeholders.clone();
     while left != Some(0) {
         let room = left.map_or(CHUNK_BYTES, |left| left.min(CHUNK_BYTES));
         let read = tokio::select! {
@@ -139,6 +140,9 @@ pub(super) async fn collect(
             }
         };
         left = left.map(|left| left - chunk.len());
+        if let Some(placeholders) = &placeholders {
+            placeholders.before_output(ended).await;
+        }
         spill.lock().await.pass_on(ctx, stream, chunk).await;
         note(chunk);
         // Slows the process down to the speed of its live readers, so that slightly slow readers lose nothing.

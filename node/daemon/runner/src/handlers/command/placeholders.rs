@@ -4,12 +4,15 @@
 //! The command's `PATH` ends with a directory that has a link for each missing program of the user's shell. All links lead
 //! to one script, which notes its name and fails as a shell would. Such an attempt never counts: the command runs again
 //! on a device with the program, or else here without that placeholder.
+//!
+//! Output that the user has cannot be taken back. So a command whose output is streamed reaches the directory through a
+//! link, which is removed before its first output leaves.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ffi::OsString;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -20,9 +23,11 @@ use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::directory::OpenDirectory;
 use rc_node_sandbox::{AccessPolicy, PLACEHOLDERS_SUFFIX, ProgramSpec, Sandbox};
 use rc_scheduler::RerunCause;
+use tokio_util::sync::CancellationToken;
 
+use super::files::WorkDirSnapshot;
 use super::home::TaskDirs;
-use super::{CommandHandler, system};
+use super::{CommandHandler, missing, system, unequipped};
 use crate::programs::ProgramList;
 
 /// The file in the command's temporary directory that gets the names. The script finds it as the last entry of the `PATH`,
@@ -32,6 +37,10 @@ const SCRIPT: &str = r#"IFS=:; set -f
 for note in $PATH; do case $note in */.rc-node-missing) echo "${0##*/}" >> "$note"; esac; done
 echo "sh: ${0##*/}: not found" >&2; exit 127
 "#;
+/// The link to the placeholders in the temporary directory of a command whose output is streamed.
+const LINK: &str = ".rc-node-programs";
+/// Delays the first output of such a command, so that a heading does not keep it on a device without its programs.
+const OUTPUT_DELAY: Duration = Duration::from_millis(300);
 /// Most directories that are kept for later commands.
 const DIRS_MAX: usize = 4;
 /// Most pairs of a job and a program that are remembered.
@@ -44,6 +53,9 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 pub(super) struct CommandPlaceholders {
     dir: Arc<PlaceholderDir>,
     tmp: PathBuf,
+    is_streamed: bool,
+    /// Set when the link is removed: whether the command had started a placeholder by then.
+    was_started: Arc<OnceLock<bool>>,
 }
 
 /// A directory of placeholders. Dropping it removes it.
@@ -107,14 +119,52 @@ impl CommandPlaceholders {
     ) {
         let Some((_, path)) = program.env.iter_mut().rfind(|(name, _)| name == "PATH") else { return };
         let dir = self.dir.dir.path();
-        for entry in [sandbox.read_seen(dir), seen.tmp.join(NOTE)] {
+        let mut dir_seen = sandbox.read_seen(dir);
+        if self.is_streamed {
+            // On a full disk, the command runs without placeholders.
+            let _ = system::symlink(dir_seen.as_os_str().as_encoded_bytes(), &self.tmp.join(LINK));
+            dir_seen = seen.tmp.join(LINK);
+        }
+
+        for entry in [dir_seen, seen.tmp.join(NOTE)] {
             path.extend([OsString::from(":"), entry.into()]);
         }
         hold.read.push(dir.to_owned());
     }
 
+    /// Completes when output may leave. `ended` says that the command has ended.
+    pub(super) async fn before_output(&self, ended: &CancellationToken) {
+        if self.is_streamed && self.was_started.get().is_none() {
+            ended.run_until_cancelled(tokio::time::sleep(OUTPUT_DELAY)).await;
+            self.withdraw();
+        }
+    }
+
+    /// Lets a command whose output is streamed see the device as it is from now on.
+    pub(super) fn withdraw(&self) {
+        if self.is_streamed {
+            // The link may be gone already.
+            let _ = OpenDirectory::open(&self.tmp).and_then(|tmp| tmp.remove(LINK.as_ref()));
+            let was_started = self.started().is_some();
+            self.was_started.get_or_init(|| was_started);
+        }
+    }
+
+    fn is_withdrawn_unused(&self) -> bool {
+        self.was_started.get() == Some(&false)
+    }
+
+    /// Whether a command reports the program of a withdrawn placeholder as a missing file, as `make` and Python do.
+    pub(super) fn is_reported_in(&self, stderr: &str) -> bool {
+        self.is_withdrawn_unused() && missing::unfound_names(stderr).any(|name| self.has(name))
+    }
+
     /// The first placeholder that the command has started. The command controls the file, so no link is followed.
     pub(super) fn started(&self) -> Option<&str> {
+        if self.is_withdrawn_unused() {
+            return None;
+        }
+
         self.tmp.join(NOTE).symlink_metadata().ok().filter(std::fs::Metadata::is_file)?;
         let mut text = String::new();
         OpenDirectory::open(&self.tmp).ok()?.file(NOTE.as_ref()).ok()?.take(256).read_to_string(&mut text).ok()?;
@@ -125,6 +175,9 @@ impl CommandPlaceholders {
     pub(super) async fn until_started(this: Option<&Self>) {
         let Some(this) = this else { return std::future::pending().await };
         while this.started().is_none() {
+            if this.is_withdrawn_unused() {
+                return std::future::pending().await;
+            }
             tokio::time::sleep(CHECK_EVERY).await;
         }
     }
@@ -136,10 +189,15 @@ impl CommandHandler {
         &self,
         ctx: &TaskContext,
         command: &CheckedCommand,
-        dirs: &TaskDirs,
+        inputs: &WorkDirSnapshot,
     ) -> Option<CommandPlaceholders> {
-        let of_command = |dir| CommandPlaceholders { dir, tmp: dirs.tmp.clone() };
         let (scope, reruns) = (&ctx.settings().scope, &ctx.settings().reruns);
+        let of_command = |dir| CommandPlaceholders {
+            dir,
+            tmp: inputs.dirs.tmp.clone(),
+            is_streamed: reruns.is_streamed,
+            was_started: Arc::default(),
+        };
         // A checkpoint or a volume would keep what the attempt has done without its program.
         let keeps_state = command.checkpoint.is_some() || command.volume.is_some();
         let has_own_path = command.env.iter().any(|(name, _)| name == "PATH");
@@ -147,7 +205,8 @@ impl CommandHandler {
         let submitter = reruns.submitter.filter(|_| !is_excluded)?;
         let (others, has_fallback) =
             (reruns.permitted(RerunCause::Placeholder), reruns.permits_here(RerunCause::Fallback));
-        if others.is_empty() && !has_fallback {
+        let allows_all = reruns.allows_all_placeholders();
+        if others.is_empty() && !(has_fallback && allows_all) {
             return None;
         }
 
@@ -169,21 +228,28 @@ impl CommandHandler {
                 left_out.insert(name);
             }
         }
+        if !allows_all {
+            let probed = unequipped::named_in(command, inputs).probed;
+            left_out.extend(probed.into_iter().filter(|name| !self.programs.has(name)));
+        }
 
         let versions = Vec::from_iter([&own, &wanted].into_iter().chain(&offered).map(|list| list.version));
-        let key = format!("{:?}", (versions, &left_out, scope.is_for_guest, is_helping, has_fallback));
+        let key = format!("{:?}", (versions, &left_out, scope.is_for_guest, is_helping, has_fallback, allows_all));
         let mut dirs = self.placeholders.dirs.lock().await;
         if let Some((_, dir)) = dirs.iter().find(|(known, _)| *known == key) {
             return dir.clone().map(of_command);
         }
 
         let is_offered = |name: &String| offered.iter().any(|list: &Arc<ProgramList>| list.of_commands.contains(name));
+        let may_fall_back =
+            |name: &String| has_fallback && (allows_all || is_helping && wanted.of_commands.contains(name));
         let of_others = offered.iter().filter(|_| !is_helping).flat_map(|list| &list.of_commands);
         let names =
             wanted.of_commands.iter().chain(wanted.of_shell.iter().filter(|_| !scope.is_for_guest)).chain(of_others);
         let names = names.filter(|name| !own.of_commands.contains(*name) && !left_out.contains(*name));
-        let names =
-            BTreeSet::from_iter(names.filter(|it| is_listed_name(it) && (has_fallback || is_offered(it))).cloned());
+        let names = BTreeSet::from_iter(
+            names.filter(|it| is_listed_name(it) && (may_fall_back(it) || is_offered(it))).cloned(),
+        );
 
         let (root, shell) = (self.work_root.clone(), self.programs.places.get()?.shell()?);
         let create = move || (!names.is_empty()).then(|| PlaceholderDir::create(&root, &shell, names)).transpose();

@@ -1,6 +1,6 @@
-//! Passes a command on before it starts, if it names a program that this device lacks and another one has. The names are a
-//! guess, so this is only a preference: the command comes back unless a better device can start it at once. Commands with
-//! a placeholder for the program need no guess.
+//! Passes a command on before it starts, if it names a program that this device lacks and another one has. The command
+//! waits for that device if it certainly starts the program. Any other name is a guess, so the command comes back unless
+//! a better device can start it at once. Commands with a lasting placeholder for the program need no guess.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,9 +19,34 @@ use crate::programs::{ProgramPlaces, ProgramSurvey, useful_answers};
 /// Most scripts that start each other, one below the other.
 pub(super) const DEPTH_MAX: usize = 4;
 
+/// A program that this device lacks, and the devices that are better equipped.
+struct LackedProgram<'a> {
+    name: &'a str,
+    devices: Vec<DeviceId>,
+}
+
+impl LackedProgram<'_> {
+    fn pass_on(self, ctx: &TaskContext, cause: RerunCause) -> TaskError {
+        ctx.set_rerun(RerunMark::new(cause, self.devices));
+        TaskError::task(match self.name {
+            SHARED_TMP => surroundings::NO_TMP.to_owned(),
+            program => missing::elsewhere(program),
+        })
+    }
+}
+
+fn warn_of_hidden_errors(ctx: &TaskContext, program: &str) {
+    let notice = format!("rc-node: this device lacks `{program}`, and the command hides its errors\n");
+    ctx.output(OutputStream::Stderr, notice.as_bytes());
+}
+
 /// The names in a command and in all its scripts.
 pub(super) fn named_in(command: &CheckedCommand, inputs: &WorkDirSnapshot) -> ShellNeeds {
     read_with_scripts(command, inputs, |needs| needs.scripts.clone())
+}
+
+fn started_scripts(needs: &ShellNeeds) -> BTreeSet<String> {
+    needs.started().filter_map(|path| Some(path.rsplit_once('/')?.1.to_owned())).collect()
 }
 
 /// `scripts` chooses the names of the files to read.
@@ -78,6 +103,27 @@ impl CommandHandler {
         answers.into_iter().flatten().collect()
     }
 
+    /// One of these programs that only other devices have. Prefers a program that the job has missed here.
+    async fn lacked_among<'a>(
+        &self,
+        ctx: &TaskContext,
+        names: &[&'a str],
+    ) -> Result<Option<LackedProgram<'a>>, TaskError> {
+        let reruns = &ctx.settings().reruns;
+        let own = Vec::from_iter(names.iter().copied().filter(|name| self.programs.has(name)));
+        if own.len() == names.len() {
+            return Ok(None);
+        }
+
+        let asked = self.better_equipped(reruns.others.iter().map(|device| device.id).collect(), names, &own);
+        let better = ctx.cancel_token().run_until_cancelled(asked).await.ok_or_else(TaskError::stopped)?;
+
+        let missed = self.placeholders.missed_by(reruns.job);
+        let lacked = better.iter().flat_map(|(_, theirs)| theirs).filter(|name| !own.contains(name));
+        let devices = better.iter().map(|(device, _)| *device).collect();
+        Ok(lacked.max_by_key(|name| missed.contains(**name)).map(|name| LackedProgram { name, devices }))
+    }
+
     /// Fails if another device has all of the command's programs that this one has, and more. So one device always remains.
     pub(super) async fn check_named_programs(
         &self,
@@ -87,41 +133,57 @@ impl CommandHandler {
         environment: &EnvironmentGuard,
     ) -> Result<(), TaskError> {
         let reruns = &ctx.settings().reruns;
-        if !command.may_move() || command.volume.is_some() || reruns.others.is_empty() {
+        let missed = self.placeholders.missed_by(reruns.job);
+        if !command.may_move() || command.volume.is_some() || reruns.others.is_empty() && missed.is_empty() {
             return Ok(());
         }
 
         let needs = named_in(command, inputs);
         let has_placeholder = |name: &str| inputs.placeholders.as_ref().is_some_and(|dir| dir.has(name));
-        let has_all_placeholders = inputs.placeholders.is_some() && reruns.permits_here(RerunCause::Fallback);
+        let has_all_placeholders = inputs.placeholders.is_some()
+            && reruns.allows_all_placeholders()
+            && reruns.permits_here(RerunCause::Fallback);
         let is_covered = |name: &str| {
             name != SHARED_TMP && environment.has(name)
-                || has_placeholder(name)
+                || has_placeholder(name) && !reruns.is_streamed
                 || has_all_placeholders && !name.contains('/')
         };
-        let names = Vec::from_iter(needs.programs().filter(|name| !is_covered(name)));
-        let own = Vec::from_iter(names.iter().copied().filter(|name| self.programs.has(name)));
-        if own.len() == names.len() || reruns.is_repeated && !needs.hides_errors {
+        let mut names = Vec::from_iter(needs.programs());
+        if reruns.is_streamed && !reruns.has_named_devices && !reruns.traits.has_outside_effects() {
+            // A script takes the same branch as in its user's shell, if that device is free.
+            names.extend(needs.probed.iter().map(String::as_str));
+        }
+        names.retain(|name| !is_covered(name));
+        if names.iter().all(|name| self.programs.has(name)) {
             return Ok(());
         }
 
-        let asked = self.better_equipped(reruns.others.iter().map(|device| device.id).collect(), &names, &own);
-        let better = ctx.cancel_token().run_until_cancelled(asked).await.ok_or_else(TaskError::stopped)?;
-
-        // It is no guess that the command needs a program if another command of its job has failed here for lack of it.
-        let missed = self.placeholders.missed_by(reruns.job);
-        let lacked = better.iter().flat_map(|(_, theirs)| theirs).filter(|name| !own.contains(name));
-        let Some(lacked) = lacked.max_by_key(|name| missed.contains(**name)) else { return Ok(()) };
-        if reruns.is_repeated {
-            let hint = format!("rc-node: this device lacks `{lacked}`, and the command hides its errors\n");
-            ctx.output(OutputStream::Stderr, hint.as_bytes());
+        let certain_needs = read_with_scripts(command, inputs, started_scripts);
+        let started = Vec::from_iter(certain_needs.started().filter(|name| names.contains(name)));
+        if let Some(lacked) = self.lacked_among(ctx, &started).await? {
+            self.placeholders.note_missed(reruns.job, lacked.name);
+            return Err(lacked.pass_on(ctx, RerunCause::AwaitsProgram));
+        }
+        if reruns.is_repeated && !needs.hides_errors {
             return Ok(());
         }
-        let cause = if missed.contains(*lacked) { RerunCause::NotStarted } else { RerunCause::PassedOn };
-        ctx.set_rerun(RerunMark::new(cause, better.iter().map(|(device, _)| *device).collect()));
-        Err(TaskError::task(match *lacked {
-            SHARED_TMP => surroundings::NO_TMP.to_owned(),
-            program => missing::elsewhere(program),
-        }))
+
+        match self.lacked_among(ctx, &names).await? {
+            Some(lacked) if reruns.is_repeated => warn_of_hidden_errors(ctx, lacked.name),
+            // It is no guess that the command needs a program if another command of its job has needed it here.
+            Some(lacked) if missed.contains(lacked.name) => return Err(lacked.pass_on(ctx, RerunCause::NotStarted)),
+            Some(lacked) => return Err(lacked.pass_on(ctx, RerunCause::PassedOn)),
+            // The device for which the job has waited is gone.
+            None => {
+                let awaited = started.iter().find(|name| missed.contains(**name) && !self.programs.has(name));
+                if let Some(name) = awaited
+                    && needs.hides_errors
+                    && inputs.placeholders.is_none()
+                {
+                    warn_of_hidden_errors(ctx, name);
+                }
+            }
+        }
+        Ok(())
     }
 }
