@@ -234,6 +234,8 @@ class CallBatch:
             "seconds": self._executor._seconds,
             "patience": (max(patience, 2 * first), patience),
             "processes": 1 if is_alone else self._executor._max_workers,
+            "has_grant": self._executor._traits.has_grant,
+            "may_write": "write_files" in (self._executor._fields.get("required_permissions") or ()),
         }
 
     def _request(self, payload: Json, place: Json) -> Json:

@@ -69,7 +69,9 @@ class Effects(PoolCase):
         def after(n, word): send(word); return read(n)
         def over_kept(): kept.sendall(b"kept\\n"); return read(4)
         def by_program(): os.system("true"); return read(5)
-        def by_library(): import ctypes; return read(6)
+        def by_library(): import ctypes; ctypes.CDLL(None).system(b"true"); return read(6)
+        def by_socket(): import ctypes; ctypes.CDLL(None).socket(socket.AF_INET, socket.SOCK_STREAM, 0); return read(6)
+        def beside_library(): import ctypes, tempfile; tempfile.TemporaryFile(); return read(6)
         def conflict():
             send("conflict"); logging.getLogger("call").warning(""); open("count", "r+").write("2")
         def show(*call, **options):
@@ -82,10 +84,12 @@ class Effects(PoolCase):
         show(over_kept, initializer=connect); show(by_program); show(by_library)
         handler = logging.Handler(); handler.emit = lambda _: open("count", "a").write("1")
         logging.getLogger("call").addHandler(handler); show(conflict)
+        show(by_socket); show(beside_library); show(read, 4, initializer=connect)
         """
         lines = self.output(code, {"count": "0", **{f"{n}.bin": 300_000 for n in range(7)}})
         refused = "('input_failed', True)"
-        self.assertEqual(lines, ["300000 300000", refused, "300000", refused, refused, refused, "('conflict', True)"])
+        self.assertEqual(lines[:6], ["300000 300000", refused, "300000", refused, refused, refused])
+        self.assertEqual(lines[6:], ["('conflict', True)", refused, "300000", "300000"])
         until(lambda: "conflict" in requests)
         self.assertEqual(requests, ["before", "before", "after", "idempotent", "idempotent", "kept", "conflict"])
         self.assertIn("3.bin, so it begins again", self.errors)

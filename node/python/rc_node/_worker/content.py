@@ -15,6 +15,8 @@ _SQLITE = b"SQLite format 3\0"
 # The header of a database has counters that change with each copy.
 _HEADER_BYTES = 100
 _LOCKED_SECONDS = 30
+#: The descriptors among which open files are searched.
+DESCRIPTORS = range(3, 256)
 
 
 def log_stamp(path: str) -> "tuple[int, int]":
@@ -135,7 +137,7 @@ def without_prefix(data: bytes, prefix: str) -> bytes:
 def open_files() -> "set[tuple[int, int]]":
     """The inode and the device of each file, pipe and socket that this process has open."""
     found = set()
-    for descriptor in range(3, 256):
+    for descriptor in DESCRIPTORS:
         try:
             found.add(os.fstat(descriptor)[1:3])
         except OSError:

@@ -11,7 +11,7 @@ import stat
 import sys
 from time import time
 
-from . import content
+from . import content, effects
 from .guards import PathGuard, absolute, resolved, sees_hidden
 
 TYPE_CHECKING = False
@@ -27,11 +27,7 @@ _OWNING = {"os.truncate", "os.chmod", "os.utime", "shutil.copymode", "shutil.cop
 _RUNNING = {"subprocess.Popen", "os.system", "os.posix_spawn"}
 _CHANGING = {"os.mkdir", "os.remove", "os.rmdir", "os.symlink", "os.rename", "os.link", "os.fork"}
 _CHANGING |= {"sqlite3.connect", "ctypes.dlopen", *_OWNING, *_RUNNING}
-_OUTWARD = {"socket.connect", "socket.bind", "socket.sendto", "socket.sendmsg", "os.fork", "os.symlink", *_RUNNING}
-_EVENTS = {"open", "import", "os.listdir", "os.scandir", "os.chdir", *_CHANGING, *_OUTWARD}
-# Compiled modules may act without audit events. Those of the standard library and of `requests` do not, except these.
-_AUDITED = ("/lib-dynload/", "/charset_normalizer/", "__mypyc.")
-_UNAUDITED = ("_ctypes", "_dbm", "_gdbm", "multiprocessing.spawn")
+_EVENTS = {"open", "os.listdir", "os.scandir", "os.chdir", *_CHANGING, *effects.EVENTS}
 _NOT_FOUND = ("no such file", "not exist", "n't exist", "not found", "not find", "not open", "to open")
 _DATE_ROUNDING_SECONDS = 2
 _PATH_BYTES_MAX = 1024
@@ -78,8 +74,7 @@ class ProjectCopy:
         self.stale: set[str] = set()
         #: The last look has found a change that Python did not make.
         self.has_unexplained = False
-        #: The process has reached outside the copy; and it has code that could do so without an audit event.
-        self._has_reached_out, self._is_opaque = False, not hasattr(sys, "addaudithook")
+        self.effects = effects.EffectWatch(self.prefix)
         os.makedirs(self.prefix, exist_ok=True)
         self.guard = PathGuard(self.prefix, self._stats, note)
         if hasattr(sys, "addaudithook"):
@@ -107,14 +102,6 @@ class ProjectCopy:
     def emptied(self) -> "list[str]":
         """The files of the caller that were emptied since the last look, and are still open."""
         return [path for path in self._replaced if path in self._entries and content.is_open(self.prefix + path)]
-
-    def has_effects(self) -> bool:
-        """Whether the call may have changed something outside the copy."""
-        return self._is_opaque or self._has_reached_out
-
-    def forget_effects(self, own_files: "set[tuple[int, int]]") -> None:
-        """Begins a call. Using a connection or a file that was left open raises no audit event."""
-        self._has_reached_out = self._has_reached_out and not content.open_files() <= own_files
 
     def _is_held(self, path: str) -> bool:
         return path in self._databases or (path in self._opened and content.is_open(self.prefix + path))
@@ -285,16 +272,16 @@ class ProjectCopy:
             (self._lists if event == "os.rmdir" else self._missed)(path)
             if event == "os.remove":
                 self._unlinks(path)
-        elif event == "import":
-            # Only the event for a compiled module has a file.
-            self._is_opaque |= args[0] in _UNAUDITED or bool(args[1] and not any(part in args[1] for part in _AUDITED))
 
         # This comes last, because the call is stopped above before the event has its effect.
-        self._has_reached_out |= event in _OUTWARD or (event in _CHANGING and not self._inside(args[0]))
+        self.effects.audit(event, args)
+        if event in _CHANGING and event not in effects.EVENTS and not self._inside(args[0]):
+            self.effects.note_outside_write()
 
     def _strays(self, given: "Any") -> None:
         self.guard.strays.add(absolute(given))
-        self._has_reached_out |= absolute(given) not in ("", os.devnull)
+        if absolute(given) not in ("", os.devnull):
+            self.effects.note_outside_write()
 
     def _unlinks(self, path: str) -> None:
         self._needs_copy(path)

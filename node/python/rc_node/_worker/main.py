@@ -108,6 +108,8 @@ class CallRunner:
             job = {**self._first, **job, "segments": {**self._first["segments"], **job["segments"]}}
         self._number, self._is_shared = 0, True
         self.files.guard.roots = job["roots"]
+        self.files.effects.has_grant = job.get("has_grant", False)
+        self.files.effects.may_write = job.get("may_write", False)
         self.files.trees = job["trees"]
         base = {} if self.job else pickle.loads(self.part(job["project"]))
         self.files.update({**base, **job["changes"]}, can_ask=not job["is_task"])
@@ -232,7 +234,7 @@ class CallRunner:
                 self.files.stale.update(self.files.emptied() if self.job["has_written"] else ())
                 stage = "load"
             self.is_initialized, self._is_shared = True, False
-            self.files.forget_effects(self._own_files)
+            self.files.effects.begin_call(self._own_files)
             words, named = self._load(plan, args) if self.job["plans"][plan] else self.state.loads(args)
             self._adopt_late()
             stage, start = "call", time.monotonic()
@@ -270,7 +272,7 @@ class CallRunner:
                 missing,
                 self._is_shared,
                 self.channel.printed,
-                self.files.has_effects(),
+                self.files.effects.has_effects(),
                 described,
             )
         return ("broken", described) if stage == "initializer" else ("error", seconds, described)
@@ -302,7 +304,7 @@ class CallRunner:
                 # Nobody writes the files of a task back to the caller.
                 changes = self.files.changes() if is_due and not self.job["is_task"] else []
                 is_mixed = self.files.has_unexplained and not self._has_looked
-                details += ((changes, self.channel.printed, is_mixed, self.files.has_effects()),)
+                details += ((changes, self.channel.printed, is_mixed, self.files.effects.has_effects()),)
                 self._has_looked = is_due
             except OSError as error:
                 kind, details = "error", (details[0], self._described(error), ([], 0, False, True))
@@ -317,7 +319,7 @@ class CallRunner:
     def stop_for(self, path: str, tree_bytes: "int | None" = None) -> None:
         """Ends the process, because a function could catch an exception. ``tree_bytes`` asks for all below a path."""
         self.channel.flush()
-        progress = self._is_shared, self.channel.printed, self.files.has_effects()
+        progress = self._is_shared, self.channel.printed, self.files.effects.has_effects()
         self.channel.report("wants", self._number, path, tree_bytes, *progress)
         self.has_failed = True
         self.exit()
