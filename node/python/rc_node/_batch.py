@@ -112,7 +112,7 @@ class CallBatch:
         #: The calls whose files were written before this task was packed, or that belong to it.
         self._writes = 0
         self._seconds_in_calls = 0.0
-        self._reader = ReportReader()
+        self._reader = ReportReader(shown=[call.shown for _, call in calls])
         #: The run of the task that has first returned calls.
         self._returned_in: int | None = None
         self._held: list[Report] = []
@@ -330,7 +330,6 @@ class CallBatch:
         future.unfit = {other: (other, "fault", "") for other in self._executor._able - {own}}
         error = _reports.raised(described, device)
         future.failed_on, future.own_error = device, (error, False)
-        call.printed = max(call.printed, effects.printed)
         self._put_back([number])
         second_tries.watch(future, lambda: self._give_up(future, call, error, effects))
         _notes.warn("second try", future.kind)
@@ -362,7 +361,8 @@ class CallBatch:
                 raise
             self._check_restart(conflict, True, effects.has_others)
             _notes.warn("conflict" if effects.printed else "silent conflict", conflict.path)
-            future.conflicts, call.printed = future.conflicts + 1, 0
+            future.conflicts += 1
+            call.shown = {}
             self._executor._put_back([future])
             return False
         except OSError:
@@ -372,7 +372,7 @@ class CallBatch:
         return True
 
     def _grant(self, future: CallFuture, call: PreparedCall, path: str, tree_bytes: int | None, *stop: Any) -> None:
-        is_shared, printed, has_effects = stop
+        is_shared, has_effects = stop
         if future.wants.count(path) > 4 or len(future.wants) >= _WANTS_MAX:
             raise call.setting.project.refusal(path, "the call needs too many further files")
         self._executor._packer.grant(call, path, is_shared, tree_bytes)
@@ -380,12 +380,11 @@ class CallBatch:
         if not is_shared:
             _notes.warn("file", path)
         future.wants.append(path)
-        call.printed = max(call.printed, printed)
 
     def _send_elsewhere(self, number: int, outcome: TaskOutcome, kind: str, what: str, *details: Any) -> None:
-        (future, call), (is_shared, printed, has_effects, described) = self.open[number], details
+        (future, call), (is_shared, has_effects, described) = self.open[number], details
         lack = {str(outcome.raw.get("device_id") or outcome.device): (str(outcome.device), kind, what)}
-        future.unfit, future.described, call.printed = {**future.unfit, **lack}, described, max(call.printed, printed)
+        future.unfit, future.described = {**future.unfit, **lack}, described
         if kind == "import" and not _packages.remedy(what):
             future.own_error = _reports.raised(described, outcome.device), is_shared
         elif is_shared:
@@ -430,7 +429,7 @@ class CallBatch:
                 future.losses += 1
         elif code in (126, 127) and not outcome.stdout:
             for number in list(self.open):
-                self._send_elsewhere(number, outcome, "program", self._executor._python, True, 0, False, None)
+                self._send_elsewhere(number, outcome, "program", self._executor._python, True, False, None)
         elif code is None or is_lost or not outcome.stdout:
             for future in self.futures():
                 future.settle(error=failure)

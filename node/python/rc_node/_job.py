@@ -21,6 +21,7 @@ from ._picklers import PickledValue, words_in
 from ._project import ProjectFiles
 from ._rerun import CallTraits, may_rerun
 from ._results import Json, TaskOutcome
+from ._shown import ShownStream
 from ._snapshot import Plan, Snapshot, SnapshotOutdated
 from ._undo import RunJournal
 from ._uploads import ProjectUploads, input_fields
@@ -98,8 +99,8 @@ class PreparedCall:
     #: The files that only this call gets, and the directories that it has asked for as a whole.
     files: list[str] = field(default_factory=list)
     trees: dict[str, int] = field(default_factory=dict)
-    #: The amount of output that an earlier try has shown.
-    printed: int = 0
+    #: The output that earlier tries have shown, by stream.
+    shown: dict[str, ShownStream] = field(default_factory=dict)
 
 
 @dataclass
@@ -294,7 +295,6 @@ class JobPacker:
                 ),
                 plans.setdefault(call.args_plan, len(plans)),
                 call.args.data,
-                call.printed,
             )
             for call in calls
         ]

@@ -49,6 +49,7 @@ _TEXTS = {
     "file": "a call needs {0}, so it begins again with that file; to send it at once: Executor(data=[{0!r}])",
     "module": "a call has imported {0} on a device that lacks it, so the call begins again on another one",
     "rerun": "some calls ran again after an attempt on {0}",
+    "other output": "a call runs again with different output, which follows from its beginning",
     "held up": "a call {1}",
     "second try": "a call of {0} has raised an exception on another device, so it is tried again on this one",
 }

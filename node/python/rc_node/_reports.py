@@ -10,10 +10,11 @@ import os
 import pickle
 import re
 import sys
-from collections import Counter, deque
-from collections.abc import Mapping
+from collections import deque
+from collections.abc import Mapping, Sequence
 from concurrent.futures import BrokenExecutor
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from . import _notes, _packages
@@ -21,13 +22,13 @@ from ._client import Client
 from ._errors import Error, RemoteError, RemoteTraceback, TaskFailed
 from ._files import log
 from ._results import LogLine, TaskOutcome
+from ._shown import Printer, ShownStream, StreamRun
 from ._worker import output, rebuild
 
 Report = tuple[Any, ...]
 
 _FRAME = re.compile(b"%s(.)([^\x1e\x1f]*)%s" % (output.FRAME_START, output.FRAME_END), re.DOTALL)
 _FRAME_BYTES_MAX = 4096
-_UNFRAMED = -1
 
 try:
     from concurrent.futures.process import BrokenProcessPool as BrokenProcessPool
@@ -107,13 +108,15 @@ def _long_reports(client: Client, result: Mapping[str, Any], has_some: bool) -> 
 class ReportReader:
     """Reads one task. A report is held back until the output that came before it is shown.
 
-    If the task runs again, the output of each call continues after the frames that an earlier run has shown.
+    ``shown`` has the output that the user has of each call, by stream.
     """
 
-    def __init__(self, is_shown: bool = True) -> None:
+    def __init__(self, is_shown: bool = True, shown: Sequence[dict[str, ShownStream]] = ()) -> None:
         self._is_shown = is_shown
-        #: How many frames of each call were shown, and how many bytes without a frame.
-        self._shown: Counter[int] = Counter()
+        self._shown = dict(enumerate(shown))
+        self._shown_unframed = ShownStream()
+        #: The run that has first answered each call. The output of later runs does not belong to that answer.
+        self._answered_in: dict[int, int] = {}
         #: The first call that has gone to another task.
         self.returned_from = sys.maxsize
         #: Grows with each run of the task.
@@ -128,7 +131,8 @@ class ReportReader:
         self._record = b""
         self.runs += 1
         self._call = 0
-        self._read: Counter[int] = Counter()
+        self._streams: dict[int, dict[str, StreamRun]] = {}
+        self._unframed_stream = StreamRun(self._shown_unframed)
         self.device: str | None = None
         #: The end of what was written to standard error without a frame, such as the message of a crash.
         self.last_words = b""
@@ -143,8 +147,17 @@ class ReportReader:
             self._take(line.stream, int(line.raw["offset"]), line.data)
         ready = []
         while self._reports and self._reports[0][0] <= self._frames:
-            ready.append(self._reports.popleft()[1:])
+            ready.append(self._next_report())
         return ready
+
+    def _next_report(self) -> Report:
+        report = self._reports.popleft()[1:]
+        kind, number = report[:2]
+        if kind in ("value", "error"):
+            self._answered_in.setdefault(number, self.runs)
+            for stream in self._streams.get(number, {}).values():
+                stream.release()
+        return report
 
     def finish(self, client: Client, outcome: TaskOutcome) -> list[Report]:
         """The reports that ``add`` has not returned."""
@@ -156,6 +169,7 @@ class ReportReader:
             return []
         self._take("stderr", 0, outcome.stderr)
         self._take("stdout", 0, outcome.stdout)
+        self._unframed_stream.release()
         self._show("stderr", self._rest["stderr"])
         self._rest["stderr"] = b""
         if left := _long_reports(client, outcome.value or {}, has_some=bool(self._reports)):
@@ -163,8 +177,7 @@ class ReportReader:
             with suppress(EOFError, pickle.UnpicklingError):
                 while True:
                     self._reports.append(pickle.load(left))
-        ready, self._reports = [report[1:] for report in self._reports], deque()
-        return ready
+        return [self._next_report() for _ in range(len(self._reports))]
 
     def _take(self, stream: str, offset: int, data: bytes) -> None:
         end = self._ends[stream]
@@ -192,25 +205,36 @@ class ReportReader:
 
     def _unframed(self, data: bytes) -> None:
         self.last_words = (self.last_words + data)[-2000:]
-        self._show("stderr", data[self._repeated(_UNFRAMED, len(data)) :])
+        if data:
+            self._unframed_stream.add(data, partial(self._show, "stderr"))
 
-    def _repeated(self, source: int, count: int) -> int:
-        """Counts new output, and returns how much of it an earlier run has shown."""
-        repeated = min(self._shown[source] - self._read[source], count)
-        self._read[source] += count
-        self._shown[source] += count - repeated
-        return repeated
+    def _add_output(self, name: str, data: bytes, printer: Printer | None = None) -> None:
+        printer = printer or partial(self._show, name)
+        number = self._call
+        if number == output.INITIALIZER:
+            number, name = 0, f"{name} of the initializer"
+        if number >= self.returned_from or self._answered_in.get(number, self.runs) != self.runs:
+            return
+
+        streams = self._streams.setdefault(number, {})
+        if name not in streams:
+            streams[name] = StreamRun(self._shown.get(number, {}).setdefault(name, ShownStream()))
+        streams[name].add(data, printer)
+
+    def _add_record(self, logger: str, fields: dict[str, Any], *originals: Any) -> None:
+        # The time and the process of a record differ in each run.
+        compared = f"{logger} {fields['levelno']} {fields['msg']!a}\n".encode(errors="replace")
+        self._add_output("log", compared, lambda _: _log(self.device, logger, fields, *originals))
 
     def _frame(self, kind: bytes, data: bytes) -> None:
         self._frames += 1
         if kind == output.CALL:
-            self._call = int(data) if data.isdigit() else self._call
-        elif kind != output.NOTE and (self._call >= self.returned_from or self._repeated(self._call, 1)):
-            return
+            with suppress(ValueError):
+                self._call = int(data)
         elif kind in (output.STDOUT, output.STDERR):
-            self._show("stdout" if kind == output.STDOUT else "stderr", data)
+            self._add_output("stdout" if kind == output.STDOUT else "stderr", data)
         elif kind in (output.STDOUT_ENCODED, output.STDERR_ENCODED):
-            self._show("stdout" if kind == output.STDOUT_ENCODED else "stderr", base64.b64decode(data))
+            self._add_output("stdout" if kind == output.STDOUT_ENCODED else "stderr", base64.b64decode(data))
         elif self._is_shown and kind == output.NOTE:
             _notes.warn(*os.fsdecode(base64.b64decode(data)).split(" ", 1))
         elif self._is_shown:
@@ -219,7 +243,7 @@ class ReportReader:
                 record, self._record = self._record, b""
                 # Its beginning may be among lost output.
                 with suppress(pickle.UnpicklingError):
-                    _log(self.device, *pickle.loads(record))
+                    self._add_record(*pickle.loads(record))
 
     def _show(self, name: str, data: bytes) -> None:
         stream, text = getattr(sys, name), self._decoders[name].decode(data)

@@ -95,6 +95,31 @@ class Effects(PoolCase):
         self.assertIn("3.bin, so it begins again", self.errors)
 
 
+class Output(PoolCase):
+    def test_a_restart_continues_equal_output_and_repeats_other_output_whole(self):
+        code = """
+        def report(n, make):
+            word = make(); print("begin", word); open("%d.%s" % (n, "nib"[::-1])); print("end", word)
+        pool.submit(report, 0, int).result()
+        pool.submit(report, 1, time.time_ns).result()
+        """
+        lines = self.output(code, {"0.bin": 300_000, "1.bin": 300_000})
+        word = lines[-1].split()[1]
+        self.assertEqual(lines, ["begin 0", "end 0", mock.ANY, f"begin {word}", f"end {word}"])
+        self.assertIn("different output", self.errors)
+
+    def test_the_runs_of_a_killed_task_are_not_spliced(self):
+        code = """
+        def report(end):
+            is_first = time.time() < end
+            print(*(["a1", "a2", "a3"] if is_first else ["b1", "b2"]), sep="\\n")
+            if is_first: time.sleep(max(end - time.time(), 1)); os.kill(os.getpid(), 9)
+        pool.submit(int).result()
+        pool.submit(report, time.time() + 6).result()
+        """
+        self.assertEqual(self.output(code), ["a1", "a2", "a3", "b1", "b2"])
+
+
 class BusyCaller(PoolCase):
     options = ("--allow", "command", "--max-concurrent-tasks", "1")
 

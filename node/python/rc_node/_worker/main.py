@@ -23,7 +23,7 @@ from . import pickle, rebuild
 from .content import open_files, without_prefix
 from .files import PREFIX, ProjectCopy
 from .guards import is_users, watch_hashes, watch_variables
-from .output import RESULTS, CallerChannel
+from .output import INITIALIZER, RESULTS, CallerChannel
 from .state import ModuleState
 
 TYPE_CHECKING = False
@@ -218,8 +218,8 @@ class CallRunner:
             if self.files.is_changed and not was_changed:
                 self.files.undo()
 
-    def _call(self, functions: "Any", function: "Any", plan: int, args: bytes, skipped: int) -> "tuple[Any, ...]":
-        self.channel.printed, self.channel.skipped = 0, skipped
+    def _call(self, functions: "Any", function: "Any", plan: int, args: bytes) -> "tuple[Any, ...]":
+        self.channel.printed = 0
         stage, start = "load", time.monotonic()
         self._is_shared = True
         try:
@@ -230,7 +230,10 @@ class CallRunner:
             if not self.is_initialized and self.job["initializer"]:
                 initializer, initargs = self._load(*self.job["initializer"])
                 stage = "initializer"
+                self.channel.new_call = INITIALIZER
                 initializer(*initargs)
+                self.channel.flush()
+                self.channel.new_call = self._number
                 self.files.stale.update(self.files.emptied() if self.job["has_written"] else ())
                 stage = "load"
             self.is_initialized, self._is_shared = True, False
@@ -257,24 +260,16 @@ class CallRunner:
             self.channel.flush()
             os.write(2, f"\nModuleNotFoundError: No module named {missing!r}\n".encode())
         if stage == "load" and not missing and isinstance(error, Exception) and self.job["version"] != rebuild.BYTECODE:
-            return "unfit", "version", f"{rebuild.BYTECODE}, and {error}", self._is_shared, 0, False, described
+            return "unfit", "version", f"{rebuild.BYTECODE}, and {error}", self._is_shared, False, described
         if stage == "load" and missing:
-            return "unfit", "module", missing, self._is_shared, 0, False, described
+            return "unfit", "module", missing, self._is_shared, False, described
         if stage == "load" and isinstance(error, (AttributeError, ImportError)):
             advice = "; if the device has another version of a package, name that in Executor(software=[…])"
             is_own = any(mark in str(error) for mark in ("'__main__'", self.files.prefix))
             is_package = not is_own and (isinstance(error, ImportError) or "module '" in str(error))
             described = None, f"the call cannot be unpickled: {described[1]}{advice * is_package}", described[2]
         if missing:
-            return (
-                "unfit",
-                "import",
-                missing,
-                self._is_shared,
-                self.channel.printed,
-                self.files.effects.has_effects(),
-                described,
-            )
+            return "unfit", "import", missing, self._is_shared, self.files.effects.has_effects(), described
         return ("broken", described) if stage == "initializer" else ("error", seconds, described)
 
     def _described(self, error: BaseException) -> "tuple[bytes | None, str, str]":
@@ -319,7 +314,7 @@ class CallRunner:
     def stop_for(self, path: str, tree_bytes: "int | None" = None) -> None:
         """Ends the process, because a function could catch an exception. ``tree_bytes`` asks for all below a path."""
         self.channel.flush()
-        progress = self._is_shared, self.channel.printed, self.files.effects.has_effects()
+        progress = self._is_shared, self.files.effects.has_effects()
         self.channel.report("wants", self._number, path, tree_bytes, *progress)
         self.has_failed = True
         self.exit()

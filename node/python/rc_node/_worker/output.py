@@ -27,6 +27,8 @@ STDOUT, STDERR, STDOUT_ENCODED, STDERR_ENCODED, RECORD_PART, RECORD = b"1", b"2"
 NOTE = b"!"
 #: The frame before the first output of a call, with its number.
 CALL = b"#"
+#: The number in that frame before the output of the initializer.
+INITIALIZER = -1
 _NOTES_MAX = 200
 # A pipe does not mix writes of up to 4 KiB with those of other processes.
 _FRAME_BYTES_MAX = 3000
@@ -67,8 +69,8 @@ class CallerChannel:
         os.dup2(self._captured, 1)
         self._lock, self._pid = RLock(), os.getpid()
         self._room = self._frames = self._captured_bytes = 0
-        #: The amount of output of this call, and how much of it the caller has from an earlier try.
-        self.printed = self.skipped = 0
+        #: The amount of output of this call.
+        self.printed = 0
         self.is_muted = False
         #: The number of the call that runs, until the caller is told it.
         self.new_call: int | None = None
@@ -94,9 +96,8 @@ class CallerChannel:
         _write(self._frames_to, FRAME_START + kind + data + FRAME_END)
 
     def _text(self, descriptor: int, data: bytes) -> None:
-        seen = max(self.skipped - self.printed, 0)
         self.printed += 0 if self.is_muted else len(data)
-        data = b"" if self.is_muted else data[seen:].replace(self._prefix, b"")
+        data = b"" if self.is_muted else data.replace(self._prefix, b"")
         plain, encoded = (STDOUT, STDOUT_ENCODED) if descriptor == 1 else (STDERR, STDERR_ENCODED)
         for start in range(0, len(data), _FRAME_BYTES_MAX):
             part = data[start : start + _FRAME_BYTES_MAX]
@@ -123,7 +124,7 @@ class CallerChannel:
     def log(self, record: bytes) -> None:
         with self._lock:
             self.printed += not self.is_muted
-            if self.is_muted or self.printed <= self.skipped:
+            if self.is_muted:
                 return
             for start in range(0, len(record), _FRAME_BYTES_MAX):
                 end = start + _FRAME_BYTES_MAX
