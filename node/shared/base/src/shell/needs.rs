@@ -91,11 +91,14 @@ impl ShellNeeds {
         self.functions.extend(functions.map(str::to_owned));
 
         let line = ShellLine::plain(text);
-        let (mut commands, mut values) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let (mut commands, mut values) = (BTreeMap::<usize, Vec<&str>>::new(), Vec::new());
         for word in &line.words {
             let start = if let [WordPiece::Text(text), ..] = &word.pieces[..] { text.as_str() } else { "" };
             let value = start.rsplit('=').next().unwrap_or_default();
             self.programs.extend(Path::new(value).starts_with(SHARED_TMP).then(|| SHARED_TMP.to_owned()));
+            if depth < DEPTH_MAX && commands.get(&word.command).is_some_and(|words| words[..] == ["trap"]) {
+                self.add_line(start, depth + 1, StartCertainty::Possible);
+            }
             match word.role {
                 WordRole::Program | WordRole::Argument => commands.entry(word.command).or_default().push(ending(word)),
                 WordRole::Assignment => values.extend(value.split(' ').next()),
@@ -118,7 +121,6 @@ impl ShellNeeds {
             ["command", "-v" | "-V", names @ ..] | ["which" | "type" | "hash", names @ ..] => {
                 return self.probed.extend(names.iter().map(|name| (*name).to_owned()));
             }
-            ["trap", line, ..] if depth < DEPTH_MAX => return self.add_line(line, depth + 1, StartCertainty::Possible),
             ["function", name, ..] => return self.functions.extend([(*name).to_owned()]),
             ["." | "source", script, ..] => {
                 self.scripts.insert(file_name(script).to_owned());
