@@ -165,8 +165,7 @@ impl DevicePenalties<'_> {
 pub const DROPPED_FROM_JOB: &str = "commands of this job failed there, and then succeeded on another device";
 
 /// The same for a job that gets no second tries.
-pub const FAILING_IN_JOB: &str =
-    "its first commands of this job failed or could not start, unlike those of another device";
+pub const FAILING_IN_JOB: &str = "the job's first commands failed there or could not start, unlike elsewhere";
 
 /// Why a device with objections is chosen only if no other one fits, in words.
 pub(crate) const fn why_avoided(against: u16) -> &'static str {

@@ -9,7 +9,7 @@ use rc_scheduler::reservation::{Reservation, ReservationNote};
 use rc_scheduler::service::{ReplicaId, listed_replicas};
 use rc_scheduler::{
     Blocked, ClockTimes, DelayCause, DeviceFault, DeviceId, DeviceWait, ExplanationRow, Fact, FactRecord, LiveState,
-    Liveness, Reason, ResolvedState, SchedulerView, Status, TaskId, TaskSpec, TaskTraits, UnmetRequirement,
+    Liveness, Reason, RerunCause, ResolvedState, SchedulerView, Status, TaskId, TaskSpec, TaskTraits, UnmetRequirement,
     dependency_groups, nearest, why_it_waits,
 };
 
@@ -270,8 +270,9 @@ pub(super) fn is_last(state: &ResolvedState<'_>, spec: Option<&TaskSpec>) -> boo
     let is_final = outcome.error.as_ref().is_some_and(|(class, _)| !spec.retry.retries(*class))
         || outcome.is_over_own_limit()
         || lease.attempt > spec.retry.max_retries;
+    let awaits_program = outcome.cause() == Some(RerunCause::AwaitsProgram);
     // A killed task usually starts again, whatever its retry policy.
-    is_final && outcome.device_fault() != Some(DeviceFault::Killed)
+    is_final && !awaits_program && outcome.device_fault() != Some(DeviceFault::Killed)
 }
 
 /// The status of a task that waits before its next attempt.
