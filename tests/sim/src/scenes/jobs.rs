@@ -140,7 +140,11 @@ pub(super) fn effects(seed: u64) -> Scenario {
         script.spec.extra = OF_MAP.into();
         script.spec.side_effects = rng.index(4) > 0;
         script.spec.retry.max_retries = rng.pick(&[0, 3]);
-        let grant = rng.pick(OutsideGrant::ALL);
+        let grant = match rng.pick(OutsideGrant::ALL) {
+            // Such a command is tied to the device of a replica, and needs no credits (rule 33j).
+            OutsideGrant::Beside => OutsideGrant::Network,
+            grant => grant,
+        };
         script.spec.required_permissions.extend((rng.index(2) > 0).then(|| grant.word().to_owned()));
     }
     scenario
