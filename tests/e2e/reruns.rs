@@ -193,8 +193,9 @@ fn a_command_with_the_network_waits_for_the_device_with_its_program() {
     let place = Workplace::new(&trio.nodes[0]);
     place.ok("echo 'get() { sleep 0.5 || exit; rare $1 | sort; }; get $1' > get.sh");
 
-    let out = place.ok("rc-node map -k --allow-network 'sh get.sh {} 2>/dev/null' ::: $(seq 8)");
-    assert_eq!(out, place.ok("seq -f 'rare %g' 8"));
+    let said = place.run("rc-node map -k --allow-network 'sh get.sh {} 2>/dev/null' ::: $(seq 8)");
+    assert_eq!((said.code, &said.out), (0, &place.ok("seq -f 'rare %g' 8")));
+    assert!(said.err.contains("barn could not help: the shell cannot find `rare`"), "{said:?}");
 }
 
 #[test]

@@ -38,7 +38,7 @@ pub(crate) struct JobTally {
     peak_mb: Option<f64>,
 }
 
-/// The devices that got no more commands of this task's job, and a line that says so.
+/// The devices whose failed commands succeeded elsewhere, and a line about all that got no more of this task's job.
 pub(crate) async fn dropped_devices(client: &mut ApiClient, task: &str) -> Option<(Vec<String>, String)> {
     let rows = client.call(EXPLAIN.of(task)).await.ok()?.rows;
     let mut by_reason = BTreeMap::<String, Vec<String>>::new();
@@ -46,10 +46,13 @@ pub(crate) async fn dropped_devices(client: &mut ApiClient, task: &str) -> Optio
         by_reason.entry(row.avoided_because?).or_default().push(row.device);
     }
 
+    if by_reason.is_empty() {
+        return None;
+    }
+
     let parts = by_reason.iter().map(|(reason, names)| format!("{} got no more work: {reason}", names.join(", ")));
     let line = format!("rc-node: {}", Vec::from_iter(parts).join("; "));
-    let names = Vec::from_iter(by_reason.into_values().flatten());
-    (!names.is_empty()).then_some((names, line))
+    Some((by_reason.remove(rc_scheduler::DROPPED_FROM_JOB).unwrap_or_default(), line))
 }
 
 impl JobTally {
