@@ -13,6 +13,9 @@ fn a_run_is_undone_where_its_folder_is_now() {
             "spoil year/may two; mv year 2024; cd 2024; rc-node undo two; cd may",
             "spoil inbox three; mv inbox june; mkdir inbox; cd june; rc-node undo three; rmdir ../inbox",
             "spoil here four; cp -pR here there; rm -r here; cd there; rc-node undo",
+            "spoil back five; cp -R back saved; rm -r back; mv saved back; cd back; rc-node undo",
+            "mkdir gone; (cd gone; echo old > a; rc-node exec --here -- rm a)
+                cp -pR gone saved; rm -r gone; mv saved gone; cd gone; rc-node undo",
             "mkdir sub; echo old > sub/a; rc-node map 'echo spoilt > {}' sub/a; mv sub other; cd other; rc-node undo",
         ] {
             assert_eq!(place.ok(&format!("set -e; {SPOIL}; {{ {script}; }} >&2; cat a")), "old\n", "{script}");
@@ -25,8 +28,9 @@ fn neither_a_copy_nor_a_successor_is_taken_for_the_folder() {
     in_folder(|place| {
         place.ok(&format!("{SPOIL}; spoil inbox job; cp -pR inbox copy"));
         place.fails("cd copy; rc-node undo", "nothing to undo");
+        place.fails("mv inbox april; cd copy; rc-node undo", "nothing to undo");
 
-        place.ok("mkdir -p far/away; mv inbox far/away/may; mkdir inbox");
+        place.ok("mkdir -p far/away; mv april far/away/may; mkdir inbox");
         place.fails("cd inbox; rc-node undo job", "the original of a is /");
         assert_eq!(place.ok("rc-node undo job --to out; cat out/a copy/a; ls inbox"), "wrote out/a\nold\nspoilt\n");
     });
@@ -47,6 +51,18 @@ fn a_disk_at_another_mount_point_gets_its_files_back_with_their_attributes() {
 }
 
 #[test]
+#[ignore = "needs root and exFAT"]
+fn a_card_without_hard_links_and_exact_dates_is_listed_and_undone() {
+    rc_rig::needs!(Root, Program("mkfs.exfat"), Program("mount.exfat-fuse"));
+    let script = "truncate -s 30M image; mkfs.exfat image >&2; mkdir card; mount -o loop -t exfat-fuse image card
+        trap \"cd /; umount $PWD/card\" EXIT; cd card; head -c 2M /dev/urandom | tee a > b; before=$(cksum a b)
+        rc-node map --name first 'truncate -s 9 {}' a b; rc-node undo --list | grep -c ' 4.0 MiB$'
+        { rc-node undo; rc-node undo; rc-node map 'echo > {}' a; rc-node undo; rc-node undo first; } >&2
+        test \"$(cksum a b)\" = \"$before\"";
+    assert_eq!(with_mounts(script), "1\n");
+}
+
+#[test]
 fn originals_are_copied_out_without_replacing_a_file() {
     in_folder(|place| {
         place.ok("mkdir d; echo a > d/a; echo b > b; echo 1 > log
@@ -57,6 +73,8 @@ fn originals_are_copied_out_without_replacing_a_file() {
             assert_eq!(copies, "out/b.~1~:b out/b:mine out/d/a:a out/log:1\n");
         }
         assert_eq!(place.ok("cat d/a; rc-node undo >&2; cat d/a"), "new\na\n");
+        place.fails("rc-node undo --to results", "--redo --to");
+        assert_eq!(place.ok("rc-node undo --redo --to results >&2; cat results/d/a"), "new\n");
     });
 }
 

@@ -19,6 +19,16 @@ fn only_the_runs_before_the_latest_stay_within_a_share_of_the_disk() {
 
 #[test]
 #[ignore = "needs root"]
+fn a_run_whose_results_need_the_room_of_its_originals_says_so() {
+    rc_rig::needs!(Root);
+    let script = "mkdir disk; mount -t tmpfs -o size=10m none disk; cd disk; head -c 2000000 /dev/urandom | tee a b > c
+        rc-node map -j1 'head -c 2000000 /dev/zero > {}' a b c 2> ../said
+        grep -c 'can no longer be undone whole' ../said";
+    assert_eq!(with_mounts(script), "1\n");
+}
+
+#[test]
+#[ignore = "needs root"]
 fn the_latest_run_of_each_folder_is_undone_whatever_its_size() {
     rc_rig::needs!(Root);
     let script = "mkdir card; mount -t tmpfs -o size=30m none card; cd card; mkdir may june

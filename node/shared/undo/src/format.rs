@@ -8,6 +8,10 @@ use std::collections::BTreeMap;
 use std::io::BufRead;
 use std::path::{Path, PathBuf};
 
+/// FAT rounds dates by up to two seconds, and exFAT to multiples of ten milliseconds.
+pub(crate) const DATE_ROUNDING_NS: u64 = 2_000_000_000;
+const COARSE_DATE_NS: i64 = 10_000_000;
+
 /// The first line of a journal.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -93,6 +97,18 @@ impl PathState {
         let Self::File { bytes, modified_ns, .. } = *self else { return false };
         let Self::File { bytes: other_bytes, modified_ns: other_ns, .. } = *other else { return false };
         bytes == other_bytes && modified_ns.abs_diff(other_ns) <= tolerance_ns
+    }
+
+    /// Whether it is an earlier state, whose date a disk may have rounded since.
+    pub(crate) fn is_still(&self, earlier: &Self) -> bool {
+        match (self, earlier) {
+            (Self::File { modified_ns, mode, .. }, Self::File { mode: earlier_mode, .. })
+                if modified_ns % COARSE_DATE_NS == 0 =>
+            {
+                mode == earlier_mode && self.is_same_file(earlier, DATE_ROUNDING_NS)
+            }
+            _ => self == earlier,
+        }
     }
 
     pub(crate) const fn is_directory(&self) -> bool {

@@ -107,16 +107,22 @@ impl RunJournal {
         }
     }
 
-    /// Adds the further changes to an earlier run, so that both are taken back together.
-    pub(crate) fn resume(&mut self, earlier: &StoredRun) -> io::Result<()> {
+    /// Adds the further changes to an `earlier` undo of `run`, so that both are taken back together.
+    pub(crate) fn resume(&mut self, earlier: &StoredRun, run: &StoredRun) -> io::Result<()> {
         self.id.clone_from(&earlier.id);
         self.records = earlier.lines()?.count() as u64;
 
+        let restored = run.histories()?;
         for (path, history) in earlier.histories()? {
             let now = PathState::of(&path);
             let original = &history.original;
             let is_safe = original.state.file_bytes().is_none() || original.intact_copy().is_some();
-            if is_safe && history.is_as_left(earlier, &path, &now) {
+            let is_restored = restored.get(&path).is_some_and(|it| now.is_still(&it.original.state));
+            if is_safe && is_restored && !history.is_finished && now != PathState::Absent {
+                // The undo was killed before it had noted the end of this change.
+                self.left.insert(path.clone(), (now, None));
+                self.change(&path, ChangeMethod::Preserves, || Ok(()))?;
+            } else if is_safe && history.is_as_left(earlier, &path, &now) {
                 self.left.insert(path, (now, None));
             }
         }

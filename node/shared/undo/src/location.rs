@@ -4,7 +4,8 @@
 //! A folder is recognised by its [`FolderId`], or by the results in it. FAT has no lasting ids, and a copy of the folder
 //! has the results, too. So results count only at the recorded path, and where the user is.
 
-use crate::format::{FolderId, PathHistory, PathState};
+use crate::format::{DATE_ROUNDING_NS, FolderId, PathHistory, PathState};
+use crate::plan::has_hash;
 use crate::run::StoredRun;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,8 +14,6 @@ use std::path::{Path, PathBuf};
 const SAMPLE_FILES: usize = 32;
 /// The search for a renamed folder reads at most so many entries of each directory above it.
 const SIBLINGS_MAX: usize = 5_000;
-/// FAT rounds dates to two seconds.
-const DATE_ROUNDING_NS: u64 = 2_000_000_000;
 
 /// The place of a run's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -139,13 +138,25 @@ impl StoredRun {
     /// The same, and searches beside the old path of a folder that is not found that way.
     pub fn follow(&mut self, here: &Path) {
         self.look_near(here);
-
-        let folder = self.header.folder.to_path();
         if self.is_lost()
-            && let Some(found) = self.header.folder_id.and_then(|id| find_renamed(&folder, id))
+            && let Some(location) = self.search_by_id().or_else(|| self.is_restored().then_some(RunLocation::Recorded))
         {
-            self.location = RunLocation::moved(&folder, &found);
+            self.location = location;
         }
+    }
+
+    fn search_by_id(&self) -> Option<RunLocation> {
+        let folder = self.header.folder.to_path();
+        find_renamed(&folder, self.header.folder_id?).map(|found| RunLocation::moved(&folder, &found))
+    }
+
+    /// Whether a copy without the dates has taken the folder's place: it has the content of a result, or a backup.
+    fn is_restored(&self) -> bool {
+        let histories = self.histories().unwrap_or_default();
+        let folder = self.header.folder.to_path();
+        let own = histories.iter().filter(|(path, _)| path.starts_with(&folder) && path.is_file());
+        let mut results = own.filter_map(|(path, history)| Some((path, history.blob.as_ref()?))).take(SAMPLE_FILES);
+        results.any(|(path, blob)| has_hash(path, blob)) || self.backups().is_ok_and(|all| !all.is_empty())
     }
 
     /// The same, only if the folder has taken originals along.
@@ -171,7 +182,8 @@ impl StoredRun {
             return RunLocation::Recorded;
         }
         if let Some(location) = self.find_by_results(histories, &folder, here) {
-            return location;
+            // The user may be in a copy of the folder.
+            return self.search_by_id().unwrap_or(location);
         }
 
         let may_be_folder = self.header.folder_id.is_none_or(|id| id.has_birth_of(&folder));

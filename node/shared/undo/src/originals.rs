@@ -127,7 +127,7 @@ impl StoredRun {
             let now = PathState::of(&path);
 
             let source = if original.kept.is_some() {
-                original.intact_copy().or_else(|| (now == original.state).then(|| path.clone()))
+                original.intact_copy().or_else(|| now.is_still(&original.state).then(|| path.clone()))
             } else if history.original.kept.is_none() && now.file_bytes() > Some(bytes) {
                 history.is_as_left(self, &path, &now).then(|| path.clone())
             } else {

@@ -49,7 +49,7 @@ pub struct UndoPlan {
     unrestored: Vec<(PathBuf, PathBuf)>,
 }
 
-fn has_hash(path: &Path, blob: &str) -> bool {
+pub(crate) fn has_hash(path: &Path, blob: &str) -> bool {
     hash_of(path, u64::MAX).is_some_and(|hash| hash.to_hex().as_str() == blob)
 }
 
@@ -82,7 +82,7 @@ fn states_of<'a>(paths: impl Iterator<Item = &'a PathBuf>) -> BTreeMap<PathBuf, 
 impl PathHistory {
     /// Whether only the run has changed the path. Some editors keep the length and the date, so a hash counts more.
     pub(crate) fn is_as_left(&self, run: &StoredRun, path: &Path, now: &PathState) -> bool {
-        let is_same = self.left.as_ref() == Some(now);
+        let is_same = self.left.as_ref().is_some_and(|left| now.is_still(left));
         let has_blob = || self.blob.as_ref().map(|blob| path.is_file() && has_hash(path, blob));
         match (now, self.is_finished) {
             (PathState::File { .. }, true) => has_blob().unwrap_or(is_same),
@@ -139,7 +139,8 @@ impl UndoPlan {
             let original = &history.original;
             let mut is_as_left = history.is_as_left(run, &path, &now);
             if let Some((attempt, undo)) = attempts.get(&path).zip(plan.earlier_undo.as_ref()) {
-                let was_restored = attempt.is_finished && attempt.left.as_ref() == Some(&original.state);
+                let was_restored =
+                    attempt.is_finished && attempt.left.as_ref().is_some_and(|left| left.is_still(&original.state));
                 if was_restored {
                     continue;
                 }
@@ -241,7 +242,7 @@ impl UndoPlan {
 
         let mut plan = Self::new(run)?;
         if let Some(earlier) = &plan.earlier_undo {
-            journal.resume(earlier)?;
+            journal.resume(earlier, run)?;
         }
 
         let found = states_of(plan.paths.keys());

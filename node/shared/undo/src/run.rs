@@ -123,7 +123,11 @@ impl StoredRun {
                 JournalLine::Before { path, original: Some(original), .. } => {
                     let path = path.to_path();
                     // The journal has a line for each attempt to keep the file.
-                    all.pop_if(|(last, attempt)| !is_finished && *last == path && attempt.intact_copy().is_none());
+                    all.pop_if(|(last, attempt)| {
+                        !is_finished
+                            && *last == path
+                            && (attempt.kept == original.kept || attempt.intact_copy().is_none())
+                    });
                     all.push((path, original));
                     is_finished = false;
                 }

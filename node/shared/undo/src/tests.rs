@@ -159,3 +159,26 @@ fn a_large_run_keeps_its_originals_until_it_has_ended_and_has_a_successor() {
     drop(large);
     assert_eq!(kept_bytes(), 0);
 }
+
+#[test]
+fn an_undo_that_was_killed_and_finished_is_redone_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = UndoStore::new(dir.path());
+    let [edited, restored] = ["a", "b"].map(|name| dir.path().join(name));
+    let mut journal = run_in(&store, dir.path());
+    for path in [&edited, &restored] {
+        fs::write(path, "original").unwrap();
+        replace(&mut journal, path, b"result").unwrap();
+    }
+    let run = store.runs().remove(0);
+
+    fs::write(&edited, "mine").unwrap();
+    undo(&store);
+    let killed = store.journal(&store.runs().iter().find(|run| run.header.is_undo).unwrap().id);
+    fs::write(&killed, fs::read_to_string(&killed).unwrap().rsplit_once('\n').unwrap().0).unwrap();
+
+    fs::write(&edited, "result").unwrap();
+    UndoPlan::carry_out(&run, ReplacedResults::Kept, || ()).unwrap();
+    assert_eq!(undo(&store), [UndoStep::Restore, UndoStep::Restore]);
+    assert_eq!(fs::read(restored).unwrap(), b"result");
+}

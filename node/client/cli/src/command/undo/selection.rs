@@ -110,7 +110,8 @@ pub(super) async fn select(
     kind: RunKind,
     here: &Path,
 ) -> Result<Vec<StoredRun>, CliError> {
-    let nothing = |why: &str| CliError::new(ExitKind::NotFound, "there is nothing to undo", why, "rc-node undo --list");
+    let what = if kind == RunKind::Undos { "there is nothing to redo" } else { "there is nothing to undo" };
+    let nothing = |why: &str| CliError::new(ExitKind::NotFound, what, why, "rc-node undo --list");
     let mut runs = all_runs(paths);
 
     let Some(typed) = typed.filter(|typed| *typed != "last") else {
@@ -122,6 +123,11 @@ pub(super) async fn select(
 
         let unfinished = partly_undone(&runs, &latest).map(|run| located(run, StoredRun::follow, here));
         return Ok(match (kind, unfinished) {
+            (RunKind::WithOriginals, _) if !latest.header.is_undo => vec![latest],
+            (RunKind::WithOriginals, None) => {
+                let hint = "name a job; or copy the results out: rc-node undo --redo --to DIR";
+                return Err(CliError::new(ExitKind::NotFound, "the last run is undone already", "", hint));
+            }
             (RunKind::Undos, _) | (_, None) => vec![latest],
             (RunKind::All, Some(unfinished)) => vec![latest, unfinished],
             (_, Some(unfinished)) => vec![unfinished],
