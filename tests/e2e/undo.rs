@@ -158,7 +158,7 @@ fn a_result_replaces_a_file_that_was_left_out_only_if_a_command_has_made_that() 
 fn a_build_replaces_a_local_one_that_was_left_out_and_backs_it_up() {
     in_folder(|place| {
         place.ok("printf 'build/\\ndist/*\\n/app\\n' > .rcignore; mkdir build dist");
-        for verb in ["exec --here -- sh -c 'CMD'", "map --here -N0 'CMD' 1"] {
+        for verb in ["exec --here --no-backup -- sh -c 'CMD'", "map --here -N0 'CMD' 1"] {
             place.ok("rm -rf .rc-node-backup */.rc-node-backup; echo local | tee build/a dist/a app");
             let build = "mkdir -p build dist; echo new > build/a; cp build/a dist; cat /bin/sh > app";
             let notices = ["replaced build/a", "replaced dist/a", "replaced app"];
@@ -167,6 +167,9 @@ fn a_build_replaces_a_local_one_that_was_left_out_and_backs_it_up() {
             let contents = place.ok("cmp app /bin/sh; cat */a .rc-node-backup/* */.rc-node-backup/* | xargs");
             assert_eq!(contents, "new new local local local\n");
         }
+
+        place.ok(r"printf 'SQLite format 3\0rows' > build/db");
+        place.fails("rc-node exec --here -- sh -c 'mkdir build; echo new > build/db'", "build/db stays");
     });
 }
 

@@ -11,7 +11,8 @@ use rc_node_base::file_details::{BytePath, FileLink};
 use rc_node_tree::{ArrivedFiles, CACHE_MARKS, FolderIgnores, is_cache};
 use rc_node_undo::{RunHeader, RunJournal, StoredRun, UndoStore};
 use std::cell::{RefCell, RefMut};
-use std::io;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -226,7 +227,7 @@ impl ResultWriter {
                 content
             } else if !differs() {
                 LocalContent::Cached
-            } else if current.is_in_left_out_dir(path) || result.native_platform().is_some() {
+            } else if (current.is_in_left_out_dir(path) && !is_database(path)) || result.native_platform().is_some() {
                 LocalContent::LeftOutBuild
             } else {
                 LocalContent::LeftOut
@@ -261,7 +262,9 @@ impl ResultWriter {
                 Some((named, file)) => self.arrived.borrow_mut().has(named, file),
                 None => verdict == FileVerdict::Write,
             };
-        let backup = result.write(&mut self.journal(), basis, self.backs_up && verdict == FileVerdict::BackUp)?;
+        // An ignored directory may have data instead of a build, which `--no-backup` does not mean.
+        let backs_up = self.backs_up || (left_out.is_some() && !is_of_commands && !current.terms.are_named);
+        let backup = result.write(&mut self.journal(), basis, backs_up && verdict == FileVerdict::BackUp)?;
         if empties {
             self.advise(&format!("the command has emptied {}", self.shown(&path)));
         }
@@ -298,6 +301,11 @@ impl ResultWriter {
             links.iter().filter_map(|link| reached(&folder.join(link.path.to_path()), &link.target.to_path()));
         reached(path, target).is_some_and(|real| known.any(|known| known == real))
     }
+}
+
+fn is_database(path: &Path) -> bool {
+    let mut header = [0; 16];
+    File::open(path).and_then(|mut file| file.read_exact(&mut header)).is_ok() && header == *b"SQLite format 3\0"
 }
 
 fn interruption_notice(killed: &StoredRun) -> String {
