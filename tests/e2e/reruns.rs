@@ -224,6 +224,12 @@ fn no_placeholder_repeats_output_that_the_user_has() {
         let out = place.ok(&format!("rc-node exec --in Makefile -- {line}"));
         assert_eq!((out.lines().last(), out.lines().count()), (Some("rare a"), 50_001), "{line}");
     }
+    place.ok(r"printf 'all:\n\t@echo begun; sleep 1\n\t@rare a | sort\n' > Makefile");
+    assert_eq!(place.ok("rc-node exec --in Makefile -- make"), "begun\nrare a\n");
+    let after_error = "rc-node exec -- sh -c 'r=ra; echo begun >&2; sleep 1; ${r}re a 2>&- | cat'";
+    assert_eq!(place.ok(after_error), "rare a\n");
+
+    assert_eq!(place.ok("rc-node exec -- sh -c 'ls -A $TMPDIR'"), "");
 }
 
 #[test]

@@ -24,6 +24,24 @@ use rc_scheduler::{RerunCause, RerunMark};
 /// With less room than this for its work directory, the failure of a command is blamed on the device.
 const FULL_DISK_BYTES: u64 = 1 << 20;
 
+/// Longer output is taken for the result of a command, and not for a log such as that of `make`.
+const LOG_BYTES_MAX: usize = 32 << 10;
+
+/// A program that a shell inside a successful command has missed after the placeholders were gone, as in a Makefile's
+/// pipeline. The command's own line and scripts may deal with that by `||`.
+fn missed_after_output<'a>(
+    payload: &CheckedCommand,
+    inputs: &WorkDirSnapshot,
+    stdout: &str,
+    stderr: &'a str,
+) -> Option<&'a str> {
+    let program = inputs.placeholders.as_ref()?.missed_by_shell(stderr)?;
+    let scripts = missing::reporting_scripts(inputs, stderr);
+    let mut lines = payload.argv.iter().chain([&scripts]).flat_map(|text| text.lines());
+    let is_optional = lines.any(|line| line.split_once(program).is_some_and(|(_, rest)| rest.contains("||")));
+    (!is_optional && stdout.len() <= LOG_BYTES_MAX).then_some(program)
+}
+
 impl CommandHandler {
     /// Stores the output and the files of a command, and returns its result. `killed`: the kernel has enforced its limit on
     /// memory.
@@ -120,6 +138,11 @@ impl CommandHandler {
             has_outside_effects: ctx.settings().reruns.traits.has_outside_effects(),
         });
         let Some(ExitDiagnosis { message, hint, cause, missing, is_doubt }) = diagnosis else {
+            if let Some(program) = missed_after_output(&payload, &inputs, stdout, stderr)
+                && self.ask_for_rerun(ctx, &payload, RerunCause::MissingInPipeline, Some(program)).await
+            {
+                return Err(TaskError::task(missing::elsewhere(program)).with_result(result.to_value()));
+            }
             return Ok(result.to_value());
         };
         let program = if let Some(MissingSoftware::Program(name)) = &missing { Some(name.as_str()) } else { None };

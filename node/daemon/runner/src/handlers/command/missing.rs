@@ -62,7 +62,7 @@ fn reported_by_env(line: &str) -> Option<&str> {
 }
 
 /// The program that a line of a shell's error output names as missing.
-fn reported(line: &str) -> Option<&str> {
+pub(super) fn reported(line: &str) -> Option<&str> {
     if let Some((_, program)) = line.split_once(": command not found: ") {
         return Some(program);
     }

@@ -140,10 +140,12 @@ pub(super) async fn collect(
             }
         };
         left = left.map(|left| left - chunk.len());
-        if let Some(placeholders) = &placeholders {
-            placeholders.before_output(ended).await;
-        }
+        let turn = match &placeholders {
+            Some(placeholders) => placeholders.before_output(stream, ended).await,
+            None => None,
+        };
         spill.lock().await.pass_on(ctx, stream, chunk).await;
+        drop(turn);
         note(chunk);
         // Slows the process down to the speed of its live readers, so that slightly slow readers lose nothing.
         while !ended.is_cancelled() && !ctx.has_room() {

@@ -6,7 +6,7 @@
 //! on a device with the program, or else here without that placeholder.
 //!
 //! Output that the user has cannot be taken back. So a command whose output is streamed reaches the directory through a
-//! link, which is removed before its first output leaves.
+//! link, which is removed before its standard output begins to leave.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ffi::OsString;
@@ -18,7 +18,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rc_node_base::locks::locked;
 use rc_node_base::shell::programs::is_listed_name;
-use rc_node_handler::TaskContext;
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::directory::OpenDirectory;
 use rc_node_sandbox::{AccessPolicy, PLACEHOLDERS_SUFFIX, ProgramSpec, Sandbox};
@@ -37,8 +37,8 @@ const SCRIPT: &str = r#"IFS=:; set -f
 for note in $PATH; do case $note in */.rc-node-missing) echo "${0##*/}" >> "$note"; esac; done
 echo "sh: ${0##*/}: not found" >&2; exit 127
 "#;
-/// The link to the placeholders in the temporary directory of a command whose output is streamed.
-const LINK: &str = ".rc-node-programs";
+/// The link to the placeholders, beside the directories of a command whose output is streamed.
+const LINK: &str = "programs";
 /// Delays the first output of such a command, so that a heading does not keep it on a device without its programs.
 const OUTPUT_DELAY: Duration = Duration::from_millis(300);
 /// Most directories that are kept for later commands.
@@ -52,10 +52,15 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug)]
 pub(super) struct CommandPlaceholders {
     dir: Arc<PlaceholderDir>,
+    top: PathBuf,
     tmp: PathBuf,
     is_streamed: bool,
     /// Set when the link is removed: whether the command had started a placeholder by then.
     was_started: Arc<OnceLock<bool>>,
+    /// Is locked while the first standard output is delayed.
+    delay: Arc<tokio::sync::Mutex<()>>,
+    /// Ends that delay when an error follows, so that the two streams keep their order.
+    end_delay: CancellationToken,
 }
 
 /// A directory of placeholders. Dropping it removes it.
@@ -122,8 +127,8 @@ impl CommandPlaceholders {
         let mut dir_seen = sandbox.read_seen(dir);
         if self.is_streamed {
             // On a full disk, the command runs without placeholders.
-            let _ = system::symlink(dir_seen.as_os_str().as_encoded_bytes(), &self.tmp.join(LINK));
-            dir_seen = seen.tmp.join(LINK);
+            let _ = self.set_link(Some(&dir_seen));
+            dir_seen = seen.top.join(LINK);
         }
 
         for entry in [dir_seen, seen.tmp.join(NOTE)] {
@@ -132,19 +137,50 @@ impl CommandPlaceholders {
         hold.read.push(dir.to_owned());
     }
 
-    /// Completes when output may leave. `ended` says that the command has ended.
-    pub(super) async fn before_output(&self, ended: &CancellationToken) {
-        if self.is_streamed && self.was_started.get().is_none() {
-            ended.run_until_cancelled(tokio::time::sleep(OUTPUT_DELAY)).await;
-            self.withdraw();
+    /// Replaces or removes the link, in a directory that is otherwise read-only.
+    fn set_link(&self, target: Option<&Path>) -> io::Result<()> {
+        let permissions = self.top.metadata()?.permissions();
+        system::set_mode(&self.top, 0o711)?;
+
+        let link = self.top.join(LINK);
+        // It may not exist.
+        let _ = std::fs::remove_file(&link);
+        let made = target.map_or(Ok(()), |target| system::symlink(target.as_os_str().as_encoded_bytes(), &link));
+        std::fs::set_permissions(&self.top, permissions).and(made)
+    }
+
+    /// Completes when output may leave; hold the result until it has. `ended` says that the command has ended.
+    pub(super) async fn before_output(
+        &self,
+        stream: OutputStream,
+        ended: &CancellationToken,
+    ) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+        if stream == OutputStream::Stderr {
+            if self.delay.try_lock().is_err() {
+                self.end_delay.cancel();
+                drop(self.delay.lock().await);
+            }
+            return None;
         }
+        if !self.is_streamed || self.was_started.get().is_some() {
+            return None;
+        }
+
+        let delay = self.delay.lock().await;
+        tokio::select! {
+            () = tokio::time::sleep(OUTPUT_DELAY) => {}
+            () = self.end_delay.cancelled() => {}
+            () = ended.cancelled() => {}
+        }
+        self.withdraw();
+        Some(delay)
     }
 
     /// Lets a command whose output is streamed see the device as it is from now on.
     pub(super) fn withdraw(&self) {
-        if self.is_streamed {
-            // The link may be gone already.
-            let _ = OpenDirectory::open(&self.tmp).and_then(|tmp| tmp.remove(LINK.as_ref()));
+        if self.is_streamed && self.was_started.get().is_none() {
+            // A placeholder that stays fails as a missing program would.
+            let _ = self.set_link(None);
             let was_started = self.started().is_some();
             self.was_started.get_or_init(|| was_started);
         }
@@ -157,6 +193,14 @@ impl CommandPlaceholders {
     /// Whether a command reports the program of a withdrawn placeholder as a missing file, as `make` and Python do.
     pub(super) fn is_reported_in(&self, stderr: &str) -> bool {
         self.is_withdrawn_unused() && missing::unfound_names(stderr).any(|name| self.has(name))
+    }
+
+    /// The program of a withdrawn placeholder that a shell reports as missing.
+    pub(super) fn missed_by_shell<'a>(&self, stderr: &'a str) -> Option<&'a str> {
+        if !self.is_withdrawn_unused() {
+            return None;
+        }
+        stderr.lines().filter_map(missing::reported).find(|name| self.has(name))
     }
 
     /// The first placeholder that the command has started. The command controls the file, so no link is followed.
@@ -194,9 +238,12 @@ impl CommandHandler {
         let (scope, reruns) = (&ctx.settings().scope, &ctx.settings().reruns);
         let of_command = |dir| CommandPlaceholders {
             dir,
+            top: inputs.dirs.top.clone(),
             tmp: inputs.dirs.tmp.clone(),
             is_streamed: reruns.is_streamed,
             was_started: Arc::default(),
+            delay: Arc::default(),
+            end_delay: CancellationToken::new(),
         };
         // A checkpoint or a volume would keep what the attempt has done without its program.
         let keeps_state = command.checkpoint.is_some() || command.volume.is_some();
