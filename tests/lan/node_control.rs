@@ -22,6 +22,9 @@ fn a_node_is_controlled_alike_however_it_was_started() {
             let said = host.say(&format!("rc-node config {line}"));
             assert!(said.err.contains("unchanged") && !said.err.contains("restarted"), "{said:?}");
         }
+        host.run("sed -i s/new/edited/ .config/rc-node/*.toml");
+        assert!(host.say("rc-node config set tags edited").err.contains("restarted"));
+        host.run("rc-node config set tags new");
 
         let refused = host.say("rc-node config set http 192.0.2.1:80");
         assert!(refused.code == 1 && refused.err.contains("its earlier settings"), "{refused:?}");

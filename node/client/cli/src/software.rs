@@ -190,7 +190,7 @@ pub(super) async fn resolve(
     }
     let body = serde_json::to_vec(&SoftwareResolveRequest { with: with.to_vec() }).expect("it has only strings");
     let call = RESOLVE_SOFTWARE.call().query(&ResolveQuery { gpu: needs_gpu.then_some(true) }).body(body);
-    let answer = async { Ok(client.another().call(call).await?) };
+    let answer = async { Ok(client.another().call_through_restart(call).await?) };
     // Catching signals here would keep them from ending the uploads that follow.
     let view = progress::resolving_until(client.another(), &[with.to_vec()], answer, std::future::pending()).await?;
     tell(&view.notices);

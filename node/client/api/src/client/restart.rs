@@ -88,7 +88,7 @@ impl ApiClient {
         tokio::time::timeout_at(note_absence(), is_back).await.is_ok()
     }
 
-    /// Calls a route that changes nothing, and calls it again after a restart of the node.
+    /// Calls a route that is safe to repeat, and calls it again after a restart of the node.
     #[doc(hidden)]
     pub async fn call_through_restart<A: DeserializeOwned, Q>(
         &mut self,

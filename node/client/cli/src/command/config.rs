@@ -61,7 +61,7 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
     };
     let key = SettingKey::find(&name).map_err(invalid)?;
     let value = words.map(|words| key.to_toml(&words)).transpose().map_err(invalid)?;
-    let is_unchanged = is_in_effect(place, path, &key, value.as_deref());
+    let is_unchanged = LastRun::load(&place.data_dir).is_some_and(|last| last.has_value(&key, value.as_deref()));
     change(place, path, &key, value.as_deref())?;
 
     let mut progress = ProgressReporter::stderr();
@@ -90,7 +90,7 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
         (_, Some(last)) if last.config() != std::path::absolute(path).ok() => {
             "the running node reads another file; name that with --config"
         }
-        _ if is_unchanged => "the value is unchanged; to apply edits of the file, run: rc-node restart",
+        _ if is_unchanged => "the value is unchanged, so the node keeps running",
         _ if is_read_once => "to apply it, run: rc-node stop; rc-node start",
         (Some(node), Some(last)) if last.has_this_program() => {
             if !node_control::is_busy(node).await? {
@@ -102,14 +102,6 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
         _ => "to apply it, run: rc-node restart",
     });
     Ok(ExitKind::Ok.code())
-}
-
-/// Whether a setting has this value in TOML already, by the last start of the node or else by the file.
-fn is_in_effect(place: &NodePaths, path: &Path, key: &SettingKey, value: Option<&str>) -> bool {
-    let last = LastRun::load(&place.data_dir).unwrap_or_default();
-    let present = last.override_of(key).or_else(|| ConfigFile::open(path, false).ok()?.text.get(key));
-    let present = present.map(|text| key.to_toml(&[text])).transpose();
-    last.refusal.is_none() && present.is_ok_and(|present| present.as_deref() == value)
 }
 
 /// Gives the running node the saved value of a key that is about permissions. An older node cannot take it.

@@ -5,7 +5,7 @@ use crate::session::NodePaths;
 use clap::{Args, Command, FromArgMatches};
 use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_details::BytePath;
-use rc_node_config::edit::SettingKey;
+use rc_node_config::edit::{ConfigFile, ConfigText, SettingKey};
 use rc_node_config::{DaemonConfig, SettingsLayer, paths};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -36,6 +36,8 @@ pub(super) struct LastRun {
     pub(super) variables: BTreeMap<String, String>,
     /// The configuration file that it reads, which need not exist.
     config: Option<BytePath>,
+    /// The text of that file when the node read it.
+    config_text: Option<String>,
     /// The current directory, from which the paths in its options start.
     pub(super) dir: Option<BytePath>,
     pub(super) log: LogPlace,
@@ -49,6 +51,10 @@ fn program_date() -> Option<SystemTime> {
     rc_node_base::own_program::path().ok()?.metadata().ok()?.modified().ok()
 }
 
+fn text_of(config: &std::path::Path) -> Option<String> {
+    Some(ConfigFile::open(config, false).ok()?.text.0)
+}
+
 impl LastRun {
     /// The run of this process.
     pub(super) fn new(place: &NodePaths, options: Vec<String>, log: LogPlace) -> Self {
@@ -58,6 +64,7 @@ impl LastRun {
         Self {
             options,
             variables: texts.filter(|(name, _)| is_setting(name)).collect(),
+            config_text: config.as_deref().and_then(text_of),
             config: config.and_then(|file| Some(BytePath::of(&std::path::absolute(file).ok()?))),
             dir: std::env::current_dir().ok().map(|dir| BytePath::of(&dir)),
             log,
@@ -97,8 +104,21 @@ impl LastRun {
         place.settings_with(flags.map_err(invalid)?, &variable)
     }
 
+    /// Notes that the node reads its file again.
+    pub(super) fn reread_config(&mut self) {
+        self.config_text = self.config().as_deref().and_then(text_of);
+    }
+
+    /// Whether the node has started with this value of a setting, in TOML.
+    pub(super) fn has_value(&self, key: &SettingKey, value: Option<&str>) -> bool {
+        let Some(text) = &self.config_text else { return false };
+        let own = self.override_of(key).or_else(|| ConfigText(text.clone()).get(key));
+        let own = own.map(|word| key.to_toml(&[word])).transpose();
+        self.refusal.is_none() && own.is_ok_and(|own| own.as_deref() == value)
+    }
+
     /// The value that its options or its variables give a setting.
-    pub(super) fn override_of(&self, key: &SettingKey) -> Option<String> {
+    fn override_of(&self, key: &SettingKey) -> Option<String> {
         let options: Vec<_> = self.options.iter().filter_map(|word| key.value_in(word)).collect();
         if !options.is_empty() {
             return Some(options.join(","));
@@ -114,6 +134,14 @@ impl LastRun {
         run.variables.retain(|name, _| !is_variable_of(name, key));
         if run == before {
             return Ok(());
+        }
+
+        if let Some(text) = &mut run.config_text
+            && let Some(value) = before.override_of(key).and_then(|word| key.to_toml(&[word]).ok())
+            && let Some(with_value) = ConfigText(text.clone()).with(key, Some(&value))
+        {
+            // The node has that value until it restarts.
+            *text = with_value.0;
         }
         place.user.notice("it replaces the value that the node was started with");
         run.save(place)

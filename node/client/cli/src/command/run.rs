@@ -52,6 +52,7 @@ pub(super) fn run(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Resul
             (Ok(ControlFlow::Break(exit)), _) => return Ok(exit.code()),
             (Ok(ControlFlow::Continue(())), _) => {
                 record = LastRun::load(&place.data_dir).unwrap_or(record);
+                record.reread_config();
                 let read = record.settings(place);
                 record.refusal = read.as_ref().err().map(CliError::in_one_line);
                 if let Ok(mut next) = read {
