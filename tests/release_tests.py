@@ -57,6 +57,7 @@ LEFT_OUT: dict[str, dict[str, str]] = {
         "test_wheel": "it builds the release",
     },
     "fa048e7d": {
+        "test_a_restart_repeats_no_request": "it expects that a call is refused for a mere `import ctypes`",
         "test_wheel": "it builds the release",
     },
 }

@@ -16,8 +16,8 @@ fn a_command_of_map_sees_the_other_inputs_unless_they_are_large() {
 #[test]
 fn a_list_of_files_may_begin_with_a_missing_one() {
     in_folder(|place| {
-        place
-            .fails("touch b.txt test; printf 'a.txt\\nb.txt\\n' | rc-node map 'echo {}'", "a.txt failed: no such file");
+        let line = "echo b > b.txt; touch test; printf 'a.txt\\nb.txt\\n' | rc-node map -k 'cat {} || echo none'";
+        assert_eq!(says(place, line, &["a.txt is no file here"]), "none\nb\n");
         assert_eq!(place.ok("printf 'dev\\ntest\\nlive\\n' | rc-node map -k 'echo {}' | xargs"), "dev test live\n");
     });
 }
