@@ -309,7 +309,7 @@ async fn report_ends(
     loop {
         let mut ended = Vec::new();
         let mut invalid = None;
-        let body = crate::request::to_json(&WaitRequest { ids: open.clone() }).into();
+        let body = crate::request::to_json(&WaitRequest { ids: open.clone() });
         let read = client
             .post_lines(&WAIT.call().uri, body, |line| {
                 match parse_end(line) {

@@ -6,7 +6,7 @@ use crate::state::AppState;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{Query, State, rejection::QueryRejection};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{RemoveRequest, RemovedView, StoresView, parse_json};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
@@ -36,9 +36,9 @@ async fn prune<N: NodeApi>(
 async fn free_disk<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<routes::FreeDiskQuery>, QueryRejection>,
-) -> Result<StatusCode, ApiProblem> {
+) -> Result<Json<()>, ApiProblem> {
     app.drop_caches(query?.bytes).await;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(Json(()))
 }
 
 async fn remove<N: NodeApi>(
