@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
-const VERSIONS: [&str; 3] = ["0.2.0", "0.3.0", "0.4.0"];
+const VERSIONS: [&str; 4] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cases/releases");
 const GENERATED_CASES: usize = 60;
 /// Lists all but backups, with modes, checksums and the targets of links.
@@ -35,6 +35,24 @@ fn entries(file: &str) -> Vec<(String, String)> {
         .map(|line| line.split_once(": ").expect("NAME: TEXT"))
         .map(|(name, text)| (name.into(), text.into()))
         .collect()
+}
+
+/// The lines of `programs.txt` that a release is compared on.
+fn lines_for(version: &str) -> Vec<(String, String)> {
+    let mut lines = Vec::new();
+    for (name, text) in entries("programs.txt") {
+        if name != "since" {
+            lines.push((name, text));
+        } else if !VERSIONS.iter().skip_while(|since| **since != text).any(|later| *later == version) {
+            break;
+        }
+    }
+    lines
+}
+
+fn has_line(version: &str, name: &str) -> bool {
+    lines_for(version).iter().any(|(other, _)| other.split(' ').next() == Some(name))
+        || (0..GENERATED_CASES).any(|number| name == format!("generated-{number}"))
 }
 
 fn is_recorded(name: &str) -> bool {
@@ -196,19 +214,19 @@ fn judge(name: &str, version: &str, then: &str, today: &LineAnswer) -> Option<St
 
 #[test]
 fn each_accepted_difference_has_a_line_a_reason_and_an_expected_answer() {
-    let programs = entries("programs.txt");
     let all = accepted();
     for (entry, name) in all.iter().flat_map(|entry| entry.names.iter().map(move |name| (entry, name))) {
-        let is_known = programs.iter().any(|(other, _)| other.split(' ').next() == Some(name))
-            || (0..GENERATED_CASES).any(|number| *name == format!("generated-{number}"));
+        let is_known = has_line(&entry.version, name);
         assert!(is_known && VERSIONS.contains(&&*entry.version) && !entry.why.is_empty(), "{name}");
 
-        let has_oracle = all.iter().filter(|other| other.names.contains(name)).count() < VERSIONS.len();
+        let compared = VERSIONS.iter().filter(|version| has_line(version, name)).count();
+        let has_oracle = all.iter().filter(|other| other.names.contains(name)).count() < compared;
         assert!(has_oracle || entry.gives.is_some(), "{name} differs from all releases, so it needs `gives`");
     }
 
-    let names: Vec<_> = programs.into_iter().map(|(name, _)| name).filter(|name| is_recorded(name)).collect();
     for version in VERSIONS {
+        let names: Vec<_> =
+            lines_for(version).into_iter().map(|(name, _)| name).filter(|name| is_recorded(name)).collect();
         assert_eq!(Vec::from_iter(entries(&format!("{version}.txt")).into_iter().map(|(name, _)| name)), names);
     }
 }
@@ -221,9 +239,10 @@ fn a_sample_of_lines_gives_the_recorded_answers() {
     let recorded = VERSIONS.map(|version| (version, BTreeMap::from_iter(entries(&format!("{version}.txt")))));
 
     let mut complaints = String::new();
-    for (name, line) in rc_rig::sample::sampled(entries("programs.txt").iter().filter(|(name, _)| is_recorded(name))) {
+    let lines = lines_for(VERSIONS[VERSIONS.len() - 1]);
+    for (name, line) in rc_rig::sample::sampled(lines.iter().filter(|(name, _)| is_recorded(name))) {
         let answer = today.run_line(name, line);
-        complaints.extend(recorded.iter().filter_map(|(version, all)| judge(name, version, &all[name], &answer)));
+        complaints.extend(recorded.iter().filter_map(|(version, all)| judge(name, version, all.get(name)?, &answer)));
     }
     assert!(complaints.is_empty(), "{complaints}");
 }
@@ -237,7 +256,7 @@ fn all_lines_give_the_answers_of_the_release() {
 
     let mut complaints = String::new();
     let mut answers = Vec::new();
-    for (name, line) in entries("programs.txt") {
+    for (name, line) in lines_for(&version) {
         let [mut then, mut now] = [&old, &today].map(|node| node.run_line(&name, &line));
         if name.ends_with(" grows") {
             assert!(!then.out.is_empty(), "{name}: {}", then.err);
