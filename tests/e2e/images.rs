@@ -153,11 +153,9 @@ fn what_cannot_work_is_said_with_its_cause() {
         ("rc-node exec --with image:$R/base --with jq", "!no package can be added"),
         ("rc-node exec --with jq", "!the command is missing"),
         ("rc-node exec --with image:$R/base -- python3", "!the image lacks it"),
-        ("rc-node exec --with image:$R/base -- start-stop-daemon -S -c app -n none -a /bin/true", "!several users"),
-        (
-            "rc-node serve add su --with image:$R/base -- start-stop-daemon -S -c app -n none -a /bin/true",
-            "!several users",
-        ),
+        ("begin base; bring /sbin/runuser; publish users --cmd sh", ""),
+        ("rc-node exec --with image:$R/users -- /sbin/runuser -u app true", "!several users"),
+        ("rc-node serve add su --with image:$R/users -- /sbin/runuser -u app true", "!several users"),
         (
             r#"begin base; mkdir -p $root/package/admin/s6-overlay/libexec; publish s6 --entrypoint '["/init"]'
             rc-node serve add s6 --with image:$R/s6"#,
