@@ -72,6 +72,8 @@ pub struct RunJournal {
     /// The originals so far, and the state of the store in which all of them were last seen.
     kept: Vec<PathBuf>,
     seen_after: Option<SystemTime>,
+    /// The bytes of its originals before and since it has last applied the limits.
+    counted_bytes: u64,
     unpruned_bytes: u64,
     copied_bytes: u64,
     /// The folded names of the directories that the run has removed.
@@ -100,6 +102,7 @@ impl RunJournal {
             records: 0,
             kept: Vec::new(),
             seen_after: None,
+            counted_bytes: 0,
             unpruned_bytes: 0,
             copied_bytes: 0,
             removed_dirs: HashSet::new(),
@@ -156,10 +159,12 @@ impl RunJournal {
         if self.file.take().is_some() {
             drop(fs::remove_file(self.store.writing().join(&self.id)));
             let dir = self.kept.last().and_then(|kept| kept.parent()).unwrap_or(&self.store.dir);
+            // Applying the limits reads the whole journal, so a large run does that only when it has doubled.
+            let new_bytes = if self.unpruned_bytes >= self.counted_bytes { self.unpruned_bytes } else { 0 };
             // The user may be about to undo earlier runs.
-            if !self.takes_back() && self.store.is_due(dir, self.unpruned_bytes) {
+            if !self.takes_back() && self.store.is_due(dir, new_bytes) {
                 self.store.prune(&self.header.folder.to_path());
-                self.unpruned_bytes = 0;
+                self.counted_bytes += std::mem::take(&mut self.unpruned_bytes);
                 self.seen_after = None;
             }
             let pruned_at = self.store.pruned_at();
