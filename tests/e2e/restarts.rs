@@ -1,6 +1,6 @@
 //! Clients that wait for work on another device outlast a restart of their own node.
 
-use crate::trio::{PATIENCE, Trio};
+use crate::trio::{PATIENCE, Trio, device};
 use rc_rig::device::finish;
 use rc_rig::receiver::WebhookReceiver;
 use rc_rig::shell::Workplace;
@@ -66,4 +66,22 @@ fn output_that_was_printed_while_the_node_was_away_arrives_whole() {
     let said = waiting.join().expect("it has not panicked");
     assert_eq!(said.code, 0, "{}", said.err);
     assert!(said.out.lines().eq((0..=200_001).map(|row| row.to_string())), "{}", said.err);
+}
+
+#[test]
+fn an_upload_goes_on_after_a_restart() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command"]);
+    node.start();
+    let place = Workplace::new(&node);
+    place.ok("mkdir films; head -c 100000000 /dev/urandom > films/long");
+
+    // The client is frozen as soon as its first bytes have arrived.
+    let said = place.run(
+        r#"size() { du -sm "$RC_NODE_DATA_DIR" 2>/dev/null | cut -f 1; }; before=$(size)
+        rc-node exec --in films -- cksum films/long &
+        until test $(size) -gt $((before + 1)); do :; done
+        kill -STOP $!; rc-node restart --now >&2; kill -CONT $!; wait $!"#,
+    );
+    assert_eq!((said.code, said.out), (0, place.ok("cksum films/long")), "{}", said.err);
 }

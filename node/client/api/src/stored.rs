@@ -14,7 +14,7 @@ use rc_node_tree::{
 };
 use rc_scheduler::{BlobHash, BlobRef};
 use std::fs::{self, File, Metadata};
-use std::io;
+use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
 use tempfile::{NamedTempFile, TempPath};
 
@@ -252,6 +252,19 @@ impl LocalSource {
 
     /// Stores it, and returns its entry in a payload under this name.
     pub async fn store(&self, node: &LocalNode, name: String) -> Result<CommandFile, FilesError> {
+        let stored = self.store_once(node, name.clone()).await;
+        let is_node_away = matches!(&stored, Err(FilesError::Node(error)) if error.is_node_away());
+        if !is_node_away || !ApiClient::new(&node.socket).wait_for_restart().await {
+            return stored;
+        }
+
+        if let Self::File(path, file, _) = self {
+            (&*file).rewind().map_err(|error| FilesError::file("read", path.display(), &error))?;
+        }
+        self.store_once(node, name).await
+    }
+
+    async fn store_once(&self, node: &LocalNode, name: String) -> Result<CommandFile, FilesError> {
         let (sink, cache_dir) = (NodeBlobs(node), node.data_dir.join(HASHES_DIR));
         let (blob, bytes, directory, executable) = match self {
             Self::File(path, file, about) => {

@@ -1,6 +1,6 @@
 //! A connection to the node, opened when needed and kept open.
 
-use super::restart::NodeReturns;
+use super::restart::{NodeReturns, note_answer, note_connection};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
@@ -166,7 +166,7 @@ impl ApiClient {
         }
         let status = response.status();
         if status.is_success() {
-            super::restart::note_answer();
+            note_answer();
             return Ok(response);
         }
 
@@ -350,13 +350,17 @@ pub fn use_tunnel(tunnel: TunnelClient) {
 /// Connects to the node; waits while too many other clients do the same.
 pub(super) async fn connect(socket: &Path) -> Result<Box<dyn DuplexIo>, ClientError> {
     if let Some(tunnel) = TUNNEL.get() {
+        note_connection();
         return tunnel.connect().await.map_err(|error| ClientError::Broken(error.to_string()));
     }
 
     let begun = Instant::now();
     loop {
         match local::connect(socket).await {
-            Ok(stream) => return Ok(Box::new(stream)),
+            Ok(stream) => {
+                note_connection();
+                return Ok(Box::new(stream));
+            }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock && begun.elapsed() < CONNECT_TIME_MAX => {
                 tokio::time::sleep(PAUSE).await;
             }

@@ -8,6 +8,7 @@ use rc_node_model::endpoint::ApiCall;
 use rc_node_model::problem::ErrorCode;
 use rc_node_model::routes::PEERS;
 use serde::de::DeserializeOwned;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -21,6 +22,8 @@ const RELAPSES_MAX: u32 = 5;
 static USER: OnceLock<&'static (dyn UserDialog + Sync)> = OnceLock::new();
 /// The time at which the node was first missed, until it answers again.
 static AWAY_SINCE: Mutex<Option<Instant>> = Mutex::new(None);
+/// This process has been connected to a node, so a missing one has stopped.
+static WAS_CONNECTED: AtomicBool = AtomicBool::new(false);
 
 /// The returns of the node that one client has seen.
 #[derive(Debug, Default)]
@@ -33,6 +36,10 @@ pub(super) struct NodeReturns {
 #[doc(hidden)]
 pub fn report_restarts_to(user: &'static (dyn UserDialog + Sync)) {
     USER.get_or_init(|| user);
+}
+
+pub(super) fn note_connection() {
+    WAS_CONNECTED.store(true, Ordering::Relaxed);
 }
 
 pub(super) fn note_answer() {
@@ -72,7 +79,7 @@ impl ApiClient {
     pub async fn wait_for_restart(&mut self) -> bool {
         let is_relapse = self.returns.last_at.is_some_and(|at| at.elapsed() < RESTART_PAUSE);
         self.returns.relapses = if is_relapse { self.returns.relapses + 1 } else { 0 };
-        if self.returns.relapses >= RELAPSES_MAX {
+        if self.returns.relapses >= RELAPSES_MAX || !WAS_CONNECTED.load(Ordering::Relaxed) {
             return false;
         }
 
@@ -86,6 +93,15 @@ impl ApiClient {
             }
         };
         tokio::time::timeout_at(note_absence(), is_back).await.is_ok()
+    }
+
+    /// Connects before a request that must not be sent twice; waits if the node is being restarted.
+    #[doc(hidden)]
+    pub async fn connect_through_restart(&mut self) -> Result<(), ClientError> {
+        match self.connect().await {
+            Err(error) if !self.wait_for_restart().await => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Calls a route that is safe to repeat, and calls it again after a restart of the node.

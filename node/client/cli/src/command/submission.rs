@@ -27,6 +27,7 @@ pub(super) async fn send(
     ack: Option<u16>,
     progress: &ProgressReporter,
 ) -> Result<Vec<AcceptedView>, CliError> {
+    session.client.connect_through_restart().await?;
     if mentions(&body.bytes, b"\"idempotency_key\":") {
         warn_of_old_timeout(session, &body.bytes).await;
     }
@@ -111,6 +112,7 @@ pub(super) async fn send_batch(
     wait: Option<Option<Duration>>,
 ) -> Result<BatchAccepted, CliError> {
     check_key(key)?;
+    session.client.connect_through_restart().await?;
     if let Some(body) = key.and(call.body.as_ref()) {
         warn_of_old_timeout(session, body).await;
     }
