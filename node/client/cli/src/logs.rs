@@ -1,5 +1,10 @@
 //! Prints a task's output as it arrives, each stream to the matching stream of this process.
 
+mod command_runs;
+mod shown_output;
+
+pub(super) use command_runs::CommandRuns;
+
 use super::error::CliError;
 use super::output_writer::OutputWriter;
 use super::progress::ProgressReporter;
@@ -11,9 +16,7 @@ use rc_node_model::reasons::AttemptEnd;
 use rc_node_model::routes::{LogsQuery, RESULT};
 use rc_node_model::states::StateWord;
 use rc_scheduler::{ErrorClass, Status};
-
-/// Longer output of a command is printed again if the command moves.
-const REPEATED_BYTES_MAX: usize = 1 << 20;
+use shown_output::ShownOutput;
 
 /// The state of a printed log.
 #[derive(Debug, Default)]
@@ -35,17 +38,16 @@ pub(super) struct PrintedLog {
     starts_anew: bool,
     /// Only the attempt that counts is printed, unless the task goes on or the log is followed.
     wants_result: bool,
+    /// Earlier attempts are not printed.
     counted_epoch: Option<u64>,
     is_skipping: bool,
     /// For an agent, whose attempts repeat the standard output of earlier ones: the bytes that are printed, and the
     /// bytes of this attempt.
     agent_output: Option<(usize, usize)>,
-    /// The beginning of a command's standard output.
-    printed: Vec<u8>,
+    /// The standard output of a command.
+    shown: ShownOutput,
     /// The number of the latest attempt, unless it was lost.
     attempt: Option<u32>,
-    /// The length of `printed` that a command has printed again, on the device to which it has moved.
-    repeated: Option<usize>,
     /// The notice about an attempt of a command that failed. It is printed if another attempt follows; otherwise the
     /// command's end says the same.
     failed: Option<String>,
@@ -99,8 +101,8 @@ pub(super) async fn print(
 
 impl PrintedLog {
     /// For `exec`: the command has the terminal to itself once it writes.
-    pub(super) fn for_command(starts_anew: bool) -> Self {
-        Self { command: true, starts_anew, ..Self::default() }
+    pub(super) fn for_command(runs: CommandRuns) -> Self {
+        Self { command: true, starts_anew: runs.starts_anew, counted_epoch: runs.first_epoch, ..Self::default() }
     }
 
     /// For `logs`.
@@ -122,20 +124,16 @@ impl PrintedLog {
         &bytes[seen..]
     }
 
-    /// Leaves out what a command prints again after it has moved, unless it differs from the first time.
-    fn unrepeated(&mut self, bytes: &[u8]) -> Vec<u8> {
-        let mut new = bytes.to_vec();
-        if let Some(at) = self.repeated.take() {
-            let same = bytes.len().min(self.printed.len() - at);
-            if self.printed[at..].starts_with(&bytes[..same]) {
-                self.repeated = Some(at + same).filter(|at| *at < self.printed.len());
-                new.drain(..same);
-            } else {
-                new.splice(..0, self.printed.drain(..).take(at));
-            }
+    /// Prints the standard output of a command, without repetitions. `None` ends it.
+    fn out_once(&mut self, bytes: Option<&[u8]>) {
+        let mut print = |bytes: &[u8]| self.broken = self.outlet.write(false, bytes);
+        let done = match bytes {
+            Some(bytes) => self.shown.add(bytes, &mut print),
+            None => self.shown.finish(&mut print),
+        };
+        if let Err(error) = done {
+            self.outlet.fail(CliError::file("read", "a temporary file with output", &error));
         }
-        self.printed.extend(new.iter().take(REPEATED_BYTES_MAX.saturating_sub(self.printed.len())));
-        new
     }
 
     /// Waits until everything is written, or nothing can be.
@@ -163,7 +161,9 @@ impl PrintedLog {
         self.note(view);
         match view {
             LogView::Attempt { epoch, .. } if Some(*epoch) < self.counted_epoch => self.is_skipping = true,
-            LogView::Over { .. } if self.counted_epoch.is_some() => self.is_skipping = false,
+            LogView::Over { .. } if self.is_skipping || self.wants_result && self.counted_epoch.is_some() => {
+                self.is_skipping = false
+            }
             LogView::Output { .. } | LogView::Missing { .. } | LogView::Progress { .. } if self.is_skipping => {}
             LogView::Output { stream, .. } => {
                 if self.command {
@@ -176,19 +176,21 @@ impl PrintedLog {
                 self.tail.extend(&bytes[bytes.len().saturating_sub(COMPARED_BYTES)..]);
                 self.tail.drain(..self.tail.len().saturating_sub(COMPARED_BYTES));
                 self.within_line = bytes.last().is_some_and(|byte| *byte != b'\n');
-                if stream == "stdout" {
-                    let new = if self.command { self.unrepeated(&bytes) } else { self.unseen(&bytes).to_vec() };
-                    self.out(&new);
-                } else {
+                if stream != "stdout" {
                     self.err(&bytes);
+                } else if self.starts_anew {
+                    self.out_once(Some(&bytes));
+                } else {
+                    let new = self.unseen(&bytes);
+                    self.out(new);
                 }
             }
             LogView::Attempt { device, attempt, .. } => {
-                let has_moved = self.attempt.replace(*attempt) == Some(*attempt)
-                    && self.starts_anew
-                    && self.printed.len() < REPEATED_BYTES_MAX;
-                self.printed.retain(|_| has_moved);
-                self.repeated = has_moved.then_some(0);
+                if self.attempt.replace(*attempt) == Some(*attempt) {
+                    self.shown.expect_again();
+                } else {
+                    self.shown = ShownOutput::default();
+                }
                 (self.attempts, self.is_skipping) = (self.attempts + 1, false);
                 self.agent_output = self.agent_output.map(|(printed, _)| (printed, 0));
                 if let Some(failed) = self.failed.take() {
@@ -232,7 +234,7 @@ impl PrintedLog {
                 }
             }
             LogView::Broken { detail } => notice(progress, &format!("the log is interrupted: {detail}")),
-            LogView::Ended { .. } => {}
+            LogView::Ended { .. } => self.out_once(None),
         }
     }
 }

@@ -55,7 +55,7 @@ impl OutputWriterInner {
             let written = write(is_error, &bytes);
             let mut state = self.lock();
             state.bytes -= bytes.len();
-            state.broken = written.err();
+            state.broken = state.broken.take().or(written.err());
             let is_broken = state.broken.is_some();
             drop(state);
             self.changed.notify_all();
@@ -94,6 +94,12 @@ fn write(is_error: bool, bytes: &[u8]) -> Result<(), CliError> {
 }
 
 impl OutputWriter {
+    /// Ends the output, because a part of it is lost.
+    pub(super) fn fail(&self, error: CliError) {
+        self.shared.lock().broken = Some(error);
+        self.shared.news.notify_waiters();
+    }
+
     /// Writes to one of the streams. Returns why nothing can be written any more.
     pub(super) fn write(&mut self, is_error: bool, bytes: &[u8]) -> Option<CliError> {
         if bytes.is_empty() {

@@ -6,7 +6,7 @@ use super::{aftermath, job};
 use crate::args::AttachArgs;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
-use crate::logs::TaskLogFormat;
+use crate::logs::{CommandRuns, TaskLogFormat};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_client::jobs::{JobIntent, JobTarget, job_view};
 use rc_node_model::command_payload::CommandPayload;
@@ -43,7 +43,7 @@ async fn attach_task(place: &NodePaths, mut session: NodeSession, id: &str) -> R
         let why = "only the `exec -t` that started it is connected, and its output is not stored";
         return Err(CliError::new(ExitKind::Usage, "the command has a terminal", why, ""));
     }
-    let watched = WatchedCommand { id: &task.task_id, own: None, asks: true };
+    let watched = WatchedCommand { id: &task.task_id, own: None, asks: true, runs: CommandRuns::of_task(&task) };
     let code = follow_to_end(place, &mut session, &watched, InterruptListener::arm()?).await;
     if !matches!(code, Ok(0)) {
         aftermath::dismiss(&mut session.client, &[&task.task_id]).await;

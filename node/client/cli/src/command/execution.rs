@@ -14,6 +14,7 @@ use crate::command_files::{CommandFiles, InlineScope, print_preview, unsent_noti
 use crate::error::{CliError, ExitKind};
 use crate::files::{CommandSpec, FileSaver, InputStager, STDIN};
 use crate::interrupt::InterruptListener;
+use crate::logs::CommandRuns;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
 use crate::request::{self, RequestBody};
@@ -212,6 +213,7 @@ async fn run(
 ) -> Result<u8, CliError> {
     let args = own.args;
     let interrupt = InterruptListener::arm()?;
+    let runs = CommandRuns::of_request(&task);
     let Some(accepted) = submit(session, task).await?.pop() else {
         return Ok(ExitKind::ExecOurs.code());
     };
@@ -222,7 +224,7 @@ async fn run(
     let id = &accepted.task_id;
     let reads_terminal = args.terminal_key.is_some() || args.files.stdin.as_ref().is_some_and(|file| file == "-");
     // A node in this process ends with it.
-    let watched = WatchedCommand { id, own: Some(own), asks: !reads_terminal && !session.is_embedded() };
+    let watched = WatchedCommand { id, own: Some(own), asks: !reads_terminal && !session.is_embedded(), runs };
     let goes_on = !session.is_embedded() && args.terminal_key.is_none();
 
     match follow_to_end(paths, session, &watched, interrupt).await {

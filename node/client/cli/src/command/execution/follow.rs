@@ -12,7 +12,7 @@ use crate::error::{CliError, ExitKind};
 use crate::files::{OutputFiles, folder_origin};
 use crate::hints;
 use crate::interrupt::InterruptListener;
-use crate::logs::{self, PrintedLog, TaskLogFormat};
+use crate::logs::{self, CommandRuns, PrintedLog, TaskLogFormat};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
 use crate::session::{NodePaths, NodeSession, next};
@@ -30,6 +30,7 @@ pub(in crate::command) struct WatchedCommand<'a> {
     pub(in crate::command) own: Option<OwnCommand<'a>>,
     /// Ctrl-C on a terminal asks what to do.
     pub(in crate::command) asks: bool,
+    pub(in crate::command) runs: CommandRuns,
 }
 
 /// How watching a command ended.
@@ -233,12 +234,7 @@ async fn attend(
     interrupt: &mut InterruptListener,
     progress: &mut ProgressReporter,
 ) -> Result<(ExecOutcome, PrintedLog), CliError> {
-    let starts_anew = watched.own.is_some_and(|own| {
-        let (files, task) = (&own.args.files, &own.args.task);
-        let saves_state = files.checkpoint.is_some() || files.volume.is_some() || !files.services.is_empty();
-        !saves_state && task.allow_network != Some(true) && task.required_permissions.is_empty()
-    });
-    let mut seen = PrintedLog::for_command(starts_anew);
+    let mut seen = PrintedLog::for_command(watched.runs);
     #[cfg(unix)]
     if let Some(key) = watched.own.and_then(|own| own.args.terminal_key.as_deref()) {
         return Ok((terminal::attend(session, (watched, key), interrupt, progress).await?, seen));
