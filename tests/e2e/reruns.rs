@@ -219,10 +219,10 @@ fn no_placeholder_repeats_output_that_the_user_has() {
     }
 
     // A command that needs the program still reaches it.
-    place.ok(r"printf 'all:\n\t@seq 50000\n\t@rare a\n' > Makefile");
-    for line in ["sh -c 'seq 50000; rare a 2>&- | cat'", "make -s"] {
+    place.ok(r"printf 'all:\n\t@seq 300000\n\t@rare a\n' > Makefile");
+    for line in ["sh -c 'seq 300000; rare a 2>&- | cat'", "make -s"] {
         let out = place.ok(&format!("rc-node exec --in Makefile -- {line}"));
-        assert_eq!((out.lines().last(), out.lines().count()), (Some("rare a"), 50_001), "{line}");
+        assert_eq!((out.lines().last(), out.lines().count()), (Some("rare a"), 300_001), "{line}");
     }
     place.ok(r"printf 'all:\n\t@echo begun; sleep 1\n\t@rare a | sort\n' > Makefile");
     assert_eq!(place.ok("rc-node exec --in Makefile -- make"), "begun\nrare a\n");
@@ -230,6 +230,21 @@ fn no_placeholder_repeats_output_that_the_user_has() {
     assert_eq!(place.ok(after_error), "rare a\n");
 
     assert_eq!(place.ok("rc-node exec -- sh -c 'ls -A $TMPDIR'"), "");
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn attach_prints_the_output_of_a_command_once() {
+    let (trio, _programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    let attach = |script: &str| place.ok(&format!("rc-node attach $(rc-node exec --detach -- sh -c '{script}')"));
+
+    assert_eq!(attach("echo $RC_DEVICE; sleep 8; rare a || true; echo end"), "barn\nend\n");
+
+    let whole = place.ok("seq 1000; echo rare b");
+    assert_eq!(attach("seq 1000; sleep 2; rare b 2>&- | cat"), whole);
+    assert!(place.ok("rc-node show last").contains("repeated an attempt on barn"));
+    assert_eq!(place.ok("rc-node attach last"), whole);
 }
 
 #[test]

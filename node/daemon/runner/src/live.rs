@@ -249,6 +249,11 @@ impl TaskSink for LiveWriter {
         book.keeps_up(book.name(self.key))
     }
 
+    fn is_output_read(&self) -> bool {
+        let book = locked(&self.live.0.book);
+        book.is_read(book.name(self.key))
+    }
+
     fn usage(&self, usage: ResourceUsage) {
         let mut book = locked(&self.live.0.book);
         let key = book.name(self.key);

@@ -45,6 +45,10 @@ pub trait TaskSink: Send + Sync {
     fn has_room(&self) -> bool {
         true
     }
+    /// Whether a client that follows the task has received some of its output.
+    fn is_output_read(&self) -> bool {
+        false
+    }
 }
 
 /// The kept part of one output stream.
@@ -366,6 +370,13 @@ impl TaskContext {
     /// more, or output may be dropped before it is read.
     pub fn has_room(&self) -> bool {
         self.shared.sink.as_ref().is_none_or(|sink| sink.has_room())
+    }
+
+    /// Whether a client that follows the task has received some of its output.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_output_read(&self) -> bool {
+        self.shared.sink.as_ref().is_some_and(|sink| sink.is_output_read())
     }
 
     /// Reports usage while the task runs. The final metrics come from [`add_usage`](Self::add_usage).

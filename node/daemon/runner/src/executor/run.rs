@@ -320,6 +320,10 @@ impl TaskSink for AttemptSink {
         self.listener.0.as_ref().is_none_or(|listener| listener.has_room())
     }
 
+    fn is_output_read(&self) -> bool {
+        self.listener.0.as_ref().is_some_and(|listener| listener.is_output_read())
+    }
+
     fn usage(&self, usage: ResourceUsage) {
         if let Some(listener) = &self.listener.0 {
             listener.usage(usage);

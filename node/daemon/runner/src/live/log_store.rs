@@ -255,6 +255,11 @@ impl LiveLogStore {
         self.attempts.get(&key).is_none_or(|attempt| attempt.keeps_up(self.bounds.attempt_bytes))
     }
 
+    /// Returns whether a reader has received some output.
+    pub(super) fn is_read(&self, key: AttemptKey) -> bool {
+        self.attempts.get(&key).is_some_and(|attempt| attempt.readers.has_begun())
+    }
+
     fn make_room(&mut self) {
         while self.attempts.len() >= self.bounds.attempts && self.drop_one(None) {}
     }

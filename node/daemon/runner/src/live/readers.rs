@@ -53,6 +53,10 @@ impl ReaderPositions {
         }
     }
 
+    pub(super) fn has_begun(&self) -> bool {
+        self.places.values().any(|(place, _)| *place > 0)
+    }
+
     /// The position of the slowest reader that has not stalled.
     pub(super) fn slowest(&self) -> Option<u64> {
         let patience = self.patience.unwrap_or(STALLED_AFTER);

@@ -12,7 +12,9 @@ const CALLS_MAX: usize = 4;
 /// How much a script depends on one of its commands.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum StartCertainty {
-    /// It is in a branch, or `|| true` marks it as optional.
+    /// `|| true` follows it.
+    Optional,
+    /// It is in a branch.
     Possible,
     /// It is started, but the script may deal with its failure.
     Started,
@@ -21,7 +23,7 @@ pub(super) enum StartCertainty {
     Required,
 }
 
-use StartCertainty::{Possible, Required, Started};
+use StartCertainty::{Optional, Possible, Required, Started};
 
 /// The conditions under which a command or a block runs.
 #[derive(Clone, Copy, Default)]
@@ -86,7 +88,7 @@ pub(super) fn of_commands(line: &ShellLine) -> Vec<StartCertainty> {
         let command = &mut commands[number];
         let is_piped = link.operator == Some("|") || command.end == "|";
         let by_fallback = match command.fallback {
-            Some("true" | ":") if !is_piped => Possible,
+            Some("true" | ":") if !is_piped => Optional,
             Some(_) => Started,
             None => Required,
         };

@@ -70,6 +70,11 @@ impl ShellNeeds {
         self.starts_with_at_least(StartCertainty::Started)
     }
 
+    /// The programs that the command starts only before `|| true`.
+    pub fn optional(&self) -> impl Iterator<Item = &str> {
+        self.programs().filter(|name| self.starts.get(*name) == Some(&StartCertainty::Optional))
+    }
+
     fn starts_with_at_least(&self, least: StartCertainty) -> impl Iterator<Item = &str> {
         let names =
             self.starts.iter().filter(move |(_, certainty)| **certainty >= least).map(|(name, _)| name.as_str());

@@ -6,7 +6,8 @@
 //! on a device with the program, or else here without that placeholder.
 //!
 //! Output that the user has cannot be taken back. So a command whose output is streamed reaches the directory through a
-//! link, which is removed before its standard output begins to leave.
+//! link, which is removed before its standard output begins to leave. Any other command may get a reader at any time, and
+//! then goes on without its optional programs.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ffi::OsString;
@@ -33,6 +34,7 @@ use crate::programs::ProgramList;
 /// The file in the command's temporary directory that gets the names. The script finds it as the last entry of the `PATH`,
 /// because commands change `TMPDIR`.
 const NOTE: &str = ".rc-node-missing";
+const NOTE_BYTES_MAX: u64 = 1 << 20;
 const SCRIPT: &str = r#"IFS=:; set -f
 for note in $PATH; do case $note in */.rc-node-missing) echo "${0##*/}" >> "$note"; esac; done
 echo "sh: ${0##*/}: not found" >&2; exit 127
@@ -49,11 +51,16 @@ const LESSONS_MAX: usize = 256;
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// The placeholders of one command.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct CommandPlaceholders {
     dir: Arc<PlaceholderDir>,
     top: PathBuf,
     tmp: PathBuf,
+    ctx: TaskContext,
+    /// The programs whose failure the command ignores.
+    optional: Arc<BTreeSet<String>>,
+    /// Set when the first of those is started: whether the user had output by then.
+    was_read: Arc<OnceLock<bool>>,
     is_streamed: bool,
     /// Set when the link is removed: whether the command had started a placeholder by then.
     was_started: Arc<OnceLock<bool>>,
@@ -106,6 +113,12 @@ impl PlaceholderDir {
 
         names.iter().try_for_each(|name| system::symlink(b".placeholder", &dir.path().join(name)))?;
         Ok(Self { dir, names })
+    }
+}
+
+impl std::fmt::Debug for CommandPlaceholders {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.dir.fmt(f)
     }
 }
 
@@ -203,16 +216,22 @@ impl CommandPlaceholders {
         stderr.lines().filter_map(missing::reported).find(|name| self.has(name))
     }
 
-    /// The first placeholder that the command has started. The command controls the file, so no link is followed.
+    /// The first placeholder that ends the attempt. The command controls the file, so no link is followed.
     pub(super) fn started(&self) -> Option<&str> {
         if self.is_withdrawn_unused() {
             return None;
         }
 
         self.tmp.join(NOTE).symlink_metadata().ok().filter(std::fs::Metadata::is_file)?;
-        let mut text = String::new();
-        OpenDirectory::open(&self.tmp).ok()?.file(NOTE.as_ref()).ok()?.take(256).read_to_string(&mut text).ok()?;
-        self.dir.names.get(text.lines().next()?).map(String::as_str)
+        let note = OpenDirectory::open(&self.tmp).ok()?.file(NOTE.as_ref()).ok()?;
+        let text = io::read_to_string(note.take(NOTE_BYTES_MAX)).ok()?;
+        let name = text.lines().find(|name| !self.goes_on_without(name))?;
+        self.dir.names.get(name).map(String::as_str)
+    }
+
+    fn goes_on_without(&self, name: &str) -> bool {
+        let is_read = || self.ctx.is_output_read() && !self.ctx.captured().0.bytes.is_empty();
+        self.optional.contains(name) && *self.was_read.get_or_init(is_read)
     }
 
     /// Completes once the command has started one; never without placeholders.
@@ -240,6 +259,9 @@ impl CommandHandler {
             dir,
             top: inputs.dirs.top.clone(),
             tmp: inputs.dirs.tmp.clone(),
+            ctx: ctx.clone(),
+            optional: Arc::new(unequipped::named_in(command, inputs).optional().map(str::to_owned).collect()),
+            was_read: Arc::default(),
             is_streamed: reruns.is_streamed,
             was_started: Arc::default(),
             delay: Arc::default(),
