@@ -113,9 +113,9 @@ impl DriverTelemetry {
         }
     }
 
-    /// A device's record has arrived, so its name is known.
+    /// A device's record has arrived. Its name is known unless the scheduler has ignored the record.
     pub(super) fn device_named(&mut self, device: DeviceId, view: SchedulerView<'_>) {
-        if self.nameless.remove(&device) {
+        if !name_of(view, device).is_empty() && self.nameless.remove(&device) {
             log_online(view, device);
         }
     }

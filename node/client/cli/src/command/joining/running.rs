@@ -6,6 +6,7 @@ use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_client::UserDialog;
 use rc_node_device::identity::JoinError;
+use rc_node_model::api::PeerView;
 use rc_node_model::catalog::{ModuleKind, TemplateKind};
 use rc_node_model::routes::{CLUSTER, NEARBY, PEERS, SCHEDULES, SECRETS, SERVICES, VOLUMES};
 use std::time::{Duration, Instant};
@@ -57,14 +58,13 @@ async fn stored_names(node: &mut NodeSession) -> Result<Vec<String>, CliError> {
     Ok(all)
 }
 
-/// Waits until another member is online, and returns the names of all that are.
+/// Waits until another member is online and has sent its name. Returns the names of all such members.
 pub(in crate::command) async fn meet_members(place: &NodePaths) -> Result<String, CliError> {
     let mut node = NodeSession::daemon(place).await?;
     let began = Instant::now();
     while began.elapsed() < MEET_TIME_MAX {
         let peers = node.client.call(PEERS.call()).await?;
-        let online: Vec<_> =
-            peers.iter().filter(|peer| !peer.me && peer.answers()).map(|peer| peer.shown_name()).collect();
+        let online = online_names(&peers);
         if !online.is_empty() {
             return Ok(online.join(", "));
         }
@@ -72,4 +72,28 @@ pub(in crate::command) async fn meet_members(place: &NodePaths) -> Result<String
     }
     let what = "the membership is saved, but no other device of the cluster has answered yet";
     Err(CliError::new(ExitKind::Failed, what, "", "rc-node doctor"))
+}
+
+/// A new member is online a moment before its record arrives. Until then, its id stands in for its name.
+fn online_names(peers: &[PeerView]) -> Vec<&str> {
+    peers.iter().filter(|peer| !peer.me && peer.answers() && peer.name != peer.id).map(PeerView::shown_name).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn peer(id: &str, name: &str, state: &str) -> PeerView {
+        PeerView { id: id.to_owned(), name: name.to_owned(), state: state.to_owned(), ..PeerView::default() }
+    }
+
+    #[test]
+    fn a_member_is_not_met_before_its_name_is_known() {
+        let me = PeerView { me: true, ..peer("1a", "barn", "idle") };
+        let mut peers = [me, peer("2b", "2b", "idle"), peer("3c", "cellar", "dead")];
+        assert!(online_names(&peers).is_empty());
+
+        peers[1].name = "attic".to_owned();
+        assert_eq!(online_names(&peers), ["attic"]);
+    }
 }
