@@ -60,6 +60,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("holes", placeholders),
     ("shell_line", shell_line),
     ("sweep_table", rc_node_sweep::fuzz_tables),
+    ("submit_line", rc_node_cli::fuzz_submit_line),
     ("pipe_blocks", rc_node_cli::fuzz_blocks),
     ("device_path", |bytes| {
         drop(rc_node_client::files::DevicePath::parse_named(String::from_utf8_lossy(bytes).as_ref().as_ref()));

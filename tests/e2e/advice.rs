@@ -79,10 +79,7 @@ fn an_ended_task_needs_no_advice_and_a_cancelled_one_is_not_cancelling() {
     --- stdout
     [ID]
     --- stderr
-    stored on 1 device; no other device that stores tasks is online
-    no suitable device now: closest match is attic: task type nosuch is unknown to the device
-    the task starts when a device becomes available; see: rc-node explain [ID]
-    if the type is wrong: rc-node cancel [ID]; for the types: rc-node task types
+    no device has the task type nosuch; `rc-node cancel last` cancels the task
     for a program, run: rc-node exec -- nosuch
     ");
     // The answer may come before the end, but the end is no more than a write to disk away.
@@ -145,7 +142,7 @@ fn a_first_attempt_is_answered_with_a_line_that_works() {
     for (typed, code) in [
         ("submit train.sh", 7),
         ("submit 'my train'", 2),
-        ("submit 'echo meant | cat'", 2),
+        ("submit ls -1 notes train.sh --wait", 2),
         ("submit sh 'my train'", 2),
         ("map 'ls {}' notes", 1),
     ] {

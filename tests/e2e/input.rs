@@ -81,9 +81,8 @@ fn payloads_that_a_type_cannot_use_are_refused() {
     );
     let cases: &[&[&str]] = &[
         &["submit", "ehco", "-p", "n=1"],
-        &["submit", "sleep", "5"],
-        &["submit", "sleep", "duration=5"],
-        &["submit", "echo", "{\"n\":1}"],
+        &["submit", "sleep", "5", "6"],
+        &["submit", "make", "test"],
         &["submit", "command", "-p", "cmd=uname"],
         &["submit"],
         &["exec", "--timout", "5s", "--", "true"],

@@ -98,6 +98,7 @@ mod speed;
 mod stats;
 mod storage;
 mod stragglers;
+mod submit;
 mod survival;
 mod sweeps;
 mod templates;

@@ -156,6 +156,9 @@ fn seeds_of(name: &str) -> fn() -> Vec<Vec<u8>> {
             || vec![[&b"222\0\0\0\0\x01"[..], &[0; 19], b"\x10\x02\0\0\0\x0a\0\0\x01", &[0; 16]].concat()]
         }
         "name_answer" => || vec![b"\0\0\x84\0\0\0\0\x01\0\0\0\0\0\0\x01\x80\x01\0\0\0\x0a\0\x04\x0a\0\0\x01".to_vec()],
+        "submit_line" => {
+            || texts(&["echo\na=1\nü", "python_eval\n{\"a\":1}", "sleep\n5\n--\nx=1", "ls | wc", "--\nls\n-l"])
+        }
         "pipe_blocks" => || texts(&["\x05x> \\n>a\nbc\n>d\n>efghijk\n", "\x03\x02  \\na\n\nb\nc\nd"]),
         "env_blob" => || texts(&[r#"{"A":"b","LONG_NAME":"\u00fc\n"}"#]),
         "env_file" => || texts(&["# c\r\nexport A = b # c\nB=\"${A}\\n${C:-ü}\n\"\nC='\\''\nA\n"]),

@@ -2,7 +2,7 @@
 
 use super::error::{CliError, ExitKind};
 use super::{grammar, manual};
-use crate::meant_line::as_command;
+use crate::meant_line::{as_command, as_submitted_command};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use rc_node_base::parse_error::reworded;
 use rc_node_base::suggest::nearest;
@@ -137,10 +137,14 @@ fn unquoted(error: &clap::Error, args: &[String]) -> Option<CliError> {
 /// The error for `submit ls -la`, whose options are those of a program.
 fn submitted_program(error: &clap::Error, args: &[String]) -> Option<CliError> {
     let words = &args[args.iter().position(|arg| arg == "submit").filter(|at| [0, 2].contains(at))? + 1..];
-    let is_program = words.first().is_some_and(|word| !word.starts_with('-') && built_in(word).is_none());
-    let what = format!("`submit` takes a task type, and has no option {}", error.get(ContextKind::InvalidArg)?);
+    let words = words.iter().filter(|word| *word != "--wait").skip_while(|word| *word == "command");
+    let words = Vec::from_iter(words.cloned());
+    let is_program =
+        words.len() > 1 && !words[0].starts_with('-') && !words[0].contains(' ') && built_in(&words[0]).is_none();
+
+    let what = format!("`submit` has no option {}", error.get(ContextKind::InvalidArg)?);
     (is_program && error.get(ContextKind::SuggestedArg).is_none())
-        .then(|| CliError::usage(what, format!("for a program, run: {}", as_command(words))))
+        .then(|| CliError::usage(what, format!("for a program, run: {}", as_submitted_command(&words))))
 }
 
 /// The error for a wrong whole number, which clap explains in Rust's words: "0 is not in 1..=200".
@@ -209,7 +213,8 @@ mod tests {
             (&["list"][..], "rc-node ps"),
             (&["map", "wc", "-c", "a.txt"], "rc-node map 'wc -c'"),
             (&["schedule", "add", "x", "0", "2", "*", "*", "*", "--", "date"], "rc-node schedule add NAME '0 2 * * *'"),
-            (&["submit", "ls", "-la"], "rc-node exec -- ls -la"),
+            (&["submit", "ls", "-la"], "rc-node submit --wait -- ls -la"),
+            (&["submit", "--wait", "command", "uname", "-a"], "rc-node submit --wait -- uname -a"),
             (&["--data-dir", "d", "nodes"], "rc-node peers"),
             (&["flow", "cancel", "last"], "rc-node cancel ID"),
             (&["help", "taks"], "rc-node help task"),

@@ -30,8 +30,8 @@ pub(super) use owner::{ChangeArgs, DeviceArgs, PeersVerb, PolicyArgs, PolicyVerb
 pub(super) use schedule::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb};
 pub(super) use task::{BackupFlag, CommandFlags, TaskFlags};
 pub(super) use verbs::{
-    AttachArgs, CancelArgs, ExecArgs, IdArgs, LogsArgs, OutputArgs, PsArgs, ResultArgs, SchedArgs, SchedVerb,
-    SimulateArgs, SubmitArgs, TaskArgs, TaskVerb, WaitArgs, duration,
+    AttachArgs, CancelArgs, ExecArgs, ExecOnlyFlags, IdArgs, LogsArgs, OutputArgs, PsArgs, ResultArgs, SchedArgs,
+    SchedVerb, SimulateArgs, SubmitArgs, TaskArgs, TaskVerb, WaitArgs, duration,
 };
 
 use clap::Args;

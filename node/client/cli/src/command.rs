@@ -208,14 +208,17 @@ pub(super) enum CliVerb {
     Doctor(DoctorArgs),
     /// Rename this device, or print its name
     Name(NameArgs),
-    /// Submit a task and print its id
+    /// Submit a task or a command, and print its id
     #[command(after_help = "\
 Examples:
-  rc-node submit echo -p message=hi --wait
-  rc-node submit python_eval -p 'expression=2**32' --wait
-  rc-node submit command --payload '{\"argv\":[\"uname\",\"-a\"]}' --platform linux
+  rc-node submit echo hello --wait
+  rc-node submit python_eval '6*7' --wait
+  rc-node submit --wait -- uname -a
+  rc-node submit 'du -sh . | cut -f1'
   rc-node submit --file task.json --priority high
   echo '{\"duration\":5}' | rc-node submit sleep --payload -
+A single word is a task type. A command also takes -i, -t, -T, --all and --no-backup, as for `exec`. With --wait, \
+`submit` shows a command's output, writes its files and exits with its code; with --json, it only prints the result.
 Exits with 7 if the task is accepted but no device is suitable now; \
 it starts when a device becomes available.")]
     Submit(Box<SubmitArgs>),
@@ -278,7 +281,7 @@ of.")]
     /// Show where a task would run, without submitting it
     #[command(after_help = "\
 Examples:
-  rc-node plan command --payload '{\"argv\":[\"make\"]}' --memory 4
+  rc-node plan --memory 4 -- make test
   rc-node plan --file task.json -o json
 Takes the options of `submit` and rejects the same requests. Exits with 7 if no device is suitable \
 now, and with 1 if the task is certain to fail because a task that it depends on has failed. \
@@ -364,6 +367,9 @@ pub(super) fn dispatch(
         ));
     }
     verb.iter().try_for_each(|verb| inside_task::check(verb, &global))?;
+    if let Some(CliVerb::Submit(args) | CliVerb::Plan(args)) = &mut verb {
+        crate::submit_line::interpret(args, std::env::args_os())?;
+    }
 
     let place = NodePaths::of(&global, launcher);
     let place = place.map(|place| place.with_software(flag_expansion::SOFTWARE));

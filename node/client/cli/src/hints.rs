@@ -83,23 +83,7 @@ mod tests {
             let files =
                 CommandFlags { ins: ins.iter().map(|file| (*file).into()).collect(), ..CommandFlags::default() };
             let argv = argv.iter().map(|word| (*word).to_owned()).collect();
-            let task = crate::args::TaskFlags::default();
-            let args = ExecArgs {
-                task,
-                input: false,
-                terminal: false,
-                pipes: false,
-                ssh: false,
-                beside: None,
-                terminal_key: None,
-                all: false,
-                later: None,
-                rolling: None,
-                detach: false,
-                files,
-                backup: crate::args::BackupFlag::default(),
-                argv,
-            };
+            let args = ExecArgs { files, argv, ..ExecArgs::default() };
             missing_file(&args, code, |path| ins.iter().any(|file| plain(path) == Path::new(file)))
         };
         let said = hint(&[script], &[], Some(NOT_FOUND)).unwrap();

@@ -27,6 +27,7 @@ mod screen;
 mod session;
 mod software;
 mod spelling;
+mod submit_line;
 mod watch;
 mod watched;
 
@@ -34,6 +35,8 @@ pub use error::{CliError, ExitKind};
 pub use launcher::EngineError;
 #[doc(hidden)]
 pub use rc_node_map::blocks::fuzz_blocks;
+#[doc(hidden)]
+pub use submit_line::fuzz_submit_line;
 
 use clap::error::ErrorKind;
 use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
@@ -129,10 +132,10 @@ fn without_volume(verb: Command) -> Command {
 /// The verbs and their flags. Some verbs share flags that mean something else there, or nothing.
 fn grammar() -> Command {
     command::CliArgs::command()
-        .mut_subcommand("submit", |submit| submit.mut_arg("outs", kept_until("rc-node result --out DIR")).mut_arg("script", |arg| arg.hide(true)))
+        .mut_subcommand("submit", |submit| submit.mut_arg("outs", kept_until("rc-node result --out DIR")))
         .mut_subcommand("plan", |plan| {
             let plan = plan.mut_arg("outs", kept_until("rc-node result --out DIR"));
-            ["wait", "ack", "script", "dry_run"].iter().fold(plan, |plan, flag| plan.mut_arg(flag, |arg| arg.hide(true)))
+            ["wait", "ack", "dry_run"].iter().fold(plan, |plan, flag| plan.mut_arg(flag, |arg| arg.hide(true)))
         })
         .mut_subcommand("map", |map| {
             without_volume(map).mut_arg("name", |arg| arg.help("A name to recognise the job by, as in `rc-node attach NAME`")).mut_arg("idempotency_key", |arg| arg.hide(true)).mut_arg("outs", |arg| arg.help(ONLY_THESE)).mut_arg("cwd", |arg| arg.hide(true))

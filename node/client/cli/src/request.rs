@@ -61,20 +61,20 @@ pub(super) fn check_at(task: TaskRequest, index: Option<usize>) -> Result<rc_sch
 }
 
 fn invalid(error: &InvalidRequest, task_type: &str) -> CliError {
-    let hint = match example(task_type, None) {
+    let hint = match example(task_type) {
         Some(example) if error.field.ends_with("payload") => format!("e.g. {example}"),
         _ => "see `rc-node submit --help`".to_owned(),
     };
     CliError::new(ExitKind::Usage, "the task is not valid", error.to_string(), hint)
 }
 
-/// An example of how to submit a task of this type; `typed` replaces its value.
-fn example(task_type: &str, typed: Option<&str>) -> Option<String> {
+/// An example of how to submit a task of this type.
+fn example(task_type: &str) -> Option<String> {
     if task_type == CommandPayload::TASK_TYPE {
-        return Some(format!("rc-node exec -- {}", typed.unwrap_or("uname -a")));
+        return Some("rc-node exec -- uname -a".to_owned());
     }
     let (field, value) = built_in(task_type)?.example?;
-    let field = format!("{field}={}", typed.unwrap_or(value));
+    let field = format!("{field}={value}");
     Some(format!("rc-node submit {task_type} -p {}", shell_word(&field)))
 }
 

@@ -19,6 +19,8 @@ pub(super) fn id(text: &str) -> Result<String, &'static str> {
 /// The flags of `exec` that cannot work with a command that is connected to this process.
 const NOT_WITH_PIPES: [&str; 8] =
     ["terminal", "detach", "all", "stdin", "idempotency_key", "speculative", "secrets", "checkpoint"];
+/// The same for a command with a terminal.
+const NOT_WITH_TERMINAL: [&str; 5] = ["detach", "all", "stdin", "idempotency_key", "speculative"];
 
 #[derive(Args, Debug, Clone, Default)]
 pub(crate) struct OutputArgs {
@@ -172,12 +174,15 @@ pub(crate) struct CancelArgs {
 #[derive(Args, Debug, Default)]
 pub(crate) struct SubmitArgs {
     /// The task type, unless --file names it: echo, sleep, system_info, python_eval, command, …; `rc-node task types`
-    /// lists all
-    #[arg(value_name = "TYPE")]
+    /// lists all. Or a quoted line for the shell
+    #[arg(value_name = "TYPE|LINE")]
     pub(crate) task_type: Option<String>,
-    /// Further words, which are refused with an example of how to pass input.
-    #[arg(hide = true)]
-    pub(crate) more: Vec<String>,
+    /// The task's input: the main field of a built-in type, fields as KEY=VALUE, or a JSON object
+    #[arg(value_name = "WORDS")]
+    pub(crate) words: Vec<String>,
+    /// A program and its arguments, as for `exec`
+    #[arg(value_name = "CMD", last = true)]
+    pub(crate) argv: Vec<String>,
     /// The task's input: JSON, @FILE, or - for standard input
     #[arg(long, value_name = "JSON|@FILE|-", allow_hyphen_values = true)]
     pub(crate) payload: Option<String>,
@@ -208,6 +213,40 @@ pub(crate) struct SubmitArgs {
     pub(crate) ack: Option<u16>,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) exec: ExecOnlyFlags,
+}
+
+impl SubmitArgs {
+    /// Whether the line names a program instead of a task type. A script or an image may bring the program.
+    pub(crate) const fn is_program(&self) -> bool {
+        let has_program = !self.argv.is_empty() || self.files.script.is_some() || !self.files.with.is_empty();
+        has_program && self.task_type.is_none() && self.file.is_none()
+    }
+}
+
+/// The flags of `submit` that need a single task which is stored for later.
+const ONLY_WHEN_QUEUED: [&str; 5] = ["after", "blobs", "ack", "output", "json"];
+
+/// The flags of [`ExecArgs`] that `submit` takes only with a program. The help of `exec` describes them.
+#[derive(Args, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ExecOnlyFlags {
+    #[arg(short, long, hide = true, conflicts_with = "wait")]
+    pub(crate) detach: bool,
+    #[arg(long, hide = true, conflicts_with_all = ONLY_WHEN_QUEUED)]
+    pub(crate) all: bool,
+    #[arg(long, hide = true, value_parser = duration, requires = "all", conflicts_with = "rolling")]
+    pub(crate) later: Option<Duration>,
+    #[arg(long, hide = true, value_parser = clap::value_parser!(u16).range(1..=1_000), requires = "all")]
+    pub(crate) rolling: Option<u16>,
+    #[arg(short = 'i', hide = true, conflicts_with = "stdin")]
+    pub(crate) input: bool,
+    #[arg(short = 't', long = "tty", hide = true, conflicts_with_all = NOT_WITH_TERMINAL, conflicts_with_all = ONLY_WHEN_QUEUED)]
+    pub(crate) terminal: bool,
+    #[arg(short = 'T', long, hide = true, conflicts_with_all = NOT_WITH_PIPES, conflicts_with_all = ONLY_WHEN_QUEUED)]
+    pub(crate) pipes: bool,
+    #[arg(long, hide = true)]
+    pub(crate) no_backup: bool,
 }
 
 #[derive(Args, Debug, Default)]
@@ -246,7 +285,7 @@ pub(crate) struct ExecArgs {
     #[arg(short = 'i', conflicts_with = "stdin")]
     pub(crate) input: bool,
     /// Give the command a terminal and connect it to this one; Enter and ~. close it if the connection hangs
-    #[arg(short = 't', long = "tty", conflicts_with_all = ["detach", "all", "stdin", "idempotency_key", "speculative"])]
+    #[arg(short = 't', long = "tty", conflicts_with_all = NOT_WITH_TERMINAL)]
     pub(crate) terminal: bool,
     /// Pass on standard input and output as they come, for a command that converses through pipes; it never starts a second time
     #[arg(short = 'T', long, conflicts_with_all = NOT_WITH_PIPES)]
@@ -259,6 +298,12 @@ pub(crate) struct ExecArgs {
     /// The task of the replica, for `serve exec`.
     #[arg(skip)]
     pub(crate) beside: Option<String>,
+    /// The command comes from `submit`, so it outlasts this process and its files are replicated.
+    #[arg(skip)]
+    pub(crate) is_queued: bool,
+    /// The time limit of `submit --wait`.
+    #[arg(skip)]
+    pub(crate) wait_limit: Option<Duration>,
     #[command(flatten)]
     pub(crate) files: CommandFlags,
     #[command(flatten)]

@@ -32,7 +32,16 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 /// Runs the command, and returns its exit code.
-pub(super) async fn exec(paths: &NodePaths, mut args: ExecArgs) -> Result<u8, CliError> {
+pub(super) async fn exec(paths: &NodePaths, args: ExecArgs) -> Result<u8, CliError> {
+    with_task(paths, args, async |session, task, own| run(paths, session, task, own).await).await
+}
+
+/// Stores the files of the command and builds its task. `deliver` submits that task and returns the exit code.
+pub(super) async fn with_task(
+    paths: &NodePaths,
+    mut args: ExecArgs,
+    deliver: impl AsyncFnOnce(&mut NodeSession, TaskRequest, OwnCommand<'_>) -> Result<u8, CliError>,
+) -> Result<u8, CliError> {
     if args.terminal || args.pipes {
         args.terminal_key = Some(terminal_key(&args)?);
         // `-it` is a habit from other tools.
@@ -58,7 +67,8 @@ pub(super) async fn exec(paths: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
         warn_ahead(&files.spec, &files.stager, &command(&args));
     }
 
-    let mut session = connect(paths, &args).await.map_err(as_internal_error)?;
+    let with_exit_code = |error| if args.is_queued { error } else { as_internal_error(error) };
+    let mut session = connect(paths, &args).await.map_err(with_exit_code)?;
     let done = async {
         super::kept_folder::confirm_choice(&mut session, args.files.volume.as_deref(), None).await?;
         let scope = if is_attended(&args) { InlineScope::InputsAndResults } else { InlineScope::Inputs };
@@ -79,7 +89,7 @@ pub(super) async fn exec(paths: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
         }
 
         let unsent = unsent_files(&args, &files);
-        let code = run(paths, &mut session, task, own).await?;
+        let code = deliver(&mut session, task, own).await?;
         // A command that fails says what it lacks.
         if code == 0 {
             warn_of_unsent(&unsent, began);
@@ -87,7 +97,7 @@ pub(super) async fn exec(paths: &NodePaths, mut args: ExecArgs) -> Result<u8, Cl
         Ok(code)
     };
 
-    let done = done.await.map_err(as_internal_error);
+    let done = done.await.map_err(with_exit_code);
     session.close();
     #[cfg(unix)]
     pipes::note_unread_input(&args);
@@ -113,7 +123,7 @@ fn terminal_key(args: &ExecArgs) -> Result<String, CliError> {
 }
 
 async fn connect(paths: &NodePaths, args: &ExecArgs) -> Result<NodeSession, CliError> {
-    let mut session = if args.detach {
+    let mut session = if args.detach && !args.is_queued {
         // The task goes on without this process, so the node has to, too.
         NodeSession::daemon(paths).await?
     } else {
@@ -167,7 +177,7 @@ fn command(args: &ExecArgs) -> CommandPayload<'static> {
 /// Whether this process has the inputs and fetches the results, so that they need no second disk. With a key or
 /// `--later`, the user may ask for the results again.
 const fn is_attended(args: &ExecArgs) -> bool {
-    !args.detach && args.later.is_none() && args.task.idempotency_key.is_none()
+    !args.detach && !args.is_queued && args.later.is_none() && args.task.idempotency_key.is_none()
 }
 
 fn task(args: &ExecArgs, files: &CommandFiles, granted: &GrantedInputs) -> Result<TaskRequest, CliError> {
@@ -266,7 +276,7 @@ fn detached(accepted: &AcceptedView) -> Result<u8, CliError> {
 pub(super) struct OwnCommand<'a> {
     args: &'a ExecArgs,
     spec: &'a CommandSpec,
-    stager: &'a InputStager,
+    pub(super) stager: &'a InputStager,
     /// Before its files were read.
     began: SystemTime,
 }

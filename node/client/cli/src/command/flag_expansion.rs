@@ -27,7 +27,11 @@ pub(super) async fn expand_flags(
     let required = super::name_lists::task_flags(verb).map(|task| &task.requirements);
     let needs_gpu = required.is_some_and(|it| it.has_gpu_flag());
     let devices = required.map(|it| (it.only_devices.clone(), it.exclude_devices.clone())).unwrap_or_default();
-    let has_only_flags = matches!(verb, CliVerb::Exec(_) | CliVerb::Map(_));
+    let has_only_flags = match verb {
+        CliVerb::Exec(_) | CliVerb::Map(_) => true,
+        CliVerb::Submit(args) => args.is_program(),
+        _ => false,
+    };
     // The other verbs that store work look at their whole requests.
     let runs_later = match verb {
         CliVerb::Exec(args) => args.detach,
@@ -36,13 +40,10 @@ pub(super) async fn expand_flags(
         _ => false,
     };
     let (flags, argv) = match verb {
-        CliVerb::Submit(args) | CliVerb::Plan(args) if args.files.script.is_some() => {
-            return Err(CliError::usage(
-                "--script makes a command, and no task of any type",
-                "rc-node exec --detach --script FILE",
-            ));
-        }
-        CliVerb::Submit(args) | CliVerb::Plan(args) => (&mut args.files, Vec::new()),
+        CliVerb::Submit(args) | CliVerb::Plan(args) => match args.is_program() {
+            true => with_command(&mut args.files, &mut args.argv, place)?,
+            false => (&mut args.files, Vec::new()),
+        },
         CliVerb::Exec(args) => with_command(&mut args.files, &mut args.argv, place)?,
         CliVerb::Map(args) => {
             // As in `map --script resize.py *.jpg`, which has no command.

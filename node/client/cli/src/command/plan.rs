@@ -1,7 +1,7 @@
 //! `plan`: shows where a task would run, without submitting it.
 
 use super::{explanation, task_wait};
-use crate::args::SubmitArgs;
+use crate::args::{ExecOnlyFlags, SubmitArgs};
 use crate::error::{CliError, ExitKind};
 use crate::input::SubmitInput;
 use crate::output::{FormatPrinter, OutputFormat};
@@ -11,7 +11,14 @@ use crate::watch::fits_nowhere;
 use rc_node_model::api::ExplainView;
 use rc_node_model::routes::PLAN;
 
-pub(super) async fn plan(place: &NodePaths, args: SubmitArgs) -> Result<u8, CliError> {
+pub(super) async fn plan(place: &NodePaths, mut args: SubmitArgs) -> Result<u8, CliError> {
+    if args.exec != ExecOnlyFlags::default() {
+        return Err(CliError::usage("`plan` does not take -d, -i, -t, -T, --all or --no-backup", "leave it out"));
+    }
+    if args.is_program() {
+        crate::submit_line::program_as_payload(&mut args);
+    }
+
     let input = SubmitInput::read(place, &args).await?;
     let (tasks, files) = SubmitTasks::read(&args, &input)?;
     let draft = tasks.checked_draft(&files)?;

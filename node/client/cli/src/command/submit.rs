@@ -1,5 +1,8 @@
 //! `submit`: submits tasks and reports on how many devices they are stored.
 
+mod program;
+mod unknown_type;
+
 use super::submission::{misspelt, no_fit_now, send, stored, warn_no_fit};
 use super::{aftermath, task_result, task_wait};
 use crate::args::SubmitArgs;
@@ -8,7 +11,7 @@ use crate::error::{CliError, ExitKind};
 use crate::files::InputStager;
 use crate::input::SubmitInput;
 use crate::interrupt::InterruptListener;
-use crate::output::{FormatPrinter, OutputFormat};
+use crate::output::{FormatPrinter, OutputFormat, OutputStyle};
 use crate::progress::{ProgressReporter, transfers};
 use crate::request::{self, RequestBody, SubmitTasks};
 use crate::session::{NodePaths, NodeSession, next};
@@ -24,11 +27,17 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
     if args.wait.is_some() && args.file.is_none() {
         crate::watched::mark(&mut args.task);
     }
+    if args.is_program() {
+        return program::submit(paths, &args).await;
+    }
 
     let (tasks, mut files) = SubmitTasks::read(&args, &SubmitInput::read(paths, &args).await?)?;
     let draft = tasks.checked_draft(&files).map_err(|error| match &args.task_type {
         Some(typed) if typed.contains('/') || rc_scheduler::shell_word(typed) != *typed => {
             CliError { hint: crate::meant_line::instead_of_type(typed), ..error }
+        }
+        Some(typed) if args.files.is_given() && built_in(typed).is_none() => {
+            CliError { hint: format!("for a program, write it after the options: -- {typed}"), ..error }
         }
         _ => error,
     })?;
@@ -96,20 +105,30 @@ async fn send_and_report(
         crate::software::warn_of_missing(&session.client, &body.bytes).await;
     }
     let accepted = send(session, body, args.ack, &progress).await?;
-    notices(session, args, &accepted, &mut progress);
+    let unknown_type = unknown_type::notice(session, &accepted).await;
+    match &unknown_type {
+        Some(notice) => progress.notice(notice),
+        None => notices(session, args, &accepted, &mut progress),
+    }
 
     let mut output = FormatPrinter::stdout(args.output.output);
     if args.wait.is_none() {
         print_accepted(&mut output, &accepted, many)?;
-    } else if let [one] = &accepted[..] {
-        progress.notice(&format!("task {}", one.task_id));
     }
 
     let Some(interrupt) = &mut interrupt else {
         return Ok(no_fit_code(&accepted));
     };
+    if unknown_type.is_some() && args.wait.flatten().is_none() {
+        tokio::select! {
+            found = unknown_type::finds_device(session, &accepted[0].task_id) => if !found? {
+                return Ok(ExitKind::NoFit.code());
+            },
+            () = interrupt.hit() => return Ok(interrupt.code()),
+        }
+    }
     let Some(timeout) = args.wait else {
-        return stay(paths, session, &accepted, interrupt, &mut progress).await;
+        return stay(session, &accepted, interrupt, &mut progress).await;
     };
 
     let ids: Vec<_> = accepted.iter().map(|view| view.task_id.as_str()).collect();
@@ -158,6 +177,7 @@ fn notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedView], 
     };
     progress.notice(&stored(first.acks, &first.ack_devices, first.devices_up, args.ack));
     if args.wait.is_some() && accepted.len() == 1 {
+        progress.notice(&format!("task {}", first.task_id));
         // The wait reports why the task does not start.
         return;
     }
@@ -207,7 +227,20 @@ async fn wait_for<W: std::io::Write>(
         needs_device: timeout.is_none(),
     };
 
-    match watch::one(&mut session.client, id, limits, interrupt, progress).await? {
+    let outcome = watch::one(&mut session.client, id, limits, interrupt, progress).await?;
+    end_wait(session, id, outcome, interrupt, output, progress).await
+}
+
+/// Prints the result of a task, or says why the wait has ended without one.
+async fn end_wait<W: std::io::Write>(
+    session: &NodeSession,
+    id: &str,
+    outcome: WaitOutcome,
+    interrupt: &InterruptListener,
+    output: &mut FormatPrinter<W>,
+    progress: &mut ProgressReporter,
+) -> Result<u8, CliError> {
+    match outcome {
         WaitOutcome::Settled(view) => task_result::print(&session.client, output, &view).await,
         WaitOutcome::TimedOut(state) => {
             Err(watch::timed_out(&state, next(&format!("rc-node wait {id}"), "the task continues")))
@@ -237,28 +270,23 @@ const STORED_HERE: &str = "the task has not ended; it is stored on this device a
 
 /// Keeps the node of this process running until the tasks have ended, because no other node is here to run them.
 async fn stay(
-    paths: &NodePaths,
     session: &mut NodeSession,
     accepted: &[AcceptedView],
     interrupt: &mut InterruptListener,
     progress: &mut ProgressReporter,
 ) -> Result<u8, CliError> {
-    progress.notice("no node is running on this device; rc-node keeps running until the task has ended");
+    progress.notice("no node is running here, so this command waits until the task has ended");
 
     for view in accepted {
         let limits = WaitLimits { timeout: None, needs_device: true };
         let ended = watch::one(&mut session.client, &view.task_id, limits, interrupt, progress).await?;
         match ended {
-            WaitOutcome::Settled(ended) if accepted.len() == 1 => {
-                let start = paths.start();
-                let id = &view.task_id;
-                progress.notice(&format!(
-                    "the task has ended ({}); to see its result, start a node with `{start} start`, then: \
-                     {start} result {id}\nwith --wait, `submit` prints the result itself",
-                    ended.status
-                ));
+            WaitOutcome::Settled(result) => {
+                // Without --wait, scripts rely on standard output for the ids, and on the exit code for the acceptance.
+                let mut output = FormatPrinter::new(OutputFormat::Table, OutputStyle::of_stdout(), std::io::stderr());
+                drop(task_result::print(&session.client, &mut output, &result).await);
+                aftermath::name_files(&result);
             }
-            WaitOutcome::Settled(_) => {}
             WaitOutcome::NoFit(_) | WaitOutcome::TimedOut(_) | WaitOutcome::Interrupted => {
                 progress.notice(STORED_HERE);
                 let interrupted = matches!(ended, WaitOutcome::Interrupted);

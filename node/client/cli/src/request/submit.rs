@@ -1,7 +1,7 @@
 //! The tasks of `submit`, which the user writes as JSON and completes with flags.
 
 use super::flags::trimmed;
-use super::{RawObject, RequestBody, check_json, example, to_json};
+use super::{RawObject, RequestBody, check_json, to_json};
 use crate::args::SubmitArgs;
 use crate::command_files::CommandFiles;
 use crate::error::CliError;
@@ -11,10 +11,9 @@ use crate::session::CommandPermission;
 use data_encoding::BASE64;
 use rc_node_base::parse_error::{json_cause, json_fault};
 use rc_node_base::text;
-use rc_node_base::units::parse_duration;
 use rc_node_model::api::{TASKS_PER_REQUEST_MAX, is_meant_as_text};
 use rc_node_model::command_payload::CommandPayload;
-use rc_scheduler::shell_word;
+use rc_node_model::request::TaskRequest;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use std::fs::File;
@@ -36,7 +35,11 @@ impl SubmitTasks {
     /// Reads the tasks that the arguments ask for, and checks the files that go with them. Nothing is sent yet.
     pub(crate) fn read(args: &SubmitArgs, input: &SubmitInput) -> Result<(Self, CommandFiles), CliError> {
         let files = open_files(args, input)?;
-        check_positionals(args)?;
+        if args.task_type.is_none() && args.file.is_none() {
+            let hint = "e.g. rc-node submit echo -p message=hi --wait; `rc-node task types` lists the types";
+            return Err(CliError::usage("a task type or --file is required", hint));
+        }
+
         let mut tasks = Self::parse(input.file.as_deref().unwrap_or("{}"))?;
         let payload = input.payload.as_deref().map(payload).transpose()?;
         let module = args.module.as_deref().map(module).transpose()?;
@@ -55,6 +58,15 @@ impl SubmitTasks {
             task.apply_flags(&args.task)?;
         }
         Ok((tasks, files))
+    }
+
+    /// The task that `exec` has built for a program.
+    pub(crate) fn of_program(task: TaskRequest, args: &SubmitArgs) -> Self {
+        let mut task = RawObject::from(task);
+        if !args.blobs.is_empty() {
+            task.set("blobs", trimmed(&args.blobs));
+        }
+        Self { tasks: vec![task], many: false }
     }
 
     fn parse(text: &str) -> Result<Self, CliError> {
@@ -178,48 +190,6 @@ fn open_files(args: &SubmitArgs, input: &SubmitInput) -> Result<CommandFiles, Cl
     let mut files = CommandFiles::open(&args.files, naming)?;
     files.stager.options.is_keyed = is_keyed;
     Ok(files)
-}
-
-/// Refuses a missing task type, and words after it.
-fn check_positionals(args: &SubmitArgs) -> Result<(), CliError> {
-    if args.wait == Some(None)
-        && let [time] = &args.more[..]
-        && parse_duration(time).is_ok()
-    {
-        return Err(CliError::usage(format!("unexpected {time:?} after --wait"), format!("write --wait={time}")));
-    }
-
-    match (&args.task_type, &args.file) {
-        (None, None) => {
-            let hint = "e.g. rc-node submit echo -p message=hi --wait; `rc-node task types` lists the types";
-            Err(CliError::usage("a task type or --file is required", hint))
-        }
-        (Some(task_type), _) if !args.more.is_empty() => Err(by_name(task_type, &args.more)),
-        _ => Ok(()),
-    }
-}
-
-/// The error for input after the task type, which has to be given by name.
-fn by_name(task_type: &str, more: &[String]) -> CliError {
-    let typed = more.join(" ");
-    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    // `a==b` is an expression.
-    let is_field =
-        |word: &String| word.split_once('=').is_some_and(|(name, value)| is_name(name) && !value.starts_with('='));
-    let hint = if more.iter().all(is_field) && task_type != CommandPayload::TASK_TYPE {
-        let fields: Vec<_> = more.iter().map(|field| format!("-p {}", shell_word(field))).collect();
-        format!("rc-node submit {task_type} {}", fields.join(" "))
-    } else if typed.starts_with('{') {
-        format!("rc-node submit {task_type} --payload {}", shell_word(&typed))
-    } else {
-        example(task_type, Some(&typed)).unwrap_or_else(|| {
-            format!(
-                "rc-node submit {task_type} -p FIELD=VALUE; for a program, run: {}",
-                crate::meant_line::as_command(&[&[task_type.to_owned()], more].concat())
-            )
-        })
-    };
-    CliError::usage(format!("unexpected {typed:?} after the task type"), hint)
 }
 
 /// Sets the fields of `-p` and `--module`.

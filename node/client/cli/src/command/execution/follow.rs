@@ -22,6 +22,7 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::removal::files_removed;
 use rc_node_model::routes::{CANCEL, LogsQuery, NOT_LIVE, TASK};
 use rc_scheduler::{ErrorClass, Status};
+use std::ops::ControlFlow;
 
 /// A command that is watched.
 pub(in crate::command) struct WatchedCommand<'a> {
@@ -91,6 +92,30 @@ pub(in crate::command) async fn follow_to_end(
             progress.notice(&still_running(id));
             Ok(ExitKind::Ok.code())
         }
+    }
+}
+
+/// Follows a command of `submit`, which is never cancelled. Breaks with the exit code, or continues with the reason why
+/// the wait has ended before the command.
+pub(in crate::command) async fn follow_queued(
+    paths: &NodePaths,
+    session: &mut NodeSession,
+    watched: &WatchedCommand<'_>,
+    interrupt: &mut InterruptListener,
+) -> Result<ControlFlow<u8, WaitOutcome>, CliError> {
+    let mut progress = ProgressReporter::terminal_only().with_bars(true);
+    let mut client = session.client.another();
+    let (outcome, seen) = attend(session, &mut client, watched, interrupt, &mut progress).await?;
+
+    match outcome {
+        ExecOutcome::Ended(WaitOutcome::Settled(view)) => {
+            conclude(paths, &session.client, watched, &view, &seen, interrupt, &mut progress)
+                .await
+                .map(ControlFlow::Break)
+        }
+        ExecOutcome::Unread => check_written(&seen).map(|()| ControlFlow::Break(ExitKind::BrokenPipe.code())),
+        ExecOutcome::Ended(outcome) => Ok(ControlFlow::Continue(outcome)),
+        ExecOutcome::Detached => Ok(ControlFlow::Continue(WaitOutcome::Interrupted)),
     }
 }
 
@@ -211,7 +236,8 @@ pub(super) async fn until_end(
     interrupt: &mut InterruptListener,
     progress: &mut ProgressReporter,
 ) -> Result<ExecOutcome, CliError> {
-    let limits = WaitLimits { timeout: None, needs_device: watched.own.is_some() };
+    let timeout = watched.own.and_then(|own| own.args.wait_limit);
+    let limits = WaitLimits { timeout, needs_device: watched.own.is_some() && timeout.is_none() };
     loop {
         let ended = watch::one(client, watched.id, limits, interrupt, progress).await?;
         if !matches!(ended, WaitOutcome::Interrupted) || !watched.asks || !is_asked(interrupt) {

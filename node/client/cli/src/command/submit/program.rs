@@ -1,0 +1,93 @@
+//! Submits a program. The code of `exec` stores its files, builds its task and shows its output.
+
+use super::{end_wait, notices, reporter, send_and_report};
+use crate::args::{BackupFlag, ExecArgs, ExecOnlyFlags, SubmitArgs};
+use crate::command::execution::follow::{WatchedCommand, follow_queued};
+use crate::command::execution::{self, OwnCommand};
+use crate::command::submission::send;
+use crate::command::task_wait;
+use crate::error::{CliError, ExitKind};
+use crate::interrupt::InterruptListener;
+use crate::logs::CommandRuns;
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::request::{RequestBody, SubmitTasks};
+use crate::session::{NodePaths, NodeSession};
+use std::ops::ControlFlow;
+
+pub(super) async fn submit(paths: &NodePaths, args: &SubmitArgs) -> Result<u8, CliError> {
+    if args.wait.is_none() && args.argv.last().is_some_and(|word| word == "--wait") {
+        reporter(args).notice("rc-node: the program gets this --wait; to wait for it, write --wait before --");
+    }
+
+    let exec = exec_args(args);
+    if !exec.is_queued {
+        if exec.wait_limit.is_some() {
+            return Err(CliError::usage(
+                "--wait takes no time limit with --all, -t or -T",
+                "use --wait with --timeout",
+            ));
+        }
+        return Box::pin(execution::exec(paths, exec)).await;
+    }
+
+    let is_followed = !exec.detach;
+    let submitted = execution::with_task(paths, exec, async |session, task, own| {
+        let after = task_wait::ids(session, &args.after).await?;
+        let runs = CommandRuns::of_request(&task);
+        let body = SubmitTasks::of_program(task, args).with_after(&after)?.body();
+        if is_followed {
+            send_and_follow(paths, session, args, body, own, runs).await
+        } else {
+            send_and_report(paths, session, args, body, own.stager).await
+        }
+    });
+    Box::pin(submitted).await
+}
+
+fn exec_args(args: &SubmitArgs) -> ExecArgs {
+    let ExecOnlyFlags { all, later, rolling, input, terminal, pipes, no_backup, .. } = args.exec;
+    let is_connected = terminal || pipes;
+    let shows_output = args.wait.is_some() && args.output.output == OutputFormat::Table;
+
+    ExecArgs {
+        task: args.task.clone(),
+        files: args.files.clone(),
+        argv: args.argv.clone(),
+        backup: BackupFlag { no_backup },
+        detach: !shows_output && !is_connected,
+        is_queued: !all && !is_connected,
+        wait_limit: args.wait.flatten(),
+        all,
+        later,
+        rolling,
+        input,
+        terminal,
+        pipes,
+        ..ExecArgs::default()
+    }
+}
+
+async fn send_and_follow(
+    paths: &NodePaths,
+    session: &mut NodeSession,
+    args: &SubmitArgs,
+    body: RequestBody,
+    own: OwnCommand<'_>,
+    runs: CommandRuns,
+) -> Result<u8, CliError> {
+    let mut interrupt = InterruptListener::arm()?;
+    let mut progress = reporter(args);
+    let accepted = send(session, body, args.ack, &progress).await?;
+    let Some(id) = accepted.first().map(|view| &view.task_id) else { return Ok(ExitKind::Failed.code()) };
+    notices(session, args, &accepted, &mut progress);
+
+    let watched = WatchedCommand { id, own: Some(own), asks: false, runs };
+    match follow_queued(paths, session, &watched, &mut interrupt).await {
+        Ok(ControlFlow::Break(code)) => Ok(code),
+        Ok(ControlFlow::Continue(outcome)) => {
+            let mut output = FormatPrinter::stdout(args.output.output);
+            end_wait(session, id, outcome, &interrupt, &mut output, &mut progress).await
+        }
+        Err(error) => Err(error.while_waiting("the task", &format!("rc-node attach {id}"))),
+    }
+}

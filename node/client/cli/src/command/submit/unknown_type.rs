@@ -1,0 +1,43 @@
+//! Answers a task whose type no device has. Such a type is usually the name of a program.
+
+use crate::error::CliError;
+use crate::meant_line::instead_of_type;
+use crate::session::NodeSession;
+use crate::watch::NoFitReason;
+use rc_node_client::jobs::NoFitTimer;
+use rc_node_model::api::AcceptedView;
+use rc_node_model::routes::{NOT_LIVE, PEERS, TASK};
+use std::time::Duration;
+
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// The two lines for such a task; `None` for any other request.
+pub(super) async fn notice(session: &mut NodeSession, accepted: &[AcceptedView]) -> Option<String> {
+    let [view] = accepted else { return None };
+    let task_type = NoFitReason::new(view.cause.as_ref(), view.detail.as_ref()).unknown_type?;
+
+    // The reason is only about the closest device, and a member without a record may have any type.
+    for peer in session.client.call(PEERS.call()).await.ok()? {
+        if peer.platform.is_none() || peer.task_types.contains(&task_type) || peer.lacks.contains_key(&task_type) {
+            return None;
+        }
+    }
+
+    let fate = if session.is_embedded() { "the task stays queued" } else { "`rc-node cancel last` cancels the task" };
+    Some(format!("no device has the task type {task_type}; {fate}\n{}", instead_of_type(&task_type)))
+}
+
+/// Waits silently for as long as any task waits for a suitable device, because one may be about to connect.
+pub(super) async fn finds_device(session: &mut NodeSession, id: &str) -> Result<bool, CliError> {
+    let mut timer = NoFitTimer::default();
+    loop {
+        let task = session.client.call_through_restart(TASK.of(id).query(&NOT_LIVE)).await?;
+        if timer.verdict(&task).is_some() {
+            return Ok(false);
+        }
+        if NoFitReason::of(&task).is_none_or(|why| why.unknown_type.is_none()) {
+            return Ok(true);
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
