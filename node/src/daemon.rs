@@ -59,6 +59,10 @@ impl NodeLauncher for DaemonLauncher {
         rc_node_engine::telemetry::init(format);
     }
 
+    fn start_logging_for_terminal(&self, notices: tokio::sync::mpsc::Sender<String>) {
+        rc_node_engine::telemetry::init_for_terminal(notices);
+    }
+
     #[cfg(feature = "wasm")]
     fn check_module(&self, module: &mut dyn Read, function: Option<&str>, fields: usize) -> Result<(), String> {
         rc_node_runner::handlers::wasm::check_module(module, function, fields)
@@ -115,10 +119,6 @@ impl RunningNode for NodeDaemon {
 
     fn is_certified(&self) -> bool {
         self.handle.registrar().is_certified()
-    }
-
-    fn ticket(&self) -> LocalBoxFuture<'_, Option<String>> {
-        Box::pin(async { self.handle.invite().await.ok() })
     }
 
     fn stop_requested(&mut self) -> LocalBoxFuture<'_, Option<DevicePermissions>> {

@@ -332,7 +332,7 @@ fn on_a_phone_the_node_starts_at_once_and_ends_with_the_service() {
 #[test]
 #[cfg(target_os = "linux")]
 #[ignore = "needs Python"]
-fn the_ticket_goes_to_a_terminal_and_to_no_log() {
+fn the_words_go_to_a_terminal_and_to_no_log() {
     rc_rig::needs!(Python);
     let dir = tempfile::tempdir().expect("a temporary directory");
     // The terminal closes with the killed `python3`, which ends the node.

@@ -149,6 +149,7 @@ fn a_data_directory_in_use_refuses_a_second_node() {
            rc-node config set no-mdns true
            rc-node config set http off
            or start a second node with another --data-dir
+           for a cluster on one machine, run: rc-node demo
     ");
     assert!(first.is_alive());
     // The lock of a dead node does not count.

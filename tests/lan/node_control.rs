@@ -64,6 +64,8 @@ fn the_advice_of_errors_can_be_typed_after_setup() {
         let advice = said.err.split_once("try: ").map_or("", |(_, advice)| advice);
         let commands =
             advice.split(['`', '\n', ';', '(', ')']).filter_map(|part| Some(&part[part.find("rc-node ")?..]));
+        // The demo takes long, and has its own test.
+        let commands = commands.filter(|command| *command != "rc-node demo");
         let commands = Vec::from_iter(commands.filter(|command| !command.contains(char::is_uppercase)));
         assert!(said.code != 0 && !commands.is_empty(), "{line}: {said:?}");
         for command in commands {

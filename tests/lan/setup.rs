@@ -17,7 +17,6 @@ fn plain_nodes_show_each_other_and_join_with_typed_words() {
     users.screens[2].enter("rc-node &");
 
     users.shown_after(0, "this device is alone in its cluster; nodes nearby: ");
-    users.shown_after(0, "or type the three words");
     let text = users.text(0);
     let words = text.lines().rev().find_map(|line| line.strip_prefix("  rc-node join ")).expect("words");
     for verb in ["rc-node peers", "rc-node status"] {
@@ -44,6 +43,17 @@ fn plain_nodes_show_each_other_and_join_with_typed_words() {
     assert_eq!(lan.hosts[0].run("rc-node exec -- printenv RC_DEVICE"), "cellar");
     cellar.run("rc-node schedule ls | grep log");
     assert!(cellar.say("rc-node join zoo zoo zoo").err.contains("already belongs to another cluster"));
+
+    users.screens[1].shows("cellar is online");
+    cellar.run("rc-node stop");
+    users.shown_after(1, "cellar is offline: ");
+    let shown = users.text(1);
+    for once in ["barn runs rc-node", "allowed here: only harmless", "rc-node allow command,software", "rc-node join"] {
+        assert_eq!(shown.matches(once).count(), 1, "{once}: {shown}");
+    }
+    assert!(!shown.contains("INFO") && !shown.contains("rc1"), "{shown}");
+    lan.hosts[1].run("rc-node logs --node | grep 'INFO device online name=.attic'");
+    assert!(lan.hosts[1].say("rc-node").err.contains("rc-node demo"));
 }
 
 #[test]

@@ -10,6 +10,7 @@ use rc_node_model::routes::DevicePermissions;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
+use tokio::sync::mpsc;
 
 /// Starts nodes in this process, and does what else only the code of a node can.
 pub trait NodeLauncher: std::fmt::Debug + Sync {
@@ -25,6 +26,9 @@ pub trait NodeLauncher: std::fmt::Debug + Sync {
 
     /// Sends the log of this process to stderr.
     fn start_logging(&self, format: LogFormat);
+
+    /// Keeps the log from stderr instead, and sends a line to `notices` for each event that the owner should see.
+    fn start_logging_for_terminal(&self, notices: mpsc::Sender<String>);
 
     /// Appends that log to a file, too.
     fn copy_log_to(&self, file: &Path);
@@ -47,9 +51,6 @@ pub trait RunningNode {
 
     /// Whether devices need a certificate to join the cluster.
     fn is_certified(&self) -> bool;
-
-    /// A ticket to join the cluster; `None` if the node is stopping.
-    fn ticket(&self) -> LocalBoxFuture<'_, Option<String>>;
 
     /// Waits until a client has asked the node to stop. If it is to start again, returns the permissions to go on with.
     fn stop_requested(&mut self) -> LocalBoxFuture<'_, Option<DevicePermissions>>;

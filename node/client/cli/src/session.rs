@@ -97,6 +97,17 @@ impl NodePaths {
         format!("rc-node{}", if self.by_flag { dir() } else { String::new() })
     }
 
+    /// The default data directory, unless this invocation uses it.
+    pub(super) fn other_default_dir(&self) -> Option<PathBuf> {
+        paths::data_dir(&env).filter(|default| *default != self.data_dir)
+    }
+
+    /// Whether another node runs in the default data directory.
+    pub(super) async fn is_beside_default_node(&self) -> bool {
+        let Some(default) = self.other_default_dir() else { return false };
+        ApiClient::new(&paths::recorded_socket(&default)).connect().await.is_ok()
+    }
+
     /// The configuration file that was named, if any.
     pub(super) fn config(&self) -> Option<&Path> {
         self.config.as_deref()

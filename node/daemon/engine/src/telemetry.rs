@@ -5,14 +5,17 @@ mod json;
 mod log_copy;
 pub mod otlp;
 mod target;
+pub(crate) mod terminal;
 
-use log_copy::CopiedStderr;
 pub use log_copy::copy_log_to;
+use log_copy::{CopiedStderr, LogFile};
 use rc_node_config::LogFormat;
 
 use std::io::IsTerminal;
 use std::sync::OnceLock;
+use tokio::sync::mpsc;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 /// The device's id and number of starts, for every JSON line; set once they are known.
@@ -57,4 +60,12 @@ pub fn init(format: LogFormat) {
     };
     // A program that embeds the node may have set up its own subscriber.
     drop(started);
+}
+
+/// Starts logging only to the file of [`copy_log_to`]. `notices` gets a line for each event that the owner should see.
+#[doc(hidden)]
+pub fn init_for_terminal(notices: mpsc::Sender<String>) {
+    let builder = tracing_subscriber::fmt().with_env_filter(EnvFilter::new(FILTER)).with_writer(|| LogFile);
+    let log = builder.with_ansi(false).with_target(false).compact().finish();
+    drop(log.with(terminal::TerminalNotices::new(notices)).try_init());
 }

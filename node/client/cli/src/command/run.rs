@@ -1,5 +1,7 @@
 //! `run`: runs a node until it is stopped.
 
+mod terminal;
+
 use super::boot_unit::{LOG_FILE, serving};
 use super::last_run::{LastRun, LogPlace};
 use super::node_control::IN_BACKGROUND;
@@ -12,6 +14,9 @@ use crate::session::{NodePaths, NodeSession};
 use rc_node_config::{DaemonConfig, LogFormat, paths, unknown_variables};
 use std::io::IsTerminal;
 use std::ops::ControlFlow;
+use terminal::NodeTerminal;
+
+const TRY_DEMO: &str = "for a cluster on one machine, run: rc-node demo";
 
 pub(super) fn run(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Result<u8, CliError> {
     let mut settings = place.settings(layer)?;
@@ -24,7 +29,7 @@ pub(super) fn run(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Resul
     let given = record.options.iter().chain(record.variables.keys());
     let has_own_permissions =
         given.into_iter().any(|word| word.starts_with("--allow") || word.starts_with("RC_NODE_ALLOW"));
-    place.launcher.start_logging(settings.log_format);
+    let mut terminal = NodeTerminal::start_logging(place, settings.log_format);
     for unknown in unknown_variables(std::env::vars_os().map(|(name, _)| name)) {
         tracing::warn!("{unknown}");
     }
@@ -45,7 +50,7 @@ pub(super) fn run(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Resul
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.map_err(|error| no_runtime(&error))?;
         settings.can_restart = true;
-        let done = runtime.block_on(serve(place, &mut settings, &record));
+        let done = runtime.block_on(serve(place, &mut settings, &record, &mut terminal));
         // A handler that does not return must not keep the process alive.
         runtime.shutdown_timeout(std::time::Duration::from_secs(2));
         match (done, fallback.take()) {
@@ -106,6 +111,7 @@ async fn serve(
     place: &NodePaths,
     settings: &mut DaemonConfig,
     record: &LastRun,
+    terminal: &mut NodeTerminal,
 ) -> Result<ControlFlow<ExitKind>, CliError> {
     if NodeSession::daemon(place).await.is_ok() {
         return Err(CliError::new(
@@ -113,8 +119,8 @@ async fn serve(
             "a node is already running on this device",
             format!("it answers at {}", place.socket.display()),
             match as_commands(&record.options).trim_end() {
-                "" => "use the running node, or start this one with another --data-dir".to_owned(),
-                lines => format!("{lines}\nor start a second node with another --data-dir"),
+                "" => format!("{TRY_DEMO}\nfor a second node, choose another --data-dir"),
+                lines => format!("{lines}\nor start a second node with another --data-dir\n{TRY_DEMO}"),
             },
         ));
     }
@@ -131,7 +137,12 @@ async fn serve(
     rc_node_sandbox::keep_pages_small();
     match settings.log_format {
         LogFormat::Text => {
-            if let Err(error) = greet(&*daemon, settings).await {
+            let greeted = if std::io::stdout().is_terminal() {
+                terminal.greet(place, &*daemon, settings).await
+            } else {
+                greet(&*daemon, settings).await
+            };
+            if let Err(error) = greeted {
                 // A full disk behind the log, or a closed pipe, must not keep the node from running.
                 error.print();
             }
@@ -145,7 +156,7 @@ async fn serve(
     let restart = tokio::select! {
         () = interrupt.hit() => None,
         restart = daemon.stop_requested() => restart,
-        never = super::alone::attend_terminal(place) => match never {},
+        never = terminal.attend(place) => match never {},
     };
     let mut next = ControlFlow::Break(ExitKind::Ok);
     if let Some(permissions) = restart
@@ -154,6 +165,8 @@ async fn serve(
         settings.node.set_permissions(permissions);
         settings.node.name = status.name;
         next = ControlFlow::Continue(());
+    } else {
+        terminal.announce_stop();
     }
 
     #[cfg(unix)]
@@ -173,6 +186,7 @@ async fn log_start(daemon: &dyn RunningNode) {
     }
 }
 
+/// The greeting for a pipe or a file. Other users may read that, so it has no secret.
 async fn greet(daemon: &dyn RunningNode, settings: &DaemonConfig) -> Result<(), CliError> {
     let mut text = String::new();
     if let Some(status) = daemon.status().await {
@@ -186,16 +200,16 @@ async fn greet(daemon: &dyn RunningNode, settings: &DaemonConfig) -> Result<(), 
         text.push_str(&format!("  http       http://{address} (token in {})\n", token.display()));
     }
     text.push_str(&format!("  data       {}\n", settings.node.data_dir.display()));
-    if daemon.is_certified() {
-        text.push_str(
-            "to add a device, run `rc-node invite` on a device whose CLUSTER ROLE in `rc-node peers` is member\n",
-        );
-    } else if !std::io::stdout().is_terminal() {
-        // Anything else may be a log that other users can read.
-        text.push_str("to add a device, run `rc-node invite`\n");
-    } else if let Some(ticket) = daemon.ticket().await {
-        text.push_str(&format!("to add a device, run this on it (the ticket is a secret):\n  rc-node join {ticket}\n"));
-    }
-    text.push_str("Ctrl-C stops the node\n");
+    text.push_str(&how_to_invite(daemon, "rc-node"));
+    text.push_str("\nCtrl-C stops the node\n");
     FormatPrinter::stdout(OutputFormat::Table).text(&text)
+}
+
+/// `command` is the beginning of a command for this node.
+fn how_to_invite(daemon: &dyn RunningNode, command: &str) -> String {
+    if daemon.is_certified() {
+        "to add a device, run `rc-node invite` on a device whose CLUSTER ROLE in `rc-node peers` is member".to_owned()
+    } else {
+        format!("to add a device, run `{command} invite`")
+    }
 }

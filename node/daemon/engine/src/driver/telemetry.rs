@@ -7,6 +7,7 @@ use super::log_fields::{name_of, trace_id};
 use crate::events::EventLog;
 use crate::metrics::MetricCounts;
 use crate::telemetry::otlp::{self, SpanExporter};
+use crate::telemetry::terminal::{DEVICE_OFFLINE, DEVICE_ONLINE};
 use rc_node_base::clock;
 use rc_node_model::event::{EventKind, EventRow};
 use rc_node_notify::Notifier;
@@ -79,7 +80,7 @@ impl DriverTelemetry {
                 match name_of(view, *device) {
                     // It has not been heard since this node started.
                     "" => tracing::debug!(%device, why, "device offline"),
-                    name => tracing::warn!(name, %device, why, "device offline"),
+                    name => tracing::warn!(name: DEVICE_OFFLINE, name, %device, why, "device offline"),
                 }
             }
             // Logged when the connection is made.
@@ -197,5 +198,5 @@ impl DriverTelemetry {
 }
 
 fn log_online(view: SchedulerView<'_>, device: DeviceId) {
-    tracing::info!(name = name_of(view, device), %device, "device online");
+    tracing::info!(name: DEVICE_ONLINE, name = name_of(view, device), %device, "device online");
 }

@@ -17,6 +17,9 @@ pub fn copy_log_to(path: &Path) {
     *locked(&COPY) = File::options().create(true).append(true).open(path).ok().map(|file| (path.to_owned(), file));
 }
 
+/// That file alone. Each write is a whole line.
+pub(super) struct LogFile;
+
 /// Standard error with that copy. Each write is a whole line.
 pub(super) struct CopiedStderr;
 
@@ -34,10 +37,21 @@ fn append((path, file): &mut (PathBuf, File), line: &[u8]) -> io::Result<()> {
     file.write_all(&Vec::from_iter(line.iter().copied().filter(is_text)))
 }
 
-impl Write for CopiedStderr {
+impl Write for LogFile {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         // A full disk must not silence the log.
         drop(locked(&COPY).as_mut().map(|copy| append(copy, line)));
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Write for CopiedStderr {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        LogFile.write_all(line)?;
         io::stderr().write_all(line).map(|()| line.len())
     }
 

@@ -1,0 +1,180 @@
+//! The terminal of a node: a short greeting, the three words, and then the notices that stand in for the log.
+
+use super::{TRY_DEMO, how_to_invite};
+use crate::args::JoinArgs;
+use crate::command::{alone, invitation, joining, permissions};
+use crate::dialog::{is_interactive, typed_line};
+use crate::error::CliError;
+use crate::launcher::RunningNode;
+use crate::output::{FormatPrinter, OutputFormat};
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession};
+use rc_node_config::{DaemonConfig, LogFormat};
+use rc_node_model::routes::{CLUSTER, NEARBY};
+use std::convert::Infallible;
+use std::io::IsTerminal;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Most notices that wait for the terminal. Further ones are only in the log.
+const NOTICES_MAX: usize = 256;
+
+/// The terminal on standard output, if there is one. It outlasts the restarts of the node.
+pub(super) struct NodeTerminal {
+    /// Stays empty if the log goes to standard error.
+    notices: mpsc::Receiver<String>,
+    replaces_log: bool,
+    has_greeted: bool,
+    has_named_nearby: bool,
+}
+
+fn say(text: &str) {
+    ProgressReporter::stderr().notice(text);
+}
+
+impl NodeTerminal {
+    /// Starts logging. A user who redirects the log, or chooses its format or levels, gets it on standard error.
+    pub(super) fn start_logging(paths: &NodePaths, format: LogFormat) -> Self {
+        let is_watched = std::io::stdout().is_terminal() && std::io::stderr().is_terminal();
+        let replaces_log = is_watched && format == LogFormat::Text && std::env::var_os("RC_NODE_LOG").is_none();
+
+        let (sender, notices) = mpsc::channel(NOTICES_MAX);
+        if replaces_log {
+            paths.launcher.start_logging_for_terminal(sender);
+        } else {
+            paths.launcher.start_logging(format);
+        }
+        Self { notices, replaces_log, has_greeted: false, has_named_nearby: false }
+    }
+
+    /// Shows the device's name, its permissions and one way to add a device, unless the node has only restarted.
+    pub(super) async fn greet(
+        &mut self,
+        paths: &NodePaths,
+        daemon: &dyn RunningNode,
+        settings: &DaemonConfig,
+    ) -> Result<(), CliError> {
+        if std::mem::replace(&mut self.has_greeted, true) {
+            return Ok(());
+        }
+        let mut session = NodeSession::daemon(paths).await?;
+        let device = session.client.call(CLUSTER.call()).await?;
+        let nearby = session.client.call(NEARBY.call()).await?;
+
+        let mut lines = vec![format!("{} runs rc-node {}", device.name, device.version)];
+        if paths.is_beside_default_node().await {
+            lines.push(format!("another node runs here; {TRY_DEMO}"));
+        }
+        lines.extend(describe_permissions(paths, settings));
+        if device.sandbox_level == Some(0) {
+            lines.push("this device has no sandbox: commands can read and change your files".to_owned());
+        }
+        if nearby.alone && !nearby.expects_members && !daemon.is_certified() && is_interactive() {
+            lines.push(describe_words(&mut session).await?);
+        } else {
+            lines.push(how_to_invite(daemon, &paths.start()));
+        }
+        lines.push("Ctrl-C stops the node".to_owned());
+        print(&lines.join("\n"))
+    }
+
+    /// Shows the notices, and takes typed words for as long as the device is alone.
+    pub(super) async fn attend(&mut self, paths: &NodePaths) -> Infallible {
+        let notices = async {
+            while let Some(notice) = self.notices.recv().await {
+                say(&notice);
+            }
+        };
+        let words = async {
+            if std::io::stdout().is_terminal()
+                && let Err(error) = converse(paths, &mut self.has_named_nearby).await
+            {
+                tracing::debug!(error = error.in_one_line(), "stopped looking for nodes nearby");
+            }
+        };
+        tokio::join!(notices, words);
+        std::future::pending().await
+    }
+
+    /// Says that the node is stopping, which can take a while.
+    pub(super) fn announce_stop(&self) {
+        if self.replaces_log {
+            say("\nstopping the node");
+        }
+    }
+}
+
+impl Drop for NodeTerminal {
+    /// Shows the problems of a failed start or of the shutdown.
+    fn drop(&mut self) {
+        while let Ok(notice) = self.notices.try_recv() {
+            say(&notice);
+        }
+    }
+}
+
+fn print(text: &str) -> Result<(), CliError> {
+    FormatPrinter::stdout(OutputFormat::Table).prose(&format!("{text}\n"), 2)
+}
+
+fn describe_permissions(paths: &NodePaths, settings: &DaemonConfig) -> [String; 2] {
+    let granted = settings.node.permissions();
+    let missing = Vec::from_iter(["command", "software"].into_iter().filter(|name| !granted.allow.contains(*name)));
+    let more = if missing.is_empty() { "-h".to_owned() } else { missing.join(",") };
+
+    let mut command = paths.start();
+    if let Some(file) = paths.config() {
+        command.push_str(&format!(" --config {}", rc_scheduler::shell_word(&file.to_string_lossy())));
+    }
+    [
+        format!("allowed here: {}", permissions::in_words(&granted).replace(',', ", ")),
+        format!("to allow more, in another terminal run: {command} allow {more}"),
+    ]
+}
+
+/// The same line works in a shell and in the terminal of a node.
+async fn describe_words(session: &mut NodeSession) -> Result<String, CliError> {
+    let invited = invitation::for_household(session).await?;
+    Ok(format!(
+        "to form a cluster, start rc-node on the other devices, and type this there:\n  rc-node join {}\n\
+         use one node's words for all; in {} minutes, press Enter here for new ones",
+        invited.words,
+        invited.expires_s.div_ceil(60)
+    ))
+}
+
+async fn converse(paths: &NodePaths, has_named_nearby: &mut bool) -> Result<(), CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
+    let mut typed = Box::pin(typed_line());
+    let mut can_type = is_interactive();
+
+    loop {
+        let nearby = session.client.call(NEARBY.call()).await?;
+        if !nearby.alone {
+            return Ok(());
+        }
+        if !*has_named_nearby && !nearby.nodes.is_empty() && !nearby.expects_members {
+            say(&alone::describe(&nearby));
+            *has_named_nearby = true;
+        }
+
+        tokio::select! {
+            () = tokio::time::sleep(LOOK_EVERY) => {}
+            line = &mut typed, if can_type => {
+                typed = Box::pin(typed_line());
+                match line {
+                    Some(line) => answer(paths, &mut session, &line).await.unwrap_or_else(|error| error.print()),
+                    None => can_type = false,
+                }
+            }
+        }
+    }
+}
+
+async fn answer(paths: &NodePaths, session: &mut NodeSession, line: &str) -> Result<(), CliError> {
+    if line.trim().is_empty() {
+        return print(&describe_words(session).await?);
+    }
+    joining::enter(paths, &JoinArgs::default(), joining::read(line)?).await.map(drop)
+}
