@@ -56,3 +56,22 @@ fn a_permission_is_granted_and_withdrawn_without_disturbing_other_tasks() {
     has_status(node, &tasks[0], "retrying");
     assert_eq!(node.json(&["allow"])["allow"], json!([]));
 }
+
+#[test]
+fn a_second_data_directory_is_told_whose_configuration_it_changes() {
+    let home = tempfile::tempdir().expect("a temporary directory");
+    let second = Device::new(home.path(), "second", &[]);
+    let allow = |flags: &[&str]| {
+        let mut command = second.command(&[&["allow", "command"], flags].concat());
+        command.env_remove("RC_NODE_CONFIG").env("XDG_CONFIG_HOME", home.path()).env("XDG_DATA_HOME", home.path());
+        command.current_dir(home.path());
+        rc_rig::device::finish(command, b"").err
+    };
+
+    let shared = allow(&[]);
+    assert!(shared.contains("rc-node/config.toml\nthe default node") && shared.contains("--config FILE"), "{shared}");
+
+    std::fs::write(home.path().join("own.toml"), "").expect("room");
+    assert_eq!(allow(&["--config", "own.toml"]), "saved in own.toml\n");
+    assert_eq!(allow(&["--data-dir", home.path().join("rc-node").to_str().expect("text")]), "");
+}

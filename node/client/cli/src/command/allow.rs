@@ -1,6 +1,8 @@
 //! `allow`: shows and changes what tasks may do on this device, in the running node and for its next start.
 
+use super::last_run::LastRun;
 use super::permissions::{PermissionChange, checked_words, in_words};
+use super::stored_settings::StoredSettings;
 use crate::args::OutputArgs;
 use crate::error::{CliError, ExitKind};
 use crate::output::{DetailCard, FormatPrinter, OutputStyle, StyledCell};
@@ -54,6 +56,9 @@ pub(super) async fn allow(paths: &NodePaths, args: AllowArgs) -> Result<u8, CliE
     }
     let now = change.apply(paths).await?;
     FormatPrinter::stdout(args.output.output).one(&now)?;
+    if !args.names.is_empty() || !args.paths.is_empty() {
+        name_configuration(paths)?;
+    }
 
     let opens_files = ["read_files", "write_files", "file_operation"].iter().any(|word| now.allow.contains(*word));
     if !opens_files && !now.allowed_paths.is_empty() {
@@ -66,6 +71,29 @@ pub(super) async fn allow(paths: &NodePaths, args: AllowArgs) -> Result<u8, CliE
             .notice("tasks that need this are stopped here, and wait for a device that allows it");
     }
     Ok(ExitKind::Ok.code())
+}
+
+/// Names the changed file for a node with its own data directory, which does not give it its own configuration.
+fn name_configuration(paths: &NodePaths) -> Result<(), CliError> {
+    let Some(default_dir) = paths.other_default_dir() else { return Ok(()) };
+    let file = StoredSettings::find(paths)?.path;
+    let is_shared = rc_node_config::paths::config_file(&std::env::var_os).as_ref() == Some(&file);
+    let last_read = LastRun::load(&paths.data_dir).and_then(|run| run.config());
+
+    let mut progress = ProgressReporter::stderr();
+    progress.notice(&format!("saved in {}", file.display()));
+    if is_shared {
+        let dir = default_dir.display();
+        progress.notice(&format!("the default node ({dir}) reads this configuration, too, at its next start"));
+    }
+    match last_read {
+        Some(own) if std::path::absolute(&file).is_ok_and(|file| file != own) => {
+            progress.notice(&format!("this node reads {} instead; name that file with --config", own.display()));
+        }
+        _ if is_shared => progress.notice("to keep them apart, create a file and always give this node --config FILE"),
+        _ => {}
+    }
+    Ok(())
 }
 
 impl DetailCard for DevicePermissions {
