@@ -4,6 +4,7 @@ mod batch;
 mod checkpoint;
 mod explain_rows;
 mod extra;
+mod fit;
 mod flags;
 mod rows;
 mod style;
@@ -12,6 +13,7 @@ mod words;
 
 pub(super) use super::width::{columns, prose_for_stderr, shown_lines};
 pub(super) use batch::{BatchActionResult, bar, blocks};
+pub(super) use fit::{TableFit, short_id};
 pub(super) use rows::result_card;
 pub(super) use rows::uses;
 pub(super) use style::{ColourRole, OutputStyle, StyledCell};
@@ -42,17 +44,17 @@ pub(super) enum OutputFormat {
 pub(super) trait TableRow: Serialize {
     /// Column headings: those of the normal table, and the additional ones of the wide table.
     const HEAD: (&'static [&'static str], &'static [&'static str]);
+    /// The columns that give way on a narrow terminal.
+    const FIT: TableFit = TableFit::WHOLE;
     /// The id that `-o id` prints.
     fn id(&self) -> String;
     /// One cell per heading, including the wide ones.
     fn cells(&self, style: &OutputStyle) -> Vec<StyledCell>;
-    /// Whether people tell the rows apart by a text, which therefore is never shortened.
-    const TOLD_BY_TEXT: bool = false;
 }
 
 impl<T: TableRow> TableRow for &T {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = T::HEAD;
-    const TOLD_BY_TEXT: bool = T::TOLD_BY_TEXT;
+    const FIT: TableFit = T::FIT;
     fn id(&self) -> String {
         T::id(self)
     }
@@ -97,6 +99,11 @@ impl<W: Write> FormatPrinter<W> {
         self.format
     }
 
+    /// Whether the output is the default one on a terminal, which no script relies on.
+    pub(super) fn is_for_terminal(&self) -> bool {
+        self.format == OutputFormat::Table && self.style.columns.is_some()
+    }
+
     /// Prints a list: as a table, a JSON array, or a line each.
     pub(super) fn list<T: TableRow>(&mut self, rows: &[T]) -> Result<(), CliError> {
         let text = match self.format {
@@ -113,7 +120,7 @@ impl<W: Write> FormatPrinter<W> {
                     cells
                 });
                 let cells = cells.collect::<Vec<_>>();
-                table::table(&head, &cells, &self.style, wide || T::TOLD_BY_TEXT)
+                table::table(&head, &cells, &self.style, (!wide).then_some(T::FIT))
             }
             OutputFormat::Json => pretty(&rows)?,
             OutputFormat::Jsonl => rows.iter().map(compact).collect::<Result<String, _>>()?,
@@ -125,7 +132,7 @@ impl<W: Write> FormatPrinter<W> {
     /// Prints a table whose headings come from its data.
     pub(super) fn grid(&mut self, head: &[String], rows: &[Vec<StyledCell>]) -> Result<(), CliError> {
         let head: Vec<_> = head.iter().map(|name| name.replace(char::is_control, " ").to_uppercase()).collect();
-        self.text(&table::table(&head.iter().map(String::as_str).collect::<Vec<_>>(), rows, &self.style, true))
+        self.text(&table::table(&head.iter().map(String::as_str).collect::<Vec<_>>(), rows, &self.style, None))
     }
 
     /// Prints one line for each row, without headings, for output that grows: words for a table, otherwise as in a
@@ -139,15 +146,18 @@ impl<W: Write> FormatPrinter<W> {
             return done;
         }
         let line = |row: &T| {
-            let cells = row.cells(&self.style).into_iter().take(T::HEAD.0.len());
-            let words = cells.filter(|cell| !cell.text.is_empty()).map(|cell| {
-                let text: String = cell.text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
+            let cells = row.cells(&self.style).into_iter().zip(T::HEAD.0);
+            let words = cells.filter(|(cell, _)| !cell.text.is_empty()).map(|(cell, heading)| {
+                let mut text: String = cell.text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
+                if self.is_for_terminal() {
+                    text = fit::abbreviated(heading, &text, &self.style);
+                }
                 self.style.paint(&text, cell.paint)
             });
             words.collect::<Vec<_>>().join("  ") + "\n"
         };
         let text: String = rows.iter().map(line).collect();
-        self.text(&text)
+        self.prose(&text, 2)
     }
 
     /// Prints a single item.

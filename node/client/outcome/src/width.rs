@@ -73,8 +73,8 @@ pub fn prose_for_stderr(text: &str, hang: usize) -> String {
     prose(text, width(terminal_size_of(std::io::stderr())), hang)
 }
 
-/// Splits a line at its spaces, except within commands: between backticks, all that follows `run:`, and from `rc-node`
-/// or `sudo` to the next punctuation outside of quotes.
+/// Splits a line at its spaces, except within commands: between backticks, all that follows `run:`, and from `rc-node`,
+/// `sudo` or `-- sh` to the next punctuation outside of quotes.
 fn parts(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let mut parts = Vec::new();
     let (mut part, mut word) = (0, 0);
@@ -84,7 +84,8 @@ fn parts(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
         is_quoted ^= last.matches('`').count() % 2 == 1;
         let ends = last.ends_with([',', ';', ')']) || line[at + 1..].starts_with('(');
         is_argument ^= is_command && last.replace("\\'", "").matches('\'').count() % 2 == 1;
-        is_command = (is_command || ["rc-node", "sudo"].contains(&last)) && (is_argument || !ends);
+        let begins = ["rc-node", "sudo"].contains(&last) || line[word..].starts_with("-- sh ");
+        is_command = (is_command || begins) && (is_argument || !ends);
         word = at + 1;
         // Spaces belong to the word before them, and the indentation to the first word.
         if !is_quoted && !is_command && !line[word..].starts_with(' ') && line[part..at].contains(|c| c != ' ') {
@@ -147,7 +148,7 @@ mod tests {
         assert_eq!(prose(text, 79, 7), text.replace(" continues)", "\n       continues)"));
         assert_eq!(prose(text, 80, 7), text);
         assert_eq!(prose("run `iconv -f A -t B OLD`", 8, 2), "run\n  `iconv -f A -t B OLD`");
-        for line in ["rc-node exec -- sh -c 'a; b (c), d'", "sudo sysctl -w a=1"] {
+        for line in ["rc-node exec -- sh -c 'a; b (c), d'", "sudo sysctl -w a=1", "-- sh -c 'a; b'"] {
             assert_eq!(prose(&format!("try: {line}"), 8, 0), format!("try:\n{line}"));
         }
         assert_eq!(prose("run: curl a; chmod b", 8, 0), "run:\ncurl a; chmod b");

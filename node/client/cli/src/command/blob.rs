@@ -14,6 +14,7 @@ use crate::stored::{LocalSource, SendOptions, fetch_directory};
 use rc_node_base::units::show_size;
 use rc_node_model::api::BlobsView;
 use rc_node_model::routes::{BLOBS, BLOBS_LISTED_MAX};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use tokio::fs::File;
@@ -53,7 +54,10 @@ pub(super) async fn blob(place: &NodePaths, args: BlobArgs) -> Result<u8, CliErr
                 OutputFormat::Id => {
                     out.text(&view.blobs.iter().map(|blob| format!("{}\n", blob.blob)).collect::<String>())?
                 }
-                OutputFormat::Table | OutputFormat::Wide => out.text(&table(&view))?,
+                OutputFormat::Table | OutputFormat::Wide => {
+                    out.text(&if out.is_for_terminal() { lines_by_reason(&view) } else { lines(&view) })?;
+                    out.prose(&total(&view), 2)?;
+                }
             }
             if view.blobs.len() == BLOBS_LISTED_MAX {
                 ProgressReporter::stderr()
@@ -64,20 +68,36 @@ pub(super) async fn blob(place: &NodePaths, args: BlobArgs) -> Result<u8, CliErr
     Ok(ExitKind::Ok.code())
 }
 
-fn table(view: &BlobsView) -> String {
-    let mut text = String::new();
-    for blob in &view.blobs {
+/// The hash and size of each blob, and the reason why it is stored.
+fn rows(view: &BlobsView) -> impl Iterator<Item = (String, String)> {
+    view.blobs.iter().map(|blob| {
         let tasks = match blob.tasks.unwrap_or(0) {
             0 => String::new(),
             1 => "; used by 1 task".to_owned(),
             tasks => format!("; used by {tasks} tasks"),
         };
         let reason = blob.reason_text.as_deref().unwrap_or("stored");
-        text.push_str(&format!("{}  {:>9}  {reason}{tasks}\n", blob.blob, show_size(blob.bytes)));
+        (format!("{}  {:>9}", blob.blob, show_size(blob.bytes)), format!("{reason}{tasks}"))
+    })
+}
+
+fn lines(view: &BlobsView) -> String {
+    rows(view).map(|(blob, reason)| format!("{blob}  {reason}\n")).collect()
+}
+
+/// Only a whole hash finds a blob, and it leaves no room beside it, so the reasons become headings.
+fn lines_by_reason(view: &BlobsView) -> String {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for (blob, reason) in rows(view) {
+        groups.entry(reason).or_default().push(blob);
     }
+    groups.iter().map(|(reason, blobs)| format!("{reason}:\n  {}\n", blobs.join("\n  "))).collect()
+}
+
+fn total(view: &BlobsView) -> String {
     let (bytes, limit) = (show_size(view.used), show_size(view.max_bytes));
     let take = if view.blobs.len() == 1 { "blob takes" } else { "blobs take" };
-    text.push_str(&format!("{} {take} {bytes} of disk space; the limit is {limit}", view.blobs.len()));
+    let mut text = format!("{} {take} {bytes} of disk space; the limit is {limit}", view.blobs.len());
     if view.missing > 0 {
         text.push_str(&format!("; {} more used by tasks but not stored here yet", view.missing));
     }

@@ -40,10 +40,10 @@ pub(super) fn print<W: Write>(output: &mut FormatPrinter<W>, view: &ExplainView)
         output.prose(&would_run(what, &view.rows, &style), 4)?;
     }
     if wide {
-        output.text(&format!(
-            "\nview hash {} (devices that show the same one have the same information)\n",
-            view.view_hash
-        ))?;
+        output.prose(
+            &format!("\nview hash {} (devices that show the same one have the same information)\n", view.view_hash),
+            2,
+        )?;
     }
     Ok(())
 }

@@ -275,7 +275,7 @@ pub(super) async fn unless_task(session: &mut NodeSession, text: &str) -> Option
 
     // The commands of a `map` in the foreground carry its name.
     let labels = TaskMetadata::decode(task.extra.as_ref()?.get().as_bytes()).labels.read()?;
-    let map = labels.get(JOB_LABEL).filter(|_| labels.contains_key(FILES_LABEL) && text != task.task_id)?;
+    let map = labels.get(JOB_LABEL).filter(|_| labels.contains_key(FILES_LABEL) && !task.task_id.starts_with(text))?;
     let counts = summary(&look(session, map, TaskSelection::None, 1).await.ok()?, &Default::default());
     let notice = format!("rc-node: this is only one task of a map ({counts}); for all results: rc-node result {map}");
     ProgressReporter::stderr().notice(&notice);

@@ -3,7 +3,7 @@
 use super::job;
 use crate::args::OutputArgs;
 use crate::error::{CliError, ExitKind};
-use crate::output::{FormatPrinter, OutputStyle, StyledCell, TableRow};
+use crate::output::{FormatPrinter, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::session::{NodePaths, NodeSession};
 use clap::Args;
 use rc_node_base::units::show_duration;
@@ -40,6 +40,7 @@ pub(super) async fn jobs(place: &NodePaths, args: JobsArgs) -> Result<u8, CliErr
 impl TableRow for JobView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["ID", "NAME", "KIND", "STATUS", "DEVICES", "TIME LEFT", "AGE"], &["COMMAND"]);
+    const FIT: TableFit = TableFit { spare: &["DEVICES", "KIND", "AGE", "TIME LEFT"], clipped: &["NAME", "DEVICES"] };
 
     fn id(&self) -> String {
         self.id.clone()

@@ -2,7 +2,7 @@
 
 use crate::args::OutputArgs;
 use crate::error::{CliError, ExitKind};
-use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
@@ -105,7 +105,7 @@ pub(super) async fn notify(place: &NodePaths, args: NotifyArgs) -> Result<u8, Cl
                 None => format!("{}: sent\n", target.name),
             };
             match output.output {
-                OutputFormat::Table => out.text(&targets.iter().map(line).collect::<String>())?,
+                OutputFormat::Table => out.prose(&targets.iter().map(line).collect::<String>(), 2)?,
                 _ => out.list(&targets)?,
             }
             if targets.iter().any(|target| target.error.is_some()) {
@@ -142,13 +142,14 @@ fn print_change(target: &NotifyTargetView, done: &str, format: OutputFormat) -> 
     match format {
         OutputFormat::Json | OutputFormat::Jsonl => out.json(target),
         OutputFormat::Id => out.text(&format!("{name}\n")),
-        _ => out.text(&format!("{done} {name}: {} to {address}; stored on {devices}\n", target.format)),
+        _ => out.prose(&format!("{done} {name}: {} to {address}; stored on {devices}\n", target.format), 2),
     }
 }
 
 impl TableRow for NotifyTargetView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["NAME", "FORMAT", "ADDRESS", "WAITING", "STATE"], &["LAST SENT", "ADDED ON"]);
+    const FIT: TableFit = TableFit { spare: &["FORMAT", "WAITING"], clipped: &["ADDRESS"] };
     fn id(&self) -> String {
         self.name.clone()
     }

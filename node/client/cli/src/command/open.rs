@@ -3,7 +3,7 @@
 use super::qr;
 use crate::args::OpenArgs;
 use crate::error::{CliError, ExitKind};
-use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow, prose_for_stderr};
+use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow, prose_for_stderr};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::routes::{END_SESSION, OPEN_PAGE, SESSIONS};
@@ -79,6 +79,7 @@ impl From<rc_node_model::routes::SessionView> for BrowserRow {
 
 impl TableRow for BrowserRow {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = (&["ID", "BROWSER", "SIGNED IN", "ACCESS"], &[]);
+    const FIT: TableFit = TableFit { spare: &["SIGNED IN"], clipped: &["BROWSER"] };
     fn id(&self) -> String {
         self.id.clone()
     }

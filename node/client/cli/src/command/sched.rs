@@ -2,7 +2,7 @@
 
 use crate::args::{SchedArgs, SchedVerb, SimulateArgs};
 use crate::error::{CliError, ExitKind};
-use crate::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::request;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::names::padded;
@@ -36,9 +36,9 @@ async fn simulate(place: &NodePaths, args: SimulateArgs) -> Result<u8, CliError>
                     Some(_) => "no task that ended was submitted within this time: nothing to replay\n",
                     None => "the cluster has no open tasks: nothing to simulate\n",
                 };
-                output.text(none)?;
+                output.prose(none, 2)?;
             } else {
-                output.text(&summary(&view, &asked))?;
+                output.prose(&summary(&view, &asked), 2)?;
                 output.list(&rows(&view))?;
             }
         }
@@ -107,6 +107,7 @@ fn rows(view: &SimulateView) -> Vec<ForecastComparison<'_>> {
 impl TableRow for ForecastComparison<'_> {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["ID", "TYPE", "DEVICE", "STARTS IN", "ENDS IN", "WITHOUT CHANGE", "RUN TIME FROM"], &[]);
+    const FIT: TableFit = TableFit { spare: &["RUN TIME FROM", "TYPE", "STARTS IN"], clipped: &["TYPE"] };
     fn id(&self) -> String {
         self.now.task_id.clone()
     }

@@ -8,7 +8,7 @@ use crate::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs, TaskF
 use crate::command_files::{CommandFiles, warn_ahead};
 use crate::error::{CliError, ExitKind};
 use crate::input::SubmitInput;
-use crate::output::{ColourRole, DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::output::{ColourRole, DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::progress::ProgressReporter;
 use crate::request::{self, RawObject, SubmitTasks};
 use crate::session::{NodePaths, NodeSession};
@@ -335,6 +335,7 @@ fn due(view: &ScheduleView, at: &str) -> String {
 impl TableRow for ScheduleView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["SCHEDULE", "WHEN", "NEXT", "LAST", "RUNS"], &["ZONE", "MISSED", "OVERLAP"]);
+    const FIT: TableFit = TableFit { spare: &["RUNS", "WHEN"], clipped: &["WHEN", "RUNS"] };
     fn id(&self) -> String {
         self.name.clone()
     }
@@ -392,6 +393,7 @@ impl DetailCard for ScheduleView {
 impl TableRow for ScheduleRunView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["ID", "DUE", "STATUS", "DEVICE", "DETAILS"], &["SUBMITTED"]);
+    const FIT: TableFit = TableFit { spare: &["DEVICE"], clipped: &[] };
     fn id(&self) -> String {
         self.task_id.clone().or_else(|| self.batch_id.clone()).unwrap_or_default()
     }

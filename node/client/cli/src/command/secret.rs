@@ -5,7 +5,7 @@ mod value;
 use super::breakage;
 use crate::args::OutputArgs;
 use crate::error::{CliError, ExitKind};
-use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::progress::ProgressReporter;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
 use clap::{Args, Subcommand};
@@ -139,6 +139,7 @@ fn tell(view: &SecretView, is_removed: bool, stale_services: &[String]) {
 impl TableRow for SecretView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["NAME", "DEVICES", "ALSO USED FROM", "CHANGED ON"], &["CHANGED AT"]);
+    const FIT: TableFit = TableFit { spare: &["CHANGED ON"], clipped: &[] };
     fn id(&self) -> String {
         self.name.clone()
     }

@@ -3,7 +3,7 @@
 use super::{flow_file, job};
 use crate::args::{IdArgs, TaskSelection};
 use crate::error::{CliError, ExitKind};
-use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::session::{NodePaths, NodeSession};
 use crate::watch::waits_for_device;
 use rc_node_client::jobs::JobIntent;
@@ -36,8 +36,10 @@ pub(super) async fn show(place: &NodePaths, args: IdArgs) -> Result<u8, CliError
         output.text("\n")?;
         output.list(&started(&task))?;
         if task.task_type.as_deref() == Some("command") {
-            output
-                .text(&super::kept_work_dir::summary(&mut session.client, &task.task_id).await.unwrap_or_default())?;
+            output.prose(
+                &super::kept_work_dir::summary(&mut session.client, &task.task_id).await.unwrap_or_default(),
+                2,
+            )?;
         }
     }
     Ok(ExitKind::Ok.code())
@@ -75,6 +77,7 @@ fn started(task: &TaskDetail) -> Vec<AttemptDetails<'_>> {
 
 impl TableRow for AttemptDetails<'_> {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = AttemptView::HEAD;
+    const FIT: TableFit = AttemptView::FIT;
     fn id(&self) -> String {
         self.attempt.id()
     }

@@ -3,7 +3,7 @@
 use super::breakage;
 use crate::args::OutputArgs;
 use crate::error::{CliError, ExitKind};
-use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::progress::ProgressReporter;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
 use crate::software::{expanded, resolving, shown_entries};
@@ -109,7 +109,7 @@ fn print_done(out: &mut FormatPrinter<Stdout>, view: &impl Serialize, id: &str, 
     match out.format() {
         OutputFormat::Json | OutputFormat::Jsonl => out.json(view),
         OutputFormat::Id => out.text(&format!("{id}\n")),
-        OutputFormat::Table | OutputFormat::Wide => out.text(&crate::output::shown_lines(words)),
+        OutputFormat::Table | OutputFormat::Wide => out.prose(&crate::output::shown_lines(words), 2),
     }
 }
 
@@ -178,6 +178,7 @@ fn changes(SoftwareUpdated { before, now, .. }: &SoftwareUpdated) -> String {
 impl TableRow for SoftwareView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["ID", "WITH", "VERSIONS", "SIZE", "DEVICES"], &["DOWNLOAD", "PLATFORMS", "RESOLVED"]);
+    const FIT: TableFit = TableFit { spare: &["SIZE", "VERSIONS"], clipped: &["WITH", "VERSIONS", "DEVICES"] };
     fn id(&self) -> String {
         self.id.clone()
     }

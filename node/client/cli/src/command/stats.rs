@@ -2,7 +2,7 @@
 
 use crate::args::OutputArgs;
 use crate::error::{CliError, ExitKind};
-use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use clap::Args;
@@ -103,6 +103,10 @@ impl TableRow for StatsRowView {
         ],
         &["RUN P50/P90/P99", "RESPONSE P50/P90/P99", "MEAN DELAY", "ID"],
     );
+    const FIT: TableFit = TableFit {
+        spare: &["DELAY P50/P90/P99", "MEAN RESPONSE", "USED", "CANCELLED", "COMPLETED", "TIMEOUT", "MEAN RUN"],
+        clipped: &[],
+    };
     fn id(&self) -> String {
         self.device_id.clone().or_else(|| self.task_type.clone()).unwrap_or_default()
     }

@@ -2,7 +2,7 @@
 
 use super::freed_space::{exit_code, print_devices};
 use crate::error::{CliError, ExitKind};
-use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::units::show_size;
@@ -79,6 +79,7 @@ struct HoldingRow<'a> {
 impl TableRow for HoldingRow<'_> {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["SIZE", "NAME", "WHY", "TASK", "BATCH", "DEVICES"], &["BLOB"]);
+    const FIT: TableFit = TableFit { spare: &["BATCH", "DEVICES"], clipped: &["NAME", "WHY", "DEVICES"] };
     fn id(&self) -> String {
         self.holding.blob.clone()
     }

@@ -3,7 +3,7 @@
 use super::{catalog, register};
 use crate::args::{TaskArgs, TaskVerb};
 use crate::error::{CliError, ExitKind};
-use crate::output::{ColourRole, FormatPrinter, OutputStyle, StyledCell, TableRow};
+use crate::output::{ColourRole, FormatPrinter, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::api::PeerView;
 use rc_node_model::catalog::ModuleKind;
@@ -149,6 +149,7 @@ fn why_not(peer: &PeerView, task_type: &str) -> Option<UnavailableReason> {
 
 impl TableRow for TypeRow {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = (&["TYPE", "DEVICES", "NOT AVAILABLE ON"], &[]);
+    const FIT: TableFit = TableFit { spare: &[], clipped: &["DEVICES"] };
     fn id(&self) -> String {
         self.task_type.clone()
     }

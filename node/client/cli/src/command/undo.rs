@@ -1,5 +1,6 @@
 //! `undo`: takes back what a run has done to the files of this device. Needs no node.
 
+mod list;
 mod originals;
 mod report;
 mod selection;
@@ -66,7 +67,7 @@ pub(super) async fn undo(paths: &NodePaths, args: UndoArgs) -> Result<u8, CliErr
     let here =
         Path::new(".").canonicalize().map_err(|error| CliError::file("read", "the current directory", &error))?;
     if args.list {
-        originals::list(all_runs(paths), &here)?;
+        list::list(all_runs(paths), &here)?;
         return Ok(ExitKind::Ok.code());
     }
 

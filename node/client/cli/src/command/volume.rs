@@ -7,7 +7,7 @@ use super::kept_folder;
 use crate::args::OutputArgs;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::fetched;
-use crate::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::progress::ProgressReporter;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
 use crate::stored::fetch_directory;
@@ -223,6 +223,7 @@ async fn remove(session: &mut NodeSession, name: &str, snapshot: Option<u64>) ->
 impl TableRow for VolumeView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["VOLUME", "STATUS", "SIZE", "DEVICE", "COPIED", "TO", "USED BY"], &["FAILOVER"]);
+    const FIT: TableFit = TableFit { spare: &["TO", "SIZE", "USED BY"], clipped: &["TO", "USED BY"] };
     fn id(&self) -> String {
         self.name.clone()
     }
@@ -248,6 +249,7 @@ impl TableRow for VolumeView {
 impl TableRow for SnapshotView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["SNAPSHOT", "AGE", "SIZE", "MADE ON", "DEVICES", "NOTE"], &["BLOB"]);
+    const FIT: TableFit = TableFit { spare: &["MADE ON", "DEVICES"], clipped: &["DEVICES"] };
     fn id(&self) -> String {
         self.number.to_string()
     }

@@ -120,7 +120,6 @@ fn broken_off(error: &io::Error) -> Option<CliError> {
 
 impl TableRow for WorkFileView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) = (&["PATH", "KIND", "SIZE"], &["MODE", "MODIFIED"]);
-    const TOLD_BY_TEXT: bool = true;
     fn id(&self) -> String {
         self.path.replace(char::is_control, "?")
     }

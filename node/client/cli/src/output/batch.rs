@@ -1,6 +1,6 @@
 //! Table columns of batches, flows and their tasks.
 
-use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableRow, error_line};
+use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableFit, TableRow, error_line};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{BatchDone, BatchTaskView, BatchView, FlowTaskView};
 use rc_node_model::map_job::MAP_KIND;
@@ -38,6 +38,7 @@ fn failed(batch: &BatchView) -> StyledCell {
 impl TableRow for BatchView {
     const HEAD: BatchTableHead =
         (&["ID", "NAME", "KIND", "TASKS", "COMPLETED", "FAILED", "TIME LEFT", "AGE"], &["STATUS", "DESCRIPTION"]);
+    const FIT: TableFit = TableFit { spare: &["KIND", "AGE", "TIME LEFT"], clipped: &["NAME"] };
     fn id(&self) -> String {
         self.batch_id.clone()
     }
@@ -86,8 +87,8 @@ impl DetailCard for BatchView {
 
 impl TableRow for BatchTaskView {
     const HEAD: BatchTableHead = (&["NUMBER", "ID", "STATUS", "DEVICE", "NAME", "NOTE"], &[]);
-    // Commands made from a list often differ only at the end.
-    const TOLD_BY_TEXT: bool = true;
+    // Commands made from a list often differ only at the end, so names stay whole.
+    const FIT: TableFit = TableFit { spare: &["NUMBER", "DEVICE"], clipped: &[] };
     fn id(&self) -> String {
         self.task_id.clone()
     }
@@ -107,6 +108,7 @@ impl TableRow for BatchTaskView {
 impl TableRow for FlowTaskView {
     const HEAD: BatchTableHead =
         (&["NAME", "STATUS", "TYPE", "DEVICE", "AFTER", "NOTE"], &["ID", "STARTED", "FINISHED"]);
+    const FIT: TableFit = TableFit { spare: &["TYPE", "AFTER", "DEVICE"], clipped: &["TYPE", "AFTER"] };
     fn id(&self) -> String {
         self.task_id.clone().unwrap_or_default()
     }

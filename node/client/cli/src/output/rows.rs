@@ -1,7 +1,7 @@
 //! Table columns of tasks, devices, results and the node itself.
 
 use super::extra::DisplayedExtra;
-use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableRow, address, checkpoint, error_line};
+use super::{ColourRole, DetailCard, OutputStyle, StyledCell, TableFit, TableRow, address, checkpoint, error_line};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{
     AcceptedView, AttemptView, CancelledView, ClusterView, DeviceState, HistoryView, PeerView, QueueView, ResultView,
@@ -58,6 +58,7 @@ impl TableRow for TaskView {
         &["ID", "TYPE", "STATUS", "DEVICE", "AGE", "NAME", "NOTE"],
         &["PRIORITY", "SUBMITTER", "ATTEMPT", "DONE", "DISKS", "SUBMITTED", "TRACE"],
     );
+    const FIT: TableFit = TableFit { spare: &["TYPE", "AGE", "DEVICE"], clipped: &["TYPE", "NAME", "NOTE"] };
     fn id(&self) -> String {
         self.task_id.clone()
     }
@@ -116,6 +117,10 @@ impl TableRow for PeerView {
             "VERSION",
         ],
     );
+    const FIT: TableFit = TableFit {
+        spare: &["ID", "ROLE", "CPU", "PLATFORM", "SPEED", "ARCH", "RAM", "CLUSTER ROLE", "CORES", "BATTERY"],
+        clipped: &[],
+    };
     fn id(&self) -> String {
         self.id.clone()
     }
@@ -163,6 +168,7 @@ impl TableRow for PeerView {
 
 impl TableRow for HistoryView {
     const HEAD: TableHead = (&["STEP", "TIME", "DEVICE", "ATTEMPT", "DETAILS"], &["EPOCH", "ID"]);
+    const FIT: TableFit = TableFit { spare: &["ATTEMPT", "TIME"], clipped: &[] };
     fn id(&self) -> String {
         self.fact.clone()
     }
@@ -188,6 +194,7 @@ impl TableRow for HistoryView {
 impl TableRow for AttemptView {
     const HEAD: TableHead =
         (&["ATTEMPT", "DEVICE", "OUTCOME", "STARTED", "FINISHED"], &["EPOCH", "ASSIGNED BY", "LATE"]);
+    const FIT: TableFit = TableFit { spare: &["FINISHED", "STARTED"], clipped: &[] };
     fn id(&self) -> String {
         self.epoch.to_string()
     }
@@ -237,6 +244,7 @@ impl TableRow for AcceptedView {
 
 impl TableRow for ResultView {
     const HEAD: TableHead = (&["ID", "STATUS", "DEVICE", "RESULT"], &["ATTEMPT", "DISKS", "CPU", "MEMORY", "FINISHED"]);
+    const FIT: TableFit = TableFit { spare: &["DEVICE"], clipped: &[] };
     fn id(&self) -> String {
         self.task_id.clone()
     }

@@ -1,5 +1,6 @@
 //! Formats tables with aligned columns, and labelled lines.
 
+use super::fit::{GAP, TableColumn, TableFit, abbreviated};
 use super::style::{ColourRole, OutputStyle, StyledCell};
 use crate::width::{clip, columns, fold, narrow, wrap};
 
@@ -8,15 +9,6 @@ fn shown(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-/// Headings of columns with free text, which may be shortened. The last column continues on further lines instead.
-const TEXTS: [&str; 5] = ["NAME", "TYPE", "DESCRIPTION", "SUBMITTER", "AFTER"];
-/// Headings of columns that are useless in part.
-const WHOLE: [&str; 7] = ["ID", "AT", "TIME", "SUBMITTED", "STARTED", "FINISHED", "TRACE"];
-/// Least width of a text, and of the last column.
-const TEXT_MIN: usize = 12;
-const LAST_MIN: usize = 24;
-/// Spaces between two columns.
-const GAP: usize = 2;
 /// Spaces before the lines of a row after its first.
 const INDENT: usize = 2;
 
@@ -29,18 +21,38 @@ struct ColumnGroup {
     wraps: bool,
 }
 
-/// Formats a table with headings; columns without any value are left out. On a narrow terminal, long texts are
-/// shortened, unless the table is `wide`, and columns that do not fit continue on further lines.
-pub(super) fn table(head: &[&str], rows: &[Vec<StyledCell>], style: &OutputStyle, wide: bool) -> String {
-    let texts: Vec<Vec<String>> = rows.iter().map(|row| row.iter().map(|cell| shown(&cell.text)).collect()).collect();
-    let used =
-        |column: &usize| rows.is_empty() || texts.iter().any(|row| row.get(*column).is_some_and(|t| !t.is_empty()));
-    let used: Vec<usize> = (0..head.len()).filter(used).collect();
-    let widths = used.iter().map(|column| {
-        let cells = texts.iter().filter_map(|row| row.get(*column));
-        cells.map(|text| columns(text)).max().unwrap_or(0).max(columns(head[*column]))
-    });
-    let lines = lines(head, used.clone(), widths.collect(), style.columns, wide);
+impl ColumnGroup {
+    /// The columns at their full widths.
+    fn of(all: &[TableColumn<'_>]) -> Self {
+        let (columns, widths) = all.iter().map(|column| (column.index, column.width)).unzip();
+        Self { columns, widths, indent: 0, wraps: false }
+    }
+}
+
+/// Formats a table with headings; columns without any value are left out. On a terminal, it is shortened as `fit` allows,
+/// and not at all without one. Columns that still do not fit continue on further lines.
+pub(super) fn table(head: &[&str], rows: &[Vec<StyledCell>], style: &OutputStyle, fit: Option<TableFit>) -> String {
+    let mut texts: Vec<Vec<String>> =
+        rows.iter().map(|row| row.iter().map(|cell| shown(&cell.text)).collect()).collect();
+    if style.columns.is_some() && fit.is_some() {
+        for (text, heading) in texts.iter_mut().flat_map(|row| row.iter_mut().zip(head)) {
+            *text = abbreviated(heading, text, style);
+        }
+    }
+
+    let mut used = Vec::new();
+    for (index, heading) in head.iter().enumerate() {
+        let cells = texts.iter().filter_map(|row| row.get(index));
+        if rows.is_empty() || cells.clone().any(|text| !text.is_empty()) {
+            let width = cells.map(|text| columns(text)).fold(columns(heading), usize::max);
+            used.push(TableColumn { index, heading, width });
+        }
+    }
+    let lines = match style.columns {
+        Some(room) => fitted_lines(&used, room, fit.unwrap_or(TableFit::WHOLE)),
+        None => vec![ColumnGroup::of(&used)],
+    };
+
     let mut out = String::new();
     put(&mut out, &lines, style, &|column| (head[column].to_owned(), ColourRole::Dim));
     for (row, texts) in rows.iter().zip(&texts) {
@@ -53,33 +65,18 @@ pub(super) fn table(head: &[&str], rows: &[Vec<StyledCell>], style: &OutputStyle
 }
 
 /// Distributes the columns over lines that fit into `room`.
-fn lines(head: &[&str], used: Vec<usize>, widths: Vec<usize>, room: Option<usize>, wide: bool) -> Vec<ColumnGroup> {
-    let Some(room) = room else { return Vec::from([ColumnGroup { columns: used, widths, indent: 0, wraps: false }]) };
-    let least = |(place, width): (usize, &usize)| {
-        let name = &head[used[place]];
-        // The first column names the row.
-        match place {
-            0 => *width,
-            _ if place + 1 == used.len() && !WHOLE.contains(name) => LAST_MIN.min(*width),
-            _ if TEXTS.contains(name) && !wide => TEXT_MIN.min(*width),
-            _ => *width,
-        }
-    };
-    let least: Vec<_> = widths.iter().enumerate().map(least).collect();
+fn fitted_lines(used: &[TableColumn<'_>], room: usize, fit: TableFit) -> Vec<ColumnGroup> {
+    let chosen = fit.choose(used, room);
+    let least = fit.least_widths(&chosen, 1);
+
     let mut lines = Vec::new();
-    for mut places in fold(&least, GAP, INDENT, room) {
-        // Beyond the first line, an id at the end only repeats what the first column says.
-        if places.start > 0 && places.end == used.len() && head[used[places.end - 1]] == "ID" && !wide {
-            places.end -= 1;
-        }
-        if places.is_empty() {
-            continue;
-        }
-        let indent = if places.start > 0 { INDENT } else { 0 };
-        let mut widths = widths[places.clone()].to_vec();
-        narrow(&mut widths, &least[places.clone()], GAP, room.saturating_sub(indent));
-        let wraps = wide || places.end == used.len() || !TEXTS.contains(&head[used[places.end - 1]]);
-        lines.push(ColumnGroup { columns: used[places].to_vec(), widths, indent, wraps });
+    for places in fold(&least, GAP, INDENT, room) {
+        let own = &chosen[places.clone()];
+        let mut line = ColumnGroup::of(own);
+        line.indent = if places.start > 0 { INDENT } else { 0 };
+        line.wraps = own.last().is_some_and(|last| !fit.clipped.contains(&last.heading));
+        narrow(&mut line.widths, &least[places], GAP, room.saturating_sub(line.indent));
+        lines.push(line);
     }
     lines
 }
@@ -149,6 +146,8 @@ pub(super) fn card(lines: &[(&str, StyledCell)], style: &OutputStyle) -> String 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::output::TableRow;
+    use rc_node_model::api::TaskView;
 
     const HEAD: [&str; 7] = ["ID", "TYPE", "STATUS", "DEVICE", "AGE", "NAME", "NOTE"];
     const ROWS: [[&str; 7]; 3] = [
@@ -167,25 +166,35 @@ mod tests {
 
     fn with(columns: Option<usize>, wide: bool) -> String {
         let rows: Vec<_> = ROWS.iter().map(|row| row.map(StyledCell::new).to_vec()).collect();
-        table(&HEAD, &rows, &OutputStyle { colour: false, now_ms: 0, columns }, wide)
+        table(&HEAD, &rows, &OutputStyle { colour: false, now_ms: 0, columns }, (!wide).then_some(TaskView::FIT))
     }
 
     #[test]
-    fn a_table_fits_into_every_terminal_and_keeps_what_identifies_a_row() {
+    fn a_wide_table_fits_into_every_terminal_and_loses_nothing() {
         for room in 40..=240 {
-            for wide in [false, true] {
-                let text = with(Some(room), wide);
-                assert!(text.lines().all(|line| columns(line) <= room), "{room}:\n{text}");
-                for [id, _, status, device, ..] in ROWS {
-                    let whole = |word: &str| text.split_whitespace().any(|part| part == word);
-                    assert!(whole(id) && whole(status) && (device.is_empty() || whole(device)), "{room}:\n{text}");
-                }
-                assert!(text.contains("22:00"), "{room}:\n{text}");
-                let words: String = text.split_whitespace().collect();
-                assert!(!wide || words.contains("libx265small.mkv"), "{room}:\n{text}");
+            let text = with(Some(room), true);
+            assert!(text.lines().all(|line| columns(line) <= room), "{room}:\n{text}");
+            for word in ROWS.iter().flatten().flat_map(|cell| cell.split_whitespace()) {
+                assert!(text.split_whitespace().any(|part| part == word), "{room}:\n{text}");
             }
         }
-        assert_eq!(with(Some(240), false), with(None, false), "there is room for everything");
+        assert_eq!(with(Some(240), true), with(None, true), "there is room for everything");
+    }
+
+    #[test]
+    fn a_table_drops_columns_before_it_wraps() {
+        for room in 20..=240 {
+            let text = with(Some(room), false);
+            assert!(text.lines().all(|line| columns(line) <= room), "{room}:\n{text}");
+            assert!(text.contains("01kakzqv4v8w5v8v") && text.contains("completed"), "{room}:\n{text}");
+            assert!(room < 55 || text.lines().count() == 4, "{room}:\n{text}");
+        }
+
+        let headings =
+            |room| Vec::from_iter(with(Some(room), false).lines().next().unwrap().split_whitespace()).join(" ");
+        assert_eq!(headings(60), "ID STATUS NAME NOTE");
+        assert_eq!(headings(80), "ID STATUS DEVICE NAME NOTE");
+        assert_eq!(headings(120), HEAD.join(" "));
     }
 
     #[test]
@@ -207,9 +216,14 @@ mod tests {
     }
 
     #[test]
-    fn an_id_beside_a_name_takes_no_line_of_its_own() {
-        let rows = [["attic", "idle", "1a769cadvny4bbngf57mmtew0d"].map(StyledCell::new).to_vec()];
-        let style = OutputStyle { colour: false, now_ms: 0, columns: Some(30) };
-        assert_eq!(table(&["NAME", "STATE", "ID"], &rows, &style, false), "NAME   STATE\nattic  idle\n");
+    fn only_ids_and_the_times_of_today_are_abbreviated() {
+        let style = OutputStyle { colour: false, now_ms: 0, columns: Some(80) };
+        let id = ROWS[0][0];
+        assert_eq!(abbreviated("TASK", &format!("{id} +3"), &style), "01kakzqv4v8w5v8v +3");
+        assert_eq!(abbreviated("TIME", "1970-01-01T10:00:00.000Z", &style), "10:00:00.000Z");
+        for (heading, text) in [("NAME", id), ("ID", "the id of something else"), ("TIME", "1970-01-02T10:00:00.000Z")]
+        {
+            assert_eq!(abbreviated(heading, text, &style), text);
+        }
     }
 }

@@ -169,6 +169,10 @@ impl<N: NodeApi> ClusterOperations<N> {
             crate::batches::batch_status(self, batch).await.map(|_| batch)
         };
         match (task, batch.await) {
+            // An agent and its job share their id, so its beginning means the same as all of it.
+            (Ok(task), Ok(batch)) if task.0 == batch.0 && task.to_string().starts_with(text) => {
+                Ok(RemovalTarget::Task(task))
+            }
             (Ok(task), Ok(batch)) => {
                 let problem = ApiProblem::new(ErrorCode::Ambiguous, format!("a task and a batch match {text:?}"));
                 let matches = vec![task.to_string(), batch.to_string()];

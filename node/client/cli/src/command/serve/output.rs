@@ -4,7 +4,7 @@ use crate::client::ApiClient;
 use crate::command::rollout::devices;
 use crate::error::{CliError, ExitKind};
 use crate::logs::{self, PrintedLog, TaskLogFormat};
-use crate::output::{ColourRole, DetailCard, OutputStyle, StyledCell, TableRow};
+use crate::output::{ColourRole, DetailCard, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::progress::ProgressReporter;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -74,6 +74,7 @@ fn status(view: &ServiceView) -> StyledCell {
 impl TableRow for ServiceView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["SERVICE", "STATUS", "READY", "PORT", "DEVICES", "COMMAND"], &["REVISION"]);
+    const FIT: TableFit = TableFit { spare: &["COMMAND"], clipped: &["DEVICES", "COMMAND"] };
     fn id(&self) -> String {
         self.name.clone()
     }

@@ -1,4 +1,4 @@
-//! `undo --list`, `--to` and `--forget`, which leave the results of a run alone.
+//! `undo --to` and `--forget`, which leave the results of a run alone.
 
 use super::report::{UndoCall, WAITING_NOTICE, described, print, unreachable_originals};
 use crate::error::{CliError, ExitKind};
@@ -8,28 +8,6 @@ use rc_node_sandbox::work_roots::as_writer_of;
 use rc_node_undo::StoredRun;
 use std::io;
 use std::path::Path;
-
-fn list_line(mut run: StoredRun, here: &Path) -> String {
-    if run.may_have_run_in(here) && run.folder() != here {
-        run.look_near(here);
-    }
-    run.follow_originals(here);
-
-    let size = show_size(run.original_bytes());
-    let remark = if run.is_undone {
-        ", left by its undo"
-    } else if run.unreachable_dirs().is_empty() {
-        ""
-    } else {
-        ", and more in a folder that is away"
-    };
-    format!("{}  {}  {}  {size}{remark}\n", run.header.job, run.folder().display(), described(&run))
-}
-
-pub(super) fn list(runs: Vec<StoredRun>, here: &Path) -> Result<(), CliError> {
-    let lines = runs.into_iter().flat_map(|run| as_writer_of(&run.data_dir(), || list_line(run, here)));
-    print(&lines.collect::<String>())
-}
 
 /// Copies the originals below `dir`. The oldest version of a file gets its plain name.
 pub(super) fn copy_out(call: &UndoCall<'_>, runs: &[StoredRun], dir: &Path) -> Result<(), CliError> {

@@ -41,17 +41,24 @@ impl UndoCall<'_> {
 pub(super) const WAITING_NOTICE: &str = "rc-node: waiting for another rc-node that writes results";
 
 pub(super) fn print(text: &str) -> Result<(), CliError> {
-    FormatPrinter::stdout(OutputFormat::Table).text(&shown_lines(text))
+    FormatPrinter::stdout(OutputFormat::Table).prose(&shown_lines(text), 2)
 }
 
 /// A run's command line and age.
 pub(super) fn described(run: &StoredRun) -> String {
+    format!("{} ({} ago)", command_line(run), age(run))
+}
+
+pub(super) fn age(run: &StoredRun) -> String {
+    show_duration(Duration::from_secs(run.changed_at.elapsed().unwrap_or(run.age).as_secs().max(1)))
+}
+
+pub(super) fn command_line(run: &StoredRun) -> String {
     let mut line = Vec::from_iter(run.header.words.iter().map(|word| shell_word(word))).join(" ").replace('\n', " ");
     if let Some((end, _)) = line.char_indices().nth(LINE_CHARS_MAX) {
         line.replace_range(end.., "…");
     }
-    let age = Duration::from_secs(run.changed_at.elapsed().unwrap_or(run.age).as_secs().max(1));
-    format!("{}{line} ({} ago)", if run.header.is_undo { "the undo of " } else { "" }, show_duration(age))
+    if run.header.is_undo { format!("the undo of {line}") } else { line }
 }
 
 /// The first of these items, and the number of the others.
