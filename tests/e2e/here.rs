@@ -164,7 +164,11 @@ fn a_worker_only_device_gets_the_folder_only_by_name() {
 
         place.ok("echo sesame > .env");
         assert_eq!(says(place, "rc-node exec --all --here -- cat .env", &["worker-only"]), "attic | sesame\n");
-        says(place, "rc-node map --here true ::: 1 2 3 4 5 6", &["barn could not help", "worker-only"]);
+        says(
+            place,
+            "rc-node map --name six --here true ::: 1 2 3 4 5 6; rc-node show six",
+            &["barn could not help", "worker-only"],
+        );
         place.ok("rc-node batch submit --here --array 1-6 --wait -- true");
         let has_it = || place.run(&format!("grep -rq sesame {}", guest.dir.display())).code == 0;
         assert!(!has_it());

@@ -1,8 +1,7 @@
 //! Tasks reserve cores and memory, and a job that runs out of memory still ends.
 
-use crate::trio::{PATIENCE, Trio, device};
+use crate::trio::{PATIENCE, device};
 use rc_rig::device::Device;
-use rc_rig::screen::Screen;
 use rc_rig::wait::until;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -110,24 +109,5 @@ fn show_and_the_summary_of_a_batch_have_the_usage() {
     let summary = node.say(&["batch", "submit", "--array", "1-2", "--wait", "--", "seq", "100000"]).out;
     for text in [summary, node.say(&["show", "last"]).out] {
         assert!(text.contains(" s CPU time, ") && text.contains(" MB peak memory"), "{text}");
-    }
-}
-
-#[test]
-#[ignore = "needs tmux"]
-fn a_job_ends_with_its_gain_on_a_terminal() {
-    let screen = Screen::open(&[]);
-    let (trio, dir) = (Trio::start(&["--allow=command"]), tempfile::tempdir().unwrap());
-    std::fs::write(dir.path().join("a"), "").unwrap();
-    let node = &trio.nodes[0];
-    let program = format!("{} --data-dir {}", node.program.display(), node.dir.display());
-    for (job, begin) in
-        [("map 'cat {}' a", "1 file done in"), ("batch submit --array 1-2 --wait -- true", "the batch took")]
-    {
-        screen.enter(&format!("clear; cd {}; {program} {job}", dir.path().display()));
-        screen.until(begin, |lines| {
-            let text = lines.concat().replace(' ', "");
-            [begin, "on this device alone; limited by"].iter().all(|part| text.contains(&part.replace(' ', "")))
-        });
     }
 }

@@ -26,7 +26,8 @@ fn a_folder_travels_once_and_not_to_a_device_that_is_not_worth_it() {
     assert!((3_000_000..4_500_000).contains(&first) && edited < 700_000, "{first} {edited}");
     assert_eq!(laptop.run("cat p/4.sum"), laptop.run("cat p/x* | cksum"));
 
-    let (bytes, said) = received(2, "head -c 40M /dev/urandom > big; rc-node map --here 'sleep 0.1; :' ::: $(seq 24)");
+    let map = "rc-node map --name big --here 'sleep 0.1; :' ::: $(seq 24) && rc-node show big";
+    let (bytes, said) = received(2, &format!("head -c 40M /dev/urandom > big; {map}"));
     // Devices with the same reason share a line.
     let mut too_far = said.lines().filter_map(|line| line.split_once(" could not help: it would fetch"));
     assert!(bytes < 2_000_000 && too_far.any(|(names, _)| names.contains("cellar")), "{bytes} {said}");

@@ -241,7 +241,8 @@ it starts when a device becomes available.")]
     /// List the cluster's tasks, newest first
     Ps(PsArgs),
     /// Show a map, a batch or a flow, or a task and its attempts
-    #[command(after_help = "Examples:\n  rc-node show last\n  rc-node show 01kakz -o json")]
+    #[command(after_help = "Examples:\n  rc-node show last\n  rc-node show 01kakz -o json\n\
+        For a map or a batch, it also estimates the time on this device alone, and says why devices could not help.")]
     Show(IdArgs),
     /// Print the result of a task, or those of a job
     Result(ResultArgs),

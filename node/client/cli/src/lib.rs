@@ -9,7 +9,6 @@ mod bulk;
 mod command;
 mod command_files;
 mod dialog;
-mod gain;
 mod help;
 mod hints;
 mod input;

@@ -2,8 +2,8 @@
 
 use super::aftermath::{self, has_ended, name_batch_files};
 use super::job::{
-    BatchWaitOutcome, LISTED, fetch, list, look, over_code, print, print_done, results, usage, wait_for, wait_over,
-    wait_silently,
+    BatchWaitOutcome, JobDetails, JobEnding, LISTED, fetch, list, look, over_code, print, print_done, results,
+    wait_for, wait_over, wait_silently,
 };
 use super::submission::{accepted_code, check_key, report_accepted, send_batch};
 use crate::args::{BatchArgs, BatchSubmitArgs, BatchVerb, TaskSelection};
@@ -17,10 +17,8 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::software;
 use crate::stored::SendOptions;
-use rc_node_base::units::show_duration;
 use rc_node_model::api::JSON_LINES;
 use rc_node_model::routes::{BATCHES, CANCEL_BATCH, SUBMIT_BATCH};
-use std::path::Path;
 use tokio::time::Instant;
 
 /// The length of the command that describes a batch.
@@ -38,7 +36,8 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
             let mut output = FormatPrinter::stdout(output.output);
             match wait.wait {
                 Some(timeout) => {
-                    let code = wait_for(&mut session, &id, timeout, (tasks, limit), &mut output).await?;
+                    let code =
+                        wait_for(&mut session, &id, timeout, (tasks, limit), JobDetails::Always, &mut output).await?;
                     Ok(name_batch_files(&mut session.client, &id, code).await)
                 }
                 None => {
@@ -67,10 +66,16 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
             match wait.wait {
                 Some(timeout) if done.refused == 0 => {
                     ProgressReporter::stderr().notice(&format!("tasks retried: {}", done.tasks));
-                    let code =
-                        wait_for(&mut session, &done.batch_id, timeout, (TaskSelection::Failed, LISTED), &mut output)
-                            .await?;
-                    Ok(name_batch_files(&mut session.client, &done.batch_id, code).await)
+                    let code = wait_for(
+                        &mut session,
+                        &done.batch_id,
+                        timeout,
+                        (TaskSelection::Failed, LISTED),
+                        JobDetails::AfterFailure,
+                        &mut output,
+                    )
+                    .await?;
+                    Ok(JobEnding { id: done.batch_id, code, began: None }.leave_files(&mut session).await)
                 }
                 _ => {
                     if (done.tasks, done.refused) == (0, 0) {
@@ -149,31 +154,31 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
             let id = &accepted.batch_id;
             let ended = match output.format() {
                 OutputFormat::Id => wait_silently(&mut session, id, timeout, "batch").await,
-                _ => wait_for(&mut session, id, timeout, (TaskSelection::Failed, LISTED), &mut output).await,
+                _ => {
+                    wait_for(
+                        &mut session,
+                        id,
+                        timeout,
+                        (TaskSelection::Failed, LISTED),
+                        JobDetails::AfterFailure,
+                        &mut output,
+                    )
+                    .await
+                }
             };
             let code =
                 ended.map_err(|error| error.while_waiting(&format!("batch {id}"), &format!("rc-node wait {id}")))?;
-            let is_over = has_ended(code);
-            if is_over && code != 0 && !args.argv.is_empty() {
+            if has_ended(code) && code != 0 && !args.argv.is_empty() {
                 let failed = aftermath::tasks_of(&mut session.client, id, "failed").await;
                 aftermath::hint(&mut session.client, &failed, &args.files, &files).await;
             }
-            if is_over && (args.files.here || !args.files.outs.is_empty()) {
-                fetched(fetch(place, &mut session, id, Path::new("."), args.backup)).await?;
+
+            let ending = JobEnding { id: accepted.batch_id, code, began: Some(began) };
+            if args.files.here || !args.files.outs.is_empty() {
+                ending.fetch_files(place, &mut session, args.backup).await
             } else {
-                name_batch_files(&mut session.client, id, code).await;
+                Ok(ending.leave_files(&mut session).await)
             }
-            if is_over && let Some(notice) = usage::dropped_notice(&mut session, id).await {
-                ProgressReporter::stderr().notice(&notice);
-            }
-            if is_over && ProgressReporter::stderr().is_terminal() {
-                let took = began.elapsed();
-                let view = look(&mut session, id, TaskSelection::None, 1).await?;
-                let tally = usage::tally(&mut session, &view).await;
-                let gain = tally.gain(&mut session.client, id, took).await.unwrap_or_default();
-                ProgressReporter::stderr().notice(&format!("rc-node: the batch took {}{gain}", show_duration(took)));
-            }
-            Ok(code)
         }
         None => Ok(accepted_code(&accepted)),
     }

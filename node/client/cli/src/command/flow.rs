@@ -2,17 +2,15 @@
 
 use super::aftermath::name_batch_files;
 use super::flow_file::{check_types, print, read, read_with, run, shown_when_over, submit};
-use super::job::fetch;
+use super::job::JobDetails;
 use crate::args::{BackupFlag, FlowArgs, FlowVerb};
 use crate::error::{CliError, ExitKind};
-use crate::interrupt::fetched;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::SendOptions;
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{DocumentNode, graph};
 use rc_node_model::routes::{FLOW, FLOWS};
-use std::path::Path;
 
 pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8, CliError> {
     let place = || {
@@ -53,18 +51,17 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
             if !here {
                 return run(&mut session, root, &set, &flags).await;
             }
-            let (code, id) = submit(&mut session, root, &set, &flags).await?;
-            if let Some(id) = id {
-                fetched(fetch(&place()?, &mut session, &id, Path::new("."), BackupFlag::default())).await?;
+            match submit(&mut session, root, &set, &flags).await? {
+                (_, Some(ending)) => ending.fetch_files(&place()?, &mut session, BackupFlag::default()).await,
+                (code, None) => Ok(code),
             }
-            Ok(code)
         }
         FlowVerb::Show { id, wait, output } => {
             let mut session = NodeSession::daemon(&place()?).await?;
             let mut output = FormatPrinter::stdout(output.output);
             match wait.wait {
                 Some(timeout) => {
-                    let code = shown_when_over(&mut session, &id, timeout, &mut output).await?;
+                    let code = shown_when_over(&mut session, &id, timeout, JobDetails::Always, &mut output).await?;
                     Ok(name_batch_files(&mut session.client, &id, code).await)
                 }
                 None => {

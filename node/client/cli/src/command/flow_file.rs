@@ -4,8 +4,7 @@ mod checks;
 mod files;
 mod folder;
 
-use super::aftermath::{has_ended, name_batch_files};
-use super::job::{BatchWaitOutcome, over_code, wait_over, wait_silently};
+use super::job::{BatchWaitOutcome, JobDetails, JobEnding, over_code, wait_over, wait_silently};
 use super::register;
 use super::submission::{accepted_code, report_accepted, send_batch};
 use crate::args::{RunFlags, SetFlags};
@@ -28,6 +27,7 @@ use rc_node_model::routes::{FLOW, RUN_FLOW};
 use rc_node_model::task_types::folder::FolderOrigin;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use tokio::time::Instant;
 
 /// Refuses task types that look like typing errors. Without a running node, only the built-in types are known.
 pub(super) async fn check_types(place: Option<NodePaths>, file: &str, tasks: &[PlannedTask]) -> Result<(), CliError> {
@@ -177,18 +177,19 @@ pub(super) async fn run(
     flags: &RunFlags,
 ) -> Result<u8, CliError> {
     Ok(match submit(session, flow, set, flags).await? {
-        (code, Some(id)) => name_batch_files(&mut session.client, &id, code).await,
+        (_, Some(ending)) => ending.leave_files(session).await,
         (code, None) => code,
     })
 }
 
-/// Returns the exit code, and the id of a flow whose end it has waited for.
+/// Returns the exit code, and the rest to do if it has waited for the flow.
 pub(super) async fn submit(
     session: &mut NodeSession,
     flow: DocumentNode,
     set: &SetFlags,
     flags: &RunFlags,
-) -> Result<(u8, Option<String>), CliError> {
+) -> Result<(u8, Option<JobEnding>), CliError> {
+    let began = Some(Instant::now());
     let key = flags.idempotency_key.as_deref();
     let label = crate::watched::label().filter(|_| flags.submission.wait.wait.is_some() && key.is_none());
     let body = body(label.into_iter().fold(flow, with_label), set, flags.submitter.as_ref())?;
@@ -202,22 +203,28 @@ pub(super) async fn submit(
     let id = &accepted.batch_id;
     let ended = match output.format() {
         OutputFormat::Id => wait_silently(session, id, timeout, "flow").await,
-        _ => shown_when_over(session, id, timeout, &mut output).await,
+        _ => shown_when_over(session, id, timeout, JobDetails::AfterFailure, &mut output).await,
     };
     let code = ended.map_err(|error| error.while_waiting(&format!("flow {id}"), &format!("rc-node wait {id}")))?;
-    Ok((code, has_ended(code).then_some(accepted.batch_id)))
+    Ok((code, Some(JobEnding { id: accepted.batch_id, code, began })))
 }
 
 pub(super) async fn shown_when_over<W: std::io::Write>(
     session: &mut NodeSession,
     id: &str,
     timeout: Option<std::time::Duration>,
+    details: JobDetails,
     output: &mut FormatPrinter<W>,
 ) -> Result<u8, CliError> {
     match wait_over(session, id, timeout, "flow").await? {
         BatchWaitOutcome::Code(code) => Ok(code),
         BatchWaitOutcome::Over(batch) => {
             let view = session.client.call(FLOW.of(&batch.batch_id)).await?;
+            if !details.are_shown(&batch, output) {
+                output.list(&view.tasks)?;
+                return Ok(over_code(&batch));
+            }
+
             output.look_at_the_clock();
             print(output, &view)?;
             if output.format() == OutputFormat::Table {

@@ -1,21 +1,25 @@
 //! Shows a `map`, a batch or a flow, and waits for its end.
 
+mod ending;
 mod files;
+mod gain;
+pub(super) mod idle_devices;
 pub(super) mod output;
+pub(super) mod pace;
 pub(super) mod results;
 mod spool;
 mod stall;
-pub(super) mod usage;
+mod usage;
 
 use super::aftermath::has_ended;
 use crate::args::{ResultsFormat, TaskSelection};
 use crate::dialog::StderrDialog;
 use crate::error::{CliError, ExitKind};
-use crate::gain::JobTally;
 use crate::interrupt::InterruptListener;
 use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
 use crate::progress::ProgressReporter;
 use crate::session::NodeSession;
+pub(super) use ending::JobEnding;
 pub(super) use files::fetch;
 use rc_node_client::jobs::{JobFollower, JobIntent, JobTarget};
 use rc_node_model::api::{BatchDone, BatchView};
@@ -23,12 +27,11 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::endpoint::ApiEndpoint;
 use rc_node_model::map_job::{FILES_LABEL, JOB_LABEL, MAP_KIND, MapJobView, summary};
 use rc_node_model::routes::{
-    BATCH, BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, JOB_TIMELINE, MAP_JOB, NOT_LIVE, RETRY_BATCH, RetryQuery,
-    TASK,
+    BATCH, BATCH_REMARKS, BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, MAP_JOB, NOT_LIVE, RETRY_BATCH,
+    RetryQuery, TASK,
 };
 use rc_node_model::task_metadata::TaskMetadata;
 use stall::BatchStallDetector;
-use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -106,17 +109,17 @@ pub(super) async fn print<W: std::io::Write>(
     let is_for_people = matches!(output.format(), OutputFormat::Table | OutputFormat::Wide);
     let job = if view.kind == MAP_KIND { Some(session.client.call(MAP_JOB.of(&view.batch_id)).await?) } else { None };
     let has_ends = is_for_people && view.completed + view.failed > 0;
-    let tally = if has_ends && job.is_none() { usage::tally(session, view).await } else { JobTally::default() };
+    let usage = if has_ends && job.is_none() { usage::total(session, view).await } else { None };
     let batch = job.as_ref().map_or(Some(&view.batch_id), |job| job.progress.detached.as_ref().map(|it| &it.batch_id));
     let mut remarks = match batch.filter(|_| has_ends) {
         // An older node does not know the route.
-        Some(batch) => session.client.call(rc_node_model::routes::BATCH_REMARKS.of(batch)).await.unwrap_or_default(),
+        Some(batch) => session.client.call(BATCH_REMARKS.of(batch)).await.unwrap_or_default(),
         None => Default::default(),
     };
     job.iter().for_each(|job| remarks.add(&job.progress.repeated, None));
     job.iter().for_each(tell_of_results);
     let (device, devices) = job.map(|job| (job.device, job.devices)).unzip();
-    output.one(&usage::BatchSummary { view, device: device.flatten(), devices, tally: &tally, remarks })?;
+    output.one(&usage::BatchSummary { view, device: device.flatten(), devices, usage, remarks })?;
     if is_for_people && !view.tasks.is_empty() {
         output.text("\n")?;
         output.list(&view.tasks)?;
@@ -124,12 +127,32 @@ pub(super) async fn print<W: std::io::Write>(
     Ok(())
 }
 
-/// Says why a job waits and what limits it, as its web page does.
-pub(super) async fn pace(session: &mut NodeSession, id: &str) -> String {
-    let timeline = session.client.call(JOB_TIMELINE.of(id)).await.unwrap_or_default();
-    let waits = timeline.waits.map(|why| format!("it waits: {why}\n"));
-    let limit = timeline.limit.map(|limit| format!("limited by {} ({} % of the time)\n", limit.text, limit.percent));
-    waits.into_iter().chain(limit).collect()
+/// Prints the remarks about a job whose details are not shown.
+async fn tell_remarks(session: &mut NodeSession, view: &BatchView) {
+    // An older node does not know the route.
+    let remarks = session.client.call(BATCH_REMARKS.of(&view.batch_id)).await.unwrap_or_default();
+    for text in remarks.lines() {
+        ProgressReporter::stderr().notice(&format!("rc-node: {text}"));
+    }
+    if view.kind == MAP_KIND
+        && let Ok(job) = session.client.call(MAP_JOB.of(&view.batch_id)).await
+    {
+        tell_of_results(&job);
+    }
+}
+
+/// When a terminal gets the details of a job after a wait. Pipes always get them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum JobDetails {
+    Always,
+    /// For a caller that goes on with a [`JobEnding`].
+    AfterFailure,
+}
+
+impl JobDetails {
+    pub(super) fn are_shown<W: std::io::Write>(self, view: &BatchView, output: &FormatPrinter<W>) -> bool {
+        self == Self::Always || !output.is_for_terminal() || over_code(view) != ExitKind::Ok.code()
+    }
 }
 
 /// Waits until all tasks have ended, then prints the batch and the requested tasks.
@@ -138,19 +161,26 @@ pub(super) async fn wait_for<W: std::io::Write>(
     id: &str,
     timeout: Option<Duration>,
     (tasks, limit): (TaskSelection, u32),
+    details: JobDetails,
     output: &mut FormatPrinter<W>,
 ) -> Result<u8, CliError> {
     match wait_over(session, id, timeout, "batch").await? {
         BatchWaitOutcome::Code(code) => Ok(code),
         BatchWaitOutcome::Over(view) => {
-            let shows_outputs =
-                output.format() == OutputFormat::Table && std::io::stdout().is_terminal() && view.kind != MAP_KIND;
+            let shows_outputs = output.is_for_terminal() && view.kind != MAP_KIND;
             if shows_outputs {
                 // The batch's outcome counts, also if an output is missing.
                 match results::print(session, &view.batch_id, ResultsFormat::Table, LISTED).await {
                     Err(error) if error.exit == ExitKind::Failed => error.print(),
                     printed => printed?,
                 }
+            }
+            if !details.are_shown(&view, output) {
+                tell_remarks(session, &view).await;
+                return Ok(over_code(&view));
+            }
+
+            if shows_outputs {
                 output.text("\n")?;
             }
             let view = look(session, &view.batch_id, tasks, limit).await?;

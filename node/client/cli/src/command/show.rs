@@ -24,7 +24,7 @@ pub(super) async fn show(place: &NodePaths, args: IdArgs) -> Result<u8, CliError
             job::print(&mut session, &mut output, &view).await?;
         }
         if matches!(output.format(), OutputFormat::Table | OutputFormat::Wide) {
-            output.prose(&job::pace(&mut session, &target.id).await, 2)?;
+            job::pace::print(&mut session.client, &mut output, &found).await?;
         }
         return Ok(ExitKind::Ok.code());
     }

@@ -2,7 +2,7 @@
 
 use crate::args::SubmissionFlags;
 use crate::error::{CliError, ExitKind};
-use crate::output::{FormatPrinter, OutputFormat};
+use crate::output::{FormatPrinter, OutputFormat, short_id};
 use crate::progress::{ProgressReporter, transfers};
 use crate::request::{self, RequestBody};
 use crate::session::NodeSession;
@@ -169,7 +169,10 @@ pub(super) fn report_accepted<W: std::io::Write>(
     let tasks = if accepted.total == 1 { "task" } else { "tasks" };
     let stored = stored(accepted.acks, &accepted.ack_devices, accepted.devices_up, flags.ack);
     let stored = if accepted.acks == 0 { "accepted before the restart" } else { &stored };
-    progress.notice(&format!("{} {tasks}, {stored}", accepted.total));
+    let is_watched = wait.is_some() && progress.is_terminal();
+    let job = if is_watched { format!("{what} {}: ", short_id(&accepted.batch_id)) } else { String::new() };
+    progress.notice(&format!("{job}{} {tasks}, {stored}", accepted.total));
+
     for unfit in accepted.unfit.iter().take(UNFIT_SHOWN) {
         let mut why = NoFitReason::new(unfit.cause.as_ref(), Some(&unfit.why));
         if unfit.tasks < accepted.total {
@@ -179,6 +182,7 @@ pub(super) fn report_accepted<W: std::io::Write>(
     }
     match output.format() {
         OutputFormat::Id => output.text(&format!("{}\n", accepted.batch_id))?,
+        _ if is_watched => {}
         _ if wait.is_some() => progress.notice(&format!("{what} {}", accepted.batch_id)),
         OutputFormat::Json | OutputFormat::Jsonl => output.json(accepted)?,
         OutputFormat::Table | OutputFormat::Wide => output.text(&format!("{}\n", accepted.batch_id))?,

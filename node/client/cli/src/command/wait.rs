@@ -1,5 +1,6 @@
 //! `wait`: waits for jobs and tasks, and prints their results.
 
+use super::job::{JobDetails, JobEnding};
 use super::task_wait::many;
 use super::{aftermath, flow_file, job, task_result};
 use crate::args::{TaskSelection, WaitArgs};
@@ -22,14 +23,22 @@ pub(super) async fn wait(place: &NodePaths, args: WaitArgs) -> Result<u8, CliErr
     for found in jobs.into_iter().filter_map(|target| target.job) {
         let (id, mut output) = (&found.batch_id, FormatPrinter::stdout(args.output.output));
         let code = if found.kind == "flow" {
-            flow_file::shown_when_over(&mut session, id, left(), &mut output).await?
+            flow_file::shown_when_over(&mut session, id, left(), JobDetails::AfterFailure, &mut output).await?
         } else {
-            job::wait_for(&mut session, id, left(), (TaskSelection::Failed, job::LISTED), &mut output).await?
+            job::wait_for(
+                &mut session,
+                id,
+                left(),
+                (TaskSelection::Failed, job::LISTED),
+                JobDetails::AfterFailure,
+                &mut output,
+            )
+            .await?
         };
         if !aftermath::has_ended(code) {
             return Ok(code);
         }
-        ends.push(Ok(aftermath::name_batch_files(&mut session.client, id, code).await));
+        ends.push(Ok(JobEnding { id: found.batch_id, code, began: None }.leave_files(&mut session).await));
     }
     if !ids.is_empty() {
         ends.push(wait_for_tasks(session, WaitArgs { ids, timeout: left(), ..args }).await);

@@ -133,10 +133,11 @@ async fn conclude(
     let finished = finish(client, view, seen).await;
 
     let mut within_line = seen.within_line;
-    // An error names the device itself.
+    // An error names the device itself, and a `map` has printed its own last line.
     if let Some(device) = &view.device
         && finished.is_ok()
         && progress.is_terminal()
+        && (watched.own.is_some() || !is_map(client, id).await)
     {
         let below = if within_line { "\n" } else { "" };
         progress.notice(&format!("{below}rc-node: ran on {device}"));
@@ -170,6 +171,12 @@ async fn conclude(
     }
 
     check_written(seen).map(|()| code)
+}
+
+/// Whether a command is a `map` over the files of its device.
+async fn is_map(client: &ApiClient, id: &str) -> bool {
+    let payload = client.another().call(TASK.of(id).query(&NOT_LIVE)).await.ok().and_then(|task| task.payload);
+    payload.is_some_and(|json| !CommandPayload::decode(json.get().as_bytes()).map.is_unset())
 }
 
 /// Whether a command has run with `--here` in a copy of the current directory.

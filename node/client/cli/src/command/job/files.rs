@@ -26,6 +26,18 @@ pub(in crate::command) async fn fetch(
     dir: &Path,
     backup: BackupFlag,
 ) -> Result<u8, CliError> {
+    fetch_and_sum_up(place, session, id, dir, backup, None).await
+}
+
+/// The same; the line that counts the files begins with the job's `summary`.
+pub(super) async fn fetch_and_sum_up(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    id: &str,
+    dir: &Path,
+    backup: BackupFlag,
+    summary: Option<String>,
+) -> Result<u8, CliError> {
     let view = look(session, id, TaskSelection::All, u32::MAX).await?;
     let has_files = |status: Status| status.is_terminal() && status != Status::Cancelled;
     let over = view.tasks.iter().filter(|task| task.status().is_some_and(has_files));
@@ -45,8 +57,10 @@ pub(in crate::command) async fn fetch(
         true => CliError { hint: format!("a directory for each task: rc-node batch files {id} 'run-{{#}}'"), ..error },
         false => error,
     })?;
+
+    let summary = summary.map_or_else(String::new, |summary| summary + "; ");
     let what = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
-    ProgressReporter::stderr().notice(&format!("{what} written to {}", dir.display()));
+    ProgressReporter::stderr().notice(&format!("{summary}{what} written to {}", dir.display()));
     if let failed @ 1.. = view.failed + view.cancelled {
         ProgressReporter::stderr().notice(&format!(
             "tasks that failed or were cancelled: {failed}; their files may be missing or incomplete"

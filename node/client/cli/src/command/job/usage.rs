@@ -2,14 +2,14 @@
 
 use super::look;
 use crate::args::TaskSelection;
-use crate::gain::{JobTally, TaskRun, dropped_devices};
 use crate::output::{DetailCard, OutputStyle, StyledCell, uses};
 use crate::session::NodeSession;
 use futures_util::stream::{self, StreamExt};
-use rc_node_model::api::{BatchTaskView, BatchView, TaskDetail};
+use rc_node_model::api::{BatchTaskView, BatchView, TaskDetail, UsageView};
 use rc_node_model::map_job::device_shares;
 use rc_node_model::reasons::JobRemarks;
 use rc_node_model::routes::{NOT_LIVE, TASK};
+use rc_node_outcome::task_end::TaskRun;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -17,14 +17,8 @@ use std::collections::BTreeMap;
 const READ_MAX: u32 = 500;
 const CONNECTIONS: usize = 4;
 
-/// Names the devices that got no more tasks of a batch.
-pub(in crate::command) async fn dropped_notice(session: &mut NodeSession, batch: &str) -> Option<String> {
-    let view = look(session, batch, TaskSelection::All, 1).await.ok()?;
-    Some(dropped_devices(&mut session.client, &view.tasks.first()?.task_id).await?.1)
-}
-
-/// The runs of the tasks that have ended. Tasks that cannot be read are left out.
-pub(in crate::command) async fn tally(session: &mut NodeSession, view: &BatchView) -> JobTally {
+/// The CPU time of the tasks that have ended, and the most memory of one. Tasks that cannot be read are left out.
+pub(super) async fn total(session: &mut NodeSession, view: &BatchView) -> Option<UsageView> {
     let listed =
         look(session, &view.batch_id, TaskSelection::All, READ_MAX).await.map(|view| view.tasks).unwrap_or_default();
     let read = |tasks: Vec<BatchTaskView>| {
@@ -42,11 +36,10 @@ pub(in crate::command) async fn tally(session: &mut NodeSession, view: &BatchVie
 
     let weight =
         if view.total > listed.len() { (view.completed + view.failed) as f64 / runs.len() as f64 } else { 1.0 };
-    let mut tally = JobTally::default();
-    for run in runs {
-        tally.add(run, weight);
-    }
-    tally
+    let usages = runs.iter().filter_map(|run| run.usage.as_ref());
+    let peak_mb = usages.clone().filter_map(|usage| usage.max_memory_mb).reduce(f64::max)?;
+    let cpu_seconds = usages.map(|usage| weight * usage.cpu_seconds.unwrap_or(0.0)).sum();
+    Some(UsageView { cpu_seconds: Some(cpu_seconds), max_memory_mb: Some(peak_mb) })
 }
 
 /// The run that counts.
@@ -66,7 +59,7 @@ pub(super) struct BatchSummary<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) devices: Option<BTreeMap<String, u32>>,
     #[serde(skip)]
-    pub(super) tally: &'a JobTally,
+    pub(super) usage: Option<UsageView>,
     #[serde(skip)]
     pub(super) remarks: JobRemarks,
 }
@@ -85,7 +78,7 @@ impl DetailCard for BatchSummary<'_> {
         let mut lines = self.view.lines(is_wide, style);
         lines.push(("files on", StyledCell::some(self.device.as_ref())));
         lines.push(("done by", StyledCell::some(self.devices.as_ref().map(device_shares))));
-        lines.extend(self.tally.usage().map(|usage| ("resources", StyledCell::new(uses(&usage) + &sample))));
+        lines.extend(self.usage.iter().map(|usage| ("resources", StyledCell::new(uses(usage) + &sample))));
         lines.extend(self.remarks.lines().into_iter().map(|text| ("note", StyledCell::new(text))));
         lines
     }

@@ -9,7 +9,6 @@ use super::work::task_name;
 use crate::client::ApiClient;
 use crate::command::task_result::{CommandOutput, command_output, print_streams};
 use crate::error::CliError;
-use crate::gain::JobTally;
 use crate::notices::{NoticeKind, NoticeLog, PendingNotice};
 use crate::output::{FormatPrinter, OutputFormat, blocks};
 use crate::progress::ProgressReporter;
@@ -46,10 +45,7 @@ enum HeldOutput {
 /// The state of all files.
 pub(super) struct MapReport {
     pub(super) progress: ProgressReporter,
-    pub(super) tally: JobTally,
     remarks: JobRemarks,
-    /// The end of the last line, after a complete run on a terminal.
-    gain: String,
     notices: NoticeLog,
     output: FormatPrinter<Stdout>,
     began: Instant,
@@ -96,9 +92,7 @@ impl MapReport {
     pub(super) fn new(keep_order: bool) -> Self {
         Self {
             progress: ProgressReporter::stderr(),
-            tally: JobTally::default(),
             remarks: JobRemarks::default(),
-            gain: String::new(),
             notices: NoticeLog::default(),
             output: FormatPrinter::stdout(OutputFormat::Table),
             began: Instant::now(),
@@ -275,7 +269,6 @@ impl MapReport {
         self.remarks.add(&finished.repeated, device.as_ref().filter(|_| failure.is_none()).map(|it| (it, has_errors)));
         if let Some(run) = run {
             self.helpers.add(&run, failure.is_none());
-            self.tally.add(run, 1.0);
         }
         notices.into_iter().for_each(|notice| self.notice(notice));
 
@@ -383,13 +376,6 @@ impl MapReport {
         Ok(())
     }
 
-    /// Estimates what the other devices have saved, if a person is watching.
-    pub(super) async fn estimate_gain(&mut self, client: &mut ApiClient, job: &str) {
-        if self.progress.is_terminal() && self.completed > 0 {
-            self.gain = self.tally.gain(client, job, self.began.elapsed()).await.unwrap_or_default();
-        }
-    }
-
     /// Sums up, and returns the exit code: the number of failed commands.
     pub(super) fn end(&mut self) -> u8 {
         self.end_notices();
@@ -414,7 +400,7 @@ impl MapReport {
         if self.cancelled > 0 {
             text.push_str(&format!(", {} cancelled", self.cancelled));
         }
-        self.progress.notice(&(text + &self.gain));
+        self.progress.notice(&text);
         self.exit_code()
     }
 

@@ -12,14 +12,9 @@ impl MapRun<'_> {
         self.work.has_ended.set(true);
         self.end_record().await;
         if !matches!(self.role, RunRole::Collecting) {
-            self.report.estimate_gain(&mut session.client, &self.work.job_id()).await;
-            let chosen = &self.args.each.task.requirements;
-            let idle = self
-                .report
-                .helpers
-                .explain_idle(&mut session.client, &chosen.only_devices, &chosen.exclude_devices)
-                .await;
-            idle.iter().for_each(|text| self.report.progress.notice(text));
+            for text in self.report.helpers.explain_failing(&mut session.client).await {
+                self.report.progress.notice(&text);
+            }
         }
         if self.names.total().0 == 0 && !self.args.include.is_empty() {
             let text =
