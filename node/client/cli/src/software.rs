@@ -50,10 +50,15 @@ pub(super) async fn send_shell_programs(node: &rc_node_client::LocalNode) {
     }
 }
 
+/// Whether this process has yet to speak of a subject. It counts as told afterwards.
+fn is_untold(subject: &str) -> bool {
+    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    TOLD.lock().is_ok_and(|mut told| told.insert(subject.to_owned()))
+}
+
 /// Prints each notice once.
 pub(super) fn tell(notices: &[String]) {
-    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    for notice in notices.iter().filter(|notice| TOLD.lock().is_ok_and(|mut told| told.insert((*notice).clone()))) {
+    for notice in notices.iter().filter(|notice| is_untold(notice)) {
         ProgressReporter::stderr().notice(&format!("rc-node: {notice}"));
     }
 }

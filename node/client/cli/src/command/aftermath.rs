@@ -5,6 +5,7 @@ use crate::args::CommandFlags;
 use crate::client::ApiClient;
 use crate::error::ExitKind;
 use crate::files::{InputStager, OutputFiles};
+use crate::output::short_id;
 use crate::progress::ProgressReporter;
 use rc_node_model::api::ResultView;
 use rc_node_model::map_job::MAP_KIND;
@@ -50,6 +51,26 @@ pub(super) async fn name_files_of(client: &mut ApiClient, ids: &[impl AsRef<str>
     }
 }
 
+/// The same for the tasks of a batch, where the first command with files stands for all.
+async fn name_files_once(client: &mut ApiClient, batch: &str, ids: &[String]) {
+    let mut stored = None;
+    let mut leftovers = None;
+    for id in ids {
+        let Ok(view) = client.call(RESULT.of(id)).await else { continue };
+        let files = OutputFiles::of(view.result.as_deref());
+        if files.blobs().next().is_some() && !view.are_files_removed() {
+            stored = Some(format!("to fetch the files: rc-node batch files {}", short_id(batch)));
+        }
+        if leftovers.is_none() && view.status() == Some(Status::Completed) {
+            leftovers = files.leftovers(&view);
+        }
+    }
+
+    for text in leftovers.into_iter().chain(stored) {
+        ProgressReporter::stderr().notice(&format!("rc-node: {text}"));
+    }
+}
+
 /// The ids of the first tasks of a batch: `all` or the `failed` ones. `map` has written the files of its own.
 pub(super) async fn tasks_of(client: &mut ApiClient, batch: &str, which: &str) -> Vec<String> {
     let query = BatchQuery { tasks: Some(which.to_owned()), limit: Some(READ_MAX), from: None };
@@ -61,7 +82,11 @@ pub(super) async fn tasks_of(client: &mut ApiClient, batch: &str, which: &str) -
 pub(super) async fn name_batch_files(client: &mut ApiClient, batch: &str, code: u8) -> u8 {
     if has_ended(code) {
         let ids = tasks_of(client, batch, "all").await;
-        name_files_of(client, &ids).await;
+        if ProgressReporter::stderr().is_terminal() {
+            name_files_once(client, batch, &ids).await;
+        } else {
+            name_files_of(client, &ids).await;
+        }
     }
     code
 }

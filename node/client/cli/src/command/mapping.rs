@@ -16,6 +16,7 @@ mod record;
 pub(super) mod remote;
 mod report;
 mod run;
+mod similar_notices;
 pub(super) mod value_lists;
 mod watch;
 

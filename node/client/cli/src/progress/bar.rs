@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 const RATE_WINDOW: Duration = Duration::from_secs(10);
 /// The fewest and the most columns between the brackets.
 const BAR_COLUMNS: (usize, usize) = (8, 30);
+/// The fewest columns in which a clipped name still says something.
+const NAME_COLUMNS_MIN: usize = 16;
 
 /// A bar on the terminal's status line, until it is dropped.
 pub(crate) struct TransferBar {
@@ -63,6 +65,8 @@ fn line(what: &str, done: u64, bytes: u64, rate: Option<f64>, room: usize) -> St
     let is_known = bytes >= done && bytes > 0;
     let of = if is_known { format!(" of {}", show_size(bytes)) } else { String::new() };
     let mut parts = vec![format!("{}{of}", show_size(done))];
+    // The step may go on after its last byte, for example to unpack.
+    let rate = rate.filter(|_| done != bytes);
     parts.extend(rate.map(|rate| format!("{}/s", show_size(rate as u64))));
     let left =
         rate.filter(|_| is_known).and_then(|rate| Duration::try_from_secs_f64((bytes - done) as f64 / rate).ok());
@@ -73,6 +77,8 @@ fn line(what: &str, done: u64, bytes: u64, rate: Option<f64>, room: usize) -> St
         let full = "#".repeat((width as f64 * done as f64 / bytes as f64) as usize);
         return format!("{what} [{full:-<width$}] {numbers}");
     }
+
+    let what = clip(&what, room.saturating_sub(numbers.len() + ": ".len()).max(NAME_COLUMNS_MIN));
     let fewer = (1..=parts.len()).rev().map(|count| parts[..count].join(", "));
     let mut lines = [format!("{what}: {numbers}")].into_iter().chain(fewer);
     lines.find(|line| columns(line) <= room).unwrap_or_else(|| clip(&show_size(done), room))
@@ -100,5 +106,12 @@ mod tests {
         assert_eq!(line("storing", MIB, 0, Some(1024.0), 79), "storing: 1.0 MiB, 1.0 KiB/s");
         assert!(line("storing", MIB, 2 * MIB, Some(0.0), 79).ends_with("] 1.0 MiB of 2.0 MiB, 0 B/s"));
         assert!(line("storing", MIB, 2 * MIB, None, 79).ends_with("] 1.0 MiB of 2.0 MiB"));
+    }
+
+    #[test]
+    fn a_long_name_leaves_room_for_the_rate_and_a_complete_transfer_has_none() {
+        let long = line("imagemagick ffmpeg on old-laptop: downloading", MIB, 31 * MIB, Some(MIB as f64), 79);
+        assert_eq!(long, "imagemagick ffmpeg on old-laptop: d…: 1.0 MiB of 31.0 MiB, 1.0 MiB/s, 30 s left");
+        assert!(line("storing", MIB, MIB, Some(0.0), 79).ends_with("] 1.0 MiB of 1.0 MiB"));
     }
 }

@@ -1,6 +1,7 @@
 //! Shows how software is resolved, downloaded, copied and installed: as a line that changes on a terminal, elsewhere as a
-//! line for each device and step. Asks the node only about work that is not over after half a second.
+//! line for each step. Asks the node only about work that is not over after half a second.
 
+use super::is_untold;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
@@ -10,7 +11,6 @@ use rc_node_model::api::{SoftwareActivityView, TaskDetail};
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::routes::{NOT_LIVE, SOFTWARE, TASK};
 use rc_node_model::software_request::{CONSTRAINT, GPU_BUILD, PIP_FILES, SoftwareRequest};
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The time between two looks.
@@ -27,8 +27,6 @@ pub(crate) struct SoftwareProgress {
     progress: ProgressReporter,
     /// `None` outside of a terminal.
     bar: Option<TransferBar>,
-    /// The devices and steps that have had their line.
-    said: BTreeSet<(String, String)>,
 }
 
 impl Default for SoftwareProgress {
@@ -41,7 +39,7 @@ impl SoftwareProgress {
     /// Uses the line of this reporter, until a command's output takes it.
     pub(crate) fn new(progress: ProgressReporter) -> Self {
         let progress = progress.with_bars(true);
-        Self { bar: TransferBar::new(&progress), progress, said: BTreeSet::new() }
+        Self { bar: TransferBar::new(&progress), progress }
     }
 
     /// Shows the work on the software that a task waits for. Returns whether it waits for any.
@@ -65,8 +63,7 @@ impl SoftwareProgress {
                 if self.of_task(client, &task).await {
                     return true;
                 }
-                if let Some(why) = unavailable(&task).filter(|why| self.said.insert((String::new(), (*why).to_owned())))
-                {
+                if let Some(why) = unavailable(&task).filter(|why| is_untold(why)) {
                     self.progress.notice(&format!("rc-node: no device can get the software now: {why}"));
                 }
             }
@@ -82,25 +79,21 @@ impl SoftwareProgress {
     /// Shows some of the work in progress. Returns whether there is any.
     async fn show(&mut self, client: &mut ApiClient, is_wanted: impl Fn(&SoftwareActivityView) -> bool) -> bool {
         let mut all = client.call(SOFTWARE.call()).await.unwrap_or_default().activities;
-        all.retain(is_wanted);
-        for activity in all.iter().filter(|activity| self.bar.is_none() || activity.failed) {
-            // The numbers change within a step.
-            let step = activity.text.split(|c: char| c.is_ascii_digit()).next().unwrap_or_default();
-            if self.said.insert((activity.device.clone(), step.trim_end_matches([' ', ',', ':', '(']).to_owned())) {
-                self.progress.notice(&format!("rc-node: {}", line(activity)));
+        // A device that has failed gets no work. If all have, the task's own state says why.
+        all.retain(|activity| !activity.failed && is_wanted(activity));
+
+        if let Some(bar) = &mut self.bar {
+            // Other devices wait for the one that moves the most bytes.
+            match all.iter().rev().max_by_key(|activity| activity.bytes_total) {
+                Some(first) => bar.show_step(&label(first), first.bytes_done, first.bytes_total),
+                None => bar.hide(),
             }
-        }
-        all.retain(|activity| !activity.failed);
-        // Other devices wait for the one that moves the most bytes.
-        match (&mut self.bar, all.iter().rev().max_by_key(|activity| activity.bytes_total)) {
-            (Some(bar), Some(first)) => {
-                // The bar has the bytes, with which some texts end.
-                let line = line(first);
-                let step =
-                    line.rsplit_once(", ").filter(|(_, end)| end.ends_with('B')).map_or(&*line, |(step, _)| step);
-                bar.show_step(step, first.bytes_done, first.bytes_total);
+        } else {
+            for activity in &all {
+                if is_untold(&format!("{}: {}", activity.with.join(" "), step(activity))) {
+                    self.progress.notice(&format!("rc-node: {}", line(activity, &activity.text)));
+                }
             }
-            _ => self.hide(),
         }
         !all.is_empty()
     }
@@ -122,7 +115,18 @@ pub(crate) fn shown_entries(with: &[String]) -> Vec<&str> {
     named.map(|entry| entry.rsplitn(3, ':').nth(2).filter(|_| entry.starts_with(PROGRAM)).unwrap_or(entry)).collect()
 }
 
-fn line(SoftwareActivityView { device, with, text, .. }: &SoftwareActivityView) -> String {
+/// The words of a step before its numbers, which change all the time.
+fn step(activity: &SoftwareActivityView) -> &str {
+    let words = activity.text.split(|c: char| c.is_ascii_digit()).next().unwrap_or_default();
+    words.trim_end_matches([' ', ',', ':', '('])
+}
+
+/// The text before a bar. It stays the same during a transfer, because the bar measures its rate anew for another text.
+fn label(activity: &SoftwareActivityView) -> String {
+    line(activity, if activity.bytes_total > 0 { step(activity) } else { &activity.text })
+}
+
+fn line(SoftwareActivityView { device, with, .. }: &SoftwareActivityView, text: &str) -> String {
     let with = shown_entries(with);
     let mut names = with
         .iter()
@@ -163,7 +167,7 @@ pub(super) async fn resolving_until<T>(
             tokio::time::sleep(PERIOD).await;
             progress
                 .show(&mut client, |activity| {
-                    activity.id.is_none() && !activity.failed && named.iter().any(|with| is_about(activity, with))
+                    activity.id.is_none() && named.iter().any(|with| is_about(activity, with))
                 })
                 .await
         };
@@ -202,4 +206,21 @@ pub(crate) async fn preparing<T>(
         () = shown => {}
     }
     work.await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_label_of_a_transfer_has_none_of_its_numbers() {
+        for (text, bytes_total, expected) in [
+            ("downloading 3 of 22 packages, 1.0 MiB of 9.0 MiB", 9, "x264 on pi4: downloading"),
+            ("fetching 4.7 MiB of 9.0 MiB", 9, "x264 on pi4: fetching"),
+            ("installing 3 of 22 packages", 0, "x264 on pi4: installing 3 of 22 packages"),
+        ] {
+            let json = serde_json::json!({"device": "pi4", "with": ["x264"], "text": text, "bytes_total": bytes_total});
+            assert_eq!(label(&serde_json::from_value(json).unwrap()), expected);
+        }
+    }
 }

@@ -15,6 +15,8 @@ const SOFTWARE_AFTER: Duration = Duration::from_millis(500);
 #[derive(Default)]
 pub(super) struct BatchStallDetector {
     since: Option<Instant>,
+    /// The present pause has been examined.
+    is_examined: bool,
     said: bool,
     delays: DelayWatch,
     software: SoftwareProgress,
@@ -34,7 +36,7 @@ impl BatchStallDetector {
     /// Prints a notice, once, if all open tasks have waited for a suitable device for a while.
     pub(super) async fn check(&mut self, client: &mut ApiClient, job: &JobFollower, progress: &mut ProgressReporter) {
         if !job.is_idle() {
-            *self = Self { delays: std::mem::take(&mut self.delays), ..Self::default() };
+            *self = Self { said: self.said, delays: std::mem::take(&mut self.delays), ..Self::default() };
             if self.delays.is_due(job.view.completed + job.view.failed) {
                 let open = open_tasks(client, &job.view.batch_id).await;
                 self.delays.examine(client, &open).await.iter().for_each(|text| progress.notice(text));
@@ -47,11 +49,12 @@ impl BatchStallDetector {
             self.since = Instant::now().checked_sub(SOFTWARE_AFTER);
             return;
         }
-        if self.said || since.elapsed() < NO_FIT_AFTER {
+        if self.said || self.is_examined || since.elapsed() < NO_FIT_AFTER {
             return;
         }
-        self.said = true;
+        self.is_examined = true;
         if let Some(JobStall { tasks: open, task_id: task, why, .. }) = job.stall(client).await {
+            self.said = true;
             let why = why.words;
             let rest = if open == 1 { "the remaining task".to_owned() } else { format!("the {open} remaining tasks") };
             progress.notice(&format!(

@@ -39,12 +39,32 @@ fn is_online(peer: &PeerView) -> bool {
     !matches!(peer.state(), Some(DeviceState::NotResponding | DeviceState::Offline))
 }
 
-/// Names the devices that were `online` at the last look, and no longer answer.
-pub(super) fn note_outages(peers: &[PeerView], online: &mut BTreeSet<String>, report: &mut MapReport) {
+/// Whether the device with this id has got one of the commands under way.
+async fn has_open_command(work: &MapContext, client: &mut ApiClient, device: &str) -> bool {
+    let open = Vec::from_iter(work.tasks.borrow().values().cloned());
+    for id in open {
+        let Ok(task) = client.call(TASK.of(&id).query(&NOT_LIVE)).await else { break };
+        if task.attempts.iter().any(|attempt| attempt.device_id == device) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Names the devices with work of this job that were `online` at the last look, and no longer answer.
+pub(super) async fn note_outages(
+    work: &MapContext,
+    client: &mut ApiClient,
+    peers: &[PeerView],
+    online: &mut BTreeSet<String>,
+    report: &mut MapReport,
+) {
     for peer in peers {
         if is_online(peer) {
             online.insert(peer.name.clone());
-        } else if online.remove(&peer.name) {
+        } else if online.remove(&peer.name)
+            && (report.helpers.contains(&peer.id) || has_open_command(work, client, &peer.id).await)
+        {
             let effect =
                 "commands may run twice, and `rc-node result` may then show the other result; the files here stay";
             report.notice((

@@ -4,6 +4,7 @@ use super::helpers::HelpingDevices;
 use super::job::JobOutcome;
 use super::journal::JournalEntry;
 use super::shown;
+use super::similar_notices::SimilarNotices;
 use super::subject::CommandSubject;
 use super::work::task_name;
 use crate::client::ApiClient;
@@ -47,6 +48,7 @@ pub(super) struct MapReport {
     pub(super) progress: ProgressReporter,
     remarks: JobRemarks,
     notices: NoticeLog,
+    similar: SimilarNotices,
     output: FormatPrinter<Stdout>,
     began: Instant,
     keep_order: bool,
@@ -94,6 +96,7 @@ impl MapReport {
             progress: ProgressReporter::stderr(),
             remarks: JobRemarks::default(),
             notices: NoticeLog::default(),
+            similar: SimilarNotices::default(),
             output: FormatPrinter::stdout(OutputFormat::Table),
             began: Instant::now(),
             keep_order,
@@ -230,6 +233,9 @@ impl MapReport {
 
     /// Counts the notices that were not printed, and all that was left out.
     pub(super) fn end_notices(&mut self) {
+        for text in self.similar.end() {
+            self.progress.notice(&format!("rc-node: {text}"));
+        }
         self.notices.end(&self.progress);
         let omitted: Vec<_> = self.omitted.iter().map(|(omission, count)| omission.counted(*count)).collect();
         if !omitted.is_empty() {
@@ -270,7 +276,12 @@ impl MapReport {
         if let Some(run) = run {
             self.helpers.add(&run, failure.is_none());
         }
-        notices.into_iter().for_each(|notice| self.notice(notice));
+        for (kind, text) in notices {
+            // A log names each file.
+            if !self.progress.is_terminal() || !self.similar.is_repeated(&shown(names), &text) {
+                self.notice((kind, text));
+            }
+        }
 
         let index = u32::try_from(number.saturating_sub(1)).unwrap_or(u32::MAX);
         let listed = |task_id, error| ListedCommand {

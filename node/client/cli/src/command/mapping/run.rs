@@ -440,7 +440,7 @@ impl<'a> MapRun<'a> {
         self.names.check()?;
         if let Some(peers) = look_at_cluster(self.work, &mut session.client).await {
             self.limits.usual = slots(&peers);
-            note_outages(&peers, &mut self.online, &mut self.report);
+            note_outages(self.work, &mut session.client, &peers, &mut self.online, &mut self.report).await;
         }
         let task = self.work.tasks.borrow().values().next().cloned();
         match self.stall.look(session, task.clone(), &mut self.report).await {
