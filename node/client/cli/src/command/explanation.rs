@@ -8,7 +8,11 @@ use rc_node_model::api::{ExplainRowView, ExplainView, OpenAttempt, WouldRunView}
 use rc_node_model::reasons::{ReasonKind, optional_words, words_or};
 use rc_node_model::routes::EXPLAIN;
 use rc_scheduler::{Reason, Status};
+use std::collections::BTreeMap;
 use std::io::Write;
+
+/// The remedy for a device on which nothing is in the way.
+const NOW: &str = "now";
 
 /// Advice for a task that no device can run now: what would make it run, for each device.
 pub(super) async fn advice(session: &mut NodeSession, id: &str) -> String {
@@ -18,12 +22,65 @@ pub(super) async fn advice(session: &mut NodeSession, id: &str) -> String {
     // Without an explanation, only the advice is less precise.
     let Ok(view) = session.client.call(EXPLAIN.of(id)).await else { return other };
     let style = OutputStyle::of_stdout();
-    let ways = view
+    let mut devices = BTreeMap::<_, Vec<_>>::new();
+    for (row, way) in view
         .rows
         .iter()
-        .filter_map(|row| Some(format!("on {}: {}", row.device, how(row.would_run.as_ref()?, &style)?)));
-    let ways: Vec<_> = ways.take(SHOWN).collect();
-    if ways.is_empty() { other } else { format!("any of these would let it run\n{}", ways.join("\n")) }
+        .filter_map(|row| Some((row, what_to_type(row.would_run.as_ref()?, software_failure(row), &style)?)))
+        .take(SHOWN)
+    {
+        devices.entry(way).or_default().push(row.device.as_str());
+    }
+    if devices.is_empty() {
+        let lacks_software = view.rows.iter().any(|row| software_failure(row).is_some());
+        return if lacks_software { next("rc-node software ls", "shows the reason of each device") } else { other };
+    }
+
+    let ways = Vec::from_iter(devices.iter().map(|(way, names)| format!("on {}: {way}", names.join(", "))));
+    format!("any of these would let it run\n{}", ways.join("\n"))
+}
+
+/// The words of a device that cannot get the task's software.
+fn software_failure(row: &ExplainRowView) -> Option<&str> {
+    let cause = row.causes.iter().find(|cause| matches!(cause.kind(), ReasonKind::LacksSoftware { .. }))?;
+    Some(cause.text())
+}
+
+/// Like [`how`], with commands in place of events to wait for; `None` if there is nothing to type.
+fn what_to_type(would: &WouldRunView, software_failure: Option<&str>, style: &OutputStyle) -> Option<String> {
+    let mut would = would.clone();
+    let mut steps = Vec::new();
+    would.when.clear();
+    for remedy in std::mem::take(&mut would.remedies) {
+        match remedy.kind() {
+            ReasonKind::WhenOnline | ReasonKind::WhenRestarted => steps.push("after `rc-node start` there"),
+            ReasonKind::WhenPolicyAllows => steps.push("within the limits that `rc-node policy show` lists there"),
+            ReasonKind::WhenDiskIsHealthy => steps.push("with a working disk; see `rc-node doctor` there"),
+            // These pass by themselves.
+            ReasonKind::WhenInstalled
+            | ReasonKind::WhenStateChanges
+            | ReasonKind::WhenQueueHasRoom
+            | ReasonKind::WhenSlotIsFree
+            | ReasonKind::WhenVolumeIsFree
+            | ReasonKind::WhenLessBusy => {}
+            _ => would.remedies.push(remedy),
+        }
+    }
+    if let Some(message) = software_failure {
+        // The device's advice follows its reason. Without any, no other step would help.
+        let (_, advice) = message.split_once("; ")?;
+        if !advice.contains('`') && !advice.contains("run: ") {
+            return None;
+        }
+        steps.push(advice.trim_start_matches("on that device, "));
+    }
+
+    let others = Some(how(&would, style)?).filter(|words| words != NOW);
+    if steps.is_empty() {
+        return others;
+    }
+    let others = others.as_deref().map(|words| words.trim_start_matches("now, "));
+    Some(Vec::from_iter(others.into_iter().chain(steps)).join(", and "))
 }
 
 /// Prints an explanation as text and a table.
@@ -135,8 +192,13 @@ fn head(view: &ExplainView) -> String {
 
 /// Lists what would make the task run on each device that is not suitable now.
 fn would_run(what: &str, rows: &[ExplainRowView], style: &OutputStyle) -> String {
-    let lines: Vec<_> =
-        rows.iter().filter_map(|row| Some((&row.device, how(row.would_run.as_ref()?, style)?))).collect();
+    let mut lines = Vec::new();
+    for row in rows {
+        let Some(would) = &row.would_run else { continue };
+        let way =
+            if style.columns.is_some() { what_to_type(would, software_failure(row), style) } else { how(would, style) };
+        lines.extend(way.map(|way| (&row.device, way)));
+    }
     if lines.is_empty() {
         return String::new();
     }
@@ -170,7 +232,7 @@ fn how(would: &WouldRunView, style: &OutputStyle) -> Option<String> {
     }
     let is_now = parts.is_empty();
     if is_now {
-        parts.push("now".to_owned());
+        parts.push(NOW.to_owned());
     }
     let with = (!with.is_empty()).then(|| ReasonKind::WithFlag { flag: with.join(" ") }.words());
     let flags: Vec<_> = with.into_iter().chain(without).collect();
@@ -217,5 +279,25 @@ mod tests {
             how(&serde_json::from_str(would).unwrap(), &OutputStyle::of_stdout()).unwrap(),
             "--min-cpu-cores 2, when it is heard again and --allow wasm there"
         );
+    }
+
+    #[test]
+    fn advice_is_something_to_type() {
+        let say = |remedies: &[ReasonKind], failure| {
+            let remedies = remedies.iter().cloned().map(Into::into).collect();
+            let would = WouldRunView { remedies, when: vec!["it has the software".to_owned()], ..Default::default() };
+            what_to_type(&would, failure, &OutputStyle::of_stdout())
+        };
+        let allow = [ReasonKind::WhenInstalled, ReasonKind::OnceAllowed { allow: vec!["command".to_owned()] }];
+        let offline = [ReasonKind::WhenOnline, ReasonKind::WithoutFlag { flag: "--gpu".to_owned() }];
+
+        assert_eq!(
+            say(&[], Some("no jq for Android; on that device, run: pkg install jq")).unwrap(),
+            "run: pkg install jq"
+        );
+        assert_eq!(say(&allow, None).unwrap(), "after `rc-node allow command` there");
+        assert_eq!(say(&offline, None).unwrap(), "without --gpu, and after `rc-node start` there");
+        assert_eq!(say(&allow, Some("no jq=9 for Android; it has version 1.7")), None);
+        assert_eq!(say(&[ReasonKind::WhenInstalled], None), None);
     }
 }
