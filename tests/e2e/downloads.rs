@@ -145,7 +145,7 @@ fn many_tasks_on_all_devices_cause_one_download() {
     let ids: Vec<_> = (0..30).map(|n| submit(&trio.nodes[n % 2], &url, &["--only-device", NAMES[n % 3]])).collect();
     for (node, id) in trio.nodes.iter().zip(&ids) {
         until("it shows the download", PATIENCE, || match node.show(id)?.to_string() {
-            shown if shown.contains("downloading its data: 9") => Ok(()),
+            shown if shown.contains("downloading its data: 9") && shown.contains("B/s") => Ok(()),
             shown => Err(shown),
         });
     }

@@ -21,6 +21,7 @@ from ._fields import Argv, Files, Input
 from ._files import SeenFile, SentFile, database_log, list_files, log
 from ._inputs import StoreOptions
 from ._naming import InputNaming
+from ._progress import SoftwareProgress
 from ._results import CompletedCommand, Json, LogLine, TaskOutcome
 from ._saver import FileSaver
 from ._undo import RunJournal
@@ -293,19 +294,21 @@ async def run(
 
 
 async def check_device(api: AsyncClient, task_id: str) -> None:
-    """Raises ``NoDevice`` if no device can take the task for some seconds."""
+    """Raises ``NoDevice`` if no device can take the task for some seconds. Shows the software that it waits for."""
     end = time.monotonic() + _NO_DEVICE_SECONDS
-    while True:
-        status = TaskOutcome.read(await api._wire.call(_calls.result(task_id, 0.25)))
-        if (status.raw.get("cause") or {}).get("code") == "preparing_software":
-            # The installation may yet fail on all devices.
-            end = time.monotonic() + _NO_DEVICE_SECONDS
-            continue
-        # A device that is merely busy does not count.
-        if status.status != "pending" or status.raw.get("reason") in (None, "WaitingDependency"):
-            return
-        if time.monotonic() > end:
-            raise NoDevice(f"no device can run this now: {status.why_waiting}", task_id)
+    with closing(SoftwareProgress()) as progress:
+        while True:
+            status = TaskOutcome.read(await api._wire.call(_calls.result(task_id, 0.25)))
+            if (status.raw.get("cause") or {}).get("code") == "preparing_software":
+                await progress.update(api, status.raw["cause"]["device"])
+                # The installation may yet fail on all devices.
+                end = time.monotonic() + _NO_DEVICE_SECONDS
+                continue
+            # A device that is merely busy does not count.
+            if status.status != "pending" or status.raw.get("reason") in (None, "WaitingDependency"):
+                return
+            if time.monotonic() > end:
+                raise NoDevice(f"no device can run this now: {status.why_waiting}", task_id)
 
 
 async def _fetch(

@@ -1,7 +1,7 @@
 //! Puts the placement of a task into words, with the changes that would let it run.
 
 use crate::error::CliError;
-use crate::output::{FormatPrinter, OutputFormat, OutputStyle, columns, shown_lines};
+use crate::output::{FormatPrinter, OutputFormat, OutputStyle, columns, short_id, shown_lines};
 use crate::session::{NodeSession, next};
 use crate::watch::{is_end, waits_for_device};
 use rc_node_model::api::{ExplainRowView, ExplainView, OpenAttempt, WouldRunView};
@@ -33,7 +33,11 @@ pub(super) async fn advice(session: &mut NodeSession, id: &str) -> String {
     }
     if devices.is_empty() {
         let lacks_software = view.rows.iter().any(|row| software_failure(row).is_some());
-        return if lacks_software { next("rc-node software ls", "shows the reason of each device") } else { other };
+        return if lacks_software {
+            next(&format!("rc-node explain {}", short_id(id)), "shows the reason of each device")
+        } else {
+            other
+        };
     }
 
     let ways = Vec::from_iter(devices.iter().map(|(way, names)| format!("on {}: {way}", names.join(", "))));

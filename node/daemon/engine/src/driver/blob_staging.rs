@@ -25,7 +25,7 @@ use rc_scheduler::{
 use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
@@ -75,9 +75,17 @@ struct FetchProgress {
     download: watch::Sender<Option<DownloadProgress>>,
     /// The blob and the bytes of it that were here at the last report.
     reported: watch::Sender<(Option<BlobHash>, u64)>,
+    /// The time of the last report about a download, and its bytes then.
+    downloaded: watch::Sender<Option<(Instant, u64)>>,
 }
 
 impl FetchProgress {
+    /// The bytes per second of the download since the last report.
+    fn download_rate(&self, bytes_done: u64) -> Option<u64> {
+        let (since, before) = self.downloaded.send_replace(Some((Instant::now(), bytes_done)))?;
+        bytes_done.checked_sub(before)?.saturating_mul(1_000).checked_div(since.elapsed().as_millis().try_into().ok()?)
+    }
+
     /// The text of the next report.
     async fn describe(&self, blobs: &BlobRepository) -> String {
         let hash = *self.blob.borrow();
@@ -86,7 +94,9 @@ impl FetchProgress {
 
         if let Some(DownloadProgress { bytes_done, bytes }) = *self.download.borrow() {
             let whole = bytes.map(|bytes| format!(" of {}", show_size(bytes))).unwrap_or_default();
-            format!("downloading its data: {}{whole}", show_size(bytes_done))
+            let rate =
+                self.download_rate(bytes_done).map(|rate| format!(", {}/s", show_size(rate))).unwrap_or_default();
+            format!("downloading its data: {}{whole}{rate}", show_size(bytes_done))
         } else if self.reported.send_replace((hash, done)) == (hash, done) || done == 0 {
             "waits for its data".to_owned()
         } else {

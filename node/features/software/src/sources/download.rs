@@ -20,6 +20,8 @@ const BATCH_BYTES: u64 = 64 << 20;
 /// The room that a batch takes while it is unpacked, as a multiple of its size.
 const UNPACKED_FACTOR: u64 = 4;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+/// skopeo gives a layer such a name until it is complete.
+const PARTIAL_LAYER_PREFIX: &str = "oci-put-blob";
 
 /// Puts each package at its path. All but conda packages need their `section`. The session must be in the lane for
 /// downloading.
@@ -139,17 +141,29 @@ async fn download(
         if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut tool).await {
             return result;
         }
-        let (mut now, found) = (before, arrived(batch, dir));
-        for package in batch {
-            let size = found.get(&package.file).map_or(0, |(size, _)| *size);
-            now.packages_done += u64::from(size > 0 && size == package.bytes);
-            now.bytes_done = now.bytes_done.saturating_add(size.min(package.bytes));
-        }
+        let now = progress_in(dir, batch, before);
         if now.bytes_done > shown.bytes_done {
             shown = now;
             (session.progress)(now);
         }
     }
+}
+
+/// Adds the part of a batch that has arrived below `dir` to the progress.
+fn progress_in(dir: &Path, batch: &[&LockedPackage], mut progress: SoftwareProgress) -> SoftwareProgress {
+    let found = arrived(batch, dir);
+    for package in batch {
+        let size = found.get(&package.file).map_or(0, |(size, _)| *size);
+        progress.packages_done += u64::from(size > 0 && size == package.bytes);
+        progress.bytes_done = progress.bytes_done.saturating_add(size.min(package.bytes));
+    }
+
+    for (name, (size, _)) in &found {
+        if name.starts_with(PARTIAL_LAYER_PREFIX) {
+            progress.bytes_done = progress.bytes_done.saturating_add(*size).min(progress.bytes_total);
+        }
+    }
+    progress
 }
 
 /// The size and path of the packages' files below `dir`, by name. pip may have two copies, of which the larger counts.
@@ -200,4 +214,26 @@ pub(super) async fn fetch_for_resolving(
     let fetched = fetch(&downloading, &files, None, step).await;
     downloading.lane.finish(fetched).await?;
     Ok(files.into_iter().map(|(path, _)| path).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_layer_counts_before_it_has_its_name() {
+        let dir = tempfile::tempdir().unwrap();
+        for (name, bytes) in [("first", 100), ("oci-put-blob123", 30), ("index.json", 7)] {
+            std::fs::write(dir.path().join(name), vec![0; bytes]).unwrap();
+        }
+        let layers = ["first", "second"].map(|file| LockedPackage {
+            file: file.to_owned(),
+            bytes: 100,
+            ..LockedPackage::default()
+        });
+        let before = SoftwareProgress { bytes_total: 200, ..SoftwareProgress::new(SoftwareStep::Downloading) };
+
+        let now = progress_in(dir.path(), &layers.each_ref(), before);
+        assert_eq!((now.packages_done, now.bytes_done), (1, 130));
+    }
 }
