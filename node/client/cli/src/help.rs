@@ -1,5 +1,6 @@
 //! Lays out the help. `-h` has the examples first and then the options that people use; `--help` has everything.
 
+use crate::output::{OutputStyle, columns};
 use crate::{grammar, manual};
 use clap::{Arg, Command};
 use rc_node_manual::ManualText;
@@ -25,7 +26,25 @@ pub(super) fn text(pages: &dyn ManualText) -> String {
     let is_short = std::env::args_os().find(|arg| arg == "-h" || arg == "--help").is_some_and(|arg| arg == "-h");
     let command = with_whole_examples(grammar());
     let command = if is_short { short_overview(command) } else { manual::with_overview(command, pages) };
-    command.try_get_matches().err().map(|help| help.to_string().replace(NO_BREAK, " ")).unwrap_or_default()
+    let text = command.try_get_matches().err().map(|help| help.to_string().replace(NO_BREAK, " ")).unwrap_or_default();
+
+    let Some(room) = OutputStyle::of_stdout().columns else { return text };
+    let fit = |line: &str| if line.starts_with("  rc-node ") { continued(line, room) } else { line.to_owned() };
+    text.lines().map(|line| fit(line) + "\n").collect()
+}
+
+/// Breaks an example that is wider than `room` between its arguments, so that a shell still reads it as one line.
+fn continued(line: &str, room: usize) -> String {
+    const BREAK: &str = " \\";
+
+    let is_outside_quotes = |head: &str| ['\'', '"'].iter().all(|quote| head.matches(*quote).count().is_multiple_of(2));
+    let mut splits = line.rmatch_indices(' ').map(|(at, _)| line.split_at(at));
+    match splits.find(|(head, _)| columns(head) + BREAK.len() <= room && is_outside_quotes(head)) {
+        Some((head, rest)) if columns(line) > room && !head.trim().is_empty() && cfg!(unix) => {
+            format!("{head}{BREAK}\n{}", continued(&format!("     {rest}"), room))
+        }
+        _ => line.to_owned(),
+    }
 }
 
 fn with_whole_examples(command: Command) -> Command {
@@ -135,5 +154,14 @@ mod tests {
             let has_flag = verb.get_arguments().any(|arg| arg.get_long() == Some("json"));
             assert_eq!(verb.get_arguments().any(is_format), has_flag, "{}", verb.get_name());
         }
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn a_long_example_continues_outside_of_its_quotes() {
+        let line = "  rc-node map 'gzip -k {}' *.txt";
+        assert_eq!(continued(line, 32), line);
+        assert_eq!(continued(line, 26), "  rc-node map \\\n      'gzip -k {}' *.txt");
+        assert_eq!(continued(line, 5), line);
     }
 }
