@@ -1,6 +1,7 @@
 //! Decides what a table gives up to fit into a terminal: the ends of its ids, then spare columns, then the ends of texts.
 
 use super::OutputStyle;
+use crate::width::columns;
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_scheduler::TaskId;
 
@@ -21,6 +22,15 @@ pub(super) const GAP: usize = 2;
 /// The beginning of an id, which every verb accepts in its place. Any other text stays whole.
 pub(crate) fn short_id(id: &str) -> &str {
     if id.parse::<TaskId>().is_ok() { &id[..SHORT_ID_CHARS] } else { id }
+}
+
+/// The end of a text, with an ellipsis for what exceeds `most` columns.
+pub(crate) fn clip_start(text: &str, most: usize) -> String {
+    if columns(text) <= most {
+        return text.to_owned();
+    }
+    let ends = text.char_indices().rev().map(|(at, _)| &text[at..]);
+    format!("…{}", ends.take_while(|end| columns(end) < most).last().unwrap_or_default())
 }
 
 /// A cell as a terminal shows it: with a short id, and without today's date.

@@ -1,6 +1,6 @@
 //! Formats tables with aligned columns, and labelled lines.
 
-use super::fit::{GAP, TableColumn, TableFit, abbreviated};
+use super::fit::{GAP, TableColumn, TableFit, abbreviated, clip_start};
 use super::style::{ColourRole, OutputStyle, StyledCell};
 use crate::width::{clip, columns, fold, narrow, wrap};
 
@@ -17,15 +17,22 @@ struct ColumnGroup {
     columns: Vec<usize>,
     widths: Vec<usize>,
     indent: usize,
-    /// Whether the last of them continues on further lines if it is too long. All others are shortened.
-    wraps: bool,
+    /// The treatment of a long text in the last of them. All others are clipped.
+    overflow: TextOverflow,
+}
+
+enum TextOverflow {
+    Wrap,
+    Clip,
+    /// Notes begin alike, and end with their cause.
+    ClipStart,
 }
 
 impl ColumnGroup {
     /// The columns at their full widths.
     fn of(all: &[TableColumn<'_>]) -> Self {
         let (columns, widths) = all.iter().map(|column| (column.index, column.width)).unzip();
-        Self { columns, widths, indent: 0, wraps: false }
+        Self { columns, widths, indent: 0, overflow: TextOverflow::Clip }
     }
 }
 
@@ -74,7 +81,11 @@ fn fitted_lines(used: &[TableColumn<'_>], room: usize, fit: TableFit) -> Vec<Col
         let own = &chosen[places.clone()];
         let mut line = ColumnGroup::of(own);
         line.indent = if places.start > 0 { INDENT } else { 0 };
-        line.wraps = own.last().is_some_and(|last| !fit.clipped.contains(&last.heading));
+        line.overflow = match own.last().map(|last| last.heading).filter(|heading| fit.clipped.contains(heading)) {
+            Some("NOTE") => TextOverflow::ClipStart,
+            Some(_) => TextOverflow::Clip,
+            None => TextOverflow::Wrap,
+        };
         narrow(&mut line.widths, &least[places], GAP, room.saturating_sub(line.indent));
         lines.push(line);
     }
@@ -83,7 +94,7 @@ fn fitted_lines(used: &[TableColumn<'_>], room: usize, fit: TableFit) -> Vec<Col
 
 /// Prints a row or the headings. Further lines without any value are left out.
 fn put(out: &mut String, lines: &[ColumnGroup], style: &OutputStyle, cell: &dyn Fn(usize) -> (String, ColourRole)) {
-    for (number, ColumnGroup { columns: places, widths, indent, wraps }) in lines.iter().enumerate() {
+    for (number, ColumnGroup { columns: places, widths, indent, overflow }) in lines.iter().enumerate() {
         if number > 0 && places.iter().all(|column| cell(*column).0.is_empty()) {
             continue;
         }
@@ -98,7 +109,11 @@ fn put(out: &mut String, lines: &[ColumnGroup], style: &OutputStyle, cell: &dyn 
                 before += width + GAP;
                 continue;
             }
-            let parts = if *wraps { wrap(&value, *width) } else { vec![clip(&value, *width)] };
+            let parts = match overflow {
+                TextOverflow::Wrap => wrap(&value, *width),
+                TextOverflow::Clip => vec![clip(&value, *width)],
+                TextOverflow::ClipStart => vec![clip_start(&value, *width)],
+            };
             for (number, part) in parts.iter().enumerate() {
                 if number > 0 {
                     text.push('\n');
@@ -186,7 +201,10 @@ mod tests {
         for room in 20..=240 {
             let text = with(Some(room), false);
             assert!(text.lines().all(|line| columns(line) <= room), "{room}:\n{text}");
-            assert!(text.contains("01kakzqv4v8w5v8v") && text.contains("completed"), "{room}:\n{text}");
+            assert!(
+                ["01kakzqv4v8w5v8v", "completed", "22:00"].iter().all(|part| text.contains(part)),
+                "{room}:\n{text}"
+            );
             assert!(room < 55 || text.lines().count() == 4, "{room}:\n{text}");
         }
 

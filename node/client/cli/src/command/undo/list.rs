@@ -2,15 +2,15 @@
 
 use super::report::{age, command_line, print};
 use crate::error::CliError;
-use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
+use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow, clip_start};
 use rc_node_base::units::show_size;
 use rc_node_sandbox::work_roots::as_writer_of;
 use rc_node_undo::StoredRun;
 use serde::Serialize;
 use std::path::Path;
 
-/// The number of characters at the end of a folder's path that a terminal shows.
-const FOLDER_CHARS_MAX: usize = 20;
+/// A terminal shows only the end of a longer path.
+const FOLDER_COLUMNS_MAX: usize = 20;
 
 #[derive(Serialize)]
 struct ListedRun {
@@ -59,10 +59,7 @@ impl TableRow for ListedRun {
     }
 
     fn cells(&self, _: &OutputStyle) -> Vec<StyledCell> {
-        let folder = match self.folder.char_indices().nth_back(FOLDER_CHARS_MAX - 1) {
-            Some((start @ 1.., _)) => format!("…{}", &self.folder[start..]),
-            _ => self.folder.clone(),
-        };
+        let folder = clip_start(&self.folder, FOLDER_COLUMNS_MAX);
         [&self.job, &folder, &self.command, &self.age, &self.originals].map(StyledCell::new).into()
     }
 }
