@@ -54,19 +54,21 @@ pub(super) async fn name_files_of(client: &mut ApiClient, ids: &[impl AsRef<str>
 /// The same for the tasks of a batch, where the first command with files stands for all.
 async fn name_files_once(client: &mut ApiClient, batch: &str, ids: &[String]) {
     let mut stored = None;
-    let mut leftovers = None;
+    let mut leftovers = Vec::new();
     for id in ids {
         let Ok(view) = client.call(RESULT.of(id)).await else { continue };
         let files = OutputFiles::of(view.result.as_deref());
         if files.blobs().next().is_some() && !view.are_files_removed() {
             stored = Some(format!("to fetch the files: rc-node batch files {}", short_id(batch)));
         }
-        if leftovers.is_none() && view.status() == Some(Status::Completed) {
-            leftovers = files.leftovers(&view);
+        if view.status() == Some(Status::Completed) {
+            leftovers.extend(files.leftovers(&view));
         }
     }
 
-    for text in leftovers.into_iter().chain(stored) {
+    let others = if leftovers.len() > 1 { " (more commands have left files)" } else { "" };
+    let first = leftovers.first().map(|text| format!("{text}{others}"));
+    for text in first.into_iter().chain(stored) {
         ProgressReporter::stderr().notice(&format!("rc-node: {text}"));
     }
 }

@@ -3,6 +3,7 @@
 use crate::client::ApiClient;
 use crate::command::job::idle_devices::dropped_devices;
 use rc_node_model::api::HistoryView;
+use rc_node_model::reasons::Repetition;
 use rc_node_model::routes::{HISTORY, PEERS};
 use rc_node_outcome::task_end::TaskRun;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,19 +33,20 @@ impl HelpingDevices {
         self.ids.contains(device)
     }
 
-    /// A line for each reason.
-    pub(super) async fn explain_failing(&self, client: &mut ApiClient) -> Vec<String> {
+    /// A line for each reason, unless a notice about `repeated` attempts names the device or the reason.
+    pub(super) async fn explain_failing(&self, client: &mut ApiClient, repeated: &[Repetition]) -> Vec<String> {
         // One command needs no second device.
         let Some(task) = self.first_tasks.iter().nth(1) else { return Vec::new() };
         let mut idle = client.call(PEERS.call()).await.unwrap_or_default();
         let (dropped, notice) = if idle.len() > 1 { dropped_devices(client, task).await } else { None }.unzip();
         let dropped = dropped.unwrap_or_default();
         idle.retain(|peer| !self.ids.contains(&peer.id) && !peer.only_submits() && !dropped.contains(&peer.name));
+        idle.retain(|peer| repeated.iter().all(|attempts| attempts.device != peer.shown_name()));
         if idle.is_empty() {
             return Vec::from_iter(notice);
         }
 
-        let mut reasons = BTreeMap::new();
+        let mut reasons = BTreeMap::<String, String>::new();
         for task in &self.first_tasks {
             let facts = client.call(HISTORY.of(task)).await.unwrap_or_default();
             let error = |fact: HistoryView| Some((fact.device_id?, fact.text.split_once(": ")?.1.to_owned()));
@@ -52,6 +54,7 @@ impl HelpingDevices {
                 facts.into_iter().filter(|fact| fact.fact == "closed" && fact.cause.is_none()).filter_map(error),
             );
         }
+        reasons.retain(|_, why| repeated.iter().all(|attempts| attempts.message != *why));
 
         let mut names: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (why, name) in idle.into_iter().filter_map(|peer| Some((reasons.remove(&peer.id)?, peer.name))) {

@@ -46,7 +46,7 @@ enum HeldOutput {
 /// The state of all files.
 pub(super) struct MapReport {
     pub(super) progress: ProgressReporter,
-    remarks: JobRemarks,
+    pub(super) remarks: JobRemarks,
     notices: NoticeLog,
     similar: SimilarNotices,
     output: FormatPrinter<Stdout>,

@@ -22,7 +22,7 @@ struct NoticeSubjects {
 pub(super) struct SimilarNotices(BTreeMap<String, NoticeSubjects>);
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.chars().all(char::is_numeric))
+    text.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty())
 }
 
 impl SimilarNotices {
@@ -78,7 +78,11 @@ mod tests {
         let mut notices = SimilarNotices::default();
         for stem in ["one", "two", "x 3", "4", "five"] {
             let name = format!("{stem}.wav");
-            for text in [&format!("{name}: not fetched: {stem}.log"), &format!("{name} is a link"), "nas is older"] {
+            for text in [
+                &format!("{name}: not fetched: {stem}{}.log", stem.len()),
+                &format!("{name} is a link"),
+                "nas is older",
+            ] {
                 assert_eq!(notices.is_repeated(&name, text), stem != "one", "{text}");
             }
         }

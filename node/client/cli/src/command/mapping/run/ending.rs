@@ -12,7 +12,7 @@ impl MapRun<'_> {
         self.work.has_ended.set(true);
         self.end_record().await;
         if !matches!(self.role, RunRole::Collecting) {
-            for text in self.report.helpers.explain_failing(&mut session.client).await {
+            for text in self.report.helpers.explain_failing(&mut session.client, &self.report.remarks.repeated).await {
                 self.report.progress.notice(&text);
             }
         }
