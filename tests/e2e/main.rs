@@ -104,6 +104,7 @@ mod sweeps;
 mod templates;
 mod terminal;
 mod trace;
+mod transcripts;
 mod trio;
 mod types;
 mod unchanged_bytes;
