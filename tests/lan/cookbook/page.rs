@@ -6,7 +6,8 @@ use regex::Regex;
 
 /// Output that differs between runs: ids, dates, durations, sizes, rates, and the devices that ran or stored a task.
 const VARYING: &str = concat!(
-    r"\b[0-7][0-9a-hjkmnp-tv-z]{25}\b|\d{4}-\d\d-\d\d[ T]\d\d:\d\d(:\d\d)?|\b(barn|cellar)\b|stored( \w+)? on .*|",
+    r"\b[0-7]([0-9a-hjkmnp-tv-z]{25}|[0-9a-hjkmnp-tv-z]{15})\b|",
+    r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d(:\d\d)?|\b(barn|cellar)\b|stored( \w+)? on .*|",
     r"( ?\b\d[\d.]* ?(ms|s|min|m|h|[kKMG]?i?B|/s|/min)\b)+",
 );
 
@@ -78,11 +79,11 @@ impl PageStep {
         let lost =
             Regex::new(r"rc-node: repeated \w+ attempts? on (barn|cellar): lost with its device *\n").expect("valid");
         let output = if lost.is_match(&self.output) { output.clone() } else { lost.replace(&output, "") };
-        // The estimate and the limit at the end of a job differ from run to run, and so does the place where they wrap.
-        let gain = r"(?s); about .{1,20}? on this device alone; limited by .{0,30}?(link|memory|task|jobs|devices|software|attempts)";
+        // `show` has an estimate only if the records of the job's tasks are within reach.
+        let gain = r"took .*; about .* on this device alone *\n";
         // A worker may or may not end a command before it is killed, or before the other one has done all.
-        let idle = r"(?-s)rc-node: (barn|cellar) could not help: .*\n(  .*\n)*";
-        let racy = Regex::new(&format!("{}|{idle}", gain.replace(' ', r"\s+"))).expect("valid");
+        let idle = r"(rc-node: )?(barn|cellar) could not help: .*\n(  .*\n)*";
+        let racy = Regex::new(&format!("{gain}|{idle}")).expect("valid");
         let (page, output) = (racy.replace_all(&self.output, ""), racy.replace_all(&output, ""));
         let normalise = |line: &str| varying.replace_all(line, " * ").split_whitespace().collect::<Vec<_>>().join(" ");
         page.lines().map(normalise).eq(output.lines().map(normalise))
@@ -93,7 +94,7 @@ impl PageStep {
 fn only_varying_output_may_differ_from_the_page() {
     let step = PageStep { command: String::new(), output: "12 files done in 1m 3s on barn\n".to_owned() };
     assert!(step.matches("12 files  done in 9.5 s on cellar\n", None));
-    let gain = "; about 2m 5s on this device\n  alone; limited by the speed of the devices";
+    let gain = "\ntook 9 s; about 2m 5s on this device alone";
     assert!(step.matches(&format!("12 files done in 9 s on barn{gain}\n"), None));
     let without = |device| format!("rc-node: {device} could not help: not online\n{}", step.output);
     assert!(step.matches(&without("cellar"), None) && !step.matches(&without("attic"), None));
