@@ -195,8 +195,7 @@ fn a_command_with_the_network_waits_for_the_device_with_its_program() {
 
     let said = place.run("rc-node map -k --allow-network 'sh get.sh {} 2>/dev/null' ::: $(seq 8)");
     assert_eq!((said.code, &said.out), (0, &place.ok("seq -f 'rare %g' 8")));
-    assert!(said.err.contains(" on barn: the shell cannot find `rare`"), "{said:?}");
-    assert!(!said.err.contains("barn could not help"), "{said:?}");
+    assert!(said.err.contains("barn could not help: the shell cannot find `rare`"), "{said:?}");
 }
 
 #[test]
