@@ -1,8 +1,9 @@
-//! The releases since 0.2.0 are oracles: a command line gives the same exit code, standard output, files and number
+//! The releases since b447ad51 are oracles: a command line gives the same exit code, standard output, files and number
 //! of effects today, or `tests/cases/releases/accepted.txt` says why not.
 //!
 //! An ordinary run compares a sample with the recorded answers of the releases. `.ci/run programs` compares all lines,
 //! and those of the differential test, with their programs; with `UPDATE_ANSWERS=1`, that test records the answers.
+//! `RC_TEST_LINES='NAME…'` limits it to some lines.
 
 use crate::differential::case::{Case, cases};
 use crate::old_version::release;
@@ -20,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
-const VERSIONS: [&str; 4] = ["0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+const VERSIONS: [&str; 5] = ["0.1.0+b447ad51", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cases/releases");
 const GENERATED_CASES: usize = 60;
 /// Lists all but backups, with modes, checksums and the targets of links.
@@ -86,20 +87,23 @@ struct VersionedNode {
 }
 
 impl VersionedNode {
-    fn start(program: PathBuf, sources: PathBuf) -> Self {
+    fn start(program: PathBuf, sources: PathBuf, flags: &[&str]) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let mut node = device(&dir, "attic", &SERVING);
+        let mut node = device(&dir, "attic", flags);
         node.program = program;
         node.start();
         Self { node, sources, _dir: dir }
     }
 
     fn today() -> Self {
-        Self::start(tested_program(), Path::new(env!("CARGO_MANIFEST_DIR")).join(".."))
+        Self::start(tested_program(), Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), &SERVING)
     }
 
     fn released() -> Self {
-        Self::start(release().0, env::var_os("RC_TEST_RELEASE").expect("RC_TEST_RELEASE names its sources").into())
+        let (program, version) = release();
+        let sources = env::var_os("RC_TEST_RELEASE").expect("RC_TEST_RELEASE names its sources");
+        let flags = if version == VERSIONS[0] { ["--allow", "command,network_access"] } else { SERVING };
+        Self::start(program, sources.into(), &flags)
     }
 
     /// A new cluster of this version. `attic` is faster and has the program `rare`; `barn` lacks it and has no sandbox.
@@ -137,6 +141,7 @@ impl VersionedNode {
             let mut command = place.command("exec bash -c \"$0\"");
             command.arg(format!(". '{CASES}/prelude.sh'\n{line}")).env("PYTHONPATH", self.sources.join("node/python"));
             command.env("EFFECT", format!("answer=$(curl -sd 1 {})", counter.url()));
+            command.env("RECEIVER", counter.url());
             command
         };
         assert_eq!(finish(bash("plant"), b"").code, 0);
@@ -232,6 +237,21 @@ fn each_accepted_difference_has_a_line_a_reason_and_an_expected_answer() {
 }
 
 #[test]
+fn each_step_of_an_upgrade_has_a_compared_line() {
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/docs/guides/devices/upgrading.md");
+    let page = fs::read_to_string(page).expect("the page is there");
+    let section = page.split("\n### ").find(|it| it.starts_with("To keep things working")).expect("the section");
+    let steps = Vec::from_iter(section.split("\n- ").skip(1));
+
+    let listed = entries("steps.txt");
+    assert_eq!(steps.len(), listed.len(), "steps.txt has an entry for each step");
+    for (step, (words, names)) in steps.iter().zip(&listed) {
+        assert!(step.contains(words), "{words}\n{step}");
+        assert!(names.split(' ').all(|name| has_line(VERSIONS[VERSIONS.len() - 1], name)), "{names}");
+    }
+}
+
+#[test]
 #[ignore = "needs Python, git, curl and sandbox level 2"]
 fn a_sample_of_lines_gives_the_recorded_answers() {
     let today = VersionedNode::today();
@@ -256,7 +276,14 @@ fn all_lines_give_the_answers_of_the_release() {
 
     let mut complaints = String::new();
     let mut answers = Vec::new();
+    let file = format!("{version}.txt");
+    let chosen = env::var("RC_TEST_LINES");
     for (name, line) in lines_for(&version) {
+        if chosen.as_ref().is_ok_and(|names| !names.split(' ').any(|it| name.split(' ').next() == Some(it))) {
+            answers.extend(entries(&file).into_iter().find(|(recorded, _)| *recorded == name));
+            continue;
+        }
+
         let [mut then, mut now] = [&old, &today].map(|node| node.run_line(&name, &line));
         if name.ends_with(" grows") {
             assert!(!then.out.is_empty(), "{name}: {}", then.err);
@@ -271,7 +298,6 @@ fn all_lines_give_the_answers_of_the_release() {
         answers.extend(is_recorded(&name).then(|| (name, then.text())));
     }
 
-    let file = format!("{version}.txt");
     if env::var_os("UPDATE_ANSWERS").is_some() {
         let lines: Vec<_> = answers.iter().map(|(name, text)| format!("{name}: {text}\n")).collect();
         fs::write(Path::new(CASES).join(&file), lines.concat()).expect("room");

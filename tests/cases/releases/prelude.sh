@@ -45,3 +45,35 @@ show(sys.argv[1], json.load(sys.stdin))' "${1-}" | sort -u
 unprivileged() {
     if [ $EUID -eq 0 ]; then setpriv --inh-caps -all --bounding-set -dac_override,-dac_read_search "$@"; else "$@"; fi
 }
+
+# api PATH [FLAG…]: sends a request to the node.
+api() { curl -s --unix-socket "$RC_NODE_DATA_DIR/node.sock" "http://localhost$1" "${@:2}"; }
+
+# own_node [FLAG…]: starts a node, $node, for the rest of the line. It ends with the line, like all its background jobs.
+own_node() {
+    export RC_NODE_DATA_DIR=${PWD%/*}/own-node
+    rc-node run --http off --allow command,network_access "$@" >/dev/null 2>&1 &
+    node=$!
+    trap 'kill -9 $(jobs -p)' EXIT
+    until api /v1/peers >/dev/null; do kill -0 $node && sleep 0.2 || exit; done
+}
+
+# Runs a Celery worker on the cluster until one task has ended. The task begins with $EFFECT, and takes 15 seconds.
+celery_task() {
+    cat >shop.py <<EOF
+import os, celery
+app = celery.Celery("shop", broker="memory://", backend="cache+memory://")
+@app.task(rc_node={"sandbox": {"allow_network": True}})
+def order():
+    os.system('$EFFECT; sleep 15')
+EOF
+    CELERY_CUSTOM_WORKER_POOL=rc_node.celery:Pool "${XDG_CACHE_HOME:-$HOME/.cache}/rc-node/python/venv/bin/python" -c '
+import os, shop
+from celery.contrib.testing.worker import start_worker
+with start_worker(shop.app, pool="custom", perform_ping_check=False):
+    result = shop.order.delay()
+    result.get(90, propagate=False)
+    print(result.state, flush=True)
+    os._exit(0)'
+    rm shop.py
+}
