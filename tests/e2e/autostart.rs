@@ -285,7 +285,9 @@ fn a_launchd_agent_is_loaded_and_unloaded() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs user namespaces"]
 fn macos_15_gets_no_agent_unless_its_user_insists() {
+    rc_rig::needs!(UserNamespaces);
     let user = User::new(&[("launchctl", "exit 1"), ("sw_vers", "echo 15.1")]);
     // Root would get a daemon; in a user namespace, it is nobody.
     let is_root = std::os::unix::fs::MetadataExt::uid(&fs::metadata(user.home()).expect("a home")) == 0;

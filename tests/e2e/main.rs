@@ -10,6 +10,7 @@ mod cancel;
 mod certified;
 mod checkpoints;
 mod connect;
+mod containers;
 mod costs;
 mod crowd;
 mod damage;

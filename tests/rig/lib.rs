@@ -2,6 +2,8 @@
 #![forbid(unsafe_code)]
 
 #[cfg(unix)]
+pub mod account;
+#[cfg(unix)]
 pub mod api;
 pub mod channel;
 pub mod depth;

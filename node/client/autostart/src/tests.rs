@@ -93,7 +93,7 @@ fn the_node_runs_as_the_user_who_owns_its_directory() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let me = super::host::run(&["id", "-nu"]).expect("a name");
     assert_eq!(super::host::owner(dir.path()), Some(me.clone()).filter(|me| me != "root"));
-    if me == "root" {
+    if me == "root" && !rc_rig::account::is_stuck_as_root() {
         std::os::unix::fs::chown(dir.path(), Some(65_534), None).expect("root may");
         assert_eq!(super::host::owner(dir.path()).as_deref(), Some("nobody"));
     }

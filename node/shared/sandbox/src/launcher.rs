@@ -17,7 +17,7 @@ use super::platform::{SpawnerClient, guards_signals};
 use super::report::advice;
 use super::sys::{is_transient, kernel_version};
 use super::tree;
-use super::user::{TaskUser, task_user};
+use super::user::{TaskUser, root_shortfall, task_user};
 use super::{
     AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, PlainLauncher, ProgramChannels, ProgramSpec, SandboxConfig,
     SandboxTier, SandboxedProcess,
@@ -78,6 +78,9 @@ impl Sandbox {
         let (own_network, groups, own_paths) = (false, None, Mutex::default());
         let mut shelter =
             Self { config, plain, tier, shortfalls, own_network, user, spawners, counted, groups, own_paths };
+        if user.uid == 0 {
+            shelter.shortfalls.push(root_shortfall());
+        }
         if shelter.config.tier_max == SandboxTier::Limits {
             return Ok(shelter);
         }
@@ -212,7 +215,7 @@ impl Sandbox {
 
     /// The user that programs run as, if it is not the node's own.
     pub fn other_user(&self) -> Option<TaskUser> {
-        rustix::process::geteuid().is_root().then_some(self.user)
+        (self.user.uid != rustix::process::geteuid().as_raw()).then_some(self.user)
     }
 
     /// Starts a program.
@@ -251,8 +254,9 @@ impl Sandbox {
             if !program.cwd.is_dir() {
                 return Err(LaunchError::Directory(io::ErrorKind::NotFound.into()));
             }
-            let launched =
-                self.plain.launch_as(program, self.other_user(), umask, channels.terminal, channels.lock).await;
+            // A program that keeps root's id must still drop the capabilities.
+            let user = rustix::process::geteuid().is_root().then_some(self.user);
+            let launched = self.plain.launch_as(program, user, umask, channels.terminal, channels.lock).await;
             return launched.map(|process| process.spared(channels.is_spared));
         }
         // Root owns the kernel's settings there, and needs no capability to change them.

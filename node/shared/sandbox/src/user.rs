@@ -1,6 +1,6 @@
-//! Chooses the user that tasks run as. It is never root: a node that runs as root drops that for everything it starts.
-//! In a container without any other user, tasks run as its root without any of root's rights, which is an ordinary user
-//! of the system outside.
+//! Chooses the user that tasks run as. A node that runs as root switches to another user for everything it starts. A
+//! container may have no other user, or deny root the capabilities to switch. Tasks then keep root's id, without any
+//! capabilities.
 
 use std::io;
 use std::io::Read;
@@ -23,8 +23,9 @@ pub struct TaskUser {
 const OWN_NAME: &str = "rc-node-task";
 /// Used if the system has no account of either name.
 const NOBODY: TaskUser = TaskUser { uid: 65_534, gid: 65_534 };
-/// Stands for root without its rights, where there is no other user.
-const ONLY_ROOT: TaskUser = TaskUser { uid: 0, gid: 0 };
+/// The capabilities that root needs to run tasks as another user and to exchange files with them, with their numbers in
+/// `linux/capability.h`.
+const SWITCH_CAPABILITIES: [(&str, u32); 4] = [("CHOWN", 0), ("DAC_OVERRIDE", 1), ("SETGID", 6), ("SETUID", 7)];
 /// The groups that may use GPUs and cameras.
 const HARDWARE_GROUPS: [&str; 2] = ["render", "video"];
 /// The ids of those groups to which the owner has added [`OWN_NAME`]. They are looked up before any fork.
@@ -41,12 +42,14 @@ impl TaskUser {
     }
 }
 
-/// The user that tasks run as: the node's own, or if that is root, the account `rc-node-task` or else `nobody`.
+/// The user that tasks run as: the node's own, or if that is root, the account `rc-node-task` or else `nobody`. It is root
+/// only if root cannot switch to either.
 pub fn task_user() -> TaskUser {
-    let (uid, gid) = (rustix::process::geteuid(), rustix::process::getegid());
-    if !uid.is_root() {
-        return TaskUser { uid: uid.as_raw(), gid: gid.as_raw() };
+    let own = TaskUser { uid: rustix::process::geteuid().as_raw(), gid: rustix::process::getegid().as_raw() };
+    if own.uid != 0 || !missing_capabilities().is_empty() {
+        return own;
     }
+
     let accounts = read_list("/etc/passwd");
     let named = |name: &str| accounts.lines().find_map(|line| account(line, name));
     let map = |name: &str| std::fs::read_to_string(name).unwrap_or_default();
@@ -55,7 +58,27 @@ pub fn task_user() -> TaskUser {
     OWN_GROUPS.get_or_init(|| {
         read_list("/etc/group").lines().filter_map(own_group).filter(|gid| is_mapped(&groups, *gid)).collect()
     });
-    [named(OWN_NAME), named("nobody"), Some(NOBODY)].into_iter().flatten().find(exists).unwrap_or(ONLY_ROOT)
+    [named(OWN_NAME), named("nobody"), Some(NOBODY)].into_iter().flatten().find(exists).unwrap_or(own)
+}
+
+/// Tells the owner why commands keep root's id, and what follows from that.
+pub(super) fn root_shortfall() -> String {
+    let cause = match &missing_capabilities()[..] {
+        [] => "this container has no other user".to_owned(),
+        missing => format!("the node lacks the capabilities {}", missing.join(", ")),
+    };
+    format!("another user: commands run as root without capabilities, and so own root's files, because {cause}")
+}
+
+fn missing_capabilities() -> Vec<&'static str> {
+    missing_in(&read_list("/proc/self/status"))
+}
+
+/// The [`SWITCH_CAPABILITIES`] that a process with this status lacks. Root lacks none on a system without capabilities.
+fn missing_in(status: &str) -> Vec<&'static str> {
+    let effective = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:")?.trim(), 16).ok());
+    let effective = effective.unwrap_or(u64::MAX);
+    SWITCH_CAPABILITIES.iter().filter(|(_, number)| effective & (1 << number) == 0).map(|(name, _)| *name).collect()
 }
 
 /// Whether an id exists in this user namespace. Each line of the map has the first id inside, the first one outside,
@@ -124,7 +147,7 @@ pub(super) fn drop_root(user: TaskUser) -> io::Result<()> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());
     }
-    if user == ONLY_ROOT {
+    if user.uid == 0 {
         return give_up_capabilities();
     }
     // SAFETY: plain integers, and a list with its length. For root, each call changes the real, effective and saved
@@ -143,6 +166,9 @@ pub(super) fn drop_root(user: TaskUser) -> io::Result<()> {
 /// Leaves this thread of root with only a user's rights to files.
 #[cfg(target_os = "linux")]
 pub(super) fn use_files_as(user: TaskUser) -> io::Result<()> {
+    if user.uid == 0 {
+        return give_up_capabilities();
+    }
     // SAFETY: plain integers, and an empty list. The C library's `setgroups` would change all threads. The other calls
     // report no error, only the earlier id.
     let ids = unsafe {
@@ -192,7 +218,7 @@ mod tests {
         assert!(!is_mapped("         0          0          1\n", 65_534));
         assert!(is_mapped("         0          0 4294967295\n", 65_534) && is_mapped("", 65_534));
         #[cfg(target_os = "linux")]
-        assert_eq!((NOBODY.within_namespace(), ONLY_ROOT.within_namespace()), (NOBODY, NOBODY));
+        assert_eq!((NOBODY.within_namespace(), TaskUser { uid: 0, gid: 0 }.within_namespace()), (NOBODY, NOBODY));
     }
 
     #[test]
@@ -203,6 +229,15 @@ mod tests {
         for root in ["nobody:x:0:5::/:", "nobody:x:5:0::/:", "nobody:x::5::/:", "nobody"] {
             assert_eq!(account(root, "nobody"), None, "{root}");
         }
-        assert_ne!(task_user().uid, 0);
+        assert_eq!(task_user().uid == 0, rc_rig::account::is_stuck_as_root());
+    }
+
+    #[test]
+    fn root_needs_capabilities_to_switch_users() {
+        let missing = |mask: &str| missing_in(&format!("CapPrm:\t000001ffffffffff\nCapEff:\t{mask}\n")).join(" ");
+        assert_eq!(missing("00000000a80425fb"), "", "Docker's default");
+        assert_eq!(missing("00000000000000c0"), "CHOWN DAC_OVERRIDE");
+        assert_eq!(missing("0000000000000000"), "CHOWN DAC_OVERRIDE SETGID SETUID");
+        assert!(missing_in("").is_empty());
     }
 }

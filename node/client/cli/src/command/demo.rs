@@ -7,6 +7,7 @@ use crate::args::DemoArgs;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
+use crate::progress::ProgressReporter;
 use rc_node_base::clock;
 use rc_node_model::api::{DeviceState, PeerView};
 use rc_node_model::routes::{CLUSTER, JOB_TIMELINE, OPEN_PAGE, PEERS};
@@ -48,6 +49,7 @@ async fn story(nodes: &mut TemporaryCluster, keep: bool) -> Result<(), CliError>
         nodes.start(index, Some(&ticket)).await?;
     }
     FormatPrinter::stdout(OutputFormat::Table).list(&meet(nodes).await?)?;
+    mention_weak_sandbox(nodes).await?;
 
     let dir = &nodes.dir.join("files");
     let write = |number| fs::write(dir.join(format!("{number}.txt")), lines(number).join("\n") + "\n");
@@ -83,6 +85,14 @@ async fn story(nodes: &mut TemporaryCluster, keep: bool) -> Result<(), CliError>
         std::future::pending::<()>().await;
     }
     say("\nTo try these nodes yourself: rc-node demo --keep\nOn each of your own devices:  rc-node setup\n")
+}
+
+async fn mention_weak_sandbox(nodes: &TemporaryCluster) -> Result<(), CliError> {
+    if let Some(level @ 0..=1) = nodes.client(0).call(CLUSTER.call()).await?.sandbox_level {
+        let notice = format!("the sandbox has only level {level} of 2 here; see `rc-node help sandbox`");
+        ProgressReporter::stderr().notice(&notice);
+    }
+    Ok(())
 }
 
 /// The lines of a file. They have only digits, which all languages sort alike.

@@ -99,7 +99,7 @@ pub(super) fn measure(dir: &Path) -> u64 {
 ///
 /// A directory is taken before its entries are listed, so a surviving script cannot swap one for a link to elsewhere.
 pub(super) fn seal(dir: &Path, sandbox: &Sandbox) -> io::Result<()> {
-    let other_user = sandbox.other_user().map(|user| user.uid).filter(|uid| *uid != 0);
+    let other_user = sandbox.other_user().map(|user| user.uid);
     let installer = other_user.unwrap_or_else(|| rustix::process::geteuid().as_raw());
     // Read-only directories hinder an owner who deletes the data directory, so they are the last resort.
     let dir_mode = if other_user.is_some() || sandbox.tier() > SandboxTier::Limits { 0o755 } else { 0o555 };

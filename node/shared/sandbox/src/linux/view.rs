@@ -48,7 +48,21 @@ const ETC: [&str; 31] = [
     "xml",
 ];
 /// Files below `/etc` that network clients need to resolve and trust servers.
-const ETC_NETWORK: [&str; 7] = ["resolv.conf", "hosts", "nsswitch.conf", "host.conf", "ssl", "pki", "ca-certificates"];
+const ETC_NETWORK: [&str; 5] = ["resolv.conf", "hosts", "nsswitch.conf", "host.conf", "ca-certificates"];
+/// Directories below `/etc` with certificates. They also hold private keys, which only root can read.
+const ETC_TLS: [&str; 2] = ["ssl", "pki"];
+/// Their public parts, for programs that keep root's id.
+const ETC_TLS_PUBLIC: [&str; 9] = [
+    "pki/ca-trust",
+    "pki/java",
+    "pki/tls/cert.pem",
+    "pki/tls/certs",
+    "pki/tls/openssl.cnf",
+    "ssl/ca-bundle.pem",
+    "ssl/cert.pem",
+    "ssl/certs",
+    "ssl/openssl.cnf",
+];
 /// Files that packages generate when they are installed, and the description of the CPUs.
 const GENERATED: [&str; 4] = ["/var/cache/fontconfig", "/var/lib/texmf", "/var/lib/ghostscript", CPUS];
 pub(super) const CPUS: &str = "/sys/devices/system/cpu";
@@ -134,12 +148,14 @@ pub(super) fn is_system(path: &Path) -> bool {
 
 /// The files below `/etc`, without accounts.
 fn etc(network: bool) -> Vec<PathBuf> {
-    let more = if network { &ETC_NETWORK[..] } else { &[] };
+    let tls = if rustix::process::geteuid().is_root() { &ETC_TLS_PUBLIC[..] } else { &ETC_TLS };
+    let more = if network { [&ETC_NETWORK, tls].concat() } else { Vec::new() };
+
     let beginnings = || ETC.iter().filter_map(|name| name.strip_suffix('*'));
     let listed = fs::read_dir("/etc").into_iter().flatten().flatten();
     let matching = listed.filter(|file| {
         file.file_name().to_str().is_some_and(|name| beginnings().any(|beginning| name.starts_with(beginning)))
     });
-    let named = ETC.iter().chain(more).filter(|name| !name.ends_with('*')).map(|name| Path::new("/etc").join(name));
+    let named = ETC.iter().chain(&more).filter(|name| !name.ends_with('*')).map(|name| Path::new("/etc").join(name));
     named.chain(matching.map(|file| file.path())).collect()
 }

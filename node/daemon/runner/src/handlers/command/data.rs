@@ -83,7 +83,7 @@ impl DataCache {
     /// A cache in a subdirectory of `base`, which the user of commands must be able to pass through.
     pub(super) fn new(base: &Path, sandbox: &Sandbox) -> Arc<Self> {
         let exposure = match sandbox.tier() {
-            _ if sandbox.other_user().is_some_and(|user| user.uid != 0) => DataExposure::Sealed,
+            _ if sandbox.other_user().is_some() => DataExposure::Sealed,
             SandboxTier::Namespaces => DataExposure::Sealed,
             SandboxTier::Filters => DataExposure::Details,
             SandboxTier::Limits => DataExposure::Writable,
@@ -211,7 +211,7 @@ impl TaskData {
         let placement = |path: &PathBuf, view: &Arc<DataView>| {
             let method = match sandbox.tier() {
                 SandboxTier::Namespaces => DataMethod::Mount,
-                _ if cfg!(windows) || sandbox.other_user().is_some_and(|user| user.uid != 0) => DataMethod::HardLinks,
+                _ if cfg!(windows) || sandbox.other_user().is_some() => DataMethod::HardLinks,
                 _ => DataMethod::Copy,
             };
             let seen = sandbox.read_seen(view.dir()).join(&view.name);

@@ -55,11 +55,12 @@ fn a_restricted_worker_computes_and_can_do_nothing_else() {
     let socket = dir.path().join("socket");
     let _listener = UnixListener::bind(&socket).unwrap();
     let parent = rustix::process::getpid().as_raw_nonzero().get();
+    let stays_root = rc_rig::account::is_stuck_as_root();
     let said = in_child(|| {
         let Ok(restricted) = restrict_worker(&WorkerGrants::default()) else { return vec![("error", true)] };
         let attempts = vec![
             ("full", restricted.is_full()),
-            ("not root", !rustix::process::getuid().is_root()),
+            ("not root", rustix::process::getuid().is_root() == stays_root),
             ("no read", refused(File::open(&secret))),
             ("no environ", refused(File::open("/proc/self/environ"))),
             ("no environ of the node", refused(File::open(format!("/proc/{parent}/environ")))),

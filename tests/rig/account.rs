@@ -1,0 +1,11 @@
+//! Finds out what the account that runs the tests can do.
+
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+const NOBODY: u32 = 65_534;
+
+/// Whether the tests run as a root that cannot become another user, as in a container without capabilities.
+pub fn is_stuck_as_root() -> bool {
+    crate::succeeds("test $(id -u) = 0") && Command::new("/bin/sh").args(["-c", "exit"]).uid(NOBODY).status().is_err()
+}
