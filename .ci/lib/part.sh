@@ -95,3 +95,11 @@ booted() {
     step 'install an emulator' from_debian qemu-system-x86_64:qemu-system-x86 mke2fs:e2fsprogs lintian
     step "the package on a booted $1" .ci/systems "$@"
 }
+
+# two_commands WHO: the commands of the README, in a setting of .ci/bare.
+two_commands() {
+    step 'install libseccomp' from_debian '/usr/lib/python3/dist-packages/seccomp*:python3-seccomp'
+    step "the first command as $1" prints "$first_result" .ci/bare "$1" "${first_command[@]}"
+    # Process 1 of a container ignores SIGTERM.
+    step "the tests as $1" timeout --kill-after 10 40m .ci/bare "$1" cargo test --workspace --no-fail-fast
+}
