@@ -29,7 +29,7 @@ fn root_without_capabilities_isolates_commands_and_names_what_it_lacks() {
     let node = start(dir.path(), "-all", 2);
     rc_rig::needs!(SandboxLevel(1, node.sandbox_level()));
     for verb in ["status", "doctor"] {
-        let said = node.json(&[verb]).to_string();
+        let said = node.say(&[verb, "--json"]).out;
         assert!(said.contains("lacks the capabilities CHOWN, DAC_OVERRIDE, SETGID, SETUID"), "{said}");
     }
 

@@ -40,8 +40,12 @@ fn results_beside_the_current_directory_come_back_or_fail_their_file() {
         place.ok("echo 2 > a; echo 'mkdir -p ../Other; mv $1 ../Other' > job.sh");
         place.fails("rc-node map --delete 'sh job.sh {}' a", "../Other/a lies outside");
         place.fails("rc-node map --delete 'mv {} ~/' a", "~/a was written on the device");
-        place.fails("rc-node map 'cp {} /tmp/copy-{/}' a", "/tmp/copy-a was written on the device");
-        assert_eq!(place.ok("cat a; rc-node map 'cp {} /tmp/{/}.x; cat /tmp/{/}.x' a"), "2\n2\n");
+        if place.node.sandbox_level() == 2 {
+            place.fails("rc-node map 'cp {} /tmp/copy-{/}' a", "/tmp/copy-a was written on the device");
+            assert_eq!(place.ok("cat a; rc-node map 'cp {} /tmp/{/}.x; cat /tmp/{/}.x' a"), "2\n2\n");
+        } else if place.node.sandbox_level() == 1 {
+            place.fails("rc-node map 'cp {} /tmp/copy-{/}' a", "/tmp and /dev/shm need level 2");
+        }
         place.ok("rc-node map 'sort {} > ~/scratch; uniq ~/scratch > b' a; cmp a b");
 
         place.ok("echo 'cp ../Opus/Band/Album/a.opus copy$1' > job.sh");

@@ -162,8 +162,10 @@ fn a_restore_takes_back_the_update_of_a_schedule_or_a_service() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn parts_have_absolute_paths_at_level_2() {
     let (node, dir) = alone(2);
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
     let write = "rc-node exec --volume job:/config,/var/lib/app -- sh -c 'echo 1 | tee /config/f >/var/lib/app/f'";
     check(
         &node,
