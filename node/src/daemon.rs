@@ -8,11 +8,11 @@ use rc_node_engine::node::{Node, NodeError};
 use rc_node_model::reports::NodeStatus;
 use rc_node_model::routes::DevicePermissions;
 use rc_node_pages::BuiltInManual;
-use rc_node_server::{HttpServer, NodeServers, ServerStartError};
+use rc_node_server::{HttpServer, NodeServers, ServerStartError, TlsCertificate};
 use rc_p2p::StartError;
 use std::io::Read;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -49,6 +49,10 @@ impl NodeLauncher for DaemonLauncher {
 
     fn check_settings(&self, settings: &DaemonConfig) -> Result<(), String> {
         rc_node_engine::node::check_allowed(&settings.node).map_err(|error| error.to_string())
+    }
+
+    fn check_certificate(&self, files: &[PathBuf]) -> Result<(), NodeLaunchError> {
+        TlsCertificate::read(files).map(drop).map_err(NodeLaunchError::Certificate)
     }
 
     fn copy_log_to(&self, file: &Path) {
@@ -163,6 +167,12 @@ fn launch_error(error: NodeError) -> NodeLaunchError {
         NodeError::Network(StartError::AddressInUse(address)) => {
             NodeLaunchError::ListenAddressInUse(address.to_string())
         }
+        NodeError::Network(StartError::Listen { .. } | StartError::NoListenAddress) => {
+            NodeLaunchError::Setting { key: "listen", why: error.to_string() }
+        }
+        NodeError::AlertWebhook { .. } => NodeLaunchError::Setting { key: "alert_webhook", why: error.to_string() },
+        #[cfg(feature = "http")]
+        NodeError::HttpAllow(_) => NodeLaunchError::Setting { key: "http_allow", why: error.to_string() },
         _ => NodeLaunchError::Engine(EngineError::Failed(error.to_string())),
     }
 }

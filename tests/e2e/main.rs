@@ -92,6 +92,7 @@ mod schedule;
 mod schedule_trouble;
 mod secrets;
 mod serve;
+mod settings;
 mod shared_software;
 mod small_files;
 mod software;

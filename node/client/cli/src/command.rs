@@ -93,6 +93,8 @@ mod task_wait;
 mod template;
 mod temporary_nodes;
 mod undo;
+mod untried_changes;
+mod unusable_settings;
 mod upload;
 mod volume;
 mod wait;

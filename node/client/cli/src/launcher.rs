@@ -9,7 +9,7 @@ use rc_node_model::reports::NodeStatus;
 use rc_node_model::routes::DevicePermissions;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use tokio::sync::mpsc;
 
 /// Starts nodes in this process, and does what else only the code of a node can.
@@ -23,6 +23,9 @@ pub trait NodeLauncher: std::fmt::Debug + Sync {
 
     /// Checks the words of `allow`, without starting a node.
     fn check_settings(&self, settings: &DaemonConfig) -> Result<(), String>;
+
+    /// Checks the files of `page_cert`, without starting a node.
+    fn check_certificate(&self, files: &[PathBuf]) -> Result<(), NodeLaunchError>;
 
     /// Sends the log of this process to stderr.
     fn start_logging(&self, format: LogFormat);
@@ -88,9 +91,27 @@ pub enum NodeLaunchError {
     HttpPort(String),
     /// The files of `--page-cert` cannot be used.
     Certificate(String),
+    /// The value of another setting cannot be used.
+    Setting {
+        /// The key in the configuration file.
+        key: &'static str,
+        /// The reason.
+        why: String,
+    },
 }
 
 impl NodeLaunchError {
+    /// The key of the setting that is at fault, if that is known.
+    pub(super) const fn setting(&self) -> Option<&'static str> {
+        match self {
+            Self::ListenAddressInUse(_) => Some("listen"),
+            Self::HttpPort(_) => Some("http"),
+            Self::Certificate(_) => Some("page_cert"),
+            Self::Setting { key, .. } => Some(*key),
+            Self::Threads(_) | Self::DataDir(_) | Self::Socket(_) | Self::Engine(_) => None,
+        }
+    }
+
     /// The error for the user, about the node of this data directory.
     pub(super) fn explain(self, data_dir: &Path) -> CliError {
         let dir = data_dir.display();
@@ -117,7 +138,9 @@ impl NodeLaunchError {
                 let hint = "use that node, stop it with `rc-node stop`, or choose another directory with --data-dir";
                 failed(&format!("a node is already running with {dir}"), why, hint)
             }
-            Self::Engine(EngineError::Failed(why)) => not_started(strip_os_error_code(&why)),
+            Self::Engine(EngineError::Failed(why)) | Self::Setting { why, .. } => {
+                not_started(strip_os_error_code(&why))
+            }
             Self::ListenAddressInUse(address) => {
                 not_started(format!("another program uses {}; choose another port with --listen", shown(&address)))
             }

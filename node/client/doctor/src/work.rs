@@ -28,6 +28,10 @@ fn blocked(facts: &DoctorInputs) -> impl Iterator<Item = DoctorFinding> {
                 Some(Blocked::Paused) => {
                     ("paused", "it is paused", "to end the pause, run `rc-node policy resume`".to_owned())
                 }
+                Some(Blocked::Draining) if me.blocked_why.get(by).is_some_and(|why| why == rc_scheduler::STOPPING) => {
+                    let advice = "it waits for its running tasks; to interrupt them, run `rc-node restart --now`";
+                    ("draining", "it is draining", advice.to_owned())
+                }
                 Some(Blocked::Draining) => {
                     ("draining", "it is draining", format!("to end that, run `rc-node peers undrain {name}`"))
                 }

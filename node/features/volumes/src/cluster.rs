@@ -133,7 +133,15 @@ impl ClusterPicture {
                 fit.into_iter().for_each(|fit| fit.score = row.total);
             }
         }
-        let me = pictured(view.own(), Some(view.incarnation()), is_leaving);
+
+        let mut me = pictured(view.own(), Some(view.incarnation()), is_leaving);
+        let own = &view.own().capacity;
+        // A node that drains for a restart keeps its volumes: a move would stop the commands that it waits for.
+        if own.blocked_why.get(&Blocked::Draining).is_some_and(|why| why == rc_scheduler::STOPPING) {
+            let mut blocked = own.blocked.clone();
+            blocked.remove(&Blocked::Draining);
+            me.condition = condition(&blocked, is_leaving);
+        }
         Self { me, peers, sleeps: view.sleeps(), is_guest, network: 0 }
     }
 }

@@ -4,13 +4,16 @@ use super::boot_unit::drop_options;
 use super::last_run::LastRun;
 use super::node_control;
 use super::stored_settings::{StoredSettings, change, invalid};
+use super::untried_changes::SettingChange;
+use super::unusable_settings;
+use crate::client::ClientError;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
 use rc_node_config::edit::{ConfigFile, SettingKey};
-use rc_node_model::routes::{PERMISSIONS, POLICY, SET_PERMISSIONS};
+use rc_node_model::routes::{CLUSTER, PERMISSIONS, POLICY, SET_PERMISSIONS};
 use std::path::Path;
 
 #[derive(Args, Debug)]
@@ -20,7 +23,8 @@ Examples:
   rc-node config set policy.battery.min 30
   rc-node config get allow
   rc-node config unset tags
-`rc-node help configuration` lists the keys.")]
+Permissions apply at once. For other settings, the node takes no new tasks, finishes its running ones, and restarts. A value \
+that it cannot start with is taken back. `rc-node help configuration` lists the keys.")]
 pub(crate) struct ConfigArgs {
     #[command(subcommand)]
     verb: ConfigVerb,
@@ -61,8 +65,12 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
     };
     let key = SettingKey::find(&name).map_err(invalid)?;
     let value = words.map(|words| key.to_toml(&words)).transpose().map_err(invalid)?;
-    let is_unchanged = LastRun::load(&place.data_dir).is_some_and(|last| last.has_value(&key, value.as_deref()));
+    let last = LastRun::load(&place.data_dir).unwrap_or_default();
+    let is_unchanged = last.has_value(&key, value.as_deref());
+    // A file that is being repaired has no value to go back to.
+    let earlier = last.override_of(&key).or_else(|| stored.value(&name).ok().flatten());
     change(place, path, &key, value.as_deref())?;
+    let saved = SettingChange::new(path, &key, earlier)?;
 
     let mut progress = ProgressReporter::stderr();
     progress.notice(&format!("saved {}", path.display()));
@@ -70,10 +78,11 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
         drop_options(autostart, |word| key.value_in(word).is_some())?;
     }
     LastRun::drop_overrides(place, &key)?;
+
     let last = LastRun::load(&place.data_dir);
     let mut node = NodeSession::daemon(place).await.ok();
     if let Some(node) = &mut node {
-        if apply_permissions(place, path, &key, node).await? {
+        if apply_permissions(place, path, &key, &saved, node).await? {
             progress.notice("the running node has applied it");
             return Ok(ExitKind::Ok.code());
         }
@@ -84,6 +93,13 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
             progress.notice(&format!("{name}={value} overrides it until you run: rc-node policy set {name}=default"));
         }
     }
+
+    let obstacle = obstacle(place, path, &key, node.as_mut()).await;
+    // A later start must never grant a permission again that the owner has removed.
+    if !is_permission(&key) && (obstacle.is_some() || place.data_dir.exists()) {
+        remember(place, saved);
+    }
+
     let is_read_once = key.value_in("--log-format").is_some();
     progress.notice(match (&mut node, last) {
         (None, _) => "it applies when the node starts",
@@ -93,15 +109,42 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
         _ if is_unchanged => "the value is unchanged, so the node keeps running",
         _ if is_read_once => "to apply it, run: rc-node stop; rc-node start",
         (Some(node), Some(last)) if last.has_this_program() => {
-            if !node_control::is_busy(node).await? {
+            if node_control::drain(node).await? {
                 return node_control::restart(place, true).await;
             }
             node_control::restart_later(place)?;
-            "the node applies it when its running tasks have ended; to interrupt them: rc-node restart --now"
+            "the node takes no new tasks, and applies it when its running tasks have ended\n\
+             to interrupt them: rc-node restart --now"
         }
         _ => "to apply it, run: rc-node restart",
     });
+    if let Some(why) = obstacle {
+        progress.notice(&format!("{why}; unless that changes, the node takes this value back when it starts"));
+    }
     Ok(ExitKind::Ok.code())
+}
+
+fn is_permission(key: &SettingKey) -> bool {
+    ["allow", "allowed_paths"].contains(&key.name().as_str())
+}
+
+/// Says why a node could not start with the saved value of a key at the moment.
+async fn obstacle(place: &NodePaths, path: &Path, key: &SettingKey, node: Option<&mut NodeSession>) -> Option<String> {
+    let running = match node {
+        Some(node) => Some(node.client.call(CLUSTER.call()).await.ok()?),
+        None => None,
+    };
+    let unusable = unusable_settings::find(place, path, running.as_ref()).ok()?;
+    unusable.into_iter().find(|setting| setting.key == key.name()).map(|setting| setting.why)
+}
+
+/// A failure is only mentioned, because the setting may be the remedy for a full disk.
+fn remember(place: &NodePaths, change: SettingChange) {
+    let dir = &place.data_dir;
+    if let Err(error) = rc_node_config::paths::make_private_dir(dir).and_then(|()| change.remember(dir)) {
+        let why = CliError::file("write to", dir.display(), &error).in_one_line();
+        ProgressReporter::stderr().notice(&format!("the node will be unable to take this value back: {why}"));
+    }
 }
 
 /// Gives the running node the saved value of a key that is about permissions. An older node cannot take it.
@@ -109,20 +152,29 @@ async fn apply_permissions(
     place: &NodePaths,
     path: &Path,
     key: &SettingKey,
+    change: &SettingChange,
     node: &mut NodeSession,
 ) -> Result<bool, CliError> {
-    let [is_words, is_paths] = ["--allow", "--allowed-path"].map(|flag| key.value_in(flag).is_some());
+    if !is_permission(key) {
+        return Ok(false);
+    }
     let file = ConfigFile::open(path, false).map_err(invalid)?;
     let saved = file.settings(&file.text).ok().and_then(|layer| layer.resolve(place.data_dir.clone(), None).ok());
-    let Some(saved) = saved.filter(|_| is_words || is_paths) else { return Ok(false) };
+    let Some(saved) = saved else { return Ok(false) };
     let Ok(mut running) = node.client.call(PERMISSIONS.call()).await else { return Ok(false) };
 
-    if is_words {
+    if key.name() == "allow" {
         running.allow = saved.node.permissions().allow;
     } else {
         running.allowed_paths = saved.node.allowed_paths;
     }
-    node.client.call(SET_PERMISSIONS.call().body(serde_json::to_vec(&running).unwrap_or_default())).await?;
+
+    let answer = node.client.call(SET_PERMISSIONS.call().body(serde_json::to_vec(&running).unwrap_or_default())).await;
+    if let Err(ClientError::Problem(_)) = &answer {
+        change.take_back()?;
+        ProgressReporter::stderr().notice(&format!("the change of {} was taken back", key.name()));
+    }
+    answer?;
     Ok(true)
 }
 

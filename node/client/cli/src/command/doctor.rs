@@ -1,6 +1,7 @@
 //! `doctor`: finds out, with the help of the other devices, why this one is not seen or gets no work.
 
 mod self_test;
+mod settings;
 
 use crate::args::DoctorArgs;
 use crate::error::{CliError, ExitKind};
@@ -48,6 +49,7 @@ pub(super) async fn doctor(place: &NodePaths, args: DoctorArgs) -> Result<u8, Cl
     found.extend(here::disk(&place.data_dir, written, here::free_bytes(&place.data_dir).filter(|_| !is_judged)));
     if let Some(facts) = &facts {
         found.extend(findings(facts));
+        found.extend(settings::check(place, Some(&facts.status)));
     }
     if let Some(setting) = rc_node_device::capabilities::lid_setting() {
         let advice = format!("to keep it running, run: {setting}");
@@ -102,6 +104,7 @@ fn alone(place: &NodePaths) -> Vec<DoctorFinding> {
             let port =
                 settings.node.listen.iter().find_map(|address| address.to_string().rsplit('/').next()?.parse().ok());
             found.extend(firewall_hint(FirewallKind::find(), port.filter(|port| *port > 0)));
+            found.extend(settings::check(place, None));
         }
         Err(error) => {
             found.push(DoctorFinding::problem(

@@ -45,6 +45,11 @@ pub(super) struct LastRun {
     program: Option<SystemTime>,
     /// Why the node has kept its earlier settings in the last restart.
     pub(super) refusal: Option<String>,
+    /// The key of the setting that has caused that refusal, if it is known.
+    pub(super) refused_key: Option<String>,
+    /// A notice for each change that the node has taken back at its last start.
+    pub(super) taken_back: Vec<String>,
+    pub(super) http_port: Option<u16>,
 }
 
 fn program_date() -> Option<SystemTime> {
@@ -69,7 +74,7 @@ impl LastRun {
             dir: std::env::current_dir().ok().map(|dir| BytePath::of(&dir)),
             log,
             program: program_date(),
-            refusal: None,
+            ..Self::default()
         }
     }
 
@@ -109,6 +114,18 @@ impl LastRun {
         self.config_text = self.config().as_deref().and_then(text_of);
     }
 
+    /// Forgets the troubles of the last start, and notes that the node reads its file again.
+    pub(super) fn begin_restart(&mut self) {
+        self.refused_key = None;
+        self.taken_back.clear();
+        self.reread_config();
+    }
+
+    /// The value that the file had for a setting when the node read it.
+    pub(super) fn value_in_file(&self, key: &SettingKey) -> Option<String> {
+        ConfigText(self.config_text.clone()?).get(key)
+    }
+
     /// Whether the node has started with this value of a setting, in TOML.
     pub(super) fn has_value(&self, key: &SettingKey, value: Option<&str>) -> bool {
         let Some(text) = &self.config_text else { return false };
@@ -118,7 +135,7 @@ impl LastRun {
     }
 
     /// The value that its options or its variables give a setting.
-    fn override_of(&self, key: &SettingKey) -> Option<String> {
+    pub(super) fn override_of(&self, key: &SettingKey) -> Option<String> {
         let options: Vec<_> = self.options.iter().filter_map(|word| key.value_in(word)).collect();
         if !options.is_empty() {
             return Some(options.join(","));

@@ -10,7 +10,7 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_autostart::host::{AutostartHost, run};
 use rc_node_config::paths;
-use rc_node_model::routes::{CLUSTER, JOBS, RESTART};
+use rc_node_model::routes::{CLUSTER, JOBS, RESTART, RESTART_DRAIN};
 use std::io;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -28,14 +28,19 @@ pub(super) async fn start(place: &NodePaths) -> Result<u8, CliError> {
     if NodeSession::if_running(place).await?.is_some() {
         return Ok(done("the node is running already"));
     }
-    match boot_unit::serving(place).zip(AutostartHost::new()) {
+    let code = match boot_unit::serving(place).zip(AutostartHost::new()) {
         Some((unit, _)) if unit.needs_root => {
             let hint = boot_unit::as_root().replace('…', "restart");
             Err(CliError::new(ExitKind::NotAllowed, "the node is a service of the system", "", hint))
         }
         Some((_, host)) => boot_unit::restart(place, &host, UnitScope::default()).await,
         None => in_background(place, &LastRun::load(&place.data_dir).unwrap_or_default()).await,
+    }?;
+
+    for notice in LastRun::load(&place.data_dir).unwrap_or_default().taken_back {
+        ProgressReporter::stderr().notice(&notice);
     }
+    Ok(code)
 }
 
 /// Starts a node that outlives this terminal, in the way of an `earlier` one.
@@ -108,12 +113,18 @@ pub(super) async fn stop(place: &NodePaths) -> Result<u8, CliError> {
     }))
 }
 
-/// Whether a restart would stop a task. The replicas of services never end, so they do not count.
-pub(super) async fn is_busy(node: &mut NodeSession) -> Result<bool, CliError> {
+/// Keeps new tasks away for some seconds. Returns whether the node can restart without stopping a task. The replicas of
+/// services never end, so they do not count.
+pub(super) async fn drain(node: &mut NodeSession) -> Result<bool, CliError> {
+    if let Some(drain) = node.call_if_known(RESTART_DRAIN.call()).await? {
+        return Ok(drain.running == 0);
+    }
+
+    // Nodes before 0.6.0 go on accepting tasks.
     let me = node.client.call(CLUSTER.call()).await?;
     // A node that is too old to list its jobs does not delay a restart.
     let jobs = node.client.call(JOBS.call()).await.unwrap_or_default();
-    Ok(me.running > 0 && jobs.iter().any(|job| job.devices.contains(&me.name)))
+    Ok(me.running == 0 || !jobs.iter().any(|job| job.devices.contains(&me.name)))
 }
 
 /// Leaves a `restart` behind, which waits for the running tasks.
@@ -123,13 +134,21 @@ pub(super) fn restart_later(place: &NodePaths) -> Result<(), CliError> {
         .map_err(|error| CliError::file("start", "rc-node restart", &error))
 }
 
-/// Applies the present settings and program. Unless it is wanted `now`, that waits for the running tasks.
+/// Applies the present settings and program. Unless it is wanted `now`, that drains the node first.
 pub(super) async fn restart(place: &NodePaths, now: bool) -> Result<u8, CliError> {
     let Some(mut node) = NodeSession::if_running(place).await? else { return start(place).await };
     let mut notice = Some("waiting for the tasks that run here; with --now, they start again instead");
-    while !now && is_busy(&mut node).await? {
+    let started_at = paths::started_at(&place.data_dir);
+    while !now && !drain(&mut node).await? {
         notice.take().map(done);
         sleep(BUSY_PAUSE).await;
+
+        let is_current = LastRun::load(&place.data_dir).is_some_and(|last| last.has_this_program());
+        if is_current && paths::started_at(&place.data_dir) != started_at {
+            // Another command has waited for the same tasks.
+            wait_for_restart(place, || true).await?;
+            return report_restart(place);
+        }
     }
 
     let (unit, last) = (boot_unit::serving(place).zip(AutostartHost::new()), LastRun::load(&place.data_dir));
@@ -143,15 +162,7 @@ pub(super) async fn restart(place: &NodePaths, now: bool) -> Result<u8, CliError
                     "",
                 ));
             }
-            match LastRun::load(&place.data_dir).and_then(|run| run.refusal) {
-                Some(why) => Err(CliError::new(
-                    ExitKind::Failed,
-                    "the node runs with its earlier settings",
-                    why,
-                    "rc-node config get",
-                )),
-                None => Ok(done("restarted; the node answers")),
-            }
+            report_restart(place)
         }
         (Some((_, host)), _) => boot_unit::restart(place, &host, UnitScope::default()).await,
         (None, last) => {
@@ -165,17 +176,29 @@ pub(super) async fn restart(place: &NodePaths, now: bool) -> Result<u8, CliError
     }
 }
 
+/// Fails if the node has not started with all of its new settings.
+fn report_restart(place: &NodePaths) -> Result<u8, CliError> {
+    let last = LastRun::load(&place.data_dir).unwrap_or_default();
+    let reasons = if last.taken_back.is_empty() { Vec::from_iter(last.refusal) } else { last.taken_back };
+    if reasons.is_empty() {
+        return Ok(done("restarted; the node answers"));
+    }
+    let what = "the node runs with its earlier settings";
+    Err(CliError::new(ExitKind::Failed, what, reasons.join("\n"), "rc-node config get"))
+}
+
 /// Restarts the node in its process, and waits for it. `false` if it is the temporary node of another command, which goes on.
 pub(super) async fn restart_in_place(place: &NodePaths, mut node: NodeSession) -> Result<bool, CliError> {
     let before = paths::started_at(&place.data_dir);
     if node.call_if_known(RESTART.call()).await?.is_none() {
         return Ok(false);
     }
-    let is_away = async || {
-        paths::started_at(&place.data_dir) == before
-            || ApiClient::new(&place.socket).call(CLUSTER.call()).await.is_err()
-    };
-    wait_while("the node has not started again", is_away).await.map(|()| true)
+    wait_for_restart(place, || paths::started_at(&place.data_dir) != before).await.map(|()| true)
+}
+
+async fn wait_for_restart(place: &NodePaths, has_begun: impl Fn() -> bool) -> Result<(), CliError> {
+    let is_away = async || !has_begun() || ApiClient::new(&place.socket).call(CLUSTER.call()).await.is_err();
+    wait_while("the node has not started again", is_away).await
 }
 
 /// Prints the last lines of the log, and with `follow` all later ones.

@@ -50,14 +50,14 @@ pub(super) fn run(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Resul
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.map_err(|error| no_runtime(&error))?;
         settings.can_restart = true;
-        let done = runtime.block_on(serve(place, &mut settings, &record, &mut terminal));
+        let done = runtime.block_on(serve(place, &mut settings, &mut record, &mut terminal));
         // A handler that does not return must not keep the process alive.
         runtime.shutdown_timeout(std::time::Duration::from_secs(2));
         match (done, fallback.take()) {
             (Ok(ControlFlow::Break(exit)), _) => return Ok(exit.code()),
             (Ok(ControlFlow::Continue(())), _) => {
                 record = LastRun::load(&place.data_dir).unwrap_or(record);
-                record.reread_config();
+                record.begin_restart();
                 let read = record.settings(place);
                 record.refusal = read.as_ref().err().map(CliError::in_one_line);
                 if let Ok(mut next) = read {
@@ -110,7 +110,7 @@ fn raise_open_files() {
 async fn serve(
     place: &NodePaths,
     settings: &mut DaemonConfig,
-    record: &LastRun,
+    record: &mut LastRun,
     terminal: &mut NodeTerminal,
 ) -> Result<ControlFlow<ExitKind>, CliError> {
     if NodeSession::daemon(place).await.is_ok() {
@@ -129,8 +129,7 @@ async fn serve(
     if record.log == LogPlace::Copied && paths::make_private_dir(&place.data_dir).is_ok() {
         place.launcher.copy_log_to(&place.data_dir.join(LOG_FILE));
     }
-    let started = place.launcher.start(settings, &place.socket).await;
-    let mut daemon = started.map_err(|error| error.explain(&place.data_dir))?;
+    let mut daemon = super::untried_changes::start_node(place, settings, record).await?;
     // A full disk must not keep the node from running.
     drop(record.save(place));
     #[cfg(target_os = "linux")]

@@ -13,7 +13,7 @@ pub(crate) enum StartStopVerb {
     /// Stop the node, however it was started; its running tasks start again elsewhere or later
     #[command(after_help = "Example:\n  rc-node stop")]
     Stop,
-    /// Restart the node with its present settings and program, when its running tasks have ended
+    /// Restart the node with its present settings and program, when its running tasks have ended; it takes no new ones until then
     #[command(after_help = "Examples:\n  rc-node restart\n  rc-node restart --now")]
     Restart {
         /// Do not wait; the running tasks start again

@@ -85,6 +85,8 @@ impl Driver {
             capacity.stops();
         } else if let Some(why) = self.membership.why_draining() {
             accept_nothing(&mut capacity, why);
+        } else if self.shutdown.restart_drains > 0 {
+            capacity.stops();
         }
         self.capacity.remove_withdrawn(&mut capacity);
         self.publish(capacity);

@@ -18,6 +18,8 @@ pub(crate) struct ShutdownState {
     /// Set when the stop begins.
     deadline: Option<MonoTime>,
     callers: Vec<ReplySender<()>>,
+    /// The number of requests to drain for a restart that have not expired.
+    pub(super) restart_drains: usize,
 }
 
 impl ShutdownState {

@@ -8,13 +8,14 @@ use axum::http::StatusCode;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{ClusterView, PeerView};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
-use rc_node_model::routes::{self, TicketView};
+use rc_node_model::routes::{self, RestartDrainView, TicketView};
 use serde_json::{Value, json};
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::INVITE, invite::<N>);
     table.add(routes::SHUTDOWN, shutdown::<N>);
     table.add(routes::RESTART, restart::<N>);
+    table.add(routes::RESTART_DRAIN, drain::<N>);
     table.add(routes::PEERS, peers::<N>);
     table.add(routes::CLUSTER, status::<N>);
     table.add(routes::HEALTH, healthz::<N>);
@@ -39,10 +40,21 @@ pub(super) async fn shutdown<N: NodeApi>(State(app): State<AppState<N>>) -> (Sta
 }
 
 async fn restart<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Value>, ApiProblem> {
-    let asked = app.restart().get().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node cannot restart"))?;
+    let asked = app.restart().get().ok_or_else(cannot_restart)?;
     asked.store(true, std::sync::atomic::Ordering::Relaxed);
     app.stop();
     Ok(Json(json!({ "status": "restarting" })))
+}
+
+async fn drain<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<RestartDrainView>, ApiProblem> {
+    app.restart().get().ok_or_else(cannot_restart)?;
+    let mut view = RestartDrainView::default();
+    view.running = app.real_node()?.drain_for_restart().await?;
+    Ok(Json(view))
+}
+
+fn cannot_restart() -> ApiProblem {
+    ApiProblem::new(ErrorCode::NoRoute, "this node cannot restart")
 }
 
 /// Reports that the process answers.

@@ -58,6 +58,12 @@ impl SettingKey {
         Ok(Self { path: vec![flag.get_id().to_string()], flag: format!("--{}", flag.get_long().unwrap_or(name)), kind })
     }
 
+    /// Its name in the file, with dots between the tables.
+    #[must_use]
+    pub fn name(&self) -> String {
+        self.path.join(".")
+    }
+
     /// The value that an argument of `rc-node run` gives this setting, if any.
     #[must_use]
     pub fn value_in<'a>(&self, argument: &'a str) -> Option<&'a str> {
@@ -85,7 +91,7 @@ impl SettingKey {
                 Err(_) if matches!(kind, ValueKind::Limit) => Ok(quoted(word)),
                 Err(_) => Err(format!("{word:?} is not a whole number")),
             },
-            _ => Err(format!("{} takes one value; quote one that has spaces", self.path.join("."))),
+            _ => Err(format!("{} takes one value; quote one that has spaces", self.name())),
         }
     }
 }

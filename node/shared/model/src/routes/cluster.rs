@@ -13,6 +13,8 @@ routes! {
     SHUTDOWN: Owner = POST "/v1/shutdown" () -> Value;
     /// Stops the node and starts it again in the same process. Not for the temporary node of a command.
     RESTART: Owner = POST "/v1/restart" () -> Value;
+    /// Keeps new tasks away from this device for ten seconds. A client repeats it until it can restart the node.
+    RESTART_DRAIN: Owner = POST "/v1/restart/drain" () -> RestartDrainView;
     /// Whether this device is alone, and the nodes that it could join.
     NEARBY: Quick = GET "/v1/nearby" () -> NearbyView;
     /// All devices of the cluster.
@@ -41,6 +43,16 @@ routes! {
     HEALTH: Open = GET "/healthz" () -> Value;
     /// Whether the node accepts tasks.
     READINESS: Open = GET "/readyz" () -> Value;
+}
+
+/// The work that a restart waits for.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RestartDrainView {
+    /// The number of tasks that run on this device, without the replicas of services.
+    pub running: usize,
 }
 
 /// How the other devices see this one.

@@ -1,0 +1,109 @@
+//! `config set` drains and restarts the node, which takes back the values that it cannot start with.
+
+use rc_rig::device::{CliOutput, Device};
+use rc_rig::wait::{PATIENCE, until};
+use std::fs;
+use std::net::TcpListener;
+use std::path::Path;
+
+/// A device with a configuration file, whose options turn HTTP off.
+fn device(dir: &Path) -> Device {
+    let file = dir.join("config.toml");
+    fs::write(&file, "listen = ['127.0.0.1:0'] # mine\n").expect("room");
+    let variable = format!("RC_NODE_CONFIG={}", file.display());
+    let mut node = Device::new(dir, "attic", &["env", "-u", "RC_NODE_LISTEN", &variable]);
+    node.flags = vec!["--http=off".to_owned()];
+    node
+}
+
+fn busy_address() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("a free port").to_string();
+    (listener, address)
+}
+
+fn get(node: &Device, key: &str) -> String {
+    node.say(&["config", "get", key]).out.trim().to_owned()
+}
+
+#[track_caller]
+fn assert_says(said: &CliOutput, code: i32, words: &str) {
+    assert!(said.code == code && (said.out.contains(words) || said.err.contains(words)), "{said:?}");
+}
+
+fn wait_for(node: &Device, line: &[&str], words: &str) {
+    until(words, PATIENCE, || {
+        let said = node.say(line);
+        if said.out.contains(words) { Ok(()) } else { Err(format!("{said:?}")) }
+    });
+}
+
+#[test]
+fn a_refused_value_gives_way_to_the_earlier_one_and_doctor_finds_an_edited_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_listener, busy) = busy_address();
+    let mut node = device(dir.path());
+    node.start();
+
+    for (key, earlier) in [("http", "off"), ("http", "off"), ("listen", "127.0.0.1:0")] {
+        assert_says(&node.say(&["config", "set", key, &busy]), 1, &format!("the change of {key} was taken back"));
+        assert_eq!(get(&node, key), earlier);
+    }
+
+    fs::write(dir.path().join("config.toml"), format!("listen = ['127.0.0.1:0']\nhttp = '{busy}'\n")).unwrap();
+    assert_says(&node.say(&["doctor"]), 1, "config unset http");
+    assert_says(&node.say(&["config", "set", "tags", "new"]), 1, "its earlier settings");
+    assert_eq!([get(&node, "http"), get(&node, "tags")], [&busy, "new"]);
+}
+
+#[test]
+fn a_stopped_node_takes_unusable_values_back_when_it_starts() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_listener, busy) = busy_address();
+    let mut node = device(dir.path());
+    node.flags = vec!["--http=127.0.0.1:0".to_owned()];
+
+    assert_says(&node.say(&["config", "set", "listen", &busy]), 0, "another program uses");
+    assert_says(&node.say(&["config", "set", "page_cert", "/dev/null"]), 0, "takes this value back");
+    assert_says(&node.say(&["config", "set", "tags", "new"]), 0, "when the node starts");
+    assert_says(&node.say(&["doctor"]), 1, "config unset listen");
+
+    node.start();
+    assert_eq!(node.say(&["config", "get"]).out, "listen = [\"127.0.0.1:0\"] # mine\ntags = [\"new\"]\n");
+}
+
+#[test]
+fn a_busy_node_takes_no_new_task_until_it_has_restarted() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_listener, busy) = busy_address();
+    let mut node = device(dir.path());
+    node.start();
+    let first = node.submit(&["sleep", "-p", "duration=3000"]);
+    wait_for(&node, &["status"], "1 running here");
+
+    assert_says(&node.say(&["config", "set", "tags", "new"]), 0, "takes no new tasks");
+    assert_says(&node.say(&["config", "set", "http", &busy]), 0, "another program uses");
+    let second = node.submit(&["sleep", "-p", "duration=3000"]);
+    assert_eq!(node.json(&["show", &first])["attempts"].as_array().unwrap().len(), 1);
+    assert_eq!(node.json(&["peers"])[0]["state"], "draining");
+
+    node.say(&["cancel", &first]);
+    wait_for(&node, &["peers", "--json"], "\"new\"");
+    wait_for(&node, &["status"], "1 running here");
+    assert_eq!(node.json(&["show", &second])["attempts"].as_array().unwrap().len(), 1);
+    assert_eq!(get(&node, "http"), "off");
+}
+
+#[test]
+fn the_drain_of_an_abandoned_restart_expires() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = device(dir.path());
+    node.start();
+
+    until("it drains", PATIENCE, || {
+        node.api().call("POST", "/v1/restart/drain", "", PATIENCE).unwrap();
+        let peers = node.json(&["peers"]);
+        if peers[0]["state"] == "draining" { Ok(()) } else { Err(peers.to_string()) }
+    });
+    assert_says(&node.say(&["submit", "echo", "-p", "message=back", "--wait=120s"]), 0, "back");
+}
