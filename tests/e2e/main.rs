@@ -43,6 +43,7 @@ mod hosts;
 mod identity;
 mod images;
 mod input;
+mod installation;
 mod invitation;
 mod jobs;
 mod kept_files;

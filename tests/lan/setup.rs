@@ -65,9 +65,9 @@ fn setup_asks_a_phone_for_the_address_and_can_be_repeated_and_undone() {
     attic.hide("micromamba");
     assert_eq!(attic.say("rc-node setup").code, 2, "nothing is allowed unasked");
 
-    let shown = users.type_line(0, "RC_NODE_NO_MDNS=true rc-node setup", &[]);
+    let shown = users.type_line(0, "RC_NODE_NO_MDNS=true CONDA_CHANNEL_ALIAS=http://127.0.0.1:0 rc-node setup", &[]);
     assert!(shown.contains("does not start at boot") && shown.contains("| crontab -"), "{shown}");
-    assert!(shown.contains("no member has it") && shown.contains("&& chmod +x ~/.local/bin/micromamba"), "{shown}");
+    assert!(shown.contains("no member has it") && shown.contains("cannot install micromamba"), "{shown}");
     let line = format!("rc-node setup {}", users.shown_after(0, "  rc-node setup "));
     let address = users.shown_after(0, "if it asks for an address: ");
     users.type_line(1, &format!("ANDROID_ROOT=/system {line}"), &[&address, "n", "pixel", "y", "n", "y", "", ""]);

@@ -15,7 +15,7 @@ const ALLOWED: &str = "
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store tree
     cli:        autostart base client config device doctor manual map mapper mcp model outcome p2p sandbox scheduler
-                store supply sweep terminal tree undo workdirs
+                software store supply sweep terminal tree undo workdirs
     client:     base map model scheduler tree undo
     config:     base device handler model p2p scheduler store
     device:     base model p2p sandbox scheduler store

@@ -30,6 +30,8 @@ mod forward;
 mod freed_space;
 mod history;
 mod inside_task;
+#[cfg(unix)]
+mod installation;
 mod invitation;
 mod invite;
 mod job;

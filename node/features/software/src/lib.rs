@@ -25,4 +25,6 @@ pub use image::{ImageSettings, LockedImage};
 pub use lock::{LockSection, LockedPackage, PACK_MICROMAMBA, SoftwareLock, provided_name};
 pub use platform::{MinorVersion, SoftwarePlatform};
 pub use progress::{ProgressSink, SoftwareProgress, SoftwareStep};
+#[cfg(unix)]
+pub use sources::PinnedMicromamba;
 pub use sources::{PackageSources, absent_from_conda, fuzz_sources};

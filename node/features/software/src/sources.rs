@@ -10,6 +10,8 @@ mod dynamic_versions;
 mod failure;
 mod layers;
 mod npm;
+#[cfg(unix)]
+mod pinned_micromamba;
 mod projects;
 mod pylock;
 mod python_tools;
@@ -27,6 +29,8 @@ use rc_node_base::further_packages::FurtherPackages;
 
 use self::cache::CacheLane;
 pub use self::failure::absent_from_conda;
+#[cfg(unix)]
+pub use self::pinned_micromamba::PinnedMicromamba;
 use self::settings::OwnerVariables;
 use self::tool::ToolSession;
 #[cfg(unix)]
@@ -131,7 +135,7 @@ impl PackageSources {
             (self.program("micromamba"), "micromamba is not on the PATH".to_owned())
         };
         found.and_then(|path| std::path::absolute(path).ok()).ok_or_else(|| {
-            static ADVICE: OnceLock<String> = OnceLock::new();
+            static ADVICE: OnceLock<&str> = OnceLock::new();
             SoftwareError::NoMicromamba(format!("{problem}; {}", ADVICE.get_or_init(micromamba_advice)))
         })
     }
@@ -301,15 +305,11 @@ impl PackageSources {
     }
 }
 
-/// The line that installs micromamba on this device, as its own installer does.
-fn micromamba_advice() -> String {
-    let Some(subdir) = SoftwarePlatform::detect().conda_subdir() else {
-        return "it does not exist for this system, so a PC or a 64-bit board has to download".to_owned();
-    };
-    let url = format!("https://github.com/mamba-org/micromamba-releases/releases/latest/download/micromamba-{subdir}");
-    format!(
-        "unless --micromamba is to name another one, run: curl -fL --create-dirs -o ~/.local/bin/micromamba {url} && chmod +x ~/.local/bin/micromamba"
-    )
+fn micromamba_advice() -> &'static str {
+    match SoftwarePlatform::detect().conda_subdir() {
+        Some(_) => "unless --micromamba is to name another one, run: rc-node setup --finish",
+        None => "it does not exist for this system, so a PC or a 64-bit board has to download",
+    }
 }
 
 async fn fill_pack(session: &ToolSession<'_>, section: &LockSection, dir: &Path) -> Result<(), SoftwareError> {

@@ -15,7 +15,7 @@ pub(super) fn advice(root: &std::path::Path) -> Option<String> {
     } else if is("kernel/unprivileged_userns_clone", "0") {
         "sudo sysctl -w kernel.unprivileged_userns_clone=1, then restart the node"
     } else if is("kernel/apparmor_restrict_unprivileged_userns", "1") {
-        "let AppArmor allow namespaces to rc-node: `rc-node help troubleshooting` has the profile"
+        "add an AppArmor profile with `rc-node setup --finish`"
     } else if !exists("proc/self/ns/user") {
         "a kernel with user namespaces, or Linux 6.2 or newer with landlock"
     } else {

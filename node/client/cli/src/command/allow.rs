@@ -70,6 +70,10 @@ pub(super) async fn allow(paths: &NodePaths, args: AllowArgs) -> Result<u8, CliE
         ProgressReporter::stderr()
             .notice("tasks that need this are stopped here, and wait for a device that allows it");
     }
+    #[cfg(unix)]
+    if change.added.allow.contains("software") {
+        super::installation::name_steps(paths, &now.allow).await;
+    }
     Ok(ExitKind::Ok.code())
 }
 

@@ -1,6 +1,11 @@
 //! `setup`: takes a device from the installed program to a member that works. Puts `join`, `name`, `allow`,
 //! `service install`, `submit` and `invite` together, and decides nothing that they do not.
 
+#[cfg(unix)]
+mod apparmor;
+#[cfg(unix)]
+mod finish;
+#[cfg(unix)]
 mod packages;
 mod proof;
 mod questions;
@@ -31,15 +36,17 @@ Examples:
   rc-node setup                        on the first device; it shows three words
   rc-node setup canal ozone lizard     on every other device
   rc-node setup --yes --name attic --allow command,software,serve
+  rc-node setup --finish
   rc-node setup --undo
 It joins the cluster, lets you confirm or change the name and what tasks may do here, starts the node now and at every boot, and runs a \
-task. Run it again to change your answers.";
+task. It offers to download micromamba and to add an AppArmor profile if they are missing; with --yes, it only names these \
+steps. Run it again to change your answers.";
 
 #[derive(Args, Debug)]
 #[command(mut_arg("ticket", |arg| arg.help("The three words or the ticket of the cluster to join; - reads them from standard input")))]
 #[command(mut_arg("force", |arg| arg.help("The --force of `join`, or with --undo that of `leave`")))]
 pub(crate) struct SetupArgs {
-    /// Ask nothing: keep earlier answers, or else allow command and software (on a phone also system_packages), and start at boot
+    /// Ask nothing: keep earlier answers, or else allow command and software (on a phone or below sandbox level 2 also system_packages), and start at boot
     #[arg(short, long)]
     yes: bool,
     /// The device's name in the cluster [default: its host name]
@@ -51,6 +58,10 @@ pub(crate) struct SetupArgs {
     /// Start the node in the background, but not at boot
     #[arg(long)]
     no_boot: bool,
+    /// Only finish the installation: download micromamba, add the AppArmor profile with sudo, and allow system_packages, as far as
+    /// this device needs them; it asks first on a terminal, unless you add --yes
+    #[arg(long, conflicts_with_all = ["ticket", "name", "allow", "no_boot", "undo"])]
+    finish: bool,
     /// Take back what setup has done: leave the cluster, remove the service, and restore name and permissions
     #[arg(long, conflicts_with_all = ["ticket", "name", "allow", "no_boot"])]
     undo: bool,
@@ -68,6 +79,12 @@ pub(super) async fn setup(paths: &NodePaths, mut args: SetupArgs) -> Result<u8, 
     if args.undo {
         return undo::undo(paths, &host, questions, args.join.force).await;
     }
+    if args.finish {
+        #[cfg(unix)]
+        return finish::finish(paths, &host, questions).await;
+        #[cfg(not(unix))]
+        return Err(CliError::usage("rc-node installs no software on Windows", "rc-node setup"));
+    }
     if !questions.asks && !args.yes && args.allow.is_none() {
         let hint = "add --yes to allow commands and software, or name the permissions with --allow";
         return Err(CliError::usage("there is no terminal to ask what this device may run", hint));
@@ -83,13 +100,18 @@ pub(super) async fn setup(paths: &NodePaths, mut args: SetupArgs) -> Result<u8, 
     surroundings::warn_of_sandbox(level);
 
     let saved = permissions::saved(paths, &StoredSettings::find(paths)?)?.allow;
-    let (has_named_permissions, is_first) = (allowed.is_some(), record.starts_at_boot.is_none());
+    let is_first = record.starts_at_boot.is_none();
     let wanted =
         |questions: SetupQuestions| allowed.clone().map_or_else(|| questions.permissions(&saved, is_first), Ok);
     let at_boot = !args.no_boot && record.starts_at_boot != Some(false);
+    let offers_system_packages = match &allowed {
+        Some(named) => named.contains(SYSTEM_PACKAGES_PERMISSION),
+        None => is_first || saved.contains(SYSTEM_PACKAGES_PERMISSION),
+    };
     if questions.asks {
+        let system_packages = (cfg!(unix) && level.is_some_and(|level| level < 2)).then_some(offers_system_packages);
         let name = args.name.clone().unwrap_or(renaming::rename(paths, None).await?.name);
-        questions::show_defaults(&name, &wanted(SetupQuestions { asks: false })?, at_boot);
+        questions::show_defaults(&name, &wanted(SetupQuestions { asks: false })?, system_packages, at_boot);
     }
     let details = loop {
         match questions.review(is_alone && !has_joined)? {
@@ -112,20 +134,23 @@ pub(super) async fn setup(paths: &NodePaths, mut args: SetupArgs) -> Result<u8, 
         say(&format!("this device is in a cluster with {}", joining::meet_members(paths).await?));
     }
 
+    #[cfg(unix)]
+    {
+        finish::offer(paths, &host, questions, &permissions.allow).await?;
+        if permissions.allow.contains("command") && permissions.allow.contains("software") {
+            let questions = [details, questions].map(|it| SetupQuestions { asks: it.asks && allowed.is_none() });
+            packages::offer(paths, &host, questions, offers_system_packages).await?;
+        }
+    }
+
     let mut session = NodeSession::daemon(paths).await?;
     if has_joined {
         surroundings::offer_replacement(&mut session, questions).await?;
     }
-    if permissions.allow.contains("command") {
-        surroundings::warn_of_sandbox(
-            session.client.call(CLUSTER.call()).await?.sandbox_level.filter(|_| level.is_none()),
-        );
-        let default = permissions.allow.contains(SYSTEM_PACKAGES_PERMISSION) || is_first && !has_named_permissions;
-        let questions = [details, questions].map(|it| SetupQuestions { asks: it.asks && !has_named_permissions });
-        packages::offer(paths, &mut session, &host, questions, default).await?;
+    if permissions.allow.contains("command") && level.is_none() {
+        surroundings::warn_of_sandbox(session.client.call(CLUSTER.call()).await?.sandbox_level);
     }
     proof::run_task(&mut session, permissions.allow.contains("command")).await?;
-    proof::check_downloader(&mut session).await;
     if !has_joined {
         invite_others(&mut session).await?;
     }

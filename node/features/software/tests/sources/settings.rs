@@ -66,6 +66,6 @@ async fn a_device_without_micromamba_is_told_how_to_get_it() {
     for setting in [None, Some(dir.path().join("micromamba"))] {
         let sources = PackageSources::new(dir.path().to_owned(), setting).with_variables(vec![("PATH", dir.path())]);
         let refused = sources.resolve(&["hello".to_owned()], &[], &[], &[platform(X86)], &|_| {}).await;
-        assert!(matches!(refused, Err(SoftwareError::NoMicromamba(why)) if why.contains("-o ~/.local/bin/micromamba")));
+        assert!(matches!(refused, Err(SoftwareError::NoMicromamba(why)) if why.contains("rc-node setup --finish")));
     }
 }

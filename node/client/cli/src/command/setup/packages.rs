@@ -1,13 +1,14 @@
-//! Lets a device for which conda has no packages, such as a phone, take part in jobs with `--with`.
+//! Lets a device take part in jobs with `--with` whose packages it cannot install: conda has none for a phone, and those
+//! of Debian need sandbox level 2.
 
 use super::questions::SetupQuestions;
 use super::say;
+use crate::command::installation::InstallationState;
 use crate::command::permissions::PermissionChange;
 use crate::error::CliError;
-use crate::session::{NodePaths, NodeSession};
+use crate::session::NodePaths;
 use rc_node_autostart::host::AutostartHost;
 use rc_node_base::package_manager::{PackageManager, SYSTEM_PACKAGES_PERMISSION};
-use rc_node_model::routes::{CLUSTER, SOFTWARE};
 
 /// The packages that the cookbook uses most, each with one of its programs.
 const USUAL: [(&str, &str); 3] = [("python", "python3"), ("ffmpeg", "ffmpeg"), ("imagemagick", "mogrify")];
@@ -15,26 +16,29 @@ const USUAL: [(&str, &str); 3] = [("python", "python3"), ("ffmpeg", "ffmpeg"), (
 /// Lets tasks use the system's packages if the `details` or the default say so, and offers to install the usual ones.
 pub(super) async fn offer(
     paths: &NodePaths,
-    session: &mut NodeSession,
     host: &AutostartHost,
     [details, questions]: [SetupQuestions; 2],
     default: bool,
 ) -> Result<(), CliError> {
-    let me = session.client.call(CLUSTER.call()).await?.id;
-    let devices = session.client.call(SOFTWARE.call()).await.unwrap_or_default().devices;
-    if cfg!(windows) || !devices.iter().any(|device| device.device_id == me && !device.has_packages) {
+    let state = InstallationState::find(paths).await?;
+    if !state.needs_system_packages() {
         return Ok(());
     }
 
+    let question = if state.has_packages {
+        "apt: cannot install below sandbox level 2. May it use installed packages?"
+    } else {
+        "rc-node cannot download programs for this system. May it use the installed ones?"
+    };
     let mut change = PermissionChange::default();
-    if details.confirm("rc-node cannot download programs for this system. May it use the installed ones?", default)? {
-        install_usual(host, questions)?;
+    if details.confirm(question, default)? {
+        if !state.has_packages {
+            install_usual(host, questions)?;
+        }
         say(&format!("also allowed: {SYSTEM_PACKAGES_PERMISSION}"));
         change.added.allow.insert(SYSTEM_PACKAGES_PERMISSION.to_owned());
     } else {
-        say(&format!(
-            "most jobs with --with leave this device out until you run: rc-node allow {SYSTEM_PACKAGES_PERMISSION}"
-        ));
+        say(&state.system_packages_advice(paths));
         change.removed.allow.insert(SYSTEM_PACKAGES_PERMISSION.to_owned());
     }
     change.apply(paths).await.map(drop)

@@ -6,7 +6,7 @@ use crate::interrupt::InterruptListener;
 use crate::progress::ProgressReporter;
 use crate::session::NodeSession;
 use crate::watch::{self, WaitLimits, WaitOutcome};
-use rc_node_model::routes::{CANCEL, CLUSTER, SOFTWARE, SUBMIT};
+use rc_node_model::routes::{CANCEL, CLUSTER, SUBMIT};
 use rc_scheduler::Status;
 use serde_json::json;
 use std::time::Duration;
@@ -47,16 +47,4 @@ pub(super) async fn run_task(session: &mut NodeSession, runs_commands: bool) -> 
     session.client.call(CANCEL.of(&id)).await?;
     say(&format!("{} is set up, but the test task was cancelled: {why}", device.name));
     Ok(())
-}
-
-/// Says how to get micromamba if this device allows software and no member can download any.
-pub(super) async fn check_downloader(session: &mut NodeSession) {
-    let Ok(me) = session.client.call(CLUSTER.call()).await else { return };
-    let devices = session.client.call(SOFTWARE.call()).await.unwrap_or_default().devices;
-    let own = devices.iter().find(|device| device.device_id == me.id).and_then(|own| own.cannot_download.as_ref());
-    if let Some(why) = own
-        && devices.iter().all(|device| device.cannot_download.is_some())
-    {
-        say(&format!("--with needs micromamba on one device with the Internet, and no member has it\n{why}"));
-    }
 }

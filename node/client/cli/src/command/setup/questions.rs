@@ -17,10 +17,17 @@ pub(super) fn asked_words() -> BTreeSet<String> {
     PERMISSIONS.iter().map(|(word, ..)| (*word).to_owned()).collect()
 }
 
-pub(super) fn show_defaults(name: &str, allowed: &BTreeSet<String>, at_boot: bool) {
+/// `system_packages` is `None` on a device that does not need them.
+pub(super) fn show_defaults(name: &str, allowed: &BTreeSet<String>, system_packages: Option<bool>, at_boot: bool) {
     let word = |is_so| if is_so { "yes" } else { "no " };
-    let asked =
+    let mut asked =
         PERMISSIONS.map(|(name, question, _)| format!("  {}  {question}\n", word(allowed.contains(name)))).concat();
+    if let Some(is_allowed) = system_packages {
+        let answer = word(is_allowed && allowed.contains("software"));
+        asked.push_str(&format!(
+            "  {answer}  May commands use installed packages, while the sandbox is below level 2?\n"
+        ));
+    }
     super::say(&format!("settings for the device {name}:\n{asked}  {}  Start the node at every boot?", word(at_boot)));
 }
 
