@@ -69,7 +69,7 @@ class SoftwareProgress:
             related = [each for each in running if each["id"] in ids]
             if related:
                 # Other devices wait for the one that moves the most bytes.
-                self._show(self._describe(max(related, key=lambda each: each["bytes_total"])))
+                self._show(self._describe(max(related, key=lambda each: (each["bytes_total"], each["bytes_done"]))))
 
     def close(self) -> None:
         if self._has_turn:
@@ -81,7 +81,7 @@ class SoftwareProgress:
     def _describe(self, activity: Json) -> str:
         subject = f"software on {activity['device']}: "
         done, total = activity["bytes_done"], activity["bytes_total"]
-        if done >= total:
+        if done == total:
             return f"{subject}{activity['text']}"
 
         now = time.monotonic()
@@ -95,7 +95,8 @@ class SoftwareProgress:
 
         since, before = self._samples[0]
         rate = f", {_size((done - before) / (now - since))}/s" if now > since else ""
-        return f"{step} {_size(done)} of {_size(total)}{rate}"
+        whole = f" of {_size(total)}" if total > done else ""
+        return f"{step} {_size(done)}{whole}{rate}"
 
     def _show(self, line: str) -> None:
         # Another device has written part of it.

@@ -42,9 +42,9 @@ impl TransferBar {
         self.progress.draw_bar(|room| line(what, done, bytes, rate.filter(|rate| rate.is_finite()), room));
     }
 
-    /// Shows a step that may not count its bytes; `bytes` is 0 then.
+    /// Shows a step that may not count its bytes; both numbers are 0 then.
     pub(crate) fn show_step(&mut self, what: &str, done: u64, bytes: u64) {
-        if bytes > 0 {
+        if bytes > 0 || done > 0 {
             return self.show(what, done, bytes);
         }
         self.samples = [(Instant::now(), 0)].into();

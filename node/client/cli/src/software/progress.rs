@@ -84,7 +84,7 @@ impl SoftwareProgress {
 
         if let Some(bar) = &mut self.bar {
             // Other devices wait for the one that moves the most bytes.
-            match all.iter().rev().max_by_key(|activity| activity.bytes_total) {
+            match all.iter().rev().max_by_key(|activity| (activity.bytes_total, activity.bytes_done)) {
                 Some(first) => bar.show_step(&label(first), first.bytes_done, first.bytes_total),
                 None => bar.hide(),
             }

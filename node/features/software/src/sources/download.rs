@@ -20,6 +20,8 @@ const BATCH_BYTES: u64 = 64 << 20;
 /// The room that a batch takes while it is unpacked, as a multiple of its size.
 const UNPACKED_FACTOR: u64 = 4;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+/// npm's cache has thousands of files.
+const NPM_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// skopeo gives a layer such a name until it is complete.
 const PARTIAL_LAYER_PREFIX: &str = "oci-put-blob";
 
@@ -136,17 +138,35 @@ async fn download(
             _ => conda::download(session, batch, dir).await,
         }
     });
+
+    let npm_cache = npm::cache_dir(session);
+    let npm_bytes_before = (batch[0].kind() == PackageKind::Npm).then(|| bytes_below(&npm_cache));
+    let interval = if npm_bytes_before.is_some() { NPM_PROGRESS_INTERVAL } else { PROGRESS_INTERVAL };
+
     let mut shown = before;
     loop {
-        if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut tool).await {
+        if let Ok(result) = tokio::time::timeout(interval, &mut tool).await {
             return result;
         }
-        let now = progress_in(dir, batch, before);
+        let now = match npm_bytes_before {
+            // npm's lock has no sizes.
+            Some(earlier) => {
+                let bytes_done = before.bytes_done + bytes_below(&npm_cache).saturating_sub(earlier);
+                SoftwareProgress { bytes_done, bytes_total: 0, ..before }
+            }
+            None => progress_in(dir, batch, before),
+        };
         if now.bytes_done > shown.bytes_done {
             shown = now;
             (session.progress)(now);
         }
     }
+}
+
+fn bytes_below(dir: &Path) -> u64 {
+    let mut bytes = 0;
+    cache::visit_files(dir, &|_| true, &mut |_, size| bytes += size);
+    bytes
 }
 
 /// Adds the part of a batch that has arrived below `dir` to the progress.

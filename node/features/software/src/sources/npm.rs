@@ -1,6 +1,6 @@
 //! The calls of npm, which comes from conda-forge and runs no script of a package here.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rc_node_base::further_packages::NPM;
 use tokio::process::Command;
@@ -26,10 +26,15 @@ pub(super) async fn install(session: &ToolSession<'_>) -> Result<(), SoftwareErr
     python_tools::install_from_conda(session, &["nodejs".to_owned()], &session.lane.cache_dir.join(TOOLS_DIR)).await
 }
 
+/// The directory in which npm's downloads arrive.
+pub(super) fn cache_dir(session: &ToolSession<'_>) -> PathBuf {
+    session.lane.work().join("npm")
+}
+
 fn command(session: &ToolSession<'_>, dir: &Path) -> Command {
     let (bin, variables) = (session.lane.cache_dir.join(TOOLS_DIR).join("bin"), &session.sources.variables);
     let mut npm = session.command(&bin.join("node"));
-    npm.current_dir(dir).arg(bin.join("npm")).arg("--cache").arg(session.lane.work().join("npm"));
+    npm.current_dir(dir).arg(bin.join("npm")).arg("--cache").arg(cache_dir(session));
     npm.args([
         "--ignore-scripts",
         "--git=false",
