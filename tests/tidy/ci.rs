@@ -15,7 +15,7 @@ const SETUP: &str = r#"
     echo 1 | tee a b scheduler/src/rule; echo ignored >.gitignore
     commit() { git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m a; }
     git init -q; git add .; commit
-    git rev-parse HEAD >.ci/releases; git add .; commit
+    git rev-parse HEAD >.ci/base; git add .; commit
     parts() { .ci/run | sed -n 's/^== \(.*\) took .*/\1/p' | xargs; }
 "#;
 
@@ -53,7 +53,7 @@ fn a_plain_run_has_the_same_tests_for_each_commit_and_those_of_changed_files() {
     check(
         r##"tests() { for n in $(seq 30); do printf '#[%s = "needs root"]\nfn %s() {}\n' ignore $1_$n; done >$1.rs; }
         tests old; tests edited; echo 'chosen_tests needs 3 | sed "s/^/chosen $seed /"' >>.ci/parts/tests
-        git add .; commit; git rev-parse HEAD >.ci/releases
+        git add .; commit; git rev-parse HEAD >.ci/base
         chosen() { .ci/run "$@" | grep ^chosen | sort -u; }
         chosen >$log; test $(wc -l <$log) -gt 5 -a $(wc -l <$log) -lt 40
         for n in 1 2 3; do commit; chosen | diff $log -; done
@@ -85,7 +85,7 @@ fn a_plain_run_has_fixed_parts_and_those_whose_tests_have_changed() {
         mkdir -p tests/e2e; touch tests/e2e/images.rs
         for run in 1 2; do test "$(parts)" = "$fixed images"; git add .; commit; done
         test "$(RC_CI_BASE=HEAD~ parts)" = "$fixed"
-        echo unknown >.ci/releases; test "$(parts)" = "$fixed images""#,
+        echo unknown >.ci/base; test "$(parts)" = "$fixed images""#,
     );
 }
 
