@@ -77,6 +77,7 @@ fn a_busy_node_takes_no_new_task_until_it_has_restarted() {
     let dir = tempfile::tempdir().unwrap();
     let (_listener, busy) = busy_address();
     let mut node = device(dir.path());
+    node.flags.push("--allow=command".to_owned());
     node.start();
     let first = node.submit(&["sleep", "-p", "duration=3000"]);
     wait_for(&node, &["status"], "1 running here");
@@ -86,10 +87,14 @@ fn a_busy_node_takes_no_new_task_until_it_has_restarted() {
     let second = node.submit(&["sleep", "-p", "duration=3000"]);
     assert_eq!(node.json(&["show", &first])["attempts"].as_array().unwrap().len(), 1);
     assert_eq!(node.json(&["peers"])[0]["state"], "draining");
+    for line in ["submit echo", "plan echo", "exec --detach --all -- true", "batch submit --array 1-1 -- true"] {
+        let said = node.say(&Vec::from_iter(line.split(' ')));
+        assert_eq!(said.code, 0, "{line} is queued: {said:?}");
+    }
 
     node.say(&["cancel", &first]);
     wait_for(&node, &["peers", "--json"], "\"new\"");
-    wait_for(&node, &["status"], "1 running here");
+    wait_for(&node, &["show", &second, "--json"], "\"status\": \"running\"");
     assert_eq!(node.json(&["show", &second])["attempts"].as_array().unwrap().len(), 1);
     assert_eq!(get(&node, "http"), "off");
 }

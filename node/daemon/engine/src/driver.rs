@@ -47,7 +47,7 @@ mod queries;
 pub(crate) mod report;
 pub(crate) mod request;
 mod requests;
-mod restart_drain;
+pub(crate) mod restart_drain;
 mod run;
 mod shutdown;
 pub(crate) mod state;

@@ -1,5 +1,6 @@
 //! Turns a task of a batch or flow that runs on each device into one task for each of them.
 
+use crate::driver::restart_drain::is_restart;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;
@@ -47,6 +48,7 @@ fn part(unmet: &[UnmetRequirement]) -> DeviceParticipation {
             {
                 continue;
             }
+            _ if is_restart(unmet) => continue,
             UnmetRequirement::TaskType { .. }
             | UnmetRequirement::Permissions { .. }
             | UnmetRequirement::Sandbox { .. } => DeviceParticipation::Refuses(unmet.clone()),

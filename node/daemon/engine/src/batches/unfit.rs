@@ -1,6 +1,7 @@
 //! Finds tasks of a new batch that no device can run now. Tasks with the same requirements are checked once, so that
 //! ten thousand equal tasks cost one check.
 
+use crate::driver::restart_drain::fits_after_restart;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::UnfitView;
@@ -61,7 +62,9 @@ pub(super) async fn unfit<N: NodeApi>(
         let Some(task) = tasks.get(kind.first) else { continue };
         let Ok(found) = cluster.node().explain(*task).await else { continue };
         let is_prepared = matches!(software_wait(&found.rows), Some(ReasonKind::PreparingSoftware { .. }));
-        let waits = matches!(found.status, Status::Pending | Status::Queued) && !is_prepared;
+        let waits = matches!(found.status, Status::Pending | Status::Queued)
+            && !is_prepared
+            && !fits_after_restart(&found.rows);
         if let Some((_, why)) = nearest(&found.rows).filter(|_| waits) {
             let cause = CodedReason::closest_device(&found.rows);
             unfit.push(UnfitView { task_id: task.to_string(), tasks: kind.tasks, why, cause });

@@ -6,7 +6,7 @@ use super::state::Driver;
 use rc_node_model::reports::DriverError;
 use rc_scheduler::retention::AGENT_PERMISSION;
 use rc_scheduler::service::is_replica;
-use rc_scheduler::{Blocked, STOPPING};
+use rc_scheduler::{Blocked, ExplanationRow, STOPPING, UnmetRequirement};
 use std::time::Duration;
 
 /// How long one request drains the device.
@@ -19,6 +19,17 @@ impl NodeHandle {
         let node = self.clone();
         self.query(move |driver| begin(driver, node)).await
     }
+}
+
+/// Whether this obstacle ends with the device's restart.
+pub(crate) fn is_restart(unmet: &UnmetRequirement) -> bool {
+    matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Draining, why } if why == STOPPING)
+}
+
+/// Whether a device will take the task when it has restarted. Such a task is queued, as it is behind a busy device.
+pub(crate) fn fits_after_restart(rows: &[ExplanationRow]) -> bool {
+    let passes = |unmet| is_restart(unmet) || matches!(unmet, &UnmetRequirement::Blocked { by: Blocked::Busy, .. });
+    rows.iter().any(|row| row.unmet.iter().any(is_restart) && row.unmet.iter().all(passes))
 }
 
 fn begin(driver: &mut Driver, node: NodeHandle) -> usize {

@@ -1,6 +1,7 @@
 //! Determines a task's status from its facts and live information, and why the task does not continue. Every command
 //! that shows a task uses this.
 
+use crate::driver::restart_drain::fits_after_restart;
 use crate::software::driver::{record_of, with_notes};
 use rc_node_base::units::show_size;
 use rc_node_model::reasons::{CodedReason, DelayedStep, ReasonKind};
@@ -211,7 +212,8 @@ pub(super) fn waits(status: Status, rows: &[ExplanationRow]) -> StatusNow {
     match nearest(rows) {
         Some((reason, detail)) => {
             let cause = CodedReason::closest_device(rows);
-            StatusNow { status: word(Status::Pending), reason: Some(reason), detail: Some(detail), cause }
+            let status = if fits_after_restart(rows) { Status::Queued } else { Status::Pending };
+            StatusNow { status: word(status), reason: Some(reason), detail: Some(detail), cause }
         }
         None => StatusNow::plain(status),
     }
