@@ -11,7 +11,7 @@ use crate::session::{NodePaths, NodeSession};
 use rc_node_client::jobs::{JobIntent, JobTarget, job_view};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::map_job::MAP_KIND;
-use rc_node_model::routes::{MAP_JOB, NOT_LIVE, TASK};
+use rc_node_model::routes::{HISTORY, MAP_JOB, NOT_LIVE, TASK};
 
 pub(super) async fn attach(place: &NodePaths, args: AttachArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await.map_err(as_internal_error)?;
@@ -43,7 +43,10 @@ async fn attach_task(place: &NodePaths, mut session: NodeSession, id: &str) -> R
         let why = "only the `exec -t` that started it is connected, and its output is not stored";
         return Err(CliError::new(ExitKind::Usage, "the command has a terminal", why, ""));
     }
-    let watched = WatchedCommand { id: &task.task_id, own: None, asks: true, runs: CommandRuns::of_task(&task) };
+
+    let history = session.client.call(HISTORY.of(&task.task_id)).await.unwrap_or_default();
+    let watched =
+        WatchedCommand { id: &task.task_id, own: None, asks: true, runs: CommandRuns::of_task(&task, &history) };
     let code = follow_to_end(place, &mut session, &watched, InterruptListener::arm()?).await;
     if !matches!(code, Ok(0)) {
         aftermath::dismiss(&mut session.client, &[&task.task_id]).await;

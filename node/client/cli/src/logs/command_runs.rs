@@ -1,6 +1,6 @@
 //! Decides from a task which of its output `exec` and `attach` may leave out as a repetition.
 
-use rc_node_model::api::{TaskDetail, TaskRequest};
+use rc_node_model::api::{HistoryView, TaskDetail, TaskRequest};
 use rc_node_model::command_payload::CommandPayload;
 use rc_scheduler::ErrorClass;
 use serde_json::value::RawValue;
@@ -25,8 +25,11 @@ impl CommandRuns {
     }
 
     /// For a command that may have run already.
-    pub(crate) fn of_task(task: &TaskDetail) -> Self {
-        if !task.payload.as_ref().is_some_and(|payload| starts_anew(payload, &task.required_permissions)) {
+    pub(crate) fn of_task(task: &TaskDetail, history: &[HistoryView]) -> Self {
+        // `retry` counts the attempts anew, so that they look like moves.
+        let is_retried = history.iter().any(|entry| entry.fact == "reopened");
+        if is_retried || !task.payload.as_ref().is_some_and(|payload| starts_anew(payload, &task.required_permissions))
+        {
             return Self { starts_anew: false, first_epoch: None };
         }
 
