@@ -221,7 +221,8 @@ impl Device {
     pub fn sees(&self) -> BTreeSet<String> {
         let peers = self.get("/v1/peers").unwrap_or_default();
         let is_up = |peer: &&Value| !matches!(peer["state"].as_str(), Some("suspect" | "dead") | None);
-        let peers = peers.as_array().into_iter().flatten().filter(is_up);
+        // A device gets no tasks until its record has arrived, and has its id for a name until then.
+        let peers = peers.as_array().into_iter().flatten().filter(is_up).filter(|peer| peer["name"] != peer["id"]);
         peers.filter_map(|peer| peer["name"].as_str().map(str::to_owned)).collect()
     }
 
