@@ -262,3 +262,20 @@ fn a_command_sees_named_devices_as_they_are() {
         assert!(place.ok(&format!("rc-node {client}")).contains("barn lacks it"), "{client}");
     }
 }
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_restart_waits_for_the_job_whose_program_only_its_device_has() {
+    let (trio, _programs) = unequal();
+    let attic = &trio.nodes[0];
+    let place = Workplace::new(attic);
+    place.ok("rc-node batch submit --array 1-12 -- sh -c 'echo $RC_DEVICE; sleep 600; rare {}'");
+    until("a command has started on attic", PATIENCE, || {
+        let said = place.run("rc-node ps | grep 'running *attic' | cut -d ' ' -f 1 | xargs rc-node logs");
+        if said.out == "attic\n" { Ok(()) } else { Err(format!("{said:?}")) }
+    });
+
+    let drain = attic.api().call("POST", "/v1/restart/drain", "", PATIENCE).expect("an answer");
+    assert_eq!(drain.json()["running"], 1);
+    assert!(!place.ok("rc-node peers").contains("draining"));
+}

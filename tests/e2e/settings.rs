@@ -82,7 +82,7 @@ fn a_busy_node_takes_no_new_task_until_it_has_restarted() {
     let first = node.submit(&["sleep", "-p", "duration=3000"]);
     wait_for(&node, &["status"], "1 running here");
 
-    assert_says(&node.say(&["config", "set", "tags", "new"]), 0, "takes no new tasks");
+    assert_says(&node.say(&["config", "set", "tags", "new"]), 0, "the node drains");
     assert_says(&node.say(&["config", "set", "http", &busy]), 0, "another program uses");
     let second = node.submit(&["sleep", "-p", "duration=3000"]);
     assert_eq!(node.json(&["show", &first])["attempts"].as_array().unwrap().len(), 1);

@@ -3,6 +3,7 @@
 //! There are two questions: which of some names a device has, and its whole list together with that of its user's shell.
 //! Older versions close the stream.
 
+use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rc_node_base::locks::locked;
 use rc_node_base::network::{PeerNetwork, PeerStream};
@@ -11,7 +12,7 @@ use rc_node_base::shell::programs::{PROGRAMS_MAX, is_listed_name, programs_in, v
 use rc_node_base::side_protocol::{FrameFormat, JsonProtocol, StreamKind};
 use rc_scheduler::DeviceId;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -86,6 +87,18 @@ struct OwnList {
 /// The last list of another device, with the job for which it was asked, and when.
 type PeerList = Option<(Arc<ProgramList>, u64, Instant)>;
 
+/// Most jobs whose programs are remembered.
+const JOBS_MAX: usize = 32;
+
+/// The programs that a job's latest command has named.
+#[derive(Clone)]
+pub(crate) struct JobPrograms {
+    pub(crate) job: u64,
+    pub(crate) names: Vec<String>,
+    /// The other devices that could get the job's commands.
+    pub(crate) others: Vec<DeviceId>,
+}
+
 /// The programs of this device and of the others.
 #[derive(Default)]
 pub struct ProgramSurvey {
@@ -96,6 +109,7 @@ pub struct ProgramSurvey {
     own: Mutex<OwnList>,
     lists: Mutex<BTreeMap<DeviceId, Arc<tokio::sync::Mutex<PeerList>>>>,
     answers: Mutex<BTreeMap<(DeviceId, String), (bool, Instant)>>,
+    jobs: Mutex<VecDeque<JobPrograms>>,
 }
 
 impl ProgramSurvey {
@@ -197,6 +211,21 @@ impl ProgramSurvey {
             }
         }
         names.iter().copied().filter(|name| known(name).is_some_and(|(has, _)| has)).collect()
+    }
+
+    pub(crate) fn note_use(&self, used: JobPrograms) {
+        let mut jobs = locked(&self.jobs);
+        jobs.retain(|known| known.job != used.job);
+        jobs.push_front(used);
+        jobs.truncate(JOBS_MAX);
+    }
+
+    /// Whether all other devices that could get a job's commands lack one of its programs.
+    pub async fn is_needed_by(&self, job: u64) -> bool {
+        let Some(used) = locked(&self.jobs).iter().find(|known| known.job == job).cloned() else { return false };
+        let names = Vec::from_iter(used.names.iter().map(String::as_str).filter(|name| self.has(name)).take(NAMES_MAX));
+        let found = join_all(used.others.iter().map(|device| self.found_on(*device, &names))).await;
+        !found.is_empty() && found.iter().all(|theirs| theirs.len() < names.len())
     }
 
     /// The names that each of these devices is known to lack; none without devices.

@@ -113,7 +113,7 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
                 return node_control::restart(place, true).await;
             }
             node_control::restart_later(place)?;
-            "the node takes no new tasks, and applies it when its running tasks have ended\n\
+            "the node drains, and applies it when its running tasks have ended\n\
              to interrupt them: rc-node restart --now"
         }
         _ => "to apply it, run: rc-node restart",

@@ -4,21 +4,64 @@
 use super::NodeHandle;
 use super::state::Driver;
 use rc_node_model::reports::DriverError;
+use rc_node_model::task_data::job_place;
 use rc_scheduler::retention::AGENT_PERMISSION;
 use rc_scheduler::service::is_replica;
-use rc_scheduler::{Blocked, ExplanationRow, STOPPING, UnmetRequirement};
+use rc_scheduler::{Blocked, ExplanationRow, RerunCause, STOPPING, TaskTraits, UnmetRequirement};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long one request drains the device.
 const DRAIN_TIME: Duration = Duration::from_secs(10);
 
+/// The tasks that a restart waits for.
+#[derive(Default)]
+struct AwaitedWork {
+    tasks: usize,
+    jobs: BTreeSet<u64>,
+    /// Further tasks will follow that may run nowhere else.
+    needs_this_device: bool,
+}
+
 impl NodeHandle {
-    /// Accepts no new tasks for some seconds, and returns the number of tasks that a restart would interrupt.
+    /// Accepts no new tasks for some seconds, unless a running job would then hang, or fail on the other devices. Returns the
+    /// number of tasks that a restart would interrupt.
     #[doc(hidden)]
     pub async fn drain_for_restart(&self) -> Result<usize, DriverError> {
+        let work = self.query(|driver| awaited_work(driver)).await?;
+        let mut is_needed = work.needs_this_device;
+        for job in work.jobs {
+            is_needed = is_needed || self.commands().programs.is_needed_by(job).await;
+        }
+        if is_needed {
+            return Ok(work.tasks);
+        }
+
         let node = self.clone();
         self.query(move |driver| begin(driver, node)).await
     }
+}
+
+fn awaited_work(driver: &Driver) -> AwaitedWork {
+    use RerunCause::{MissingInPipeline, MissingProgram, Placeholder};
+
+    let view = driver.core.view();
+    let mut work = AwaitedWork::default();
+    for task in driver.attempts.tasks() {
+        // Replicas never end.
+        let Some(spec) = view.spec(task).filter(|spec| !is_replica(spec)) else { continue };
+        work.tasks += 1;
+        // An agent waits for tasks of its own.
+        work.needs_this_device |= spec.required_permissions.contains(AGENT_PERMISSION);
+
+        if let Some(job) = TaskTraits::in_job(spec, job_place(spec), false).job {
+            let mut failures = view.record(task).into_iter().flat_map(|record| record.failures());
+            work.needs_this_device |=
+                failures.any(|(_, end)| matches!(end.cause(), Some(Placeholder | MissingProgram | MissingInPipeline)));
+            work.jobs.insert(job);
+        }
+    }
+    work
 }
 
 /// Whether this obstacle ends with the device's restart.
@@ -33,17 +76,6 @@ pub(crate) fn fits_after_restart(rows: &[ExplanationRow]) -> bool {
 }
 
 fn begin(driver: &mut Driver, node: NodeHandle) -> usize {
-    let view = driver.core.view();
-    let specs = driver.attempts.tasks().filter_map(|task| view.spec(task));
-    // Replicas never end.
-    let awaited: Vec<_> = specs.filter(|spec| !is_replica(spec)).collect();
-    let running = awaited.len();
-
-    // An agent waits for tasks of its own, which no other device may be able to run.
-    if awaited.iter().any(|spec| spec.required_permissions.contains(AGENT_PERMISSION)) {
-        return running;
-    }
-
     driver.shutdown.restart_drains += 1;
     if driver.shutdown.restart_drains == 1 {
         driver.update_capacity(driver.capacity.current().clone());
@@ -52,7 +84,7 @@ fn begin(driver: &mut Driver, node: NodeHandle) -> usize {
         tokio::time::sleep(DRAIN_TIME).await;
         node.query(expire).await
     });
-    running
+    awaited_work(driver).tasks
 }
 
 fn expire(driver: &mut Driver) {

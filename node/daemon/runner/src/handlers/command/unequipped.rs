@@ -14,7 +14,7 @@ use rc_scheduler::{DeviceId, RerunCause, RerunMark};
 
 use super::files::WorkDirSnapshot;
 use super::{CommandHandler, EnvironmentGuard, missing, surroundings};
-use crate::programs::{ProgramPlaces, ProgramSurvey, useful_answers};
+use crate::programs::{JobPrograms, ProgramPlaces, ProgramSurvey, useful_answers};
 
 /// Most scripts that start each other, one below the other.
 pub(super) const DEPTH_MAX: usize = 4;
@@ -155,6 +155,11 @@ impl CommandHandler {
         }
         names.retain(|name| !is_covered(name));
         if names.iter().all(|name| self.programs.has(name)) {
+            self.programs.note_use(JobPrograms {
+                job: reruns.job,
+                names: needs.programs().filter(|name| !environment.has(name)).map(str::to_owned).collect(),
+                others: reruns.others.iter().map(|device| device.id).collect(),
+            });
             return Ok(());
         }
 
