@@ -33,6 +33,19 @@ pub(crate) fn clip_start(text: &str, most: usize) -> String {
     format!("…{}", ends.take_while(|end| columns(end) < most).last().unwrap_or_default())
 }
 
+/// The last whole words of a note. Notes begin alike, and end with their cause, which advice in brackets may follow.
+pub(super) fn clip_note(note: &str, most: usize) -> String {
+    if columns(note) <= most {
+        return note.to_owned();
+    }
+    let cause = note.strip_suffix(')').and_then(|rest| rest.split_once(" (")).map_or(note, |(cause, _)| cause);
+    let end = clip_start(cause, most);
+    match end.split_once(' ') {
+        Some((_, words)) if end != cause => format!("… {words}"),
+        _ => end,
+    }
+}
+
 /// A cell as a terminal shows it: with a short id, and without today's date.
 pub(super) fn abbreviated(heading: &str, text: &str, style: &OutputStyle) -> String {
     if IDS.contains(&heading) {

@@ -1,6 +1,6 @@
 //! Formats tables with aligned columns, and labelled lines.
 
-use super::fit::{GAP, TableColumn, TableFit, abbreviated, clip_start};
+use super::fit::{GAP, TableColumn, TableFit, abbreviated, clip_note};
 use super::style::{ColourRole, OutputStyle, StyledCell};
 use crate::width::{clip, columns, fold, narrow, wrap};
 
@@ -24,8 +24,7 @@ struct ColumnGroup {
 enum TextOverflow {
     Wrap,
     Clip,
-    /// Notes begin alike, and end with their cause.
-    ClipStart,
+    ClipNote,
 }
 
 impl ColumnGroup {
@@ -82,7 +81,7 @@ fn fitted_lines(used: &[TableColumn<'_>], room: usize, fit: TableFit) -> Vec<Col
         let mut line = ColumnGroup::of(own);
         line.indent = if places.start > 0 { INDENT } else { 0 };
         line.overflow = match own.last().map(|last| last.heading).filter(|heading| fit.clipped.contains(heading)) {
-            Some("NOTE") => TextOverflow::ClipStart,
+            Some("NOTE") => TextOverflow::ClipNote,
             Some(_) => TextOverflow::Clip,
             None => TextOverflow::Wrap,
         };
@@ -112,7 +111,7 @@ fn put(out: &mut String, lines: &[ColumnGroup], style: &OutputStyle, cell: &dyn 
             let parts = match overflow {
                 TextOverflow::Wrap => wrap(&value, *width),
                 TextOverflow::Clip => vec![clip(&value, *width)],
-                TextOverflow::ClipStart => vec![clip_start(&value, *width)],
+                TextOverflow::ClipNote => vec![clip_note(&value, *width)],
             };
             for (number, part) in parts.iter().enumerate() {
                 if number > 0 {
@@ -231,6 +230,12 @@ mod tests {
         assert_eq!(with(Some(31)), format!("{address}{tasks}"));
         assert_eq!(with(Some(80)), with(None));
         assert!(with(None).ends_with("tasks      1 open, 0 running, 16 stored here\n"));
+    }
+
+    #[test]
+    fn a_clipped_note_keeps_its_cause_in_whole_words() {
+        assert_eq!(clip_note("the shell cannot find `xz` (name its package with --with)", 20), "… cannot find `xz`");
+        assert_eq!(clip_note("the type is unknown there", 12), "… there");
     }
 
     #[test]
