@@ -17,6 +17,8 @@ const LINE_CHARS_MAX: usize = 160;
 
 /// Whether the last line of the terminal has a progress bar. Any writer of a notice must remove that.
 static BAR_SHOWN: AtomicBool = AtomicBool::new(false);
+/// The same for the state of a task or a job.
+static STATE_SHOWN: AtomicBool = AtomicBool::new(false);
 
 /// A writer of progress reports and notices.
 #[derive(Debug)]
@@ -32,7 +34,6 @@ pub(super) struct ProgressReporter {
 /// The state of the terminal's line, shared by all writers.
 #[derive(Debug, Default)]
 struct StatusLine {
-    shown: Cell<bool>,
     quiet: Cell<bool>,
     /// The line has the end of a command's output, which a bar must not replace.
     is_taken: Cell<bool>,
@@ -96,7 +97,7 @@ impl ProgressReporter {
             let room = width(terminal_size_of(std::io::stderr())).saturating_sub(ticking.chars().count() + 2);
             let line = clip(&text.replace(char::is_control, ""), room.min(LINE_CHARS_MAX));
             self.write(&format!("\r\x1b[2K\x1b[?7l{line} {ticking}\x1b[?7h"));
-            self.line.shown.set(true);
+            STATE_SHOWN.store(true, Ordering::Relaxed);
         } else if text != self.last {
             self.write(&format!("{}\n", shown_lines(text)));
         }
@@ -116,7 +117,7 @@ impl ProgressReporter {
     /// Clears the line.
     pub(super) fn clear(&mut self) {
         let has_bar = BAR_SHOWN.swap(false, Ordering::Relaxed);
-        if self.line.shown.take() || has_bar {
+        if STATE_SHOWN.swap(false, Ordering::Relaxed) || has_bar {
             self.write("\r\x1b[2K");
         }
     }

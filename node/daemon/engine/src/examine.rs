@@ -79,7 +79,7 @@ fn refused(refusal: WorkDirRefusal, device: &str, path: &str) -> ApiProblem {
                 "{device} does not have it: the command left nothing in it, it was too large or too old, it gave way \
                  to other data, or it was removed; that of a command with secrets or a terminal is never kept"
             );
-            ApiProblem::work_dir_not_found(NOT_KEPT, why).hint("to run the command again: `rc-node retry`")
+            ApiProblem::work_dir_not_found(NOT_KEPT, why).hint("to run the command again: `rc-node retry ID`")
         }
         WorkDirRefusal::NoSuchPath(dropped) => {
             let more = format!("; {device} has deleted its {dropped} largest files to stay within --keep-failed-bytes");

@@ -55,7 +55,8 @@ pub(super) fn note_unread_input(args: &ExecArgs) {
         file.metadata().is_ok_and(|about| about.file_type().is_fifo())
             && rustix::io::ioctl_fionread(file).is_ok_and(|bytes| bytes > 0)
     };
-    if lacks_input(args) && system::stdin().is_ok_and(has_bytes) {
+    let is_unread = lacks_input(args) || args.is_queued && args.files.stdin.is_none();
+    if is_unread && system::stdin().is_ok_and(has_bytes) {
         ProgressReporter::stderr().notice("rc-node: the command has not got the input in this pipe; -i passes it on");
     }
 }

@@ -60,7 +60,10 @@ pub(super) async fn note_outages(
     report: &mut MapReport,
 ) {
     for peer in peers {
-        if is_online(peer) {
+        if peer.state() == Some(DeviceState::Draining) {
+            // It is about to stop, and will not be cut off.
+            online.remove(&peer.name);
+        } else if is_online(peer) {
             online.insert(peer.name.clone());
         } else if online.remove(&peer.name)
             && (report.helpers.contains(&peer.id) || has_open_command(work, client, &peer.id).await)
