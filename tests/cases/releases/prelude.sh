@@ -58,14 +58,14 @@ own_node() {
     until api /v1/peers >/dev/null; do kill -0 $node && sleep 0.2 || exit; done
 }
 
-# Runs a Celery worker on the cluster until one task has ended. The task begins with $EFFECT, and takes 15 seconds.
+# Runs a Celery worker on the cluster until one task has ended. The task begins with $EFFECT, and then sleeps.
 celery_task() {
     cat >shop.py <<EOF
 import os, celery
 app = celery.Celery("shop", broker="memory://", backend="cache+memory://")
 @app.task(rc_node={"sandbox": {"allow_network": True}})
 def order():
-    os.system('$EFFECT; sleep 15')
+    os.system('$EFFECT; sleep 15.5')
 EOF
     CELERY_CUSTOM_WORKER_POOL=rc_node.celery:Pool "${XDG_CACHE_HOME:-$HOME/.cache}/rc-node/python/venv/bin/python" -c '
 import os, shop
