@@ -80,7 +80,9 @@ fn each_row_of_the_manuals_table_does_what_it_says() {
         let said = typed(&node, &line);
         assert_eq!(said.code, 0, "{line}: {said:?}");
         if name == "command" {
-            assert!(said.out.starts_with("Linux rc-node "), "{said:?}");
+            // Only level 2 gives a command a host name of its own.
+            let start = if node.sandbox_level() == 2 { "Linux rc-node " } else { "Linux " };
+            assert!(said.out.starts_with(start), "{said:?}");
             let whole =
                 node.result(&node.submit(&["command", "--payload", r#"{"argv":["true"]}"#]), crate::trio::PATIENCE);
             let mut keys: Vec<_> = whole["result"].as_object().expect("an object").keys().cloned().collect();
