@@ -73,6 +73,9 @@ impl ResultCommit<'_> {
         if !self.work.command.backs_up && removed.paths(false).next().is_some() {
             durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
         }
+        if is_complete {
+            self.announce_removal(&Vec::from_iter(removed.paths(false).cloned()))?;
+        }
 
         for path in removed.paths(are_in_the_way).filter(|path| path.symlink_metadata().is_ok()) {
             let shown = self.layout.shown(path).display().to_string();

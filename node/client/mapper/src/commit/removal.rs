@@ -75,7 +75,7 @@ impl ResultCommit<'_> {
 
     /// Notes the command as done before its own files go, so that a later run does not miss them. If a file stays, its
     /// stamp does not fit.
-    fn announce_removal(&self, removed: &[PathBuf]) -> Result<(), CliError> {
+    pub(super) fn announce_removal(&self, removed: &[PathBuf]) -> Result<(), CliError> {
         let mut members = self.members.clone();
         for at in removed.iter().filter(|path| path.is_file()).filter_map(|path| self.layout.own_index(path)) {
             (members[at].stamp, members[at].is_changed) = (None, true);
