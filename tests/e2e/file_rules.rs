@@ -363,6 +363,26 @@ fn a_result_is_synced_before_its_name_and_its_name_before_the_original_goes() {
 }
 
 #[test]
+#[ignore = "needs strace"]
+fn a_map_that_moves_its_file_in_a_folder_resumes_after_a_kill_before_any_entry_of_its_journal() {
+    rc_rig::needs!(Program("strace"));
+    on_node(|place| {
+        let map = "rc-node map --here --resume 'mv {} done; echo {} >> log'";
+        place.ok(&format!("mkdir done; touch log; echo 0 > 0; {map} 0"));
+
+        for entry in 1..=6 {
+            let strace = format!(
+                "strace -fo /dev/null $(printf -- '-P %s ' $RC_NODE_DATA_DIR/map/*) -e inject=write:signal=KILL:when={entry}"
+            );
+            let first = place.run(&format!("echo {entry} > {entry}; {strace} {map} {entry}"));
+            assert!(entry > 2 || first.code != 0, "it was not killed: {first:?}");
+            place.ok(&format!("{map} {entry}; test ! -e {entry}"));
+        }
+        assert_eq!(place.ok("cat done/* log"), place.ok("seq 0 6; seq 0 6"));
+    });
+}
+
+#[test]
 fn resume_repeats_a_result_that_was_not_confirmed_and_is_not_as_written() {
     on_node(|place| {
         let resume = "rc-node map --resume 'cat {} > {}.out' a; cat a.out";

@@ -456,9 +456,14 @@ impl<'a> ResultCommit<'a> {
         let is_shared = self.named_at(&path).is_some_and(|given| given.named.is_common);
         let appends = matches!(basis, OverwriteBasis::Appended);
         let adds = appends || (is_shared && matches!(basis, OverwriteBasis::Seen(_)));
-        let has_added = adds && self.has_added_before(&path)?;
-        if let Some(bytes) = arrival.content.bytes().filter(|_| appends && !has_added && self.has_succeeded) {
-            self.work.journal.borrow_mut().announce_append(&self.members, &path, &blob, bytes)?;
+        let added = if appends {
+            arrival.content.bytes().map(|bytes| (blob.clone(), bytes))
+        } else {
+            self.first_added_lines(basis, &arrival)
+        };
+        let has_added = (adds || added.is_some()) && self.has_added_before(&path)?;
+        if let Some((hash, bytes)) = added.filter(|_| !has_added && self.has_succeeded) {
+            self.work.journal.borrow_mut().announce_append(&self.members, &path, &hash, bytes)?;
         }
         if !has_added && let Some(backup) = self.work.writer.put(arrival, basis, verdict)? {
             self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));

@@ -181,6 +181,15 @@ impl FetchedFile {
         true
     }
 
+    /// The hash and the length of those lines, for a result that replaces the file as a whole.
+    pub fn describe_added_lines(&self, sent: &SentFile) -> Option<(String, u64)> {
+        if self.content.bytes()? <= self.path.metadata().ok()?.len() {
+            return None;
+        }
+        let lines = self.added_lines(&sent.blob)?;
+        Some((blake3::hash(&lines).to_hex().to_string(), lines.len() as u64))
+    }
+
     fn added_lines(&self, sent: &str) -> Option<Vec<u8>> {
         const LINES_BYTES_MAX: u64 = 64 << 20;
         let sent: blake3::Hash = sent.parse().ok()?;

@@ -34,6 +34,15 @@ impl ResultCommit<'_> {
         self.layout.has_folder() && repository_of(&self.layout.shown(path)).is_some()
     }
 
+    /// The hash and the length of the lines that a command adds to a file of the folder, before any other command has.
+    pub(super) fn first_added_lines(&self, basis: OverwriteBasis<'_>, arrival: &FetchedFile) -> Option<(String, u64)> {
+        let OverwriteBasis::Seen(sent) = basis else { return None };
+        if !self.layout.has_folder() || self.layout.own_index(&arrival.path).is_some() {
+            return None;
+        }
+        arrival.describe_added_lines(sent)
+    }
+
     pub(super) fn tell_repeated(&mut self, paths: &[PathBuf]) {
         for path in paths {
             let shown = self.layout.shown(path).display().to_string();
