@@ -1,6 +1,7 @@
 //! Coordinates tasks: leases each to a device, decides how it ended, and commits the decision.
 
 mod account;
+mod borrow;
 mod chooser;
 mod coordinated;
 mod crash;
@@ -22,6 +23,7 @@ mod settle;
 mod siblings;
 mod slow_devices;
 mod straggler;
+mod suspended;
 mod takeover;
 mod transfers;
 
@@ -33,6 +35,7 @@ pub(crate) use locality::{data_of, is_stored_at};
 pub(crate) use rebalance::watch_waiting;
 pub(crate) use reruns::were_failures_sandboxed;
 pub(crate) use settle::alert;
+pub(crate) use suspended::suspension_of;
 pub use takeover::{DelayCause, WorkDelay};
 pub(crate) use takeover::{may_redo, may_run_twice_on};
 pub(crate) use transfers::{FETCH_MIN, is_job_with_data};
@@ -44,6 +47,7 @@ use crate::store::RecordEntry;
 use crate::time::{MonoTime, TimeSpan};
 use account::{CreditAccount, CreditAccounts};
 use alloc::collections::{BTreeMap, BTreeSet};
+use borrow::BorrowedSlots;
 use dependencies::DependencyTracker;
 use faults::{FaultHistory, KnownNeeds};
 use jobs::JobLessons;
@@ -73,6 +77,7 @@ pub(crate) struct Coordinator {
     full: BTreeSet<DeviceId>,
     /// The queued tasks that need no room, and some that have left the queue.
     beside: BTreeSet<TaskId>,
+    borrowed: BorrowedSlots,
     /// How often waiting leases were asked back.
     moves: usize,
     /// When it was last reported that the cluster could use another device.

@@ -144,9 +144,12 @@ impl Scheduler {
     pub(crate) fn finish(&mut self) {
         self.find_neighbours();
         self.settle_dirty();
-        self.resume_suspended();
+        self.resume_isolated();
+        self.return_lent_slots();
+        self.review_long_commands();
         self.place();
         self.start_next();
+        self.lend_slots();
         self.publish_reservations();
         self.settle_dirty();
         self.settle_quiet();
@@ -219,7 +222,7 @@ impl Scheduler {
             TimerKind::Sync => self.sync_due(),
             TimerKind::Task(task) => agenda.recheck(task),
             TimerKind::Ack => commands.touch_late(env.now()),
-            TimerKind::Gossip | TimerKind::Quiet | TimerKind::Recall | TimerKind::Probe(_) => {}
+            TimerKind::Gossip | TimerKind::Quiet | TimerKind::Recall | TimerKind::Review | TimerKind::Probe(_) => {}
             TimerKind::Readings => self.readings_due(),
             TimerKind::Copies => coordinator.recheck_copies(),
             TimerKind::Query => self.query_due(),

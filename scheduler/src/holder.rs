@@ -3,11 +3,14 @@
 mod beside;
 mod credit;
 mod decide;
+mod give_way;
 mod gpus;
 mod hand_back;
 mod held;
 mod keep;
 mod kept_slot;
+mod lend;
+mod long_commands;
 mod reclaim;
 mod reserved;
 mod run;
@@ -27,14 +30,17 @@ use crate::invariant::{InvariantViolation, check};
 use crate::message::{PeerMessage, ProgressUpdate};
 use crate::queue::TaskQueue;
 use crate::session::PeerSessions;
-use crate::time::MonoTime;
+use crate::suspension::SuspensionCause;
+use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use credit::CreditLedger;
 use held::HeldLeases;
+use long_commands::LongCommands;
 use reserved::ReservationLedger;
+use suspend::Suspension;
 
 /// This device's state as a holder of leases.
 #[derive(Clone, Debug, Default)]
@@ -47,8 +53,9 @@ pub(crate) struct LeaseHolder {
     active: u32,
     /// Attempts that share the slot of a replica.
     beside: BTreeSet<TaskId>,
-    /// Attempts that are suspended until it is clear that no other device has their task.
-    suspended: BTreeSet<TaskId>,
+    /// Suspended attempts. They count as active, so that no new lease takes their place.
+    suspended: BTreeMap<TaskId, Suspension>,
+    long_commands: LongCommands,
     /// Attempts whose commands have ended, and whose results travel.
     delivering: BTreeSet<TaskId>,
     /// Whether an exclusive one is running.
@@ -75,7 +82,7 @@ impl LeaseHolder {
 
     /// The number of slots in use, of so many, and of leases that wait for one.
     pub(crate) fn load(&self, slots: u32) -> (u32, u32) {
-        let busy = if self.starts_nothing() { slots } else { self.busy_slots(slots) };
+        let busy = if self.starts_nothing() { slots } else { self.occupied_slots(slots) };
         (busy, ((self.runs.len() - self.beside.len()) as u32).saturating_sub(self.active))
     }
 
@@ -140,11 +147,17 @@ impl LeaseHolder {
 
     /// Stops a running attempt.
     fn stop(&mut self, task: TaskId, why: StopReason, agenda: &mut PendingWork) {
-        self.suspended.remove(&task);
-        if let Some(run) = self.runs.get_mut(task) {
-            run.phase = LeasePhase::Stopping(why);
-            agenda.emit(Effect::Stop { task, epoch: run.started_as, why });
+        let suspension = self.suspended.remove(&task);
+        let Some(run) = self.runs.get_mut(task) else { return };
+        run.phase = LeasePhase::Stopping(why);
+
+        // A suspended command may clean up like any other, unless a successor may already run.
+        let may_clean_up = |it: Suspension| why != StopReason::Superseded && !it.has(SuspensionCause::Isolation);
+        if suspension.is_some_and(may_clean_up) {
+            agenda.emit(Effect::Resume { task, epoch: run.started_as });
         }
+        agenda.emit(Effect::Stop { task, epoch: run.started_as, why });
+        self.long_commands.note_end(task);
     }
 
     /// A lease of this coordinator has arrived.
@@ -195,6 +208,14 @@ pub(crate) struct HeldLease {
     pub(crate) live_told: Vec<DeviceId>,
     pub(crate) started_wall_ms: Option<u64>,
     pub(crate) started: MonoTime,
+    /// When its command began to run, after its data had arrived.
+    command_started: Option<MonoTime>,
+    /// The length of its past suspensions.
+    pub(crate) suspended_for: TimeSpan,
+    /// When it will have made up for the time in which it lent its slot (rule 27f).
+    repaid_at: MonoTime,
+    /// It and its copy, or its original, compare their progress (rule 27e).
+    is_racing: bool,
     pub(crate) percent: Option<u8>,
     pub(crate) text: String,
 }

@@ -79,6 +79,8 @@ pub mod service;
 mod session;
 mod shell;
 mod store;
+#[doc(hidden)]
+pub mod suspension;
 mod task;
 mod time;
 mod timers;

@@ -337,8 +337,13 @@ impl TaskQueue {
     }
 
     /// The first task of each line.
-    pub(crate) fn heads(&self) -> impl Iterator<Item = TaskId> {
+    pub(crate) fn heads(&self) -> impl DoubleEndedIterator<Item = TaskId> {
         self.lines.values().filter_map(|line| line.tasks.first().map(|(_, task)| *task))
+    }
+
+    /// The first task of some lines, beginning with the highest priority.
+    pub(crate) fn most_urgent_heads(&self) -> Vec<TaskId> {
+        self.heads().rev().take(ASKING_MAX).collect()
     }
 
     /// The tasks of a line in order, if it belongs to a batch.

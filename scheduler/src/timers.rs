@@ -47,6 +47,8 @@ pub(crate) enum TimerKind {
     Purge,
     /// Query unfinished dependencies again.
     Await,
+    /// Review the long commands on this device.
+    Review,
 }
 
 /// The deadlines.

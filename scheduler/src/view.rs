@@ -5,7 +5,7 @@ mod only_here;
 
 pub use ended::EndedAsk;
 
-use crate::coordinator::progress;
+use crate::coordinator::{progress, suspension_of};
 use crate::core::{DropCounters, Scheduler};
 use crate::device::DeviceRecord;
 use crate::effect::CommandRefusal;
@@ -13,9 +13,10 @@ use crate::id::{BatchId, DeviceId, Epoch, Incarnation, TaskId};
 use crate::input::NewTask;
 use crate::member::MemberSet;
 use crate::queue::WaitingTasks;
-use crate::record::FactRecord;
+use crate::record::{FactRecord, LeasedFact};
 use crate::session::PeerLiveness;
 use crate::store::LiveState;
+use crate::suspension::{AttemptNote, SuspensionCause};
 use crate::task::{Priority, Reason, Status, TaskSpec};
 use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::BTreeMap;
@@ -338,6 +339,20 @@ impl<'a> SchedulerView<'a> {
         let home = self.0.devices.get(entry.record().resolve().submitted?.by).filter(|home| home.device != env.me())?;
         let may_redo = crate::coordinator::may_redo(env, entry, &self.own().capacity, &home.capacity);
         (may_redo && crate::coordinator::traits_of(env, entry).is_job_command).then_some(home.device)
+    }
+
+    /// The holder's note about a lease on any device, if its attempt is suspended.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn suspension(&self, task: TaskId, lease: &LeasedFact) -> Option<AttemptNote> {
+        suspension_of(&self.0.devices, task, lease)
+    }
+
+    /// Why an attempt on this device is suspended, if it is.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn suspension_cause(&self, task: TaskId) -> Option<SuspensionCause> {
+        self.0.holder.suspension_cause(task)
     }
 
     /// Whether this device holds a lease of the task.

@@ -4,6 +4,7 @@
 use super::Coordinator;
 use super::crash::crashed_too_often;
 use super::faults::traits_of;
+use super::suspended::suspension_of;
 use crate::catalog::ENTRY_TYPES;
 use crate::core::{LocalContext, Scheduler};
 use crate::device::DeviceRecords;
@@ -393,9 +394,13 @@ impl DecisionInputs<'_> {
             return AttemptState::Over;
         }
         let now = self.env.now();
-        // The time in which the holder transfers data does not count (rule 31c).
-        let transfer = self.entry.seen().transfer();
-        let overrun_of = |since: MonoTime| since.max(transfer) + self.entry.spec().timeout + self.env.config().overrun;
+        // The time in which the holder transfers data or suspends the attempt does not count (rules 31c, 27d).
+        let is_suspended = match lease.to == self.env.me() {
+            true => self.holder.suspension_cause(self.task).is_some(),
+            false => suspension_of(self.devices, self.task, lease).is_some(),
+        };
+        let held_up = if is_suspended { now } else { self.entry.seen().held_up() };
+        let overrun_of = |since: MonoTime| since.max(held_up) + self.entry.spec().timeout + self.env.config().overrun;
         let overrun = overrun_of(seen);
         let over = if lease.to == self.env.me() {
             match self.holder.runs().get(self.task) {
@@ -403,7 +408,7 @@ impl DecisionInputs<'_> {
                 Some(run) if run.phase != LeasePhase::Running => {
                     return AttemptState::Open(now + self.env.config().overrun);
                 }
-                Some(run) => overrun_of(run.started),
+                Some(run) => overrun_of(run.started + run.suspended_for),
                 None if lease.to_inc == self.env.inc() || !self.peers.is_synced() => overrun,
                 None => now,
             }

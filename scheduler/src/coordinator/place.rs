@@ -212,6 +212,7 @@ impl Scheduler {
         self.place_copies();
         self.take_over_late_work();
         if self.coordinator.queue.len() > 0 {
+            self.borrow_slots();
             watch_waiting(&self.env, &mut self.agenda);
         } else if self.coordinator.copies.is_empty()
             && self.coordinator.takeovers.watched().is_empty()

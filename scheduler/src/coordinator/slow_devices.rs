@@ -262,7 +262,7 @@ impl DeviceChooser<'_> {
             let (takes, transfer) = (pace.takes(usual).0, self.coordinator.transfers.get(device, task));
             match transfer.map_or(Some(entry.seen().lease()), PlannedTransfer::command_starts) {
                 Some(start) => {
-                    let ran = now.since(start).0;
+                    let ran = now.since(start + entry.seen().suspended_for()).0;
                     waits.push(start.since(now).0 + takes.saturating_sub(ran).max(ran / MORE));
                 }
                 None => queued.push(takes),

@@ -4,6 +4,7 @@
 
 use super::chooser::DeviceChooser;
 use super::crash::crashes;
+use super::may_run_twice_on;
 use super::next_action::{DecisionInputs, NextAction};
 use super::offer::LeaseRoom;
 use super::place::ASK_PATIENCE;
@@ -75,6 +76,10 @@ enum StragglerDecision {
 impl DecisionInputs<'_> {
     /// The next step for an attempt that a holder has: wait, or get it a copy.
     pub(super) fn straggler(&self, lease: &LeasedFact, until: MonoTime) -> NextAction {
+        if self.needs_stand_in(lease) {
+            return NextAction::Copy { since: self.entry.seen().lease(), until };
+        }
+
         let (now, config) = (self.env.now(), self.env.config());
         let asks = self.entry.spec().may_be_copied();
         let running = running_since(self.env, self.holder, self.task, self.entry, lease);
@@ -86,7 +91,7 @@ impl DecisionInputs<'_> {
             return NextAction::Wait(until.min(now + UNKNOWN_EVERY));
         };
         let long = usual.0.saturating_mul(u64::from(config.straggler_percent)) / 100;
-        let since = running + TimeSpan(long).max(config.straggler_floor);
+        let since = running + self.entry.seen().suspended_for() + TimeSpan(long).max(config.straggler_floor);
         if now < since { NextAction::Wait(until.min(since)) } else { NextAction::Copy { since, until } }
     }
 }
@@ -176,6 +181,7 @@ impl DeviceChooser<'_> {
             let record = offer.candidate.record;
             record.capacity.mains
                 && record.device != lease.to
+                && (entry.spec().speculative || may_run_twice_on(self.env, entry, &record.capacity))
                 && !offer.avoid
                 && offer.room.may_be()
                 && self.idle_slots(record.device) > 0

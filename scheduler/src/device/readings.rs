@@ -41,6 +41,7 @@ impl DeviceReadings {
     pub(super) fn removed_from(capacity: &Capacity) -> Capacity {
         let mut rest = capacity.clone();
         rest.notes.remove(crate::reservation::RESERVED_NOTE);
+        rest.notes.retain(|key, _| !key.starts_with(crate::suspension::ATTEMPT_NOTE_PREFIX));
         Capacity {
             cpu_usage_ppm: None,
             load_milli: None,

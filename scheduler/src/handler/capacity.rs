@@ -7,6 +7,7 @@ use crate::effect::{Effect, SchedulerEvent};
 use crate::id::DeviceId;
 use crate::service::listed_replicas;
 use crate::session::{PeerSession, PeerSessions};
+use crate::suspension::{RESTING_NOTE, listed_attempts};
 use crate::timers::TimerKind;
 use crate::volume::listed_volumes;
 use alloc::boxed::Box;
@@ -43,6 +44,7 @@ impl Scheduler {
         }
         self.holder.note_sleep(self.env.now(), &self.store, &capacity);
         self.holder.note_reservations(self.env.now(), &mut capacity);
+        self.holder.note_long_commands(&mut capacity);
         if self.devices.own().capacity != capacity {
             let was_blocked = self.is_blocked();
             let was = self.devices.set_capacity(capacity);
@@ -50,13 +52,20 @@ impl Scheduler {
             let (blocked, unplugged) = (was.blocked != is.blocked, was.mains && !is.mains);
             let has_other_replicas = !listed_replicas(&was).eq(listed_replicas(is));
             let has_other_volumes = !listed_volumes(&was).eq(listed_volumes(is));
+            let was_resting = was.notes.contains_key(RESTING_NOTE);
+            let is_resting = is.notes.contains_key(RESTING_NOTE);
+            if was.max_concurrent_tasks != is.max_concurrent_tasks {
+                self.holder.record_changed(is);
+            }
+
+            self.follow_suspensions(self.env.me(), &Vec::from_iter(listed_attempts(&was)));
             self.coordinator.record_changed(self.devices.own());
             if has_other_volumes {
                 self.stop_without_volume();
             }
             if has_other_replicas || has_other_volumes {
                 // Connections wait for this news, and gossip may take a second.
-                Vec::from_iter(self.peers.in_session()).into_iter().for_each(|peer| self.send_record(peer));
+                self.send_record_to_all();
             }
             if blocked {
                 self.dirty_open();
@@ -67,6 +76,18 @@ impl Scheduler {
             if was_blocked != self.is_blocked() {
                 self.blocked_changed();
             }
+            match (was_resting, is_resting) {
+                (false, true) => self.begin_rest(),
+                (true, false) => self.end_rest(),
+                _ => {}
+            }
+        }
+    }
+
+    /// Sends this device's record over all links, for news that cannot wait for gossip.
+    pub(crate) fn send_record_to_all(&mut self) {
+        for peer in Vec::from_iter(self.peers.in_session()) {
+            self.send_record(peer);
         }
     }
 
@@ -97,6 +118,7 @@ impl Scheduler {
             self.peers.compare_with_last(&self.env, &mut self.agenda, &record);
         }
         let (device, is_own_word) = (record.device, from == Some(record.device));
+        let listed_before = self.devices.get(device).map(|old| Vec::from_iter(listed_attempts(&old.capacity)));
         if !record.is_bounded()
             || self.peers.members().get(device).is_none()
             || !(is_own_word || self.peers.may_pass_on(from, &record))
@@ -105,8 +127,13 @@ impl Scheduler {
             self.agenda.count_dropped();
             return;
         }
-        // If this device no longer fits, tasks may go to devices that were avoided so far.
-        self.devices.get(device).into_iter().for_each(|record| self.coordinator.record_changed(record));
+
+        self.follow_suspensions(device, &listed_before.unwrap_or_default());
+        if let Some(record) = self.devices.get(device) {
+            // If this device no longer fits, tasks may go to devices that were avoided so far.
+            self.coordinator.record_changed(record);
+            self.holder.record_changed(&record.capacity);
+        }
         if self.coordinator.waiting_at(&self.devices, device) > 0 {
             watch_waiting(&self.env, &mut self.agenda);
         }

@@ -1,9 +1,10 @@
 //! The leases held by this device, counted by coordinator: the counts are needed for every grant, so they are
 //! maintained and not searched.
 
-use super::HeldLease;
+use super::{HeldLease, LeasePhase};
 use crate::id::{DeviceId, TaskId};
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
 /// Held leases by task. The coordinator of a lease does not change while it is held, so the counts can only go wrong
 /// here.
@@ -51,6 +52,11 @@ impl HeldLeases {
     /// All leases, by task.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (TaskId, &HeldLease)> {
         self.runs.iter().map(|(task, run)| (*task, run))
+    }
+
+    /// The tasks whose attempts have started and were not told to stop.
+    pub(super) fn running(&self) -> Vec<TaskId> {
+        self.iter().filter(|(_, run)| run.phase == LeasePhase::Running).map(|(task, _)| task).collect()
     }
 
     /// All leases, mutable.

@@ -1,5 +1,5 @@
 //! Reclaiming and draining: when the owner wants the device back or it is being drained, its work goes elsewhere (rule
-//! 27a). The core does not know why or for how long.
+//! 27a). While the device only rests, its commands are suspended instead (rule 27d).
 
 use super::LeasePhase;
 use crate::core::Scheduler;
@@ -7,6 +7,7 @@ use crate::device::DeviceRecords;
 use crate::effect::StopReason;
 use crate::record::ReleaseReason;
 use crate::session::PeerSessions;
+use crate::suspension::{SuspensionCause, may_rest};
 use alloc::vec::Vec;
 
 /// Whether the owner, a rule of the owner's or the cluster keeps this device from working.
@@ -33,9 +34,28 @@ impl Scheduler {
         }
     }
 
-    /// Stops copies, because the device may now run on battery.
+    /// Stops copies, because the device may now run on battery. A copy of a suspended attempt may have most of the work.
     pub(crate) fn stop_copies(&mut self) {
-        self.stop_where(StopReason::Drained, |run| run.is_copy);
+        self.stop_where(StopReason::Drained, |run| run.is_copy && !run.is_racing);
+    }
+
+    /// Suspends the commands that are at work, and stops all other attempts.
+    pub(crate) fn begin_rest(&mut self) {
+        for task in self.holder.runs.running() {
+            let stays = self.store.get(task).is_some_and(|entry| may_rest(entry.spec()));
+            if stays && self.holder.is_at_work(task) {
+                self.suspend(task, SuspensionCause::Policy);
+            } else {
+                self.holder.stop(task, StopReason::Drained, &mut self.agenda);
+            }
+        }
+    }
+
+    /// Resumes those commands.
+    pub(crate) fn end_rest(&mut self) {
+        for task in self.holder.suspended_by(SuspensionCause::Policy) {
+            self.lift_suspension(task, SuspensionCause::Policy);
+        }
     }
 
     /// Stops all attempts. Those that succeed before they stop count.

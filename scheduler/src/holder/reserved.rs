@@ -92,6 +92,16 @@ impl LeaseHolder {
         (wanted + bytes(1)).fits_beside(taken, Reservation::limit_of(has))
     }
 
+    /// Whether the cores that a suspended lender has reserved are free (rule 27f).
+    pub(super) fn has_cores_to_resume(&self, lender: TaskId, has: &Capacity) -> bool {
+        let cores = |cores_milli| Reservation { cores_milli, ..Reservation::default() };
+        let cores_of = |task| cores(self.reserved.tasks.get(&task).map_or(0, |held| held.cores_milli));
+
+        let lent: Reservation = self.lenders().map(cores_of).sum();
+        let in_use = self.reserved.all().sum::<Reservation>().cores_milli.saturating_sub(lent.cores_milli);
+        cores_of(lender).fits_beside(cores(in_use), Reservation::limit_of(has))
+    }
+
     /// Whether a task could not start even after all attempts but the replicas have ended.
     pub(super) fn is_held_by_replicas(&self, spec: &TaskSpec, has: &Capacity) -> bool {
         let ledger = &self.reserved;

@@ -1,6 +1,7 @@
 //! The life cycle of a lease on its holder: accepted or released, queued, started, stopped, closed (rules 26, 27).
 
 use super::hand_back::{scale, too_busy};
+use super::long_commands::LONG_AFTER;
 use super::suspend::goes_on;
 use super::{HeldLease, LeaseHolder, LeasePhase};
 use crate::bytes::Bytes;
@@ -13,9 +14,11 @@ use crate::message::PeerMessage;
 use crate::placement::{UnmetRequirement, refusal};
 use crate::queue::{QueueHead, SubmitterShare, TaskClass};
 use crate::record::{AttemptOutcome, ClosedFact, Fact, FactKey, LeaseEnd, LeasedFact, RefusalGrounds, ReleaseReason};
+use crate::reservation::Reservation;
 use crate::service::{ReplicaId, is_available, is_beside, is_replica};
 use crate::store::{RecordEntry, RecordStore};
-use crate::time::TimeSpan;
+use crate::suspension::{SuspensionCause, suspends_commands};
+use crate::time::{MonoTime, TimeSpan};
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -73,7 +76,8 @@ impl LeaseHolder {
 
     /// Removes an attempt that has ended. Returns its lease, and why it was stopped, if it was.
     fn end(&mut self, task: TaskId, outcome: &AttemptOutcome) -> Option<(HeldLease, Option<StopReason>)> {
-        let was_suspended = self.suspended.remove(&task);
+        let suspension = self.suspended.remove(&task);
+        self.long_commands.note_end(task);
         let run = self.runs.remove(task)?;
         self.delivering.remove(&task);
         if !self.beside.remove(&task) {
@@ -83,7 +87,9 @@ impl LeaseHolder {
         let stopped = match run.phase {
             LeasePhase::Stopping(why) => Some(why),
             // It could not be suspended.
-            _ if was_suspended && outcome.is_preempted() => Some(StopReason::Isolated),
+            _ if outcome.is_preempted() => suspension.map(|suspension| {
+                if suspension.has(SuspensionCause::Isolation) { StopReason::Isolated } else { StopReason::Drained }
+            }),
             _ => None,
         };
         Some((run, stopped))
@@ -205,7 +211,7 @@ impl Scheduler {
 
     /// Why this device refuses a task now, if it does: its owner's policy is checked here, whatever the coordinator
     /// believed.
-    fn grounds(&self, task: TaskId, is_copy: bool) -> Option<RefusalGrounds> {
+    pub(super) fn grounds(&self, task: TaskId, is_copy: bool) -> Option<RefusalGrounds> {
         let spec = self.store.entries()[&task].spec();
         let capacity = &self.devices.own().capacity;
         let mut held = self.holder.runs.iter().filter_map(|(task, _)| ReplicaId::of(self.store.get(task)?.spec()));
@@ -222,6 +228,7 @@ impl Scheduler {
             None if is_beside(spec) && is_available(capacity) && self.peers.members().may_run(self.env.me()) => {
                 (!self.is_disk_healthy()).then_some(RefusalGrounds::Busy)
             }
+            None if self.offers_loans() => None,
             None => (!self.is_disk_healthy() || self.is_blocked()).then_some(RefusalGrounds::Busy),
         }
     }
@@ -241,6 +248,10 @@ impl Scheduler {
             live_told: Vec::new(),
             started_wall_ms: None,
             started: self.env.now(),
+            command_started: None,
+            suspended_for: TimeSpan::ZERO,
+            repaid_at: MonoTime(0),
+            is_racing: false,
             percent: None,
             text: String::new(),
         };
@@ -257,6 +268,14 @@ impl Scheduler {
         self.holder.runs.insert(task, run);
         if is_beside(entry.spec()) {
             return self.start_beside(task, lease);
+        }
+        if self.holder.is_overloaded() && self.offers_loans() {
+            // No lease waits on an overloaded device.
+            self.start_on_loan(task);
+            if self.holder.queue.contains(task) {
+                self.release(task, too_busy(&self.devices));
+            }
+            return;
         }
         self.fill_kept_slot(granter, priority);
         if waits {
@@ -306,18 +325,28 @@ impl Scheduler {
             }
 
             let Some(start) = start_of(task, entry, &lease) else { return };
-            self.holder.queue.serve(task, self.coordinator.runs());
-            self.holder.exclusive = entry.spec().requirements.exclusive;
-            self.holder.alone = (self.holder.active_tasks() == 0).then_some(task);
-            self.holder.reserved.add(task, entry.spec(), wanted);
-            self.holder.active += 1;
-            if let Some(run) = self.holder.runs.get_mut(task) {
-                run.phase = LeasePhase::Running;
-                run.gpu = gpu;
-                run.started = self.env.now();
-            }
-            self.agenda.emit(Effect::Start(start));
+            self.begin_attempt(start, wanted, gpu);
         }
+    }
+
+    /// Starts a waiting lease for which there is room.
+    pub(super) fn begin_attempt(&mut self, start: StartAttempt, wanted: Reservation, gpu: Option<usize>) {
+        let task = start.task;
+        self.holder.queue.serve(task, self.coordinator.runs());
+        self.holder.exclusive = start.spec.requirements.exclusive;
+        self.holder.alone = (self.holder.active_tasks() == 0).then_some(task);
+        self.holder.reserved.add(task, &start.spec, wanted);
+        self.holder.active += 1;
+
+        if let Some(run) = self.holder.runs.get_mut(task) {
+            run.phase = LeasePhase::Running;
+            run.gpu = gpu;
+            run.started = self.env.now();
+            if run.is_copy {
+                self.holder.long_commands.review_now();
+            }
+        }
+        self.agenda.emit(Effect::Start(start));
     }
 
     /// Releases a lease that has not started.
@@ -349,6 +378,7 @@ impl Scheduler {
         match event {
             AttemptEvent::Started => {
                 run.started_wall_ms = Some(self.env.wall_ms());
+                run.command_started = Some(self.env.now());
                 // Peers may have been told of a transfer.
                 run.text.clear();
                 run.live_told.clear();
@@ -356,6 +386,11 @@ impl Scheduler {
                 if run.by != self.env.me() && entry.is_some_and(|entry| is_job_with_data(&self.env, entry)) {
                     self.holder.fetches_ahead |= self.env.now().since(run.started) >= FETCH_MIN;
                     run.tell_granter(task, &self.peers, &mut self.agenda);
+                }
+                if entry.is_some_and(|entry| entry.spec().task_type == "command")
+                    && suspends_commands(&self.devices.own().capacity)
+                {
+                    self.holder.long_commands.review_by(self.env.now() + LONG_AFTER);
                 }
                 if entry.is_some_and(|entry| entry.spec().speculative) {
                     // From now on it may become a straggler.
@@ -375,6 +410,7 @@ impl Scheduler {
                     {
                         run.tell_granter(task, &self.peers, &mut self.agenda);
                         self.holder.reserved.remove(task, self.env.now());
+                        self.holder.long_commands.note_end(task);
                         self.coordinator.note_delivery(&self.env, entry, (self.env.me(), task));
                     }
                     entry.note_transfer(&live.into(), self.env.now());

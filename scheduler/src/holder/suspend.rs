@@ -1,5 +1,7 @@
-//! Suspends attempts that another device may be about to start again, instead of stopping them: a short silence must
-//! not cost their work (rule 27). They go on when it is certain that no other device has the task.
+//! Suspends attempts instead of stopping them, and resumes each when its last cause has ended.
+//!
+//! One cause is decided here: another device may be about to start the task again, and a short silence must not cost its
+//! work (rule 27). `reclaim.rs` and `lend.rs` have the other causes.
 
 use super::run::released;
 use super::{HeldLease, LeaseHolder, LeasePhase};
@@ -8,7 +10,28 @@ use crate::effect::{Effect, StopReason};
 use crate::id::{DeviceId, Epoch, TaskId};
 use crate::record::{Fact, FactKey, FactRecord, LeasedFact};
 use crate::store::RecordEntry;
+use crate::suspension::SuspensionCause;
+use crate::time::{MonoTime, TimeSpan};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+
+/// The state of a suspended attempt.
+#[derive(Clone, Debug)]
+pub(super) struct Suspension {
+    causes: BTreeSet<SuspensionCause>,
+    /// The task to which it has lent its slot.
+    pub(super) borrower: Option<TaskId>,
+    pub(super) since: MonoTime,
+    pub(super) since_wall_ms: u64,
+    /// The device's free memory at that time.
+    pub(super) free_bytes: u64,
+}
+
+impl Suspension {
+    pub(super) fn has(&self, cause: SuspensionCause) -> bool {
+        self.causes.contains(&cause)
+    }
+}
 
 /// Whether a second attempt of a task would do harm and another device may begin one. A task that names this device alone
 /// needs no protection, however long the others do not hear it.
@@ -20,15 +43,70 @@ fn must_not_overlap(entry: Option<&RecordEntry>, me: DeviceId) -> bool {
 }
 
 impl LeaseHolder {
+    /// Why an attempt is suspended, if it is.
+    pub(crate) fn suspension_cause(&self, task: TaskId) -> Option<SuspensionCause> {
+        self.suspended.get(&task)?.causes.first().copied()
+    }
+
+    /// The attempts that are suspended for this cause, and perhaps for others.
+    pub(super) fn suspended_by(&self, cause: SuspensionCause) -> Vec<TaskId> {
+        self.suspended.iter().filter(|(_, it)| it.has(cause)).map(|(task, _)| *task).collect()
+    }
+
+    /// How long the command of an attempt has run, without its suspensions.
+    pub(super) fn run_time(&self, task: TaskId, now: MonoTime) -> TimeSpan {
+        let until = self.suspended.get(&task).map_or(now, |suspension| suspension.since);
+        let since = self.runs.get(task).and_then(|run| Some(run.command_started? + run.suspended_for));
+        until.since(since.unwrap_or(until))
+    }
+
     /// Continues an attempt under a later lease of this device to itself, which is on disk.
     pub(super) fn continue_as(&mut self, env: &LocalContext, agenda: &mut PendingWork, task: TaskId, later: Epoch) {
         let Some(run) = self.runs.remove(task) else { return };
         agenda.emit(Effect::Continue { task, epoch: run.started_as, later });
         self.runs.insert(task, HeldLease { epoch: later, inc: env.inc(), by: env.me(), ..run });
+        self.long_commands.review_now();
     }
 }
 
 impl Scheduler {
+    /// Suspends a running attempt, or adds a cause to its suspension.
+    pub(super) fn suspend(&mut self, task: TaskId, cause: SuspensionCause) {
+        let Some(run) = self.holder.runs.get(task) else { return };
+        let suspension = self.holder.suspended.entry(task).or_insert(Suspension {
+            causes: BTreeSet::new(),
+            borrower: None,
+            since: self.env.now(),
+            since_wall_ms: self.env.wall_ms(),
+            free_bytes: self.devices.own().capacity.memory_available_bytes.unwrap_or(0),
+        });
+
+        if suspension.causes.is_empty() {
+            self.agenda.emit(Effect::Suspend { task, epoch: run.started_as });
+        }
+        suspension.causes.insert(cause);
+        self.holder.long_commands.review_now();
+    }
+
+    /// Ends one cause of a suspension, and resumes the attempt if that was the last.
+    pub(super) fn lift_suspension(&mut self, task: TaskId, cause: SuspensionCause) {
+        let Some(suspension) = self.holder.suspended.get_mut(&task) else { return };
+        suspension.causes.remove(&cause);
+        self.holder.long_commands.review_now();
+        if !suspension.causes.is_empty() {
+            return;
+        }
+
+        let length = self.env.now().since(suspension.since);
+        self.holder.suspended.remove(&task);
+        let Some(run) = self.holder.runs.get_mut(task) else { return };
+        if run.command_started.is_some() {
+            run.suspended_for = run.suspended_for + length;
+        }
+        run.live_told.clear();
+        self.agenda.emit(Effect::Resume { task, epoch: run.started_as });
+    }
+
     /// Suspends attempts that other coordinators granted, because this device is isolated.
     pub(crate) fn suspend_isolated(&mut self) {
         let me = self.env.me();
@@ -50,32 +128,28 @@ impl Scheduler {
             (!run.is_copy || run.phase == LeasePhase::Waiting && why == StopReason::Woke)
                 && which(self.store.get(*task), run)
         });
-        let runs: Vec<_> = runs.map(|(task, run)| (task, run.started_as, run.phase)).collect();
-        for (task, epoch, phase) in runs {
+        let runs: Vec<_> = runs.map(|(task, run)| (task, run.phase)).collect();
+        for (task, phase) in runs {
             match phase {
                 LeasePhase::Waiting => self.release(task, released(why)),
-                LeasePhase::Running if self.holder.suspended.insert(task) => {
-                    self.agenda.emit(Effect::Suspend { task, epoch });
-                }
-                LeasePhase::Running | LeasePhase::Stopping(_) => {}
+                LeasePhase::Running => self.suspend(task, SuspensionCause::Isolation),
+                LeasePhase::Stopping(_) => {}
             }
         }
     }
 
-    /// Lets suspended attempts go on once this device has asked its peers: those whose lease was superseded meanwhile
+    /// Ends the isolation of attempts once this device has asked its peers: those whose lease was superseded meanwhile
     /// have been stopped.
-    pub(crate) fn resume_suspended(&mut self) {
-        if self.holder.suspended.is_empty() || !self.peers.is_synced() || !self.is_disk_healthy() {
+    pub(crate) fn resume_isolated(&mut self) {
+        let isolated = self.holder.suspended_by(SuspensionCause::Isolation);
+        if isolated.is_empty() || !self.peers.is_synced() || !self.is_disk_healthy() {
             return;
         }
         let (now, limit) = (self.env.now(), self.env.config().isolated);
         let hears = self.peers.all().values().any(|peer| peer.is_up() && now.since(peer.heard()) < limit);
-        for task in self.holder.suspended.clone() {
-            if (hears || self.has_taken_over(task))
-                && self.holder.suspended.remove(&task)
-                && let Some(run) = self.holder.runs.get(task)
-            {
-                self.agenda.emit(Effect::Resume { task, epoch: run.started_as });
+        for task in isolated {
+            if hears || self.has_taken_over(task) {
+                self.lift_suspension(task, SuspensionCause::Isolation);
             }
         }
     }

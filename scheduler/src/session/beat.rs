@@ -106,6 +106,7 @@ impl Scheduler {
         }
         // Everything due once per beat is done here, because only one side's timer ever fires.
         self.holder.send_live(&self.env, &self.store, &mut self.agenda, to);
+        self.send_unlisted_suspensions(to);
         if self.agenda.deadline(TimerKind::Digest(to)).is_some_and(|due| due <= self.env.now() + self.env.config().beat)
         {
             self.replicator().digest_due(to);

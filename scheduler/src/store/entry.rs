@@ -7,6 +7,7 @@ use crate::invariant::{InvariantViolation, check};
 use crate::message::ProgressUpdate;
 use crate::record::{Fact, FactKey, FactRecord, MergeOutcome, SettledFact, SlotSet};
 use crate::replication::DigestState;
+use crate::suspension::AttemptNote;
 use crate::task::TaskSpec;
 use crate::time::MonoTime;
 use alloc::string::String;
@@ -197,6 +198,11 @@ impl RecordEntry {
         if live.transfer().is_some() {
             self.seen.note_transfer(now);
         }
+    }
+
+    /// Notes that a holder reports a suspension, or the end of one.
+    pub(crate) fn note_suspension(&mut self, note: &AttemptNote, now: MonoTime) {
+        self.seen.note_suspension(note, now);
     }
 
     /// Whether the holder of this lease has reported that the attempt runs.

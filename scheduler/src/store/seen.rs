@@ -3,6 +3,7 @@
 
 use crate::id::Epoch;
 use crate::record::FactRecord;
+use crate::suspension::AttemptNote;
 use crate::time::{MonoTime, TimeSpan};
 
 /// The current value of a step, and when it was first seen here.
@@ -25,7 +26,8 @@ impl<T: PartialEq> FirstSeen<T> {
 pub(crate) struct SeenTimes {
     record: MonoTime,
     change: MonoTime,
-    transfer: MonoTime,
+    held_up: MonoTime,
+    suspended_for: TimeSpan,
     lease: FirstSeen<Epoch>,
     closed: FirstSeen<Epoch>,
     copy: FirstSeen<Epoch>,
@@ -41,7 +43,8 @@ impl SeenTimes {
         Self {
             record: now,
             change: now,
-            transfer: MonoTime(0),
+            held_up: MonoTime(0),
+            suspended_for: TimeSpan::ZERO,
             lease: none,
             closed: none,
             copy: none,
@@ -54,7 +57,12 @@ impl SeenTimes {
     /// Notes the current lease, its copy, their ends and the round. The end of a withdrawn lease counts for nothing.
     pub(super) fn follow(&mut self, record: &FactRecord, now: MonoTime) {
         let state = record.resolve();
-        self.lease.see(state.lease.map(|lease| lease.epoch).unwrap_or_default(), now);
+        let lease = state.lease.map(|lease| lease.epoch).unwrap_or_default();
+        if lease != self.lease.value {
+            self.suspended_for = TimeSpan::ZERO;
+        }
+
+        self.lease.see(lease, now);
         self.closed.see(state.closed.map(|closed| closed.epoch).unwrap_or_default(), now);
         self.copy.see(state.copy.map(|lease| lease.epoch).unwrap_or_default(), now);
         self.copy_closed.see(state.copy_closed.map(|closed| closed.epoch).unwrap_or_default(), now);
@@ -75,12 +83,25 @@ impl SeenTimes {
 
     /// Notes that a holder reports a transfer of the task's data.
     pub(super) const fn note_transfer(&mut self, now: MonoTime) {
-        self.transfer = now;
+        self.held_up = now;
     }
 
-    /// When a holder last reported a transfer; zero if none did.
-    pub(crate) const fn transfer(&self) -> MonoTime {
-        self.transfer
+    /// Notes that a holder reports a suspension, or the end of one.
+    pub(super) fn note_suspension(&mut self, note: &AttemptNote, now: MonoTime) {
+        self.held_up = now;
+        if note.epoch == self.lease.value {
+            self.suspended_for = note.suspended_for;
+        }
+    }
+
+    /// When a holder last reported a transfer or a suspension; zero if none did.
+    pub(crate) const fn held_up(&self) -> MonoTime {
+        self.held_up
+    }
+
+    /// The length of the past suspensions under the current lease.
+    pub(crate) const fn suspended_for(&self) -> TimeSpan {
+        self.suspended_for
     }
 
     /// When this device first had the record.

@@ -7,6 +7,7 @@ use crate::coordinator::chooser::DeviceChooser;
 use crate::coordinator::faults::traits_of;
 use crate::coordinator::is_job_with_data;
 use crate::coordinator::straggler::running_since;
+use crate::coordinator::suspension_of;
 use crate::device::DeviceRecord;
 use crate::id::{DeviceId, TaskId};
 use crate::queue::{ExpectedLength, RecentResults};
@@ -82,10 +83,10 @@ pub struct WorkDelay {
 }
 
 impl DeviceChooser<'_> {
-    /// The expectation for the current lease of a task.
+    /// The expectation for the current lease of a task; `None` while it is suspended (rule 27e).
     pub(super) fn expected_arrival(&self, task: TaskId) -> Option<ExpectedArrival> {
         let (now, entry) = (self.env.now(), self.store.get(task)?);
-        let lease = entry.record().resolve().lease?;
+        let lease = entry.record().resolve().lease.filter(|it| suspension_of(self.devices, task, it).is_none())?;
         let (holder, job) = (lease.to, job_key(self.env, entry));
         let progress = self.coordinator.takeovers.job(job);
         let no_results = RecentResults::default();
@@ -135,7 +136,8 @@ impl DeviceChooser<'_> {
         }
         let leased = entry.seen().lease();
         let is_prompt = lease.to == self.env.me() || is_job_with_data(self.env, entry);
-        match running_since(self.env, self.holder, task, entry, lease) {
+        let started = running_since(self.env, self.holder, task, entry, lease);
+        match started.map(|started| started + entry.seen().suspended_for()) {
             Some(since) if is_prompt => (WorkStage::Runs, since),
             Some(reported) => (WorkStage::Runs, leased.max(reported - REPORT_LAG)),
             None if is_prompt => {

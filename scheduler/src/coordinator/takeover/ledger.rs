@@ -199,7 +199,8 @@ impl Coordinator {
         job.done = job.done + length;
         if outcome.is_ok() {
             let began = transfer.and_then(|transfer| transfer.has_slot_since).unwrap_or(leased);
-            let (size, transit) = (entry.coordinated().size(), now.since(began + outcome.run));
+            let size = entry.coordinated().size();
+            let transit = now.since(began + outcome.run + seen.suspended_for());
             job.results.add(ArrivedResult { device, size, length, transit, began, arrived: now });
         }
     }

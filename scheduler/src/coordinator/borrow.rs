@@ -1,0 +1,112 @@
+//! Leases a waiting task, without a credit, to a device whose record says that a long command would lend its slot (rule
+//! 27f). The holder decides; a lease that gets no slot waits or is returned like any other.
+
+use super::faults::traits_of;
+use super::slow_devices::fits_when_free;
+use super::straggler::running_since;
+use super::suspended::suspension_of;
+use crate::core::Scheduler;
+use crate::id::{DeviceId, TaskId};
+use crate::placement::{fits, score};
+use crate::store::RecordEntry;
+use crate::suspension::{LoanRequest, has_lenders};
+use crate::time::{MonoTime, TimeSpan};
+use alloc::collections::BTreeMap;
+use core::cmp::Reverse;
+
+/// A task waits this long for a free slot first. Also the shortest interval of the search.
+const FREE_SLOT_WAIT: TimeSpan = TimeSpan::from_ms(300);
+
+/// The leases that this coordinator has granted without a credit.
+#[derive(Clone, Debug, Default)]
+pub(super) struct BorrowedSlots {
+    /// The latest one on each device, while it is open.
+    latest: BTreeMap<DeviceId, TaskId>,
+    /// No search before this time, unless one of them ends.
+    rest_until: MonoTime,
+}
+
+impl Scheduler {
+    /// Borrows slots for the waiting tasks that may have one.
+    pub(super) fn borrow_slots(&mut self) {
+        let super::Coordinator { borrowed, leased, .. } = &mut self.coordinator;
+        let ended = borrowed.latest.extract_if(.., |device, task| !leased.contains_key(&(*device, *task))).count();
+        if ended == 0 && self.env.now() < borrowed.rest_until {
+            return;
+        }
+        borrowed.rest_until = self.env.now() + FREE_SLOT_WAIT;
+        if !self.devices.all().any(|record| has_lenders(&record.capacity)) {
+            return;
+        }
+
+        // Each device gets one such lease at a time.
+        let devices = 1 + self.devices.others().len();
+        for _ in 0..devices {
+            let mut heads = self.coordinator.queue.most_urgent_heads().into_iter();
+            let Some((task, (device, score_ppm))) = heads.find_map(|task| Some((task, self.lending_device(task)?)))
+            else {
+                return;
+            };
+            self.coordinator.borrowed.latest.insert(device, task);
+            self.lease(task, device, score_ppm);
+            self.settle_dirty();
+        }
+    }
+
+    /// The best device that would lend a slot to a task, with its score.
+    fn lending_device(&self, task: TaskId) -> Option<(DeviceId, u32)> {
+        let entry =
+            self.store.get(task).filter(|entry| self.env.now().since(entry.seen().waiting()) >= FREE_SLOT_WAIT)?;
+        let spec = entry.spec();
+        let chooser = self.chooser();
+
+        let mut offers = chooser.offers(task);
+        let fetches = chooser.fetches(entry, &offers);
+        offers.retain(|offer| fits_when_free(spec, offer));
+        let least_against = offers.iter().map(|offer| offer.against).min()?;
+        offers.retain(|offer| offer.against == least_against);
+
+        let mut with_room = offers.iter().filter(|offer| offer.room.may_be() && fits(spec, &offer.candidate));
+        if with_room.any(|offer| chooser.idle_slots(offer.candidate.record.device) > 0) {
+            return None;
+        }
+
+        let request = self.request_beside_own_leases(entry);
+        let adjustments = chooser.adjustments(spec, &fetches);
+        let loans = offers.iter().filter_map(|offer| {
+            let record = offer.candidate.record;
+            let (_, cause) = *request.lenders_on(&record.capacity)?.last()?;
+            Some((cause, record.device, score(spec, &offer.candidate)))
+        });
+        let (_, device, terms) = loans
+            .filter(|(_, device, _)| !self.awaits_loan_on(*device))
+            .min_by_key(|(cause, device, terms)| (*cause, Reverse(adjustments.net_total(*device, *terms))))?;
+        Some((device, adjustments.shown_total(device, terms)))
+    }
+
+    /// A task's request, for which each lease of this coordinator counts as a slot unless it is suspended.
+    fn request_beside_own_leases<'a>(&self, entry: &'a RecordEntry) -> LoanRequest<'a> {
+        let mut request = self.loan_request(entry);
+        if traits_of(&self.env, entry).job.is_none() {
+            return request;
+        }
+
+        for (device, task) in self.coordinator.leased.keys().copied() {
+            if let Some(other) = self.store.get(task)
+                && let Some(lease) = other.record().resolve().lease_to(device)
+                && suspension_of(&self.devices, task, lease).is_none()
+            {
+                request.note_slot(device, traits_of(&self.env, other).job);
+            }
+        }
+        request
+    }
+
+    /// Whether the latest lease without a credit has yet to start on a device, whose record then does not show the loan.
+    fn awaits_loan_on(&self, device: DeviceId) -> bool {
+        let Some(&task) = self.coordinator.borrowed.latest.get(&device) else { return false };
+        let Some(entry) = self.store.get(task) else { return false };
+        let lease = entry.record().resolve().lease_to(device);
+        lease.is_some_and(|lease| running_since(&self.env, &self.holder, task, entry, lease).is_none())
+    }
+}

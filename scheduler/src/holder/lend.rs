@@ -1,0 +1,161 @@
+//! Lends the slot of a long command to a waiting task, and returns it afterwards (rule 27f).
+
+use super::LeaseHolder;
+use super::long_commands::LONG_AFTER;
+use super::run::start_of;
+use crate::coordinator::traits_of;
+use crate::core::Scheduler;
+use crate::id::TaskId;
+use crate::reservation::Reservation;
+use crate::service::{is_available, sleeping_replicas};
+use crate::store::RecordEntry;
+use crate::suspension::{LoanRequest, SuspensionCause, may_lend};
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+/// A lease waits this long for a short attempt to end, before it suspends a long one.
+const SHORT_WAIT: TimeSpan = TimeSpan::from_ms(250);
+/// After a loan, the lender is owed run time: as much as the loan has taken, or this share of it for a higher priority.
+const PRIORITY_DEBT_PERCENT: u64 = 25;
+/// It lends again when it is owed no more than this.
+const DEBT_TOLERATED: TimeSpan = TimeSpan::from_secs(1);
+/// It is never owed more, so that the next task waits only seconds.
+const DEBT_MAX: TimeSpan = TimeSpan::from_secs(4);
+
+impl LeaseHolder {
+    /// The attempts that have lent their slots.
+    pub(super) fn lenders(&self) -> impl Iterator<Item = TaskId> {
+        self.suspended.iter().filter(|(_, it)| it.borrower.is_some()).map(|(task, _)| *task)
+    }
+
+    /// The number of slots in use, of so many. A lender and its borrower share one.
+    pub(super) fn occupied_slots(&self, slots: u32) -> u32 {
+        self.busy_slots(slots).saturating_sub(self.lenders().count() as u32)
+    }
+}
+
+impl Scheduler {
+    /// From when on an attempt would lend its slot; `None` if it would not.
+    pub(super) fn lends_from(&self, task: TaskId) -> Option<MonoTime> {
+        let has = &self.devices.own().capacity;
+        // An owner who allows one task may rely on no two overlapping.
+        let may_overlap = has.max_concurrent_tasks as usize > 1 + sleeping_replicas(has).count();
+        let runs = self.holder.is_at_work(task) && !self.holder.suspended.contains_key(&task);
+        if !may_overlap || !runs || !may_lend(self.store.get(task)?.spec()) {
+            return None;
+        }
+
+        let run = self.holder.runs.get(task)?;
+        Some((run.command_started? + run.suspended_for + LONG_AFTER).max(run.repaid_at - DEBT_TOLERATED))
+    }
+
+    /// Whether this device has a slot to lend. An overloaded one has, too, because a loan adds no load.
+    pub(super) fn offers_loans(&self) -> bool {
+        self.holder.long_commands.listed.values().any(|note| note.lends)
+            && is_available(&self.devices.own().capacity)
+            && self.peers.members().may_run(self.env.me())
+            && self.is_disk_healthy()
+    }
+
+    /// A task's request for a slot, as far as the device records tell.
+    pub(crate) fn loan_request<'a>(&self, entry: &'a RecordEntry) -> LoanRequest<'a> {
+        let online = self.devices.all().filter(|it| it.device == self.env.me() || self.peers.is_up(it.device));
+        let wanted = self.coordinator.reservation(&self.env, entry);
+        LoanRequest::new(entry.spec(), traits_of(&self.env, entry).job, wanted, online)
+    }
+
+    /// Starts the waiting leases that may borrow a slot.
+    pub(crate) fn lend_slots(&mut self) {
+        if self.holder.queue.len() == 0 || !self.offers_loans() {
+            return;
+        }
+        let has_short_attempts = self.holder.active_tasks() as usize > self.holder.long_commands.listed.len();
+
+        for task in self.holder.queue.most_urgent_heads() {
+            let Some(due) = self.holder.runs.get(task).map(|run| run.started + SHORT_WAIT) else { continue };
+            if has_short_attempts && self.env.now() < due {
+                self.agenda.set_earlier(TimerKind::Recall, due);
+            } else {
+                self.start_on_loan(task);
+            }
+        }
+    }
+
+    /// Starts a waiting lease in a borrowed slot, if it gets one.
+    pub(super) fn start_on_loan(&mut self, task: TaskId) {
+        let Some(entry) = self.store.get(task) else { return };
+        let Some(lease) = entry.record().resolve().lease_to(self.env.me()) else { return };
+        let has = &self.devices.own().capacity;
+        let wanted = self.coordinator.reservation(&self.env, entry);
+
+        let may_start = lease.copy_of.is_none()
+            && self.peers.is_online_as(&self.env, lease.by, lease.by_inc)
+            && self.holder.has_room_for(Reservation { cores_milli: 0, ..wanted }, has);
+        let Some(lenders) = self.lenders_for(entry) else { return };
+        if !may_start || self.grounds(task, false).is_some() {
+            return;
+        }
+        let Ok(gpu) = self.holder.free_gpu(entry.spec(), has, |it| !self.holder.reserved.is_asleep(it)) else { return };
+        let Some(start) = start_of(task, entry, lease) else { return };
+
+        for (lender, cause) in lenders {
+            self.suspend(lender, cause);
+            if let Some(suspension) = self.holder.suspended.get_mut(&lender) {
+                suspension.borrower = Some(task);
+            }
+        }
+        self.begin_attempt(start, wanted, gpu);
+        self.list_long_commands();
+    }
+
+    fn lenders_for(&self, entry: &RecordEntry) -> Option<Vec<(TaskId, SuspensionCause)>> {
+        let mut request = self.loan_request(entry);
+        for task in self.holder.runs.running().into_iter().filter(|task| !self.holder.suspended.contains_key(task)) {
+            request.note_slot(self.env.me(), traits_of(&self.env, self.store.get(task)?).job);
+        }
+
+        let lenders = request.lenders_on(&self.devices.own().capacity)?;
+        // The list does not show yet what has happened in this input.
+        lenders.iter().all(|(task, _)| self.lends_from(*task).is_some()).then_some(lenders)
+    }
+
+    /// Resumes the lenders for which there is room again, the most urgent first.
+    pub(crate) fn return_lent_slots(&mut self) {
+        let mut lenders = Vec::from_iter(self.holder.lenders());
+        lenders.sort_by_key(|task| Reverse(self.store.get(*task).map(|entry| entry.spec().priority)));
+        for task in lenders {
+            if self.has_room_to_resume(task) {
+                self.end_loan(task);
+            }
+        }
+    }
+
+    fn has_room_to_resume(&self, lender: TaskId) -> bool {
+        let has = &self.devices.own().capacity;
+        let borrower = self.holder.suspended.get(&lender).and_then(|suspension| suspension.borrower);
+        let lacks_cpu =
+            self.holder.is_overloaded() && borrower.is_some_and(|task| self.holder.runs.get(task).is_some());
+
+        self.holder.occupied_slots(has.max_concurrent_tasks) < has.max_concurrent_tasks
+            && self.holder.has_cores_to_resume(lender, has)
+            && !lacks_cpu
+    }
+
+    fn end_loan(&mut self, lender: TaskId) {
+        let Some(suspension) = self.holder.suspended.get_mut(&lender) else { return };
+        let Some(run) = self.holder.runs.get_mut(lender) else { return };
+        let now = self.env.now();
+        suspension.borrower = None;
+
+        let (cause, percent) = if suspension.has(SuspensionCause::Priority) {
+            (SuspensionCause::Priority, PRIORITY_DEBT_PERCENT)
+        } else {
+            (SuspensionCause::Share, 100)
+        };
+        let debt = run.repaid_at.since(suspension.since) + now.since(suspension.since).percent(percent);
+        run.repaid_at = now + debt.min(DEBT_MAX);
+        self.lift_suspension(lender, cause);
+    }
+}

@@ -1,0 +1,182 @@
+//! Reviews the long commands on this device, and lists them in its record (rule 27d). Other devices learn from the list
+//! which attempts are suspended, and which would lend their slots.
+
+use super::{LeaseHolder, LeasePhase};
+use crate::coordinator::traits_of;
+use crate::core::Scheduler;
+use crate::device::{Capacity, LIST_MAX};
+use crate::id::{DeviceId, TaskId};
+use crate::message::{PeerMessage, ProgressUpdate};
+use crate::reservation::Reservation;
+use crate::service::is_replica;
+use crate::suspension::{ATTEMPT_NOTE_PREFIX, AttemptNote, listed_attempts, suspends_commands};
+use crate::time::{MonoTime, TimeSpan};
+use crate::timers::TimerKind;
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::vec::Vec;
+
+/// A command is long once it has run for this time.
+pub(super) const LONG_AFTER: TimeSpan = TimeSpan::from_secs(2);
+/// Interval of the reviews while an attempt is suspended or races.
+pub(super) const REVIEW_EVERY: TimeSpan = TimeSpan::from_secs(3);
+/// Most commands in a record; each adds about 90 bytes.
+const LISTED_MAX: usize = 48;
+
+/// The listed commands, and the time of the next review.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LongCommands {
+    pub(super) listed: BTreeMap<TaskId, AttemptNote>,
+    review_at: Option<MonoTime>,
+    /// Until then, readings and records may not show the effect of the last attempt that gave way.
+    pub(super) settles_at: MonoTime,
+}
+
+impl LongCommands {
+    pub(super) fn review_by(&mut self, time: MonoTime) {
+        self.review_at = Some(self.review_at.map_or(time, |planned| planned.min(time)));
+    }
+
+    /// Plans a review at the end of this input.
+    pub(super) fn review_now(&mut self) {
+        self.review_by(MonoTime(0));
+    }
+
+    /// Notes that a command has ended, or was told to stop.
+    pub(super) fn note_end(&mut self, task: TaskId) {
+        if self.listed.contains_key(&task) {
+            self.review_now();
+        }
+    }
+
+    fn suspended(&self) -> Vec<TaskId> {
+        self.listed.iter().filter(|(_, note)| note.cause.is_some()).map(|(task, _)| *task).collect()
+    }
+}
+
+impl LeaseHolder {
+    /// Whether the command of an attempt has started, and has neither ended nor been told to stop.
+    pub(super) fn is_at_work(&self, task: TaskId) -> bool {
+        self.runs.get(task).is_some_and(|run| run.phase == LeasePhase::Running && run.command_started.is_some())
+            && !self.delivering.contains(&task)
+    }
+
+    /// Writes the list into a capacity.
+    pub(crate) fn note_long_commands(&self, capacity: &mut Capacity) {
+        capacity.notes.retain(|key, _| !key.starts_with(ATTEMPT_NOTE_PREFIX));
+        let room = LIST_MAX.saturating_sub(capacity.notes.len());
+        let listed = self.long_commands.listed.iter().take(room);
+        capacity.notes.extend(listed.map(|(task, note)| (AttemptNote::key(*task), note.encode())));
+    }
+
+    /// Plans a review if a device's new record may concern an attempt here.
+    pub(crate) fn record_changed(&mut self, has: &Capacity) {
+        if !self.suspended.is_empty() || listed_attempts(has).any(|(task, _)| self.runs.get(task).is_some()) {
+            self.long_commands.review_now();
+        }
+    }
+}
+
+impl Scheduler {
+    /// Lets attempts give way and updates the list, if a review is due.
+    pub(crate) fn review_long_commands(&mut self) {
+        let Some(due) = self.holder.long_commands.review_at else { return };
+        if self.env.now() >= due {
+            self.holder.long_commands.review_at = None;
+            if suspends_commands(&self.devices.own().capacity) {
+                self.give_way();
+                self.list_long_commands();
+            }
+        }
+
+        if let Some(next) = self.holder.long_commands.review_at {
+            self.agenda.set(TimerKind::Review, next.max(self.env.now()));
+        }
+    }
+
+    /// Brings the list in this device's record up to date.
+    pub(super) fn list_long_commands(&mut self) {
+        let mut notes = Vec::new();
+        for task in self.holder.runs.running() {
+            notes.extend(self.note_about(task).map(|note| (task, note)));
+            if let Some(next) = self.next_review_of(task) {
+                self.holder.long_commands.review_by(next);
+            }
+        }
+        notes.sort_by_key(|(_, note)| (note.ran == TimeSpan::ZERO, !note.lends, note.priority));
+        let listed = notes.into_iter().take(LISTED_MAX).collect();
+        if listed == self.holder.long_commands.listed {
+            return;
+        }
+
+        let suspended_before = self.holder.long_commands.suspended();
+        self.holder.long_commands.listed = listed;
+        self.handle_capacity(self.devices.own().capacity.clone());
+        if self.holder.long_commands.suspended() != suspended_before {
+            // Gossip may be late or lost, and coordinators count timeouts by this news.
+            self.send_record_to_all();
+        }
+    }
+
+    fn note_about(&self, task: TaskId) -> Option<AttemptNote> {
+        let run = self.holder.runs.get(task)?;
+        let entry = self.store.get(task)?;
+        let suspension = self.holder.suspended.get(&task);
+        let ran = self.holder.run_time(task, self.env.now());
+
+        let is_long = ran >= LONG_AFTER || suspension.is_some();
+        if !is_long || !self.holder.is_at_work(task) || entry.spec().task_type != "command" || is_replica(entry.spec())
+        {
+            return None;
+        }
+
+        Some(AttemptNote {
+            cause: self.holder.suspension_cause(task),
+            epoch: run.epoch,
+            since_wall_ms: suspension.map_or(0, |it| it.since_wall_ms),
+            suspended_for: run.suspended_for,
+            ran: if suspension.is_some() || self.is_in_race(task) { ran } else { TimeSpan::ZERO },
+            priority: entry.spec().priority,
+            job: traits_of(&self.env, entry).job,
+            cores_milli: Reservation::of(entry.spec()).cores_milli,
+            lends: self.lends_from(task).is_some_and(|from| self.env.now() >= from),
+            wants_copy: self.wants_copy(task),
+        })
+    }
+
+    /// When time alone may change the note about an attempt, or make the attempt give way.
+    fn next_review_of(&self, task: TaskId) -> Option<MonoTime> {
+        let now = self.env.now();
+        if self.holder.suspended.contains_key(&task) || self.is_in_race(task) {
+            return Some(now + REVIEW_EVERY);
+        }
+
+        let run = self.holder.runs.get(task)?;
+        let becomes_long = run.command_started? + run.suspended_for + LONG_AFTER;
+        [Some(becomes_long), self.lends_from(task)].into_iter().flatten().find(|time| *time > now)
+    }
+
+    /// Reports suspensions as transfers to a peer that does not learn of them from the list; called with each beat.
+    /// Older versions, too, show such a report and do not count its time toward the timeout (rule 31c).
+    pub(crate) fn send_unlisted_suspensions(&mut self, to: DeviceId) {
+        if self.holder.suspended.is_empty() || !suspends_commands(&self.devices.own().capacity) {
+            return;
+        }
+        let reads_list = self.devices.get(to).is_some_and(|record| suspends_commands(&record.capacity));
+        let is_list_full = self.holder.long_commands.listed.len() >= LISTED_MAX;
+
+        for (task, run) in self.holder.runs.iter() {
+            let is_left_out = is_list_full && !self.holder.long_commands.listed.contains_key(&task);
+            let may_coordinate = run.by == to || self.store.is_stored_by(task, to);
+            if let Some(cause) = self.holder.suspension_cause(task)
+                && may_coordinate
+                && (is_left_out || !reads_list)
+            {
+                // With a start time, the report would mean that the command has ended.
+                let text = format!("suspended ({cause})");
+                let live = ProgressUpdate { task, epoch: run.epoch, started_wall_ms: None, percent: None, text };
+                self.agenda.send(to, PeerMessage::Live(live));
+            }
+        }
+    }
+}

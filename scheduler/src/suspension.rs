@@ -1,0 +1,59 @@
+//! Suspension keeps the work of a long command when its device or its slot is needed for a while (rules 27d to 27f).
+//! This module has the parts that holders, coordinators and drivers share. Only the holder suspends and resumes.
+
+mod loan;
+mod note;
+
+pub(crate) use loan::{LoanRequest, has_lenders};
+pub(crate) use note::{ATTEMPT_NOTE_PREFIX, listed_attempts};
+pub use note::{AttemptNote, SuspensionCause};
+
+use crate::device::Capacity;
+use crate::retention::AGENT_PERMISSION;
+use crate::service::{is_beside, is_replica};
+use crate::task::{TaskSpec, TaskTraits};
+
+/// The permission that a device lists if it follows these rules.
+pub const SUSPENSION_CAPABILITY: &str = "suspension";
+/// The permission that a command with a checkpoint requires.
+pub const CHECKPOINT_CAPABILITY: &str = "checkpoint";
+/// The permission that a command on a terminal requires.
+pub const TERMINAL_CAPABILITY: &str = "terminal";
+/// The note that a driver adds to its capacity while heat, battery, charger or hours forbid all work.
+pub const RESTING_NOTE: &str = "resting";
+
+/// A device is short of memory with less than a tenth of it free, unless that is more than this.
+const MEMORY_FLOOR_BYTES_MAX: u64 = 1 << 30;
+
+/// Whether a device follows these rules.
+pub(crate) fn suspends_commands(has: &Capacity) -> bool {
+    has.permissions.contains(SUSPENSION_CAPABILITY)
+}
+
+/// Whether a task is a command on which no service and no other command depends.
+fn is_plain_command(spec: &TaskSpec) -> bool {
+    spec.task_type == "command"
+        && !is_replica(spec)
+        && !is_beside(spec)
+        && !spec.required_permissions.contains(AGENT_PERMISSION)
+}
+
+/// Whether a task stays on a resting device. A command with a checkpoint loses nothing by moving.
+pub(crate) fn may_rest(spec: &TaskSpec) -> bool {
+    is_plain_command(spec) && !spec.required_permissions.contains(CHECKPOINT_CAPABILITY)
+}
+
+/// Whether a task may be suspended for another one. It must hold no connection, lock or GPU, and keep no typist waiting.
+pub(crate) fn may_lend(spec: &TaskSpec) -> bool {
+    is_plain_command(spec)
+        && TaskTraits::of(spec).grant.is_none()
+        && !spec.requirements.requires_gpu
+        && !spec.requirements.exclusive
+        && !spec.required_permissions.contains(TERMINAL_CAPABILITY)
+}
+
+/// The free memory below which a device is short of it.
+#[must_use]
+pub fn memory_floor_bytes(has: &Capacity) -> u64 {
+    (has.memory_total_bytes.unwrap_or(0) / 10).min(MEMORY_FLOOR_BYTES_MAX)
+}
