@@ -47,8 +47,6 @@ pub(super) struct RunningAttempt {
     ctx: TaskContext,
     cancel: CancellationToken,
     started: Instant,
-    /// `None` if the limit is beyond the range of the clock, which means no limit.
-    deadline: Option<Instant>,
     /// Names the limit on its time, with the flag that set it.
     time_limit: &'static str,
     /// The device's owner set that limit, so the task may succeed elsewhere.
@@ -80,7 +78,6 @@ impl RunningAttempt {
         }
 
         let started = Instant::now();
-        let deadline = started.checked_add(limits.timeout);
         let cancel = CancellationToken::new();
         let sink = AttemptSink {
             executor: Arc::downgrade(inner),
@@ -96,7 +93,6 @@ impl RunningAttempt {
             ctx: ctx.with_blobs(inner.blobs.clone()).with_settings(settings),
             cancel,
             started,
-            deadline,
             time_limit,
             is_owners_limit: owners.is_some(),
             let_go: inner.limits.let_go,
@@ -126,6 +122,11 @@ impl RunningAttempt {
 
     pub(super) fn suspend(&self, suspended: bool) -> bool {
         self.ctx.suspension().ask(suspended)
+    }
+
+    /// The time since its start, without its suspensions.
+    fn run_time(&self) -> Duration {
+        self.ctx.suspension().now() - self.started
     }
 
     /// Tells the handler to stop. The first reason is kept; a shorter grace time replaces a longer one.
@@ -159,7 +160,7 @@ impl RunningAttempt {
     /// Whether the handler has exceeded even its extra time, which happens only if it blocks its thread. Also stops a
     /// handler whose deadline passed unnoticed for the same reason.
     pub(super) fn is_overdue(&self, now: Instant) -> bool {
-        if self.deadline.is_some_and(|deadline| now > deadline + self.let_go) {
+        if self.run_time() > self.ctx.limits().timeout.saturating_add(self.let_go) {
             self.time_up();
         }
         self.end().is_some_and(|end| now > end.abandon_at + self.let_go)
@@ -180,7 +181,7 @@ impl RunningAttempt {
 
         let limit = self.ctx.limits().timeout;
         // A handler that enforces the same limit may notice its end first.
-        let is_late = outcome.timed_out && self.started.elapsed() >= limit;
+        let is_late = outcome.timed_out && self.run_time() >= limit;
         let outcome = match self.end().map(|end| end.why) {
             None if !is_late => outcome,
             None | Some(InterruptCause::TimedOut) => outcome.timed_out(limit, self.time_limit),
@@ -189,10 +190,10 @@ impl RunningAttempt {
         let outcome = outcome.with_context(&self.ctx);
 
         // A handler may have ended earlier, because of a shorter time in the payload.
-        let is_ours = self.is_owners_limit && self.started.elapsed() >= limit;
+        let is_ours = self.is_owners_limit && self.run_time() >= limit;
         let ended_here = (outcome.timed_out && is_ours).then_some(DeviceFault::Killed);
         let device_fault = outcome.device_fault.or(ended_here);
-        ExecutionOutcome { abandoned, device_fault, duration: self.started.elapsed(), ..outcome }
+        ExecutionOutcome { abandoned, device_fault, duration: self.run_time(), ..outcome }
     }
 }
 
@@ -232,12 +233,8 @@ async fn wait_for_handler(
     handler: impl Future<Output = Result<Value, TaskError>>,
 ) -> Option<Result<Value, TaskError>> {
     let mut handler = pin!(guard_panics(handler));
-    let deadline = async {
-        match run.deadline {
-            Some(deadline) => tokio::time::sleep_until(deadline).await,
-            None => std::future::pending().await,
-        }
-    };
+    // Begins when it is polled, which is after the handler's first step.
+    let deadline = async { run.ctx.suspension().sleep(run.ctx.limits().timeout.saturating_sub(run.run_time())).await };
     tokio::select! {
         biased;
         returned = &mut handler => return Some(returned),

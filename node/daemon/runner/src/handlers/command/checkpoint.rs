@@ -82,7 +82,9 @@ impl CommandHandler {
             }
         }
         ctx.set_saves_on_stop(true);
-        let (ctx, output, began) = (ctx.clone(), OutputSpill::default(), Instant::now());
+        let ctx = ctx.clone();
+        let output = OutputSpill::default();
+        let began = ctx.suspension().now();
         let (idle_restarts, is_whole, has_failed) = Default::default();
         Ok(Some(Box::new(CommandCheckpoints { ctx, attempt, output, began, idle_restarts, is_whole, has_failed })))
     }
@@ -96,7 +98,7 @@ impl CommandCheckpoints {
 
     /// The time since the first start.
     pub(super) fn elapsed(&self) -> Duration {
-        self.began.elapsed()
+        self.ctx.suspension().now() - self.began
     }
 
     /// Adds a line to the command's standard error.

@@ -74,7 +74,7 @@ pub(super) async fn supervise(
     };
     let time_up = async {
         match timeout {
-            Some(timeout) => tokio::time::sleep(timeout.saturating_sub(spent)).await,
+            Some(timeout) => ctx.suspension().sleep(timeout.saturating_sub(spent)).await,
             None => std::future::pending().await,
         }
     };
@@ -83,7 +83,9 @@ pub(super) async fn supervise(
         exit = process.wait() => exit.map(|_| CommandEndCause::Exited),
         () = stop => Ok(CommandEndCause::Stopped),
         () = time_up => Ok(CommandEndCause::TimedOut(timeout.unwrap_or_default())),
-        what = watch(|| Box::new(measure.clone()), bounds, &mut peak, report) => Ok(CommandEndCause::OverLimit(what)),
+        what = watch(ctx.suspension(), || Box::new(measure.clone()), bounds, &mut peak, report) => {
+            Ok(CommandEndCause::OverLimit(what))
+        }
         () = suspensions => Ok(CommandEndCause::Stopped),
         () = CommandPlaceholders::until_started(placeholders.as_ref()) => Ok(CommandEndCause::Stopped),
         () = copies => Ok(CommandEndCause::Stopped),

@@ -9,6 +9,7 @@ use rc_node_base::disk_space::{
     COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES, file_system_space,
 };
 use rc_node_base::units::show_limit;
+use rc_node_handler::SuspensionState;
 use rc_node_sandbox::{MemoryKills, TreeUsage};
 
 /// Delay of the first measurement: most programs have ended by then.
@@ -77,6 +78,7 @@ pub(super) struct PeakUsage {
 /// Measures until a limit is exceeded, and returns which one. Otherwise it never returns. `report` receives each
 /// measurement.
 pub(super) async fn watch(
+    clock: &SuspensionState,
     measure: impl Fn() -> UsageProbe,
     bounds: UsageLimits,
     peak: &mut PeakUsage,
@@ -85,7 +87,7 @@ pub(super) async fn watch(
     let (mut pause, may_rest, mut cpu_micros) = (FIRST, bounds.may_rest, 0);
     let sandbox_processes = bounds.sandbox_processes;
     loop {
-        tokio::time::sleep(pause).await;
+        clock.sleep(pause).await;
         let (sample, bounds) = (measure(), bounds.clone());
         let seen = tokio::task::spawn_blocking(move || UsageSample::take(sample, &bounds));
         // An error means that the runtime is shutting down.

@@ -75,7 +75,7 @@ pub(super) async fn call(
             _ = process.wait() => (CallEnd::Ended, CommandEndCause::Exited),
             () = ctx.cancelled() => (CallEnd::Ended, CommandEndCause::Stopped),
             () = ctx.suspension().follow(suspender) => (CallEnd::Ended, CommandEndCause::Stopped),
-            () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => {
+            () = ctx.suspension().sleep(timeout.unwrap_or_default()), if timeout.is_some() => {
                 (CallEnd::Ended, CommandEndCause::TimedOut(timeout.unwrap_or_default()))
             }
             is_one_line = exchange(stdin, input, &mut written, &answered) => {
