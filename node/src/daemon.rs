@@ -4,7 +4,7 @@ use futures_util::future::LocalBoxFuture;
 use rc_node_cli::launcher::{EngineError, NodeLaunchError, NodeLauncher, RunningNode};
 use rc_node_config::{DaemonConfig, LogFormat, paths};
 use rc_node_engine::driver::NodeHandle;
-use rc_node_engine::node::{Node, NodeError};
+use rc_node_engine::node::{Node, NodeError, StartOptions};
 use rc_node_model::reports::NodeStatus;
 use rc_node_model::routes::DevicePermissions;
 use rc_node_pages::BuiltInManual;
@@ -91,8 +91,10 @@ impl NodeDaemon {
         // Named, so that the node tries its workers before it offers their task types.
         node.worker_program = node.worker_program.or_else(|| rc_node_sandbox::own_executable().ok());
         let files = settings.file.iter().chain(&settings.page_cert).filter(|file| file.is_file()).cloned();
-        let private = files.chain(socket.parent().filter(|_| cfg!(unix)).map(Path::to_owned)).collect();
-        let handle = Node::start_hiding(node, private).await.map_err(launch_error)?.handle();
+        let mut options = StartOptions::default();
+        options.private = files.chain(socket.parent().filter(|_| cfg!(unix)).map(Path::to_owned)).collect();
+        options.has_task_limit = settings.has_task_limit;
+        let handle = Node::start_with(node, options).await.map_err(launch_error)?.handle();
         // A full disk must not stop the start: without the file, programs ask `rc-node socket-path`.
         if let Err(error) = paths::record_socket(&settings.node.data_dir, socket) {
             tracing::debug!(%error, "cannot write the socket's path into the data directory");

@@ -54,6 +54,7 @@ pub(crate) mod state;
 mod status;
 pub(crate) mod stored_output;
 pub(crate) mod submit;
+mod suspensions;
 pub(crate) mod system_tasks;
 pub(crate) mod task_blobs;
 pub(crate) mod task_data;

@@ -46,26 +46,38 @@ pub struct Node {
     listening: watch::Receiver<Vec<Multiaddr>>,
 }
 
+/// The options that the program adds to a [`NodeConfig`], which can get no further fields.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct StartOptions {
+    /// Further files to keep from tasks.
+    pub private: Vec<PathBuf>,
+    /// The owner has chosen the number of tasks at once, so it also limits replicas.
+    pub has_task_limit: bool,
+}
+
 impl Node {
     /// Starts a node, within a tokio runtime with all its features.
     ///
     /// # Errors
     /// See [`NodeError`]; nothing is left running then.
     pub async fn start(config: NodeConfig) -> Result<Self, NodeError> {
-        Self::start_hiding(config, Vec::new()).await
+        let options = StartOptions { has_task_limit: config.has_task_limit(), ..StartOptions::default() };
+        Self::start_with(config, options).await
     }
 
-    /// The same, and keeps further files from tasks.
+    /// The same with further options.
     ///
     /// Each crate that awaits an `async fn` compiles its body, which here is the whole node. The box prevents that.
     #[doc(hidden)]
     #[inline(never)]
-    pub fn start_hiding(config: NodeConfig, private: Vec<PathBuf>) -> BoxFuture<'static, Result<Self, NodeError>> {
-        Box::pin(Self::assemble_and_spawn(config, private))
+    pub fn start_with(config: NodeConfig, options: StartOptions) -> BoxFuture<'static, Result<Self, NodeError>> {
+        Box::pin(Self::assemble_and_spawn(config, options))
     }
 
-    async fn assemble_and_spawn(mut config: NodeConfig, private: Vec<PathBuf>) -> Result<Self, NodeError> {
-        let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config, private).await?;
+    async fn assemble_and_spawn(mut config: NodeConfig, options: StartOptions) -> Result<Self, NodeError> {
+        let AssembledNode { id, driver, handle, mut listening } = start::assemble(&mut config, options).await?;
         let hooks = config.hooks.take().map(|hooks| hooks::spawn(hooks, &handle));
         let runners = crate::operations::spawn_runners(&handle, std::mem::take(&mut config.forward));
         boxed::spawn(async move {

@@ -25,6 +25,8 @@ pub struct DaemonConfig {
     pub file: Option<PathBuf>,
     /// Whether the program starts the node again when a client asks for that.
     pub can_restart: bool,
+    /// Whether the owner has set the number of tasks at once.
+    pub has_task_limit: bool,
 }
 
 impl DaemonConfig {
@@ -41,6 +43,7 @@ impl DaemonConfig {
             log_format: LogFormat::Text,
             file: None,
             can_restart: false,
+            has_task_limit: false,
         }
     }
 }

@@ -186,7 +186,10 @@ settings! {
     /// Maximum number of tasks at once
     #[arg(long, value_name = "N", shown_default = defaults::max_concurrent_tasks())]
     max_concurrent_tasks: u32 = "RC_NODE_MAX_CONCURRENT_TASKS"
-        => |to, number| to.node.max_concurrent_tasks = values::count("max-concurrent-tasks", *number, 1_024)?,
+        => |to, number| {
+            to.node.max_concurrent_tasks = values::count("max-concurrent-tasks", *number, 1_024)?;
+            to.has_task_limit = true;
+        },
 
     /// Stop every task after this long, whatever its own timeout is, e.g. 12h [default: never]
     #[arg(long, value_name = "DURATION")]

@@ -171,6 +171,12 @@ pub struct PolicySources {
 }
 
 impl NodeConfig {
+    /// Whether the number of tasks at once differs from the default.
+    #[doc(hidden)]
+    pub fn has_task_limit(&self) -> bool {
+        self.max_concurrent_tasks != tasks_default(self.role)
+    }
+
     /// The permissions beyond the harmless task types.
     #[doc(hidden)]
     pub fn permissions(&self) -> DevicePermissions {

@@ -1,5 +1,5 @@
-//! The owner's policy for this device: when and in which state it works for the cluster, and when it gives running
-//! tasks back.
+//! The owner's policy for this device: when and in which state it works for the cluster, and when it interrupts
+//! running tasks.
 //!
 //! Each rule has its own file. A rule is a function of the readings, the time and its own previous decision. None reads
 //! a clock, a sensor or a disk, so tables can test them. [`OwnerPolicy`] combines the rules; `controller` stores the
@@ -28,7 +28,7 @@ mod tests;
 
 pub use api::parse_limits;
 pub use controller::{EffectiveLimit, LimitSource, PolicyError, PolicyHandle, PolicyReport};
-pub use controller::{PendingPolicyCommand, PolicyController};
+pub use controller::{PendingPolicyCommand, PolicyController, SERVICES_BY_MEMORY_NOTE};
 pub use judge::{BlockReason, OwnerPolicy, PolicyVerdict};
 pub use moment::{PowerSource, SensorReadings};
 pub use order::{OwnerOrder, PauseOrder};

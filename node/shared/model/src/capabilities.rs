@@ -11,6 +11,7 @@ use crate::task_types::volume::VolumeUse;
 use rc_node_base::shell::is_shell_or_script;
 use rc_node_base::text::mentions;
 use rc_scheduler::service::{SCALING_CAPABILITY, SERVICES_CAPABILITY};
+use rc_scheduler::suspension::{SUSPENSION_CAPABILITY, TERMINAL_CAPABILITY};
 use rc_scheduler::{Capacity, NewTask};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -20,7 +21,7 @@ use std::collections::BTreeMap;
 pub const SECRETS_CAPABILITY: &str = "secrets";
 
 /// The capability of a device that makes and restores checkpoints.
-pub const CHECKPOINT_CAPABILITY: &str = "checkpoint";
+pub const CHECKPOINT_CAPABILITY: &str = rc_scheduler::suspension::CHECKPOINT_CAPABILITY;
 
 /// The capability of a device that installs projects and builds for GPUs, and downloads with a login. It also
 /// stands for [the way in which 0.3.0 runs commands](crate::compat::difference_before_0_3).
@@ -111,7 +112,7 @@ const CAPABILITIES: &[Capability] = {
     table! {
         V0_2 Unix Field(CHECKPOINT_CAPABILITY)     => "/payload/checkpoint" "/payload/checkpoint_every";
         V0_2 All  Field(SECRETS_CAPABILITY)        => "/payload/secrets";
-        V0_2 Unix Field("terminal")                => "/payload/terminal";
+        V0_2 Unix Field(TERMINAL_CAPABILITY)       => "/payload/terminal";
         V0_2 All  Rule(Capacity::DATA_CAPABILITY)  => "/payload/data" "/payload/inline" "/payload/inline_out"
                                                       "/payload/out_changed";
         V0_2 All  Rule(SERVICES_CAPABILITY)        => ;
@@ -137,6 +138,7 @@ const CAPABILITIES: &[Capability] = {
         V0_5 All  Rule(SCALING_CAPABILITY)         => ;
         V0_6 All  Field(ENV_BLOB_CAPABILITY)       => "/payload/env_blob";
         V0_6 Unix Rule(IMAGE_SERVICES_CAPABILITY)  => ;
+        V0_6 All  Rule(SUSPENSION_CAPABILITY)      => ;
     }
 };
 

@@ -27,6 +27,9 @@ pub struct CodedReason {
     kind: Box<ReasonKind>,
     /// The reason in plain words, which may change between versions.
     text: String,
+    /// A second reason that the user should know of.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    also: Option<Box<CodedReason>>,
 }
 
 impl CodedReason {
@@ -45,13 +48,28 @@ impl CodedReason {
     /// Changes the words, for example to put names in place of ids.
     #[must_use]
     pub fn map_text(self, change: impl FnOnce(String) -> String) -> Self {
-        Self { kind: self.kind, text: change(self.text) }
+        Self { text: change(self.text), ..self }
+    }
+
+    /// Adds a second reason.
+    #[must_use]
+    pub fn and_also(self, also: ReasonKind) -> Self {
+        Self { also: Some(Box::new(also.into())), ..self }
+    }
+
+    /// The words for a command that has lost its work more than once, from this reason or the second one.
+    #[must_use]
+    pub fn lost_work(&self) -> Option<&str> {
+        match self.kind() {
+            ReasonKind::LostWork { .. } => Some(&self.text),
+            _ => self.also.as_ref()?.lost_work(),
+        }
     }
 }
 
 impl From<ReasonKind> for CodedReason {
     fn from(kind: ReasonKind) -> Self {
-        Self { text: kind.words(), kind: Box::new(kind) }
+        Self { text: kind.words(), kind: Box::new(kind), also: None }
     }
 }
 

@@ -10,7 +10,9 @@ use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use rc_node_base::clock;
 use rc_node_base::timestamp::parse_rfc3339;
-use rc_node_model::api::{DeviceNames, TimelineAttempt, TimelineLane, TimelineState, TimelineView, extra_name};
+use rc_node_model::api::{
+    DeviceNames, TimelineAttempt, TimelineLane, TimelineState, TimelineSuspension, TimelineView, extra_name,
+};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::{AttemptEnd, CodedReason, ReasonKind};
 use rc_node_model::reports::{AttemptReport, TaskReport};
@@ -58,6 +60,13 @@ fn state_of(task: &TaskReport, attempt: &AttemptReport) -> Option<TimelineState>
     }
 }
 
+/// The suspension in which an attempt is now.
+fn current_suspension(task: &TaskReport, attempt: &AttemptReport, now_ms: u64) -> Option<TimelineSuspension> {
+    let ReasonKind::Suspended { why, since_ms, .. } = task.cause.as_ref()?.kind() else { return None };
+    let is_meant = task.device == Some(attempt.device) && OpenAttempt::goes_on(&attempt.outcome);
+    is_meant.then(|| TimelineSuspension::new(*since_ms, now_ms, why.clone()))
+}
+
 /// Sorts the attempts of weighted tasks into lanes.
 fn lanes_of(tasks: &[(TaskReport, usize)], now_ms: u64) -> BTreeMap<DeviceId, TimelineLane> {
     let mut lanes: BTreeMap<_, TimelineLane> = BTreeMap::new();
@@ -74,6 +83,8 @@ fn lanes_of(tasks: &[(TaskReport, usize)], now_ms: u64) -> BTreeMap<DeviceId, Ti
             (shown.task_id, shown.name) = (task.id.to_string(), extra_name(task));
             (shown.state, shown.repeated, shown.weight) = (*state, at > 0, *weight);
             (shown.fetch_ms, shown.store_ms) = (phases.fetch_ms, phases.store_ms);
+            shown.suspensions = phases.suspensions;
+            shown.suspensions.extend(current_suspension(task, attempt, now_ms));
             match attempt.started_wall_ms.filter(|ms| *ms > 0 && *state != TimelineState::Lost) {
                 Some(from_ms) => {
                     (shown.from_ms, shown.to_ms) = (from_ms, attempt.finished_wall_ms.unwrap_or(now_ms).max(from_ms));

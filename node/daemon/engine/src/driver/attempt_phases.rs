@@ -1,5 +1,6 @@
 //! Notes in the outcome of an attempt what it has waited for beside its run. The timeline of a job shows that.
 
+use rc_node_model::api::TimelineSuspension;
 use rc_scheduler::{AttemptOutcome, PAYLOAD_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +18,8 @@ pub(crate) struct AttemptPhases {
     /// The start and the end of the installation of its software, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) installed: Option<[u64; 2]>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) suspensions: Vec<TimelineSuspension>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -33,10 +36,12 @@ impl AttemptPhases {
     pub(super) fn add_to(self, outcome: &mut AttemptOutcome) {
         // All versions look for these marks at its end.
         let is_marked = outcome.device_fault().is_some() || outcome.is_over_own_limit() || outcome.waits_for_data();
-        if is_marked || (self.fetch_ms + self.store_ms < NOTED_MS_MIN && self.installed.is_none()) {
+        let has_waited =
+            self.fetch_ms + self.store_ms >= NOTED_MS_MIN || self.installed.is_some() || !self.suspensions.is_empty();
+        if is_marked || !has_waited {
             return;
         }
-        let field = serde_json::to_vec(&PhasesField { phases: self }).expect("it has only numbers");
+        let field = serde_json::to_vec(&PhasesField { phases: self }).expect("it has only numbers and strings");
         if let [start @ .., b'}'] = outcome.body.as_slice()
             && start.len() > 1
             && start.len() + field.len() <= PAYLOAD_BYTES_MAX

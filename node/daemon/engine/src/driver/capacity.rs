@@ -3,6 +3,9 @@
 
 use rc_node_base::locks::unpoisoned;
 use rc_node_device::capabilities::{DeviceCapabilities, NO_GPU};
+use rc_node_device::policy::SERVICES_BY_MEMORY_NOTE;
+use rc_scheduler::service::{listed_replicas, sleeping_replicas};
+use rc_scheduler::suspension::memory_floor_bytes;
 use rc_scheduler::{Capacity, Role, WhyNot};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +24,8 @@ pub(crate) struct OwnerSettings {
     /// The speed that the owner states, or else the measured one.
     pub(crate) speed_permille: u32,
     pub(crate) max_concurrent_tasks: u32,
+    /// The owner has chosen that number, so it also limits replicas.
+    pub(crate) has_task_limit: bool,
     pub(crate) offer: GrantedOffer,
 }
 
@@ -75,6 +80,7 @@ impl OwnerSettings {
         let seen = now.gpu.iter().filter(|gpu| *gpu != NO_GPU && self.offer.gpus.is_empty());
         let makers =
             seen.chain(&self.offer.gpus).map(|maker| format!("{}{}", Capacity::GPU_MAKER_TAG, maker.to_lowercase()));
+        let by_memory = (!self.has_task_limit).then(|| (SERVICES_BY_MEMORY_NOTE.to_owned(), String::new()));
         Capacity {
             name: self.name.clone(),
             role: Some(self.role),
@@ -114,6 +120,7 @@ impl OwnerSettings {
             enforces: self.offer.enforces.clone(),
             blocked: BTreeSet::new(),
             blocked_why: BTreeMap::new(),
+            notes: by_memory.into_iter().collect(),
             ..Capacity::default()
         }
     }
@@ -127,6 +134,17 @@ impl OwnerSettings {
         let all = found.into_iter().flatten().chain(&self.sensors).cloned().collect();
         (found.is_some() || !self.sensors.is_empty()).then_some(all)
     }
+}
+
+/// The slots that a device adds to its own, so that replicas leave those to tasks. Sleeping replicas always do, and the
+/// others while the device has memory to spare, unless its owner has set a number of tasks.
+pub(super) fn slots_for_replicas(has: &Capacity) -> u32 {
+    /// A record has room for 256 notes, and a replica has several.
+    const BY_MEMORY_MAX: usize = 32;
+
+    let has_memory = has.memory_available_bytes.is_some_and(|free| free >= memory_floor_bytes(has));
+    let most = if has_memory && has.notes.contains_key(SERVICES_BY_MEMORY_NOTE) { BY_MEMORY_MAX } else { 0 };
+    listed_replicas(has).count().min(most).max(sleeping_replicas(has).count()) as u32
 }
 
 /// Smooths the CPU use: a device in use may be busy in one second and idle in the next. The published value moves
@@ -147,11 +165,15 @@ pub(super) fn is_news(published: &Capacity, now: &Capacity) -> bool {
             *now = published;
         }
     }
+    let is_short = |has: &Capacity| has.memory_available_bytes < Some(memory_floor_bytes(has));
+    let is_memory_scarce = is_short(published) || is_short(now);
     let mut now = now.clone();
     let part = |total: Option<u64>| total.map_or(1, |total| i128::from(total / 20)).max(1);
     settle(published.cpu_usage_ppm, &mut now.cpu_usage_ppm, 100_000);
     settle(published.load_milli, &mut now.load_milli, i128::from(published.load_milli.unwrap_or(0) / 4).max(500));
-    settle(published.memory_available_bytes, &mut now.memory_available_bytes, part(published.memory_total_bytes));
+    // Suspended commands and new replicas depend on the last of the memory.
+    let memory_step = part(published.memory_total_bytes) / if is_memory_scarce { 5 } else { 1 };
+    settle(published.memory_available_bytes, &mut now.memory_available_bytes, memory_step);
     settle(published.storage_available_bytes, &mut now.storage_available_bytes, part(published.storage_total_bytes));
     settle(published.battery_ppm, &mut now.battery_ppm, 50_000);
     settle(published.temperature_milli_c, &mut now.temperature_milli_c, 5_000);
@@ -188,6 +210,7 @@ mod tests {
             bandwidth_kbps: None,
             speed_permille: 1_000,
             max_concurrent_tasks: 1,
+            has_task_limit: true,
             offer: GrantedOffer::default(),
         };
         let found = |sensors: Option<&[&str]>| DeviceCapabilities {

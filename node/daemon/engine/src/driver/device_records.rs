@@ -1,8 +1,8 @@
 //! Saves the records of other devices, so that after a restart their names and abilities are known even while they are
 //! offline.
 
+use super::capacity::slots_for_replicas;
 use rc_scheduler::Capacity;
-use rc_scheduler::service::sleeping_replicas;
 
 /// Prefix of the names of cells with a device's record.
 pub(crate) const DEVICE_CELL: &str = "device/";
@@ -18,7 +18,7 @@ pub(super) fn lasting(capacity: &Capacity) -> Capacity {
         arch: capacity.arch.clone(),
         cpu_cores_milli: capacity.cpu_cores_milli,
         memory_total_bytes: capacity.memory_total_bytes,
-        max_concurrent_tasks: capacity.max_concurrent_tasks.saturating_sub(sleeping_replicas(capacity).count() as u32),
+        max_concurrent_tasks: capacity.max_concurrent_tasks.saturating_sub(slots_for_replicas(capacity)),
         task_types: capacity.task_types.clone(),
         permissions: capacity.permissions.clone(),
         paths: capacity.paths.clone(),

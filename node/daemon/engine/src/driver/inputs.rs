@@ -68,7 +68,11 @@ impl Driver {
         if let Some(cpu_ppm) = own_cpu_ppm {
             self.feed(SchedulerInput::OwnUsage { cpu_ppm });
         }
-        if gives_up {
+
+        if gives_up && self.capacity.is_resting() && self.membership.why_draining().is_none() {
+            // The scheduler has suspended the commands, and is stopping all else.
+            self.attempts.hurry_replicas(self.core.view());
+        } else if gives_up {
             self.reclaim();
         }
     }

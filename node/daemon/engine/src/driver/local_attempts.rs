@@ -7,6 +7,7 @@ use super::log_fields::trace_id;
 use super::long_runs::LongRuns;
 use super::placeholders::PayloadError;
 use super::private_output::without_output;
+use super::suspensions::{SuspensionLog, why_suspended};
 use super::{attempt_settings, attempts, overdue};
 use crate::downloads::url_data;
 use crate::secrets::ApprovalError;
@@ -28,6 +29,7 @@ use rc_node_serve::CONNECTIONS_GRACE;
 use rc_node_store::blobs::{BlobRepository, BodyBlobs};
 use rc_scheduler::service::is_beside;
 use rc_scheduler::service::is_replica;
+use rc_scheduler::suspension::SuspensionCause;
 use rc_scheduler::{
     AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, Fact, MonoTime, NewTask,
     PAYLOAD_BYTES_MAX, SchedulerInput, SchedulerView, StartAttempt, StopReason, TaskId, TaskTraits,
@@ -56,6 +58,7 @@ pub(crate) struct LocalAttempts {
     settings: HashMap<(TaskId, Epoch), Arc<AttemptSettings>>,
     software: Arc<SoftwareSignals>,
     long_runs: LongRuns,
+    suspensions: SuspensionLog,
     ahead: FetchesAhead,
     /// An attempt has started since the last turn.
     has_started: bool,
@@ -80,6 +83,7 @@ impl LocalAttempts {
             settings: HashMap::default(),
             software,
             long_runs: LongRuns::default(),
+            suspensions: SuspensionLog::default(),
             ahead: FetchesAhead::default(),
             has_started: false,
         }
@@ -120,7 +124,9 @@ impl LocalAttempts {
 
     /// The attempts that have become worth a notice since the last call.
     pub(super) fn take_long_runs(&mut self, now: MonoTime) -> Vec<(TaskId, Epoch)> {
-        self.long_runs.take(now, |task, epoch| self.started_at.contains_key(&(task, epoch)))
+        self.long_runs.take(now, |task, epoch| {
+            self.started_at.contains_key(&(task, epoch)).then(|| self.suspensions.total(task, epoch, now))
+        })
     }
 
     /// Marks tasks as free of side effects if their handler on this device says so. Not those with a key: the same
@@ -263,18 +269,42 @@ impl LocalAttempts {
         }
     }
 
-    /// Suspends an attempt. One that cannot be suspended is stopped, as another device may be about to start the task.
+    /// Suspends an attempt. One that cannot be suspended is stopped, unless it only lends its slot: its command is then
+    /// suspended as soon as it has started.
     pub(super) fn suspend(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>) {
+        // The same input may have ended the suspension.
+        let Some(cause) = view.suspension_cause(task) else {
+            self.executor.suspend(&task.to_string(), epoch.0, true);
+            return;
+        };
         let trace_id = trace_id(view, task);
-        tracing::info!(%task, %epoch, %trace_id, "suspending the attempt until other devices answer");
-        let name = task.to_string();
-        if !self.staging.suspend(task, epoch) && !self.executor.suspend(&name, epoch.0, true) {
-            self.executor.stop(&name, epoch.0, executor::AttemptStopReason::LeaseLost, STOP_GRACE);
+        let why = why_suspended(cause, &view.own().capacity);
+        if cause == SuspensionCause::Isolation {
+            tracing::info!(%task, %epoch, %trace_id, "suspending the attempt until other devices answer");
+        } else {
+            tracing::info!(%task, %epoch, %trace_id, why, "suspending the attempt");
         }
+
+        if self.staging.suspend(task, epoch) {
+            return;
+        }
+        self.suspensions.begin(task, epoch, why, clock::now());
+        let name = task.to_string();
+        if self.executor.suspend(&name, epoch.0, true) {
+            return;
+        }
+
+        let reason = match cause {
+            SuspensionCause::Isolation => executor::AttemptStopReason::LeaseLost,
+            SuspensionCause::Policy => executor::AttemptStopReason::Preempted,
+            _ => return,
+        };
+        self.executor.stop(&name, epoch.0, reason, STOP_GRACE);
     }
 
     pub(super) fn resume(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>, capacity: &Capacity) {
         tracing::info!(%task, %epoch, trace_id = %trace_id(view, task), "continuing the attempt");
+        self.suspensions.end(task, epoch, clock::now().mono);
         if self.staging.resume(task, epoch) {
             self.start_if_ready(task, epoch, view, capacity);
         } else {
@@ -439,6 +469,7 @@ impl LocalAttempts {
             fetch_ms: self.fetch_ms.remove(&(task, epoch)).unwrap_or(0),
             store_ms,
             installed: view.spec(task).and_then(software_of).and_then(|id| self.software.installation(id)),
+            suspensions: self.suspensions.take(task, epoch),
         };
         phases.add_to(&mut outcome);
 

@@ -25,15 +25,21 @@ impl LongRuns {
         }
     }
 
-    /// Takes out the attempts that are due; `runs` tells whether an attempt still runs.
-    pub(super) fn take(&mut self, now: MonoTime, runs: impl Fn(TaskId, Epoch) -> bool) -> Vec<(TaskId, Epoch)> {
+    /// Takes out the attempts that are due. `suspended_for` gives the time that does not count, or `None` for an attempt
+    /// that has ended.
+    pub(super) fn take(
+        &mut self,
+        now: MonoTime,
+        suspended_for: impl Fn(TaskId, Epoch) -> Option<TimeSpan>,
+    ) -> Vec<(TaskId, Epoch)> {
         let mut due = Vec::new();
         self.0.retain(|(task, epoch, since)| {
-            let (runs, long) = (runs(*task, *epoch), now.since(*since) >= LONG);
-            if runs && long {
+            let Some(suspended) = suspended_for(*task, *epoch) else { return false };
+            let is_long = now.since(*since + suspended) >= LONG;
+            if is_long {
                 due.push((*task, *epoch));
             }
-            runs && !long
+            !is_long
         });
         due
     }
@@ -72,7 +78,8 @@ mod tests {
         let late = MonoTime(LONG.0 / 2);
         let mut runs =
             LongRuns(vec![(long, Epoch(1), MonoTime(0)), (ended, Epoch(1), MonoTime(0)), (short, Epoch(1), late)]);
-        let running = |task, _| task != ended;
+        let running = |task, _| (task != ended).then_some(TimeSpan::ZERO);
+        assert!(runs.take(MonoTime(LONG.0), |_, _| Some(TimeSpan(1))).is_empty(), "they were suspended");
         assert!(runs.take(MonoTime(LONG.0 - 1), running).is_empty());
         assert_eq!(runs.take(MonoTime(LONG.0), running), [(long, Epoch(1))]);
         assert!(runs.take(MonoTime(LONG.0), running).is_empty());

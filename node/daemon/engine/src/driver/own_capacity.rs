@@ -1,6 +1,6 @@
 //! The capacity that the scheduler was told last, and the time of the next measurement.
 
-use super::capacity::PublishedCapacity;
+use super::capacity::{PublishedCapacity, slots_for_replicas};
 use super::watch::{SAMPLE_EVERY, SAMPLE_LATEST, SampleSignal};
 use crate::software::SoftwareOffer;
 use rc_node_base::clock;
@@ -8,7 +8,7 @@ use rc_node_model::capabilities::{CONNECT_CAPABILITY, PRIVATE_FILES_CAPABILITY};
 use rc_node_secrets::SecretVault;
 use rc_node_serve::ReplicaHub;
 use rc_node_volumes::VolumeRegistry;
-use rc_scheduler::service::sleeping_replicas;
+use rc_scheduler::suspension::RESTING_NOTE;
 use rc_scheduler::{Blocked, Capacity, MonoTime, SchedulerInput, SchedulerView, WhyNot};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -62,9 +62,14 @@ impl OwnCapacity {
         &self.current
     }
 
-    /// The input that tells the scheduler the current capacity. Sleeping replicas lend their slots.
+    /// Whether heat, battery, charger or hours keep the commands suspended.
+    pub(super) fn is_resting(&self) -> bool {
+        self.current.notes.contains_key(RESTING_NOTE)
+    }
+
+    /// The input that tells the scheduler the current capacity.
     pub(super) fn input(&self, view: SchedulerView<'_>) -> SchedulerInput {
-        let max_concurrent_tasks = self.current.max_concurrent_tasks + sleeping_replicas(&self.current).count() as u32;
+        let max_concurrent_tasks = self.current.max_concurrent_tasks + slots_for_replicas(&self.current);
         let mut capacity = Capacity { max_concurrent_tasks, ..self.current.clone() };
         if !view.members().may_serve(view.me()) {
             capacity.permissions.remove(PRIVATE_FILES_CAPABILITY);

@@ -5,6 +5,7 @@ mod attempts;
 mod cluster;
 mod explanation;
 mod history;
+mod interruptions;
 mod status_now;
 #[cfg(test)]
 mod tests;
@@ -56,8 +57,10 @@ fn build(
 ) -> TaskReport {
     let state = record.resolve();
     let live = live.filter(|live| status_now::is_current(&state, live));
+    let suspended_ms = interruptions::suspended_for(view, id, &state).as_ms();
     let status_now = status_now::of(view, id, record, live.as_ref(), spec.as_ref(), now)
-        .or_note(|| long_runs::note(spec.as_ref(), live.as_ref(), now.wall_ms))
+        .and_note(spec.as_ref().and_then(|spec| interruptions::lost_work(view, record, spec)))
+        .or_note(|| long_runs::note(spec.as_ref(), live.as_ref(), now.wall_ms.saturating_sub(suspended_ms)))
         .or_note(|| is_removed(record).then_some(ReasonKind::FilesRemoved))
         .or_note(|| attempts::repetitions(view, record));
 
@@ -76,7 +79,7 @@ fn build(
         cause: status_now.cause,
         acceptor: state.submitted.map(|submitted| submitted.by),
         submitted_wall_ms: state.submitted.map_or(0, |submitted| submitted.wall_ms),
-        device: holder.or_else(|| state.lease.map(|lease| lease.to)),
+        device: holder.or_else(|| interruptions::open_leases(&state).next().or(state.lease).map(|lease| lease.to)),
         attempts: attempts::attempts(record, &state, live.as_ref()),
         decided,
         outcome: state.outcome.filter(|_| reportable).cloned(),

@@ -164,7 +164,8 @@ impl Driver {
         self.disk.retry(now);
         self.catch_up(now);
         if self.capacity.is_sample_due(now) {
-            self.capacity.sample(now, !self.attempts.is_empty(), self.core.view().asks_internet());
+            let is_busy = !self.attempts.is_empty() && !self.capacity.is_resting();
+            self.capacity.sample(now, is_busy, self.core.view().asks_internet());
             // These checks need no timers of their own.
             for (task, epoch) in self.attempts.take_long_runs(now) {
                 self.telemetry.notice_long_run(task, epoch, now, self.core.view());

@@ -1,5 +1,6 @@
 //! Prepares this device for work when the node starts: measures it, and creates its sandbox, task types and policy.
 
+use super::StartOptions;
 use super::command;
 use super::error::NodeError;
 use super::handler_factory::{GrantedHandlers, HandlerFactory, HandlerHubs, HandlerParts};
@@ -25,7 +26,6 @@ use rc_node_volumes::VolumeRegistry;
 use rc_p2p::Keypair;
 use rc_scheduler::{Capacity, Role};
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::{Arc, RwLock};
 use tokio::sync::mpsc;
 
@@ -55,7 +55,7 @@ impl LocalDevice {
     /// `is_alone` says that the cluster has no other member, which allows more task types.
     pub(crate) async fn prepare(
         config: &mut NodeConfig,
-        private: Vec<PathBuf>,
+        StartOptions { private, has_task_limit }: StartOptions,
         keypair: &Keypair,
         is_alone: bool,
     ) -> Result<Self, NodeError> {
@@ -89,7 +89,7 @@ impl LocalDevice {
         sampler.set_sandbox_level(handlers.offer.sandbox_level);
         sampler.capabilities().clone_into(&mut *unpoisoned(latest.write()));
         let speed = speed.await?;
-        let owner = owner(config, speed, handlers.offer.clone());
+        let owner = owner(config, has_task_limit, speed, handlers.offer.clone());
         let mut controller = controller(config, &sampler)?;
         let first = first_capacity(&mut controller, &owner, &sampler);
         published.set(&first);
@@ -156,7 +156,7 @@ async fn vault(config: &NodeConfig, keypair: &Keypair) -> Result<Arc<SecretVault
     Ok(tokio::task::spawn_blocking(move || Arc::new(SecretVault::open(dir, identity, accepts))).await?)
 }
 
-fn owner(config: &NodeConfig, speed: Option<SpeedMeter>, offer: GrantedOffer) -> OwnerSettings {
+fn owner(config: &NodeConfig, has_task_limit: bool, speed: Option<SpeedMeter>, offer: GrantedOffer) -> OwnerSettings {
     OwnerSettings {
         name: config.name.clone(),
         role: config.role,
@@ -165,6 +165,7 @@ fn owner(config: &NodeConfig, speed: Option<SpeedMeter>, offer: GrantedOffer) ->
         bandwidth_kbps: config.bandwidth_mbps.map(|mbps| u64::from(mbps) * 1_000),
         speed_permille: speed.map_or(config.speed_percent.unwrap_or(0).saturating_mul(10), |meter| meter.permille()),
         max_concurrent_tasks: config.max_concurrent_tasks,
+        has_task_limit,
         offer,
     }
 }

@@ -1,5 +1,6 @@
 //! Builds a node in stages, and connects them: log, device, scheduler, network, subsystems and driver.
 
+use super::StartOptions;
 use super::boot::{self, RestoredNode};
 use super::error::NodeError;
 use super::local_device::LocalDevice;
@@ -40,7 +41,6 @@ use rc_p2p::statements::{SecretKey, StatementSet};
 use rc_p2p::{ClusterSecret, EventReceiver, Multiaddr, NetworkClient, StartError};
 use rc_scheduler::{DeviceId, SchedulerConfig, TaskId, TimeSpan};
 use std::mem::take;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -77,7 +77,7 @@ struct StartedNetwork {
 }
 
 /// Starts everything but the driver.
-pub(crate) async fn assemble(config: &mut NodeConfig, private: Vec<PathBuf>) -> Result<AssembledNode, NodeError> {
+pub(crate) async fn assemble(config: &mut NodeConfig, options: StartOptions) -> Result<AssembledNode, NodeError> {
     check_webhook(config).map_err(|why| NodeError::AlertWebhook { why })?;
     if let Err(error) = identity::pending::apply(&config.data_dir) {
         tracing::error!(%error, "cannot join the other cluster");
@@ -87,7 +87,7 @@ pub(crate) async fn assemble(config: &mut NodeConfig, private: Vec<PathBuf>) -> 
     let keypair = identity::load_or_create(&config.data_dir)?;
     let id = device_id(&keypair.public().to_peer_id());
     crate::telemetry::set_instance_id(&id.to_string(), boot.durable.incarnation.boots);
-    let device = LocalDevice::prepare(config, private, &keypair, boot.durable.members.len() <= 1).await?;
+    let device = LocalDevice::prepare(config, options, &keypair, boot.durable.members.len() <= 1).await?;
 
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(|error| NodeError::Randomness(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! `battery.min`: below this level the device gives running tasks back, until the battery has reached `battery.resume`
+//! `battery.min`: below this level the device interrupts running tasks, until the battery has reached `battery.resume`
 //! and is not falling. A dead battery does not count: its level stays the same although the device runs.
 
 use crate::capabilities::BatteryState;

@@ -8,6 +8,7 @@ use super::remembered::LatchedRules;
 use super::rules::{LimitKey, LimitStrings, PolicyRules, RulesError};
 use super::store::{self, SavedPolicy, StoreError};
 use rc_node_base::clock::PolicyTime;
+use rc_scheduler::suspension::RESTING_NOTE;
 use rc_scheduler::{Blocked, Capacity, MonoTime, TimeSpan};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,6 +16,30 @@ use tokio::sync::{mpsc, oneshot};
 
 /// Longest explanation sent to other devices, which reject longer strings.
 const WHY_BYTES_MAX: usize = rc_scheduler::TEXT_BYTES_MAX;
+
+/// The note of a device whose owner has set no number of tasks, so that replicas need none of its slots.
+#[doc(hidden)]
+pub const SERVICES_BY_MEMORY_NOTE: &str = "services-by-memory";
+
+/// The effect of the policy on running tasks, from the weakest to the strongest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum TaskInterruption {
+    None,
+    /// Commands are suspended, and other tasks are given back.
+    Rest,
+    /// All tasks are given back.
+    Pause,
+}
+
+impl TaskInterruption {
+    const fn of(reason: &BlockReason) -> Self {
+        match reason.by {
+            _ if !reason.gives_up => Self::None,
+            Blocked::Policy => Self::Rest,
+            _ => Self::Pause,
+        }
+    }
+}
 
 /// Where a limit was set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -174,7 +199,7 @@ pub struct PolicyController {
     remembered: LatchedRules,
     readings: SensorReadings,
     reasons: Vec<BlockReason>,
-    gave_up: bool,
+    interruption: TaskInterruption,
     again: Option<MonoTime>,
 }
 
@@ -203,7 +228,7 @@ impl PolicyController {
             data_dir: Some(data_dir.to_owned()),
             readings: SensorReadings::default(),
             reasons: Vec::new(),
-            gave_up: false,
+            interruption: TaskInterruption::None,
             again: None,
         })
     }
@@ -220,7 +245,7 @@ impl PolicyController {
             remembered: LatchedRules::default(),
             readings: SensorReadings::default(),
             reasons: Vec::new(),
-            gave_up: false,
+            interruption: TaskInterruption::None,
             again: None,
         }
     }
@@ -275,7 +300,7 @@ impl PolicyController {
     }
 
     /// Writes the decision into the capacity sent to other devices. Returns true, once, when running tasks must be
-    /// given back.
+    /// suspended or given back.
     pub fn apply(&mut self, capacity: &mut Capacity) -> bool {
         capacity.blocked = self.reasons.iter().map(|reason| reason.by).collect();
         let mut why: BTreeMap<Blocked, String> = BTreeMap::new();
@@ -295,11 +320,17 @@ impl PolicyController {
         capacity.blocked_until_wall_ms = capacity.blocked.iter().filter_map(ends).collect();
         if let Some(tasks) = self.policy.rules().max_tasks() {
             capacity.max_concurrent_tasks = tasks;
+            capacity.notes.remove(SERVICES_BY_MEMORY_NOTE);
         }
         capacity.upload_rate_max = self.policy.rules().upload_max;
-        let gives_up = self.reasons.iter().any(|reason| reason.gives_up);
-        let before = std::mem::replace(&mut self.gave_up, gives_up);
-        gives_up && !before
+
+        let interruption = self.reasons.iter().map(TaskInterruption::of).max().unwrap_or(TaskInterruption::None);
+        if interruption == TaskInterruption::Rest {
+            capacity.notes.insert(RESTING_NOTE.to_owned(), String::new());
+        } else {
+            capacity.notes.remove(RESTING_NOTE);
+        }
+        interruption > std::mem::replace(&mut self.interruption, interruption)
     }
 
     /// Answers a request. Changes are on disk by then; blocks while they are written.

@@ -1,4 +1,4 @@
-//! Combines all rules: decides whether the device may work, and whether it must give running tasks back.
+//! Combines all rules: decides whether the device may work, and whether it must interrupt running tasks.
 
 use super::battery::BatteryRule;
 use super::ceiling::CeilingRule;
@@ -23,7 +23,7 @@ pub struct BlockReason {
     pub by: Blocked,
     /// Explanation for users and other devices; may be empty.
     pub text: String,
-    /// Running tasks are given back; otherwise they may finish.
+    /// Running tasks are suspended or given back; otherwise they may finish.
     pub gives_up: bool,
     /// Time at which the reason ends by itself, in milliseconds since 1970, if known.
     pub until_wall_ms: Option<u64>,
@@ -39,7 +39,7 @@ pub struct PolicyVerdict {
 }
 
 impl PolicyVerdict {
-    /// Returns whether running tasks must be given back.
+    /// Returns whether running tasks must be suspended or given back.
     #[must_use]
     pub fn gives_up(&self) -> bool {
         self.reasons.iter().any(|reason| reason.gives_up)

@@ -1,4 +1,4 @@
-//! `temp.max`: above this temperature the device gives running tasks back, until it has cooled down to `temp.resume`.
+//! `temp.max`: above this temperature the device interrupts running tasks, until it has cooled down to `temp.resume`.
 //!
 //! The limit is meant for the battery: 40 °C is a lot for a battery and little for a CPU. If the battery reports
 //! no temperature, the CPU's is used, but only if the owner has set a limit.

@@ -91,6 +91,46 @@ pub struct TimelineAttempt {
     pub store_ms: u64,
     /// The number of attempts that it stands for.
     pub weight: usize,
+    /// The times within its run in which it was suspended. Until it ends, only the current one is known.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub suspensions: Vec<TimelineSuspension>,
+}
+
+impl TimelineAttempt {
+    /// The length of its run without the suspensions.
+    #[must_use]
+    pub fn run_ms(&self) -> u64 {
+        let whole = self.to_ms.saturating_sub(self.from_ms);
+        self.suspensions.iter().map(TimelineSuspension::length_ms).fold(whole, u64::saturating_sub)
+    }
+}
+
+/// A time in which an attempt was suspended.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+#[non_exhaustive]
+pub struct TimelineSuspension {
+    /// Its start.
+    pub from_ms: u64,
+    /// Its end, or now.
+    pub to_ms: u64,
+    /// Its cause in words.
+    pub why: String,
+}
+
+impl TimelineSuspension {
+    /// A suspension between two times.
+    #[must_use]
+    pub fn new(from_ms: u64, to_ms: u64, why: String) -> Self {
+        Self { from_ms, to_ms: to_ms.max(from_ms), why }
+    }
+
+    /// Its length.
+    #[must_use]
+    pub const fn length_ms(&self) -> u64 {
+        self.to_ms.saturating_sub(self.from_ms)
+    }
 }
 
 /// The state of an attempt on a timeline.

@@ -38,7 +38,7 @@ impl TimelineView {
             for attempt in &lane.attempts {
                 let (weight, from) = (attempt.weight as f64, attempt.from_ms.saturating_sub(attempt.fetch_ms) as f64);
                 let moved = weight * (attempt.fetch_ms as f64 + attempt.store_ms as f64);
-                let run = weight * attempt.to_ms.saturating_sub(attempt.from_ms).max(1) as f64;
+                let run = weight * attempt.run_ms().max(1) as f64;
                 (transfers, count) = (transfers + moved, count + weight);
                 match attempt.state {
                     TimelineState::Fetching => transfers += run,

@@ -27,6 +27,7 @@ macro_rules! reasons {
 
             /// The reason in plain words.
             #[must_use]
+            #[expect(unused_variables, reason = "some parts are only for programs")]
             pub fn words(&self) -> String {
                 match self {
                     $(Self::$name $({ $($part),+ })? => String::from($words),)+
@@ -66,6 +67,9 @@ reasons! {
     Transfer "transfer" { message: String } => message,
     HeldUp "held_up" { device: String, waits_for: DelayedStep, seconds: u64, grant: Option<String> } =>
         super::delay::held_up(&escaped(device), *waits_for, *seconds, grant.as_deref()),
+    Suspended "suspended" { device: String, by: String, why: String, since_ms: u64 } => format!("suspended: {why}"),
+    LostWork "lost_work" { times: u32, device: String, why: String } =>
+        format!("has lost its work {times} times, last on {}: {why}", escaped(device)),
     LongRun "long_run" { hours: u64 } => format!("has run for {hours} h and has no timeout; if it hangs, cancel it"),
 
     // A task has ended.

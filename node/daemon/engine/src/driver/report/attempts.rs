@@ -1,5 +1,6 @@
 //! Lists every lease of a task and its result.
 
+use crate::driver::attempt_phases::AttemptPhases;
 use rc_node_model::reasons::{AttemptEnd, ReasonKind, Repetition};
 use rc_node_model::reports::AttemptReport;
 use rc_node_model::states::OpenAttempt;
@@ -19,6 +20,7 @@ pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Optio
     let settled = record.resolve().settled.filter(|_| lacked_memory || leases(record).nth(1).is_some())?;
     let all = attempt_leases(record);
     let counted = settled.verdict.epoch().or(all.last().map(|lease| lease.epoch));
+    let was_suspended = record.resolve().outcome.is_some_and(|it| !AttemptPhases::of(it).suspensions.is_empty());
 
     let mut attempts = Vec::new();
     for (at, lease) in all.iter().enumerate().filter(|(_, lease)| Some(lease.epoch) != counted) {
@@ -32,9 +34,15 @@ pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Optio
                 let unmarked = if is_retried { RerunCause::RetrySetting } else { RerunCause::FailureInJob };
                 (outcome.cause().unwrap_or(unmarked), message.as_str())
             }
+            _ if lease.copy_of.is_some() && was_suspended => {
+                (RerunCause::SlowDevice, "it stood in while the command was suspended")
+            }
             _ if lease.copy_of.is_some() => (RerunCause::SlowDevice, "another device seemed late, but was first"),
             Some(LeaseEnd::Finished(_)) if is_copied => {
                 (RerunCause::SlowResults, "its results were late, so another device took over")
+            }
+            Some(LeaseEnd::Released(ReleaseReason::Drained)) if is_copied => {
+                (RerunCause::SlowDevice, "it was interrupted, so another device took over")
             }
             _ if is_copied => (RerunCause::SlowDevice, "it was late, so another device took over"),
             Some(LeaseEnd::Released(why)) => (RerunCause::LostDevice, AttemptEnd::from(*why).words()),
@@ -51,7 +59,7 @@ pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Optio
 }
 
 /// One for each lease, but a lease under which the attempt of the one before goes on is no attempt of its own.
-fn attempt_leases(record: &FactRecord) -> Vec<LeasedFact> {
+pub(super) fn attempt_leases(record: &FactRecord) -> Vec<LeasedFact> {
     let decided = record.decided_lease();
     let mut leases: Vec<_> = leases(record).chain(&decided).collect();
     leases.sort_by_key(|lease| lease.epoch);
@@ -89,7 +97,7 @@ fn leases(record: &FactRecord) -> impl Iterator<Item = &LeasedFact> {
     })
 }
 
-fn close_of<'a>(lease: &LeasedFact, record: &'a FactRecord) -> Option<&'a ClosedFact> {
+pub(super) fn close_of<'a>(lease: &LeasedFact, record: &'a FactRecord) -> Option<&'a ClosedFact> {
     record.facts().find_map(|fact| match fact {
         Fact::Closed(closed) if closed.epoch == lease.epoch && closed.by == lease.to => Some(closed),
         _ => None,

@@ -31,7 +31,7 @@ pub(crate) fn explain(
     // Without a clock it is unknown whether the pause is over, so the time of its end is reported instead.
     let pause = || None;
     let rows = |_: &TaskSpec| explained.rows.clone();
-    let mut status_now = status_now::by_facts(view, record, live.as_ref(), Some(&spec), pause, rows);
+    let mut status_now = status_now::by_facts(view, task, record, live.as_ref(), Some(&spec), pause, rows);
     if not_before.is_some() && status_now.reason == Some(Reason::Resources) {
         (status_now.reason, status_now.detail) = (Some(Reason::BackoffUntil), None);
         status_now.cause = Some(ReasonKind::WaitsForRetry.into());

@@ -1,6 +1,7 @@
 //! Determines a task's status from its facts and live information, and why the task does not continue. Every command
 //! that shows a task uses this.
 
+use super::interruptions::suspension;
 use crate::driver::restart_drain::fits_after_restart;
 use crate::software::driver::{record_of, with_notes};
 use rc_node_base::units::show_size;
@@ -40,6 +41,15 @@ impl StatusNow {
         let cause = note().map(CodedReason::from);
         Self { detail: cause.as_ref().map(|cause| cause.text().to_owned()), cause, ..self }
     }
+
+    /// Adds a reason, if need be as the second one.
+    pub(super) fn and_note(mut self, note: Option<ReasonKind>) -> Self {
+        let Some(note) = note else { return self };
+        match self.cause.take() {
+            Some(first) => Self { cause: Some(first.and_also(note)), ..self },
+            None => self.or_note(|| Some(note)),
+        }
+    }
 }
 
 /// The current status.
@@ -53,7 +63,8 @@ pub(super) fn of(
 ) -> StatusNow {
     let state = record.resolve();
     let pause = || backoff(id, &state, spec, now);
-    let status_now = by_facts(view, record, live, spec, pause, |spec| with_notes(view, view.rows(id, spec, record)));
+    let status_now =
+        by_facts(view, id, record, live, spec, pause, |spec| with_notes(view, view.rows(id, spec, record)));
     match spec.filter(|_| status_now.reason.is_none()).and_then(|spec| held_up(view, id, spec)) {
         Some(note) => StatusNow::plain(status_now.status).or_note(|| Some(note)),
         None => status_now,
@@ -88,6 +99,7 @@ pub(super) fn is_current(state: &ResolvedState<'_>, live: &LiveState) -> bool {
 /// the task waits for a device.
 pub(super) fn by_facts(
     view: SchedulerView<'_>,
+    id: TaskId,
     record: &FactRecord,
     live: Option<&LiveState>,
     spec: Option<&TaskSpec>,
@@ -115,6 +127,9 @@ pub(super) fn by_facts(
         Status::Retrying if is_last(&state, spec) => StatusNow::plain(Status::Running),
         Status::Retrying => pause().unwrap_or_else(for_a_device),
         Status::Assigned if gone.is_some() => for_a_device(),
+        Status::Assigned if let Some(cause) = suspension(view, id, &state) => {
+            StatusNow::plain(Status::Running).or_note(|| Some(cause))
+        }
         Status::Assigned => {
             let live = live.filter(|live| is_current(&state, live));
             let status = if live.is_some_and(|live| live.started_wall_ms.is_some()) { Status::Running } else { status };

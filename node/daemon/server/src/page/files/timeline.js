@@ -10,6 +10,7 @@ const phaseNames = () => ({
   run: t("run"),
   transfer: t("transfer"),
   install: t("installation"),
+  suspended: t("suspended"),
   again: t("repeated"),
   failure: t("failed or lost"),
 })
@@ -41,6 +42,9 @@ function spansOf({ attempts, installations }, beginMs) {
       if (ms) spans.push({ phase, from, to: from + ms * attempt.weight, row, attempt, ms })
       from += ms * attempt.weight
     }
+    for (const pause of attempt.suspensions ?? []) {
+      spans.push({ phase: "suspended", from: pause.from_ms, to: pause.to_ms, row, attempt, why: pause.why })
+    }
     ends[row] = from
   }
   return { spans, rows: Math.max(1, ends.length) }
@@ -61,10 +65,10 @@ function limitText(limit) {
 
 function picture({ spans, rows }, beginMs, length) {
   const names = phaseNames()
-  const box = ({ phase, from, to, row, attempt, ms = to - from }) => {
+  const box = ({ phase, from, to, row, attempt, why, ms = to - from }) => {
     const width = Math.max(phase === "failure" ? 5 : 0.3, (WIDTH * (to - from)) / length)
     const x = Math.min(WIDTH - Math.min(5, width), (WIDTH * (from - beginMs)) / length)
-    const tip = [attempt?.name, names[phase], attempt?.state !== "lost" && seconds(ms / 1000)]
+    const tip = [attempt?.name, names[phase], why, attempt?.state !== "lost" && seconds(ms / 1000)]
       .filter(Boolean)
       .join(" · ")
     // A failure differs in shape, too.
@@ -76,7 +80,7 @@ function picture({ spans, rows }, beginMs, length) {
     )
     return attempt ? svg("a", { href: place({ view: "task", id: attempt.task_id }), tabindex: -1 }, rect) : rect
   }
-  const layer = (span) => ["again", "failure"].indexOf(span.phase)
+  const layer = (span) => ["again", "failure", "suspended"].indexOf(span.phase)
   return svg(
     "svg",
     { viewBox: `0 0 ${WIDTH} ${rows}`, height: 28 + 6 * rows, preserveAspectRatio: "none", "aria-hidden": "true" },

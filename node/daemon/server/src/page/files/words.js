@@ -359,6 +359,7 @@ const ZH = {
   run: "运行",
   transfer: "传输",
   installation: "安装",
+  suspended: "已挂起",
   repeated: "重复",
   "failed or lost": "失败或丢失",
   Timeline: "时间线",
