@@ -142,11 +142,16 @@ class CallBatch:
                 self._client.cancel(self._id)
 
     def report_delay(self) -> None:
-        """Warns if the task holds up the job, and no other device may take it over."""
+        """Warns if the task is suspended, keeps losing its work, or is late and may not be taken over."""
         with suppress(Error):
             cause = self._id and finish(self._client._api._wire.call(_calls.result(self._id))).get("cause")
-            if cause and cause["code"] == "held_up":
-                _notes.warn("held up", cause["device"], cause["text"])
+            for each in filter(None, [cause, cause and cause.get("also")]):
+                if each["code"] == "held_up":
+                    _notes.warn("held up", each["device"], each["text"])
+                elif each["code"] == "suspended" and each["by"] == "policy":
+                    _notes.warn("suspended", each["device"], each["why"])
+                elif each["code"] == "lost_work":
+                    _notes.warn("lost work", each["device"], each["text"])
 
     def _put_back(self, numbers: list[int]) -> None:
         self._executor._put_back([self.open.pop(number)[0] for number in numbers if number in self.open])

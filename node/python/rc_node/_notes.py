@@ -50,6 +50,8 @@ _TEXTS = {
     "module": "a call has imported {0} on a device that lacks it, so the call begins again on another one",
     "rerun": "some calls ran again after an attempt on {0}",
     "other output": "a call runs again with different output, which follows from its beginning",
+    "suspended": "calls are suspended on {0}: {1}",
+    "lost work": "a task {1}",
     "held up": "a call {1}",
     "second try": "a call of {0} has raised an exception on another device, so it is tried again on this one",
 }

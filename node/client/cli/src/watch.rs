@@ -6,7 +6,7 @@ use super::progress::{ProgressReporter, transfers};
 use crate::client::{ApiClient, ClientError};
 use crate::software::SoftwareProgress;
 use rc_node_base::units::show_duration;
-use rc_node_client::jobs::NoFitTimer;
+use rc_node_client::jobs::{InterruptionNotices, NoFitTimer, suspension_words};
 pub(super) use rc_node_client::jobs::{NoFitReason, fits_nowhere};
 use rc_node_model::api::{ArrivalQuery, ResultView, TaskDetail};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
@@ -75,8 +75,11 @@ impl WatchedState {
         let why = reason.map_or_else(String::new, |why| format!(": {why}"));
         Self {
             status,
-            words: format!("{head}{why}"),
-            progress: done.map_or_else(String::new, |done| format!("{done}{said}{why}")),
+            words: suspension_words(task).unwrap_or_else(|| format!("{head}{why}")),
+            progress: done
+                .map(|done| format!("{done}{said}{why}"))
+                .or_else(|| suspension_words(task))
+                .unwrap_or_default(),
             only_reason: reason.filter(|_| status == Some(Status::Pending) && head == task.status).map(str::to_owned),
             retry: match task.cause.as_ref().map(CodedReason::kind) {
                 Some(ReasonKind::RetryIn { attempt, error, seconds }) => {
@@ -221,12 +224,23 @@ struct WaitReasonReporter {
     since: Option<Instant>,
     /// The reason that was reported last.
     said: Option<String>,
+    interruptions: InterruptionNotices,
 }
 
 impl WaitReasonReporter {
     fn note(&mut self, task: &TaskDetail, state: &WatchedState, progress: &mut ProgressReporter) {
+        if let Some(notice) = self.interruptions.of_lost_work(task) {
+            progress.notice(&notice);
+        }
+        if progress.is_mute()
+            && let Some(notice) = self.interruptions.of_rest(task)
+        {
+            progress.notice(&notice);
+        }
+
         if !waits_for_device(task.status()) {
-            *self = Self::default();
+            self.since = None;
+            self.said = None;
             return;
         }
         let since = *self.since.get_or_insert_with(Instant::now);

@@ -1,5 +1,7 @@
-//! Finds the commands that hold up a job and may not be repeated elsewhere, so that the user learns what it waits for.
+//! Finds the commands that hold up a job, so that the user learns what it waits for: they are suspended, keep losing
+//! their work, or are late and may not be repeated elsewhere.
 
+use super::interruption::{InterruptionNotices, suspension_words};
 use crate::client::ApiClient;
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::routes::{NOT_LIVE, TASK};
@@ -17,15 +19,31 @@ pub struct DelayWatch {
     /// The number of ended commands, and when it has changed or the job was examined.
     progress: Option<(usize, Instant)>,
     named: BTreeSet<String>,
+    interruptions: InterruptionNotices,
+    /// The words for each suspended command, unless the job has advanced since.
+    suspended: Vec<String>,
+    has_progress_line: bool,
 }
 
 impl DelayWatch {
+    /// The words about suspended commands at the end of a progress line. A caller that shows them gets no notices about
+    /// suspensions.
+    pub fn for_progress_line(&mut self) -> String {
+        self.has_progress_line = true;
+        match self.suspended.as_slice() {
+            [] => String::new(),
+            [only] => format!(", 1 {only}"),
+            [first, others @ ..] => format!(", {first} (and {} more)", others.len()),
+        }
+    }
+
     /// Takes in how many commands have ended. Returns whether the open ones should be examined now.
     pub fn is_due(&mut self, ended: usize) -> bool {
         let unchanged_since = self.progress.filter(|(before, _)| *before == ended).map(|(_, since)| since);
         let is_due = unchanged_since.is_some_and(|since| since.elapsed() >= DELAY_AFTER);
         if is_due || unchanged_since.is_none() {
             self.progress = Some((ended, Instant::now()));
+            self.suspended.clear();
         }
         is_due
     }
@@ -35,6 +53,12 @@ impl DelayWatch {
         let mut notices = Vec::new();
         for id in tasks.iter().take(super::follow::EXAMINED_MAX) {
             let Ok(task) = client.call(TASK.of(id).query(&NOT_LIVE)).await else { break };
+            self.suspended.extend(suspension_words(&task));
+            notices.extend(self.interruptions.of_lost_work(&task));
+            if !self.has_progress_line {
+                notices.extend(self.interruptions.of_rest(&task));
+            }
+
             if let Some(kind @ ReasonKind::HeldUp { device, .. }) = task.cause.as_ref().map(CodedReason::kind)
                 && self.named.insert(device.clone())
             {

@@ -244,7 +244,7 @@ pub(super) async fn wait_over(
     while !job.view.is_over() {
         let (view, next) = (&job.view, job.pause);
         if progress.is_terminal() {
-            progress.tell(&bar(view), "");
+            progress.tell(&(bar(view) + &stuck.delays.for_progress_line()), "");
         }
         if timeout.is_some_and(|timeout| began.elapsed() >= timeout) {
             progress.clear();

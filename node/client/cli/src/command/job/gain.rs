@@ -37,7 +37,7 @@ impl DeviceTally {
         let mut tally = Self::default();
         let mut sample = Self::default();
         for (index, run) in runs.iter().enumerate() {
-            let seconds = run.to_ms.saturating_sub(run.from_ms).max(1) as f64 / 1e3;
+            let seconds = run.run_ms().max(1) as f64 / 1e3;
             tally.runs += run.weight as f64;
             tally.busy += run.weight as f64 * seconds;
             tally.longest = tally.longest.max(seconds);

@@ -18,7 +18,7 @@ pub(super) struct BatchStallDetector {
     /// The present pause has been examined.
     is_examined: bool,
     said: bool,
-    delays: DelayWatch,
+    pub(super) delays: DelayWatch,
     software: SoftwareProgress,
     /// The open tasks that may wait for software; `None` until they are listed.
     preparing: Option<Vec<String>>,
@@ -35,12 +35,13 @@ impl BatchStallDetector {
 
     /// Prints a notice, once, if all open tasks have waited for a suitable device for a while.
     pub(super) async fn check(&mut self, client: &mut ApiClient, job: &JobFollower, progress: &mut ProgressReporter) {
+        if self.delays.is_due(job.view.completed + job.view.failed) {
+            let open = open_tasks(client, &job.view.batch_id).await;
+            self.delays.examine(client, &open).await.iter().for_each(|text| progress.notice(text));
+        }
+
         if !job.is_idle() {
             *self = Self { said: self.said, delays: std::mem::take(&mut self.delays), ..Self::default() };
-            if self.delays.is_due(job.view.completed + job.view.failed) {
-                let open = open_tasks(client, &job.view.batch_id).await;
-                self.delays.examine(client, &open).await.iter().for_each(|text| progress.notice(text));
-            }
             return;
         }
         let since = *self.since.get_or_insert_with(Instant::now);

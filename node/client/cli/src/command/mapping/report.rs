@@ -86,6 +86,8 @@ pub(super) struct MapReport {
     pub(super) is_collecting: bool,
     /// The progress of the detached commands, which `attach` shows while it waits for them.
     pub(super) job_bar: Option<String>,
+    /// The words about suspended commands; empty if there are none.
+    pub(super) suspended: String,
     /// A copy of the standard output, for a later attempt of an agent.
     copy: Option<File>,
 }
@@ -124,6 +126,7 @@ impl MapReport {
             helpers: HelpingDevices::default(),
             is_collecting: false,
             job_bar: None,
+            suspended: String::new(),
             copy: None,
         }
     }
@@ -145,7 +148,7 @@ impl MapReport {
             return;
         }
         if let Some(bar) = &self.job_bar {
-            return self.progress.tell(bar, "");
+            return self.progress.tell(&format!("{bar}{}", self.suspended), "");
         }
         if self.detached > 0 {
             return self.progress.tell(&format!("storing the files: {} of {total}", self.handled()), "");
@@ -155,6 +158,10 @@ impl MapReport {
         text.push_str(&format!(" {} of {total}{}", self.handled(), if is_final { "" } else { " or more" }));
         if self.failed > 0 {
             text.push_str(&format!(", {} failed", self.failed));
+        }
+        if !self.suspended.is_empty() {
+            // The pace so far says nothing about the time that is left.
+            return self.progress.tell(&(text + &self.suspended), "");
         }
         if self.ended() > 0 {
             text.push_str(&format!(", {}", pace(self.ended(), self.began.elapsed().as_secs_f64())));

@@ -452,6 +452,9 @@ impl<'a> MapRun<'a> {
             let notices = self.delays.examine(&mut session.client, &open).await;
             notices.iter().for_each(|text| self.report.progress.notice(text));
         }
+        if self.report.progress.is_terminal() {
+            self.report.suspended = self.delays.for_progress_line();
+        }
 
         if let Some(record) = &self.record {
             let running = self.work.tasks.borrow().len() * self.work.command.template.group_size().max(1);
