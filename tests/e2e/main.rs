@@ -103,6 +103,8 @@ mod storage;
 mod stragglers;
 mod submit;
 mod survival;
+#[cfg(target_os = "linux")]
+mod suspension;
 mod sweeps;
 mod templates;
 mod terminal;

@@ -15,6 +15,7 @@ pub mod manual;
 pub mod own_process;
 pub mod pace;
 pub mod phone;
+pub mod phone_sensors;
 mod prerequisite;
 #[cfg(unix)]
 mod program;

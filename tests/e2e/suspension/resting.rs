@@ -1,0 +1,181 @@
+//! Heat, battery, charger and hours suspend a command (rules 27d, 27e).
+
+use super::{Household, LonePhone, LongCommands, until_cause};
+use crate::trio::{NAMES, PATIENCE};
+use rc_rig::device::Device;
+use rc_rig::sandbox_level::at_level;
+use rc_rig::shell::Workplace;
+use rc_rig::wait::until;
+use std::fs;
+use std::thread::{scope, sleep};
+use std::time::{Duration, Instant};
+
+const HOT: &str = "battery 42 °C (max 40 °C), resumes at 36 °C";
+
+/// Lets a phone rest at once, without waiting for its next reading.
+fn rest(node: &Device) {
+    node.json(&["policy", "set", "battery.min=99"]);
+}
+
+fn end_rest(node: &Device) {
+    node.json(&["policy", "set", "battery.min=default"]);
+}
+
+#[test]
+fn a_warm_phone_suspends_its_command_says_why_and_goes_on() {
+    let phone = LonePhone::start();
+    let node = &phone.node;
+    let film = LongCommands::new();
+    let place = Workplace::new(node);
+
+    scope(|scope| {
+        let job = scope.spawn(|| place.ok(&format!("rc-node map --name films '{} {{}}' ::: a 2>err", film.script())));
+        let process = film.until(1, 0);
+        phone.sensors.set_celsius(42);
+        film.until(0, 1);
+
+        let id = node.json(&["ps"])[0]["task_id"].as_str().expect("an id").to_owned();
+        let task = until_cause(node, &id, "suspended");
+        assert_eq!([&task["status"], &task["cause"]["by"], &task["cause"]["why"]], ["running", "policy", HOT]);
+        for verb in [&["ps"][..], &["show", &id], &["explain", &id]] {
+            let said = node.say(verb);
+            assert!(said.out.contains("suspended: battery 42 °C"), "{said:?}");
+        }
+        until("the job says so", PATIENCE, || {
+            let said = fs::read_to_string(place.here.join("err")).unwrap_or_default();
+            if said.contains(&format!("suspended on attic: {HOT}")) { Ok(()) } else { Err(said) }
+        });
+
+        phone.sensors.set_celsius(30);
+        assert_eq!(film.until(1, 0), process);
+        film.finish();
+        assert_eq!(job.join().expect("it succeeds"), "begun\ndone a\n");
+    });
+
+    let timeline = node.get("/v1/jobs/films/timeline").expect("a timeline");
+    assert_eq!(timeline["lanes"][0]["attempts"][0]["suspensions"][0]["why"], HOT, "{timeline:#}");
+}
+
+#[test]
+fn a_suspension_counts_toward_no_timeout_and_the_timeouts_still_apply() {
+    let phone = LonePhone::start();
+    let films = LongCommands::new();
+    let ids = [["--timeout", "10"], ["-p", "timeout=10"]]
+        .map(|limit| films.submit(&phone.node, &[&limit[..], &["--max-retries", "0"]].concat()));
+    let processes = films.until(2, 0);
+
+    rest(&phone.node);
+    films.until(0, 2);
+    sleep(Duration::from_secs(13));
+    assert_eq!(films.until(0, 2), processes);
+    end_rest(&phone.node);
+    assert_eq!(films.until(2, 0), processes);
+
+    for id in ids {
+        let result = phone.node.result(&id, PATIENCE);
+        assert_eq!(result["status"], "timeout", "{result:#}");
+    }
+}
+
+#[test]
+fn a_suspended_command_ends_for_a_cancel_a_pause_and_memory_and_its_second_loss_is_reported() {
+    let phone = LonePhone::start();
+    let node = &phone.node;
+    let film = LongCommands::new();
+    let id = film.submit(node, &[]);
+    let place = Workplace::new(node);
+    let mut follower = place.command(&format!("exec rc-node attach {id} >out 2>err")).spawn().expect("a shell");
+
+    suspend_next_run(node, &film);
+    node.json(&["policy", "pause"]);
+    film.until(0, 0);
+    node.json(&["policy", "resume"]);
+
+    suspend_next_run(node, &film);
+    assert_eq!(until_cause(node, &id, "suspended")["cause"].get("also"), None, "one loss is ordinary");
+    phone.sensors.set_free_mb(200);
+    film.until(0, 0);
+    until("the user learns of it", PATIENCE, || {
+        let said = fs::read_to_string(place.here.join("err")).unwrap_or_default();
+        let words = "has lost its work 2 times, last on attic: the device is short of memory";
+        if said.contains(words) { Ok(()) } else { Err(said) }
+    });
+    phone.sensors.set_free_mb(6_000);
+
+    suspend_next_run(node, &film);
+    assert_eq!(node.say(&["cancel", &id]).code, 0);
+    film.until(0, 0);
+    assert_eq!(node.result(&id, PATIENCE)["status"], "cancelled");
+    assert!(!follower.wait().expect("it was started").success());
+}
+
+fn suspend_next_run(node: &Device, film: &LongCommands) {
+    end_rest(node);
+    film.until(1, 0);
+    rest(node);
+    film.until(0, 1);
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn a_suspended_command_does_not_outlive_a_killed_node_at_any_level() {
+    for level in 0..=2 {
+        let mut phone = LonePhone::start_behind(at_level(level));
+        let film = LongCommands::new();
+        film.submit(&phone.node, &[]);
+        suspend_next_run(&phone.node, &film);
+
+        phone.node.kill();
+        film.until(0, 0);
+    }
+}
+
+#[test]
+fn a_copy_stands_in_and_the_attempt_that_is_behind_gives_way() {
+    let home = Household::start(|_| ());
+    let laptop = &home.trio.nodes[0];
+    let film = LongCommands::new();
+    Workplace::new(laptop).ok(&format!("rc-node map -d --idempotent '{} {{}}' ::: a", film.script()));
+    let original = film.until(1, 0);
+    let id = laptop.json(&["ps"])[0]["task_id"].as_str().expect("an id").to_owned();
+    let first = home.trio.runner(&id);
+    let phone = &home.trio.nodes[first];
+
+    // This is the original's lead.
+    sleep(Duration::from_secs(10));
+    rest(phone);
+    film.until(1, 1);
+    end_rest(phone);
+    assert_eq!(film.until(1, 0), original);
+
+    rest(phone);
+    film.until(1, 1);
+    assert_ne!(film.until(1, 0), original, "the second copy has overtaken it");
+    film.finish();
+    let result = laptop.result(&id, PATIENCE);
+    assert_eq!([&result["status"], &result["device"]], ["completed", NAMES[3 - first]]);
+}
+
+#[test]
+fn a_command_with_a_grant_waits_and_never_runs_beside_its_successor() {
+    let home = Household::start(|_| ());
+    let laptop = &home.trio.nodes[0];
+    let upload = LongCommands::new();
+    let id = upload.submit(laptop, &["--allow-network"]);
+    let original = upload.until(1, 0);
+    let first = home.trio.runner(&id);
+
+    let unplugged_at = Instant::now();
+    home.sensors[first].set_plugged(false);
+    upload.until(0, 1);
+    until("it has moved", PATIENCE, || match upload.processes().as_slice() {
+        [(pid, false)] if !original.contains(pid) => Ok(()),
+        [_, _, ..] => panic!("it has two attempts at once"),
+        others => Err(format!("{others:?}")),
+    });
+    assert!(unplugged_at.elapsed() >= Duration::from_secs(30));
+
+    upload.finish();
+    let result = laptop.result(&id, PATIENCE);
+    assert_eq!([&result["status"], &result["device"]], ["completed", NAMES[3 - first]]);
+}
