@@ -19,6 +19,7 @@ mod forward;
 mod here;
 mod idle;
 mod load;
+mod long;
 mod map;
 mod nodes;
 mod peers;
@@ -63,6 +64,7 @@ fn main() -> ExitCode {
         "watch" => watch::run(args),
         "speedup" => speedup::run(args),
         "rough" => rough::run(args),
+        "long" => long::run(args),
         "drawer" => drawer::run(args),
         "edit" => edit::run(args),
         "state" => state::run(args),
@@ -80,7 +82,7 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, here, speedup, rough, drawer, edit, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
+            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, here, speedup, rough, long, drawer, edit, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
         )
         .into()),
     };
