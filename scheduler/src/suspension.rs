@@ -19,6 +19,10 @@ pub const SUSPENSION_CAPABILITY: &str = "suspension";
 pub const CHECKPOINT_CAPABILITY: &str = "checkpoint";
 /// The permission that a command on a terminal requires.
 pub const TERMINAL_CAPABILITY: &str = "terminal";
+/// The permission that a command requires whose input and output are connected to its client.
+pub const PIPES_CAPABILITY: &str = "pipes";
+/// The permission that a command with a cache requires. The command locks its cache.
+pub const CACHE_CAPABILITY: &str = "cache";
 /// The note that a driver adds to its capacity while heat, battery, charger or hours forbid all work.
 pub const RESTING_NOTE: &str = "resting";
 
@@ -30,12 +34,14 @@ pub(crate) fn suspends_commands(has: &Capacity) -> bool {
     has.permissions.contains(SUSPENSION_CAPABILITY)
 }
 
-/// Whether a task is a command on which no service and no other command depends.
+/// Whether a task is a command on which no service, no other command and no connected user depends.
 fn is_plain_command(spec: &TaskSpec) -> bool {
     spec.task_type == "command"
         && !is_replica(spec)
         && !is_beside(spec)
-        && !spec.required_permissions.contains(AGENT_PERMISSION)
+        && ![AGENT_PERMISSION, TERMINAL_CAPABILITY, PIPES_CAPABILITY]
+            .iter()
+            .any(|it| spec.required_permissions.contains(*it))
 }
 
 /// Whether a task stays on a resting device. A command with a checkpoint loses nothing by moving.
@@ -43,13 +49,18 @@ pub(crate) fn may_rest(spec: &TaskSpec) -> bool {
     is_plain_command(spec) && !spec.required_permissions.contains(CHECKPOINT_CAPABILITY)
 }
 
-/// Whether a task may be suspended for another one. It must hold no connection, lock or GPU, and keep no typist waiting.
+/// Whether a task may be suspended for another one. It must hold no connection, lock or GPU.
 pub(crate) fn may_lend(spec: &TaskSpec) -> bool {
     is_plain_command(spec)
         && TaskTraits::of(spec).grant.is_none()
         && !spec.requirements.requires_gpu
         && !spec.requirements.exclusive
-        && !spec.required_permissions.contains(TERMINAL_CAPABILITY)
+        && !spec.required_permissions.contains(CACHE_CAPABILITY)
+}
+
+/// Whether a task may suspend another one. A command with pipes could suspend the command whose output it reads.
+pub(crate) fn may_borrow(spec: &TaskSpec) -> bool {
+    !spec.requirements.exclusive && !is_replica(spec) && !spec.required_permissions.contains(PIPES_CAPABILITY)
 }
 
 /// The free memory below which a device is short of it.

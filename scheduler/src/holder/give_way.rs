@@ -138,23 +138,27 @@ impl Scheduler {
         until.is_some_and(|until| until.saturating_sub(self.env.wall_ms()) < ran.as_ms())
     }
 
-    /// The record of a task that rests here and runs nowhere else.
+    /// The record of a task that is set aside here and runs nowhere else.
     fn stranded(&self, task: TaskId) -> Option<&RecordEntry> {
-        let rests = self.holder.suspension_cause(task) == Some(SuspensionCause::Policy);
-        if rests && self.rival_of(task).is_none_or(|rival| rival.is_suspended()) { self.store.get(task) } else { None }
+        if self.is_set_aside(task) && self.rival_of(task).is_none_or(|rival| rival.is_suspended()) {
+            self.store.get(task)
+        } else {
+            None
+        }
     }
 
     /// Whether a resting command has too little work to hold up its job for.
     fn moves_at_once(&self, task: TaskId) -> bool {
         self.stranded(task).is_some_and(|entry| {
-            self.holder.run_time(task, self.env.now()) < WORK_MIN
+            self.holder.suspension_cause(task) == Some(SuspensionCause::Policy)
+                && self.holder.run_time(task, self.env.now()) < WORK_MIN
                 && !TaskTraits::of(entry.spec()).has_outside_effects()
                 && times_given_back(entry) == 0
                 && self.successors(entry).next().is_some()
         })
     }
 
-    /// Whether a resting command has waited as long as starting over would cost, and could start elsewhere now. The wait
+    /// Whether a suspended command has waited as long as starting over would cost, and could start elsewhere now. The wait
     /// doubles with each move, or two phones that heat up in turn could pass the command back and forth for ever.
     fn has_waited_enough(&self, task: TaskId) -> bool {
         let Some((entry, suspension)) = self.stranded(task).zip(self.holder.suspended.get(&task)) else { return false };
@@ -164,11 +168,14 @@ impl Scheduler {
             return false;
         }
 
+        // A lender that borrowed elsewhere would only make the next command wait, and then lose its work.
+        let may_borrow = suspension.has(SuspensionCause::Policy);
         let request = self.loan_request(entry);
         self.successors(entry).any(|record| {
             let has = &record.capacity;
             let has_slot = record.active_tasks.saturating_add(record.queued_tasks) < has.max_concurrent_tasks;
-            has_slot && has.blocked.is_empty() && has_room_for(entry.spec(), has) || request.lenders_on(has).is_some()
+            has_slot && has.blocked.is_empty() && has_room_for(entry.spec(), has)
+                || may_borrow && request.lenders_on(has).is_some()
         })
     }
 

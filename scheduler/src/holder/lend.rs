@@ -23,6 +23,8 @@ const PRIORITY_DEBT_PERCENT: u64 = 25;
 const DEBT_TOLERATED: TimeSpan = TimeSpan::from_secs(1);
 /// It is never owed more, so that the next task waits only seconds.
 const DEBT_MAX: TimeSpan = TimeSpan::from_secs(4);
+/// A lender whose job has no slot takes one after this time, because its borrower may never end.
+const TURN: TimeSpan = TimeSpan::from_secs(600);
 
 impl LeaseHolder {
     /// The attempts that have lent their slots.
@@ -101,13 +103,18 @@ impl Scheduler {
         let Some(start) = start_of(task, entry, lease) else { return };
 
         for (lender, cause) in lenders {
-            self.suspend(lender, cause);
-            if let Some(suspension) = self.holder.suspended.get_mut(&lender) {
-                suspension.borrower = Some(task);
-            }
+            self.lend(lender, cause, task);
         }
         self.begin_attempt(start, wanted, gpu);
         self.list_long_commands();
+    }
+
+    /// Suspends an attempt until there is room for it again.
+    pub(super) fn lend(&mut self, lender: TaskId, cause: SuspensionCause, borrower: TaskId) {
+        self.suspend(lender, cause);
+        if let Some(suspension) = self.holder.suspended.get_mut(&lender) {
+            suspension.borrower = Some(borrower);
+        }
     }
 
     fn lenders_for(&self, entry: &RecordEntry) -> Option<Vec<(TaskId, SuspensionCause)>> {
@@ -130,6 +137,34 @@ impl Scheduler {
                 self.end_loan(task);
             }
         }
+    }
+
+    /// Lets the lender that has waited longest for its turn change places with a running command.
+    pub(super) fn take_turn(&mut self) {
+        let turns = self.holder.lenders().filter_map(|lender| Some((lender, self.relieved_by(lender)?)));
+        let Some((lender, relieved)) = turns.min_by_key(|(lender, _)| self.holder.suspended[lender].since) else {
+            return;
+        };
+
+        self.lend(relieved, SuspensionCause::Share, lender);
+        if self.has_room_to_resume(lender) {
+            self.end_loan(lender);
+        } else {
+            self.end_loan(relieved);
+        }
+    }
+
+    /// The command whose slot a lender takes, if its turn has come: the borrower, or else any command that would lend.
+    fn relieved_by(&self, lender: TaskId) -> Option<TaskId> {
+        let suspension = self.holder.suspended.get(&lender)?;
+        let entry = self.store.get(lender)?;
+        let mut candidates = suspension.borrower.into_iter().chain(self.holder.runs.running());
+        let relieved = candidates.find(|task| self.lends_from(*task).is_some_and(|from| self.env.now() >= from))?;
+
+        let is_more_urgent = entry.spec().priority > self.store.get(relieved)?.spec().priority;
+        let wait = if is_more_urgent { TURN.percent(PRIORITY_DEBT_PERCENT) } else { TURN };
+        let is_due = self.env.now().since(suspension.since) >= wait && !suspension.has(SuspensionCause::Isolation);
+        (is_due && (is_more_urgent || !self.loan_request(entry).has_slot())).then_some(relieved)
     }
 
     fn has_room_to_resume(&self, lender: TaskId) -> bool {

@@ -85,6 +85,7 @@ impl Scheduler {
             self.holder.long_commands.review_at = None;
             if suspends_commands(&self.devices.own().capacity) {
                 self.give_way();
+                self.take_turn();
                 self.list_long_commands();
             }
         }

@@ -51,9 +51,17 @@ impl Scheduler {
         }
     }
 
-    /// Resumes those commands.
+    /// Resumes those commands. If the owner has lowered the limit of tasks meanwhile, the youngest wait like lenders.
     pub(crate) fn end_rest(&mut self) {
-        for task in self.holder.suspended_by(SuspensionCause::Policy) {
+        let slots = self.devices.own().capacity.max_concurrent_tasks;
+        let mut resting = self.holder.suspended_by(SuspensionCause::Policy);
+        resting.sort_by_key(|task| self.holder.run_time(*task, self.env.now()));
+        let Some(&oldest) = resting.last() else { return };
+
+        for task in resting {
+            if self.holder.occupied_slots(slots) > slots && self.holder.lenders().all(|lender| lender != task) {
+                self.lend(task, SuspensionCause::Share, oldest);
+            }
             self.lift_suspension(task, SuspensionCause::Policy);
         }
     }

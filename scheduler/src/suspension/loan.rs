@@ -1,11 +1,11 @@
 //! Chooses the commands that lend their slot to a waiting task (rule 27f). It reads only device records, so a
 //! coordinator predicts with the same function by which the holder decides.
 
-use super::{AttemptNote, SuspensionCause, listed_attempts, memory_floor_bytes};
+use super::{AttemptNote, SuspensionCause, listed_attempts, may_borrow, memory_floor_bytes};
 use crate::device::{Capacity, DeviceRecord};
 use crate::id::{DeviceId, TaskId};
 use crate::reservation::{Reservation, ReservationNote};
-use crate::service::{is_available, is_replica};
+use crate::service::is_available;
 use crate::task::TaskSpec;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -52,11 +52,15 @@ impl<'a> LoanRequest<'a> {
         self.has_slot |= job.is_some() && job == self.job && (only.is_empty() || only.contains(&device));
     }
 
+    /// Whether the task's job has a slot on a device on which the task could run.
+    pub(crate) const fn has_slot(&self) -> bool {
+        self.has_slot
+    }
+
     /// The commands to suspend on a device, each with the cause; `None` if the task cannot start there. One command is
     /// enough, unless the task reserves more cores than that frees.
     pub(crate) fn lenders_on(&self, has: &Capacity) -> Option<Vec<(TaskId, SuspensionCause)>> {
-        if !is_available(has) || self.spec.requirements.exclusive || is_replica(self.spec) || !self.fits_in_memory(has)
-        {
+        if !is_available(has) || !may_borrow(self.spec) || !self.fits_in_memory(has) {
             return None;
         }
 

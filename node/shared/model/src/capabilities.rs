@@ -11,7 +11,7 @@ use crate::task_types::volume::VolumeUse;
 use rc_node_base::shell::is_shell_or_script;
 use rc_node_base::text::mentions;
 use rc_scheduler::service::{SCALING_CAPABILITY, SERVICES_CAPABILITY};
-use rc_scheduler::suspension::{SUSPENSION_CAPABILITY, TERMINAL_CAPABILITY};
+use rc_scheduler::suspension::{PIPES_CAPABILITY, SUSPENSION_CAPABILITY, TERMINAL_CAPABILITY};
 use rc_scheduler::{Capacity, NewTask};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -28,7 +28,7 @@ pub const CHECKPOINT_CAPABILITY: &str = rc_scheduler::suspension::CHECKPOINT_CAP
 pub const PROJECTS_CAPABILITY: &str = "projects";
 
 /// The capability of a device that keeps the directories of `--cache`.
-pub const CACHE_CAPABILITY: &str = "cache";
+pub const CACHE_CAPABILITY: &str = rc_scheduler::suspension::CACHE_CAPABILITY;
 
 /// The capability of a device that runs the [agents](crate::map_job) for its granted files.
 pub const MAP_CAPABILITY: &str = rc_scheduler::retention::AGENT_PERMISSION;
@@ -125,7 +125,7 @@ const CAPABILITIES: &[Capability] = {
         V0_3 All  Unguarded                        => "/requirements/cores";
         V0_4 All  Field(HERE_CAPABILITY)           => "/payload/here";
         V0_4 All  Rule(PRIVATE_FILES_CAPABILITY)   => ;
-        V0_4 Unix Field("pipes")                   => "/payload/pipes";
+        V0_4 Unix Field(PIPES_CAPABILITY)          => "/payload/pipes";
         V0_4 Unix Field(CONNECT_CAPABILITY)        => "/payload/connect";
         V0_4 Unix Field(SNAPSHOT_CAPABILITY)       => "/payload/snapshot";
         V0_4 Unix Field(BESIDE_CAPABILITY)         => "/payload/beside";
