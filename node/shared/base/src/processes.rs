@@ -47,6 +47,7 @@ pub fn below(proc: &Path, root: i32) -> BTreeSet<i32> {
 pub struct ProcessStat {
     pub group: i32,
     pub ticks: u64,
+    pub is_stopped: bool,
 }
 
 impl ProcessStat {
@@ -59,7 +60,7 @@ impl ProcessStat {
         let number = |at: usize| fields.get(at)?.parse::<u64>().ok();
         // utime, stime, cutime, cstime: fields 14 to 17, counted from 1.
         let ticks = (11..15).map(number).sum::<Option<u64>>()?;
-        Some(Self { group: fields.get(2)?.parse().ok()?, ticks })
+        Some(Self { group: fields.get(2)?.parse().ok()?, ticks, is_stopped: fields[0] == "T" })
     }
 }
 
@@ -80,6 +81,11 @@ pub fn descendants(proc: &Path, root: i32) -> BTreeSet<i32> {
         }
     }
     found
+}
+
+/// The number of a process's ancestors.
+pub fn depth(proc: &Path, pid: i32) -> usize {
+    std::iter::successors(parent_of(proc, pid), |parent| parent_of(proc, *parent)).take(PROCESSES_MAX).count()
 }
 
 /// The ids of the processes below `proc`.

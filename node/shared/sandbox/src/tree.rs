@@ -1,9 +1,11 @@
 //! All processes of a task together, found in `/proc`: measures what they use, suspends them and lets them go on.
 
-use rc_node_base::processes::{PROCESSES_MAX, ProcessStat, below, pids};
+use rc_node_base::processes::{PROCESSES_MAX, ProcessStat, below, depth, pids};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
@@ -26,33 +28,76 @@ pub(super) fn usage(proc: &Path, leader: i32, tier: SandboxTier) -> Option<TreeU
     (sum.processes > 0).then_some(sum)
 }
 
-/// Sends a signal that stops processes or lets them go on to all processes of a task. Returns `false` if one of them
-/// cannot be signalled.
+/// Sends a signal to all processes of a task. Returns `false` if one of them cannot be signalled.
+///
+/// A shell with job control takes a stopped child for an ended one. So parents stop first, and resume last.
 pub(super) fn signal(proc: &Path, leader: i32, tier: SandboxTier, signal: Signal) -> bool {
-    /// A process may fork between the search and its stop; the next round finds the child.
-    const ROUNDS_MAX: usize = 20;
-    let mut done = BTreeSet::new();
+    if signal == Signal::CONT {
+        let is_sent = signal_members(proc, leader, tier, signal);
+        signal_group(leader, tier, signal);
+        is_sent
+    } else {
+        signal_group(leader, tier, signal);
+        signal_members(proc, leader, tier, signal)
+    }
+}
+
+/// Where there is no `/proc`, this is all that can be done.
+fn signal_group(leader: i32, tier: SandboxTier, signal: Signal) {
     if tier != SandboxTier::Namespaces
         && let Some(group) = Pid::from_raw(leader)
     {
-        // Where there is no `/proc`, this is all that can be done.
         let _ = kill_process_group(group, signal);
     }
+}
+
+fn signal_members(proc: &Path, leader: i32, tier: SandboxTier, signal: Signal) -> bool {
+    /// A process may fork between the search and its stop; the next round finds the child.
+    const ROUNDS_MAX: usize = 20;
+    let mut done = BTreeSet::new();
     for _ in 0..ROUNDS_MAX {
-        let new: Vec<_> = members(proc, leader, tier).difference(&done).copied().collect();
+        let mut new: Vec<_> = members(proc, leader, tier).difference(&done).copied().collect();
         if new.is_empty() {
             break;
         }
+        match signal {
+            Signal::STOP => new.sort_by_cached_key(|pid| depth(proc, *pid)),
+            Signal::CONT => new.sort_by_cached_key(|pid| Reverse(depth(proc, *pid))),
+            _ => {}
+        }
+
         for pid in new {
             let sent = Pid::from_raw(pid).map_or(Ok(()), |pid| kill_process(pid, signal));
             // It may have ended in the meantime.
             if !matches!(sent, Ok(()) | Err(Errno::SRCH)) {
                 return false;
             }
+            if signal == Signal::STOP {
+                until_out_of_wait(proc, pid);
+            }
             done.insert(pid);
         }
     }
     true
+}
+
+/// Gives a parent of jobs a moment to stop. Until it gets the CPU, a pending `wait` would still report the stop of a child.
+fn until_out_of_wait(proc: &Path, pid: i32) {
+    const LOOKS_MAX: usize = 50;
+    let dir = proc.join(pid.to_string());
+    let Some(own) = ProcessStat::read(&dir) else { return };
+
+    let children = fs::read_to_string(dir.join(format!("task/{pid}/children"))).unwrap_or_default();
+    let mut children = children.split_whitespace().filter_map(|child| ProcessStat::read(&proc.join(child)));
+    if children.all(|child| child.group == own.group) {
+        return;
+    }
+    for _ in 0..LOOKS_MAX {
+        if ProcessStat::read(&dir).is_none_or(|stat| stat.is_stopped) {
+            return;
+        }
+        std::thread::sleep(Duration::from_millis(2));
+    }
 }
 
 /// Whether some process of a task is blocked in reading a pipe, and all others wait for that, too, or for a child.
