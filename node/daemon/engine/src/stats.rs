@@ -4,7 +4,7 @@
 //!
 //! Times are by the clocks of the devices that recorded them. *Delay* is the time from submission to the start of the
 //! attempt that counts, including earlier attempts and the pauses between them; *run* is the duration of that attempt;
-//! *response* is both together.
+//! *response* is both together, with the attempt's suspensions.
 
 mod ask;
 mod exchange;

@@ -9,7 +9,7 @@ use rc_scheduler::{
     PollOutput, Reason, Scheduler, SchedulerConfig, SchedulerInput, TaskId, TimeSpan, UserCommand,
 };
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BinaryHeap};
 use std::time::Instant;
 
 /// Duration of a message or a disk write.
@@ -59,16 +59,22 @@ pub(super) struct TaskPrediction {
 
 enum ForecastEvent {
     Input(Box<SchedulerInput>),
-    /// The end of an attempt that was not stopped.
+    /// The end of an attempt, unless it was stopped or suspended since.
     End(TaskId, Epoch),
     Wake,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum AttemptClock {
+    Running { ends_at: MonoTime },
+    Suspended { left: TimeSpan },
 }
 
 struct ForecastDevice {
     core: Scheduler,
     capacity: Capacity,
     disk: BTreeMap<TaskId, BTreeMap<FactKey, Fact>>,
-    running: BTreeSet<(TaskId, Epoch)>,
+    running: BTreeMap<(TaskId, Epoch), AttemptClock>,
     /// When its scheduler wants to be called next.
     wake: Option<MonoTime>,
 }
@@ -140,7 +146,7 @@ impl ForecastCluster {
                 core,
                 capacity: capacity.clone(),
                 disk: BTreeMap::new(),
-                running: BTreeSet::new(),
+                running: BTreeMap::new(),
                 wake: None,
             };
             this.devices.insert(machine.id, device);
@@ -263,9 +269,10 @@ impl ForecastCluster {
             ForecastEvent::Input(input) => *input,
             ForecastEvent::End(task, epoch) => {
                 let Some(device) = self.devices.get_mut(&id) else { return };
-                if !device.running.remove(&(task, epoch)) {
+                if device.running.get(&(task, epoch)) != Some(&AttemptClock::Running { ends_at: self.now }) {
                     return;
                 }
+                device.running.remove(&(task, epoch));
                 self.last_change = self.now;
                 self.open = self.open.saturating_sub(1);
                 let prediction = self.tasks.get(&task).and_then(|index| self.predictions.get_mut(*index));
@@ -338,16 +345,13 @@ impl ForecastCluster {
                 let from = self.now.0.saturating_sub(self.begin.0) / 1_000;
                 self.predictions[index].runs = Some((id, from, from));
                 self.last_change = self.now;
-                if let Some(device) = self.devices.get_mut(&id) {
-                    device.running.insert((task, epoch));
-                }
                 let started = SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Started };
                 self.push(self.now, id, ForecastEvent::Input(Box::new(started)));
-                self.push(self.now + TimeSpan(length.0.max(1)), id, ForecastEvent::End(task, epoch));
+                self.run_for(TimeSpan(length.0.max(1)), id, task, epoch);
             }
             Effect::Stop { task, epoch, .. } => {
-                let stopped = self.devices.get_mut(&id).is_some_and(|device| device.running.remove(&(task, epoch)));
-                if stopped {
+                let stopped = self.devices.get_mut(&id).and_then(|device| device.running.remove(&(task, epoch)));
+                if stopped.is_some() {
                     let ended = ended(Some(ErrorClass::Preempted), TimeSpan(0));
                     let input = SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(ended) };
                     self.push(soon, id, ForecastEvent::Input(Box::new(input)));
@@ -362,9 +366,27 @@ impl ForecastCluster {
                 self.predictions[command as usize - 1].misfit = Some(refusal_text(&refusal));
                 self.open = self.open.saturating_sub(1);
             }
+            Effect::Suspend { task, epoch } | Effect::Resume { task, epoch } => self.switch_clock(id, task, epoch),
             // No simulated device is ever isolated.
-            Effect::Suspend { .. } | Effect::Resume { .. } | Effect::Continue { .. } => {}
+            Effect::Continue { .. } => {}
             Effect::Send { .. } | Effect::Reply { .. } | Effect::Notify(_) => {}
+        }
+    }
+
+    fn run_for(&mut self, length: TimeSpan, id: DeviceId, task: TaskId, epoch: Epoch) {
+        let Some(device) = self.devices.get_mut(&id) else { return };
+        let ends_at = self.now + length;
+        device.running.insert((task, epoch), AttemptClock::Running { ends_at });
+        self.push(ends_at, id, ForecastEvent::End(task, epoch));
+    }
+
+    /// Suspends a running attempt, or resumes a suspended one.
+    fn switch_clock(&mut self, id: DeviceId, task: TaskId, epoch: Epoch) {
+        let Some(device) = self.devices.get_mut(&id) else { return };
+        let Some(clock) = device.running.get_mut(&(task, epoch)) else { return };
+        match *clock {
+            AttemptClock::Running { ends_at } => *clock = AttemptClock::Suspended { left: ends_at.since(self.now) },
+            AttemptClock::Suspended { left } => self.run_for(left, id, task, epoch),
         }
     }
 

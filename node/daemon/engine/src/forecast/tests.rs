@@ -3,7 +3,8 @@
 use super::setup::forecast;
 use rc_node_model::forecast::*;
 use rc_node_model::reports::{PeerReport, TaskReport};
-use rc_scheduler::{AttemptOutcome, Capacity, DeviceRecord, Status, TaskSpec, TimeSpan};
+use rc_scheduler::suspension::SUSPENSION_CAPABILITY;
+use rc_scheduler::{AttemptOutcome, Capacity, DeviceRecord, Priority, Status, TaskSpec, TimeSpan};
 use rc_scheduler::{DeviceId, TaskId};
 
 const NOW: u64 = 1_750_000_000_000;
@@ -102,6 +103,25 @@ fn six_tasks_of_ten_seconds_take_twenty_on_three_devices_and_thirty_on_two() {
     let more = forecast(&peers, &reports, &asked, NOW).unwrap();
     assert!(about(more.makespan_ms, 10), "{more:#?}");
     assert_eq!(forecast(&peers, &reports, &ForecastChanges::default(), NOW), Ok(all), "the same every time");
+}
+
+#[test]
+fn a_command_that_lends_its_slot_ends_later() {
+    let mut peer = device(1, 2);
+    let has = &mut peer.record.as_mut().unwrap().capacity;
+    has.task_types.insert("command".to_owned());
+    has.permissions.insert(SUSPENSION_CAPABILITY.to_owned());
+    has.memory_available_bytes = Some(1 << 33);
+
+    let running = |number| TaskReport { status: Status::Running, device: Some(peer.id), ..task(number, "command") };
+    let mut urgent = task(3, "sleep");
+    urgent.spec.as_mut().unwrap().priority = Priority::Urgent;
+    let reports = [running(1), running(2), urgent, done(100, 10, 1)];
+
+    let all = forecast(&[peer], &reports, &ForecastChanges::default(), NOW).unwrap();
+    let mut ends = Vec::from_iter(all.tasks.iter().map(|task| task.runs.unwrap().2));
+    ends.sort_unstable();
+    assert!(about(ends[0], 10) && (ends[2] - ends[1]).abs_diff(10_000) < 500, "{all:#?}");
 }
 
 #[test]

@@ -75,7 +75,7 @@ impl MetricCounts {
         {
             let delay = outcome.started_wall_ms.saturating_sub(submitted.wall_ms).saturating_mul(1_000);
             self.delay.add(delay);
-            self.response.add(delay.saturating_add(outcome.run.0));
+            self.response.add(delay.saturating_add(rc_node_model::stats::row::elapsed(outcome).0));
         }
     }
 

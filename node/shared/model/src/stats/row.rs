@@ -57,10 +57,22 @@ impl EndedRow {
         let run = state.outcome.map(|outcome| outcome.run.0);
         let delay = state.outcome.filter(|outcome| are_comparable(outcome.started_wall_ms, submitted));
         let delay = delay.map(|outcome| outcome.started_wall_ms.saturating_sub(submitted).saturating_mul(1_000));
-        let times = [delay, run, delay.zip(run).map(|(delay, run)| delay.saturating_add(run))];
+        let response = delay.zip(state.outcome).map(|(delay, outcome)| delay.saturating_add(elapsed(outcome).0));
+        let times = [delay, run, response];
         let last = busy.iter().map(|(_, _, ended)| *ended).max().unwrap_or(submitted);
         let ended_wall_ms = state.outcome.map_or(last, |outcome| ended(outcome, submitted));
         Some(Self { task_type, status: state.status(), device, ended_wall_ms, times, busy })
+    }
+}
+
+/// The time from the start of an attempt to its end, with its suspensions.
+pub fn elapsed(outcome: &AttemptOutcome) -> TimeSpan {
+    let by_wall_clock = TimeSpan::from_ms(outcome.finished_wall_ms.saturating_sub(outcome.started_wall_ms));
+    let has_paused = by_wall_clock > outcome.run + TimeSpan::from_secs(1);
+    if has_paused && are_comparable(outcome.started_wall_ms, outcome.finished_wall_ms) {
+        by_wall_clock
+    } else {
+        outcome.run
     }
 }
 
