@@ -143,8 +143,10 @@ class CallBatch:
 
     def report_delay(self) -> None:
         """Warns if the task is suspended, keeps losing its work, or is late and may not be taken over."""
+        if self._id is None:
+            return
         with suppress(Error):
-            cause = self._id and finish(self._client._api._wire.call(_calls.result(self._id))).get("cause")
+            cause = finish(self._client._api._wire.call(_calls.result(self._id))).get("cause")
             for each in filter(None, [cause, cause and cause.get("also")]):
                 if each["code"] == "held_up":
                     _notes.warn("held up", each["device"], each["text"])

@@ -57,6 +57,13 @@ impl CodedReason {
         Self { also: Some(Box::new(also.into())), ..self }
     }
 
+    /// Says where and why a task is suspended, if that is the reason.
+    #[must_use]
+    pub fn suspension(&self) -> Option<String> {
+        let ReasonKind::Suspended { device, why, .. } = self.kind() else { return None };
+        Some(format!("suspended on {device}: {why}"))
+    }
+
     /// The words for a command that has lost its work more than once, from this reason or the second one.
     #[must_use]
     pub fn lost_work(&self) -> Option<&str> {

@@ -3,6 +3,7 @@
 
 use super::interruption::{InterruptionNotices, suspension_words};
 use crate::client::ApiClient;
+use rc_node_model::api::BatchView;
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::routes::{NOT_LIVE, TASK};
 use std::collections::BTreeSet;
@@ -26,15 +27,16 @@ pub struct DelayWatch {
 }
 
 impl DelayWatch {
-    /// The words about suspended commands at the end of a progress line. A caller that shows them gets no notices about
-    /// suspensions.
-    pub fn for_progress_line(&mut self) -> String {
+    /// Counts the suspended commands for a progress line, with the cause of the first. A caller that shows this gets no
+    /// notices about suspensions.
+    pub fn for_progress_line(&mut self) -> Option<String> {
         self.has_progress_line = true;
-        match self.suspended.as_slice() {
-            [] => String::new(),
-            [only] => format!(", 1 {only}"),
-            [first, others @ ..] => format!(", {first} (and {} more)", others.len()),
-        }
+        let first = self.suspended.first()?;
+        let alike = self.suspended.iter().filter(|words| *words == first).count();
+        Some(match self.suspended.len() - alike {
+            0 => format!("{alike} {first}"),
+            others => format!("{alike} {first} (and {others} more)"),
+        })
     }
 
     /// Takes in how many commands have ended. Returns whether the open ones should be examined now.
@@ -46,6 +48,15 @@ impl DelayWatch {
             self.suspended.clear();
         }
         is_due
+    }
+
+    /// The new notices about a job, if it has made no progress for a while.
+    pub async fn examine_job(&mut self, client: &mut ApiClient, job: &BatchView) -> Vec<String> {
+        if !self.is_due(job.completed + job.failed) {
+            return Vec::new();
+        }
+        let open = super::open_tasks(client, &job.batch_id).await;
+        self.examine(client, &open).await
     }
 
     /// The new notices about these open tasks.

@@ -11,8 +11,7 @@ const LOSSES_NAMED_MAX: usize = 3;
 /// Says where and why a task is suspended, if it is.
 #[must_use]
 pub fn suspension_words(task: &TaskDetail) -> Option<String> {
-    let ReasonKind::Suspended { device, why, .. } = task.cause.as_ref()?.kind() else { return None };
-    Some(format!("suspended on {device}: {why}"))
+    task.cause.as_ref()?.suspension()
 }
 
 /// Gives each notice about the interruptions of a job once.

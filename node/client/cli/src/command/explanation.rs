@@ -138,6 +138,9 @@ fn head(view: &ExplainView) -> String {
             if let Some(why) = error.as_deref().or(reason) {
                 line.push_str(&format!(": {why}"));
             }
+            if let Some(cause) = task.cause.as_ref().filter(|cause| cause.suspension().is_some()) {
+                line = format!("{id} ({}) is {}", task.task_type, cause.text());
+            }
             lines.push(line);
         }
         None if task.error.is_some() => {

@@ -16,7 +16,7 @@ use crate::args::{ResultsFormat, TaskSelection};
 use crate::dialog::StderrDialog;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
-use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, bar};
+use crate::output::{BatchActionResult, FormatPrinter, OutputFormat, progress_line};
 use crate::progress::ProgressReporter;
 use crate::session::NodeSession;
 pub(super) use ending::JobEnding;
@@ -244,7 +244,7 @@ pub(super) async fn wait_over(
     while !job.view.is_over() {
         let (view, next) = (&job.view, job.pause);
         if progress.is_terminal() {
-            progress.tell(&(bar(view) + &stuck.delays.for_progress_line()), "");
+            progress.tell(&progress_line(view, stuck.delays.for_progress_line().as_deref()), "");
         }
         if timeout.is_some_and(|timeout| began.elapsed() >= timeout) {
             progress.clear();

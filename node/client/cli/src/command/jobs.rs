@@ -10,6 +10,7 @@ use rc_node_base::units::show_duration;
 use rc_node_model::api::JobView;
 use rc_node_model::routes::{BATCHES, JOBS, JobListQuery};
 use rc_scheduler::Status;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 #[derive(Args, Debug)]
@@ -37,6 +38,19 @@ pub(super) async fn jobs(place: &NodePaths, args: JobsArgs) -> Result<u8, CliErr
     Ok(ExitKind::Ok.code())
 }
 
+/// The counts of a job, with its suspended tasks apart from the running ones.
+fn with_suspended(job: &JobView) -> BTreeMap<String, usize> {
+    let mut counts = job.by_status.clone();
+    if job.suspended > 0
+        && let Some(running) = counts.get_mut(Status::Running.word())
+    {
+        *running = running.saturating_sub(job.suspended);
+        counts.insert("suspended".to_owned(), job.suspended);
+        counts.retain(|_, count| *count > 0);
+    }
+    counts
+}
+
 impl TableRow for JobView {
     const HEAD: (&'static [&'static str], &'static [&'static str]) =
         (&["ID", "NAME", "KIND", "STATUS", "DEVICES", "TIME LEFT", "AGE"], &["COMMAND"]);
@@ -47,9 +61,10 @@ impl TableRow for JobView {
     }
 
     fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
-        let counts = Vec::from_iter(self.by_status.iter().map(|(word, count)| format!("{count} {word}")));
-        let single = self.by_status.keys().next().filter(|_| self.kind == "task");
-        let left = self.eta_seconds.filter(|_| self.by_status.contains_key(Status::Running.word()));
+        let by_status = with_suspended(self);
+        let counts = Vec::from_iter(by_status.iter().map(|(word, count)| format!("{count} {word}")));
+        let single = by_status.keys().next().filter(|_| self.kind == "task");
+        let left = self.eta_seconds.filter(|_| by_status.contains_key(Status::Running.word()));
         vec![
             StyledCell::new(&self.id),
             StyledCell::some(self.name.as_ref().or(self.command.as_ref()).map(|text| crate::width::clip(text, 40))),

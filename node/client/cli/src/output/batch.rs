@@ -175,12 +175,20 @@ pub(crate) fn blocks(good: usize, bad: usize, total: usize) -> String {
 }
 
 /// Progress bar, number of completed tasks, and estimated time left.
-pub(crate) fn bar(batch: &BatchView) -> String {
+fn bar(batch: &BatchView) -> String {
     let bar = blocks(batch.completed, batch.failed + batch.cancelled, batch.total);
     let some = |count: usize, word: &str| if count > 0 { format!(", {count} {word}") } else { String::new() };
     let bad = some(batch.failed, "failed") + &some(batch.cancelled, "cancelled");
     let eta = eta(batch).map_or_else(String::new, |eta| format!(", {eta} left"));
     format!("{bar} {} of {} ({}){bad}{eta}", batch.completed, batch.total, percent(batch))
+}
+
+/// The progress line of a job. The words about suspended commands need the room of the bar.
+pub(crate) fn progress_line(batch: &BatchView, suspended: Option<&str>) -> String {
+    match suspended {
+        Some(words) => format!("{} of {}, {words}", batch.completed, batch.total),
+        None => bar(batch),
+    }
 }
 
 #[cfg(test)]

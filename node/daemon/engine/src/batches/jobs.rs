@@ -45,6 +45,10 @@ pub(super) fn sample(tasks: &[TaskId], count: usize) -> impl Iterator<Item = (Ta
     })
 }
 
+fn is_suspended(task: &TaskReport) -> bool {
+    task.cause.as_ref().is_some_and(|cause| cause.suspension().is_some())
+}
+
 fn single_row(task: &TaskReport, names: &KnownDevices) -> JobView {
     let view = TaskView::new(task, names);
     let share = task.progress.map(|percent| f64::from(percent) / 100.0);
@@ -55,6 +59,7 @@ fn single_row(task: &TaskReport, names: &KnownDevices) -> JobView {
     (row.id, row.kind, row.name) = (view.task_id, "task".to_owned(), view.name);
     row.command = view.command.or(view.task_type);
     row.by_status.insert(view.status, 1);
+    row.suspended = is_suspended(task).into();
     row.progress = if task.status == Status::Completed { Some(1.0) } else { share };
     row.eta_seconds = share.filter(|share| *share > 0.0).zip(seconds).map(|(share, run)| run / share - run);
     row.devices.extend(view.device.filter(|_| task.status != Status::Pending));
@@ -110,6 +115,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             let working =
                 tasks_of(Some(batch)).filter(|task| matches!(task.status, Status::Assigned | Status::Running));
             row.devices.extend(working.filter_map(|task| Some(names.name(task.device?))));
+            row.suspended = tasks_of(Some(batch)).filter(|task| is_suspended(task)).count();
             rows.push(row);
         }
 

@@ -161,6 +161,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             demands.apply(&mut timeline, &peers, &names);
         }
         let open = tasks.iter().map(|(task, _)| task).filter(|task| !task.status.is_terminal());
+        timeline.suspended = open.clone().filter_map(|task| task.cause.as_ref()?.suspension()).collect();
         let is_idle = open.clone().all(|task| task.status != Status::Running);
         timeline.waits = open.filter(|_| is_idle).find_map(|task| Some(task.cause.as_ref()?.text().to_owned()));
         Ok(timeline)

@@ -19,6 +19,8 @@ pub struct JobView {
     pub command: Option<String>,
     /// The number of its tasks or files by status, as for a batch.
     pub by_status: BTreeMap<String, usize>,
+    /// The number of its running tasks that are suspended.
+    pub suspended: usize,
     /// The completed share, from 0 to 1; unknown for a single task that reports no progress.
     pub progress: Option<f64>,
     /// The estimated time left.
@@ -45,6 +47,9 @@ pub struct TimelineView {
     pub limit: Option<super::JobLimit>,
     /// Why it waits, while it is open and none of its tasks runs.
     pub waits: Option<String>,
+    /// Where and why its tasks are suspended now.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub suspended: BTreeSet<String>,
 }
 
 /// The work of one device on a job.

@@ -21,6 +21,9 @@ pub(in crate::command) async fn print<W: Write>(
     if let Some(why) = &timeline.waits {
         output.prose(&format!("it waits: {why}\n"), 2)?;
     }
+    for words in &timeline.suspended {
+        output.prose(&format!("{words}\n"), 2)?;
+    }
     if let Some(limit) = &timeline.limit {
         output.prose(&format!("limited by {} ({} % of the time)\n", limit.text, limit.percent), 2)?;
     }

@@ -35,10 +35,7 @@ impl BatchStallDetector {
 
     /// Prints a notice, once, if all open tasks have waited for a suitable device for a while.
     pub(super) async fn check(&mut self, client: &mut ApiClient, job: &JobFollower, progress: &mut ProgressReporter) {
-        if self.delays.is_due(job.view.completed + job.view.failed) {
-            let open = open_tasks(client, &job.view.batch_id).await;
-            self.delays.examine(client, &open).await.iter().for_each(|text| progress.notice(text));
-        }
+        self.delays.examine_job(client, &job.view).await.iter().for_each(|text| progress.notice(text));
 
         if !job.is_idle() {
             *self = Self { said: self.said, delays: std::mem::take(&mut self.delays), ..Self::default() };

@@ -11,12 +11,12 @@ use crate::command::execution::choice::{InterruptChoice, ask, is_asked};
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
 use crate::logs::{self, PrintedLog, TaskLogFormat};
-use crate::output::bar;
+use crate::output::progress_line;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::system::file_name;
 use crate::watch::end_of;
-use rc_node_client::jobs::{JobFollower, job_view};
+use rc_node_client::jobs::{DelayWatch, JobFollower, job_view};
 use rc_node_model::api::{PeerView, RemoveRequest};
 use rc_node_model::map_job::{MapJobView, detached_batch_name, summary};
 use rc_node_model::routes::{BATCH, BatchQuery, CANCEL, CANCEL_BATCH, LogsQuery, MAP_JOB, PEERS, REMOVE_FILES};
@@ -254,9 +254,14 @@ pub(super) async fn follow(session: &mut NodeSession, job: &MapJobView, name: &s
     };
     let states = async {
         let mut follower = JobFollower::begin(&mut client, &job.batch_id).await?;
+        let mut delays = DelayWatch::default();
         while !follower.view.is_over() {
             if shared.is_terminal() {
-                shared.tell(&bar(&follower.view), "");
+                shared.tell(&progress_line(&follower.view, delays.for_progress_line().as_deref()), "");
+            }
+            // An agent prints such notices itself.
+            if !job.has_agent {
+                delays.examine_job(&mut client, &follower.view).await.iter().for_each(|text| shared.notice(text));
             }
             tokio::time::sleep(follower.pause).await;
             follower.look(&mut client).await?;

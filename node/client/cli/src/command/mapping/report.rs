@@ -11,10 +11,11 @@ use crate::client::ApiClient;
 use crate::command::task_result::{CommandOutput, command_output, print_streams};
 use crate::error::CliError;
 use crate::notices::{NoticeKind, NoticeLog, PendingNotice};
-use crate::output::{FormatPrinter, OutputFormat, blocks};
+use crate::output::{FormatPrinter, OutputFormat, blocks, progress_line};
 use crate::progress::ProgressReporter;
 use rc_node_base::units::show_duration;
 use rc_node_map::walk::WalkOmission;
+use rc_node_model::api::BatchView;
 use rc_node_model::map_job::{LISTED_COMMANDS_MAX, ListedCommand, MapProgress};
 use rc_node_model::reasons::JobRemarks;
 use rc_node_model::routes::RESULT;
@@ -85,9 +86,9 @@ pub(super) struct MapReport {
     /// The time of this run is not that of its commands.
     pub(super) is_collecting: bool,
     /// The progress of the detached commands, which `attach` shows while it waits for them.
-    pub(super) job_bar: Option<String>,
-    /// The words about suspended commands; empty if there are none.
-    pub(super) suspended: String,
+    pub(super) detached_job: Option<BatchView>,
+    /// The words about suspended commands.
+    pub(super) suspended: Option<String>,
     /// A copy of the standard output, for a later attempt of an agent.
     copy: Option<File>,
 }
@@ -125,8 +126,8 @@ impl MapReport {
             jobs: None,
             helpers: HelpingDevices::default(),
             is_collecting: false,
-            job_bar: None,
-            suspended: String::new(),
+            detached_job: None,
+            suspended: None,
             copy: None,
         }
     }
@@ -147,21 +148,20 @@ impl MapReport {
         if !self.progress.is_terminal() {
             return;
         }
-        if let Some(bar) = &self.job_bar {
-            return self.progress.tell(&format!("{bar}{}", self.suspended), "");
+        if let Some(job) = &self.detached_job {
+            return self.progress.tell(&progress_line(job, self.suspended.as_deref()), "");
         }
         if self.detached > 0 {
             return self.progress.tell(&format!("storing the files: {} of {total}", self.handled()), "");
+        }
+        if let Some(words) = &self.suspended {
+            return self.progress.tell(&format!("{} of {total}, {words}", self.handled()), "");
         }
 
         let mut text = blocks(self.completed + self.skipped, self.failed, total);
         text.push_str(&format!(" {} of {total}{}", self.handled(), if is_final { "" } else { " or more" }));
         if self.failed > 0 {
             text.push_str(&format!(", {} failed", self.failed));
-        }
-        if !self.suspended.is_empty() {
-            // The pace so far says nothing about the time that is left.
-            return self.progress.tell(&(text + &self.suspended), "");
         }
         if self.ended() > 0 {
             text.push_str(&format!(", {}", pace(self.ended(), self.began.elapsed().as_secs_f64())));

@@ -19,11 +19,10 @@ use crate::client::ApiClient;
 use crate::command::execution::choice::{InterruptChoice, ask, is_asked};
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
-use crate::output::bar;
 use crate::session::NodeSession;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use rc_node_client::jobs::DelayWatch;
+use rc_node_client::jobs::{DelayWatch, open_tasks};
 use rc_node_map::groups::NameGroup;
 use rc_node_map::walk::WalkOmission;
 use rc_node_mapper::lineup::{AHEAD_MAX, CommandLineup, PlannedCommand};
@@ -448,7 +447,10 @@ impl<'a> MapRun<'a> {
             looked => looked?,
         }
         if self.delays.is_due(self.report.ended()) {
-            let open = Vec::from_iter(self.work.tasks.borrow().values().cloned());
+            let open = match self.role {
+                RunRole::Collecting => open_tasks(&mut session.client, &self.work.job_id()).await,
+                _ => Vec::from_iter(self.work.tasks.borrow().values().cloned()),
+            };
             let notices = self.delays.examine(&mut session.client, &open).await;
             notices.iter().for_each(|text| self.report.progress.notice(text));
         }
@@ -462,7 +464,7 @@ impl<'a> MapRun<'a> {
         }
         if matches!(self.role, RunRole::Collecting) && self.report.progress.is_terminal() {
             let view = rc_node_client::jobs::job_view(&mut session.client, &self.work.job_id()).await;
-            self.report.job_bar = view.ok().filter(|view| !view.is_over()).map(|view| bar(&view));
+            self.report.detached_job = view.ok().filter(|view| !view.is_over());
         }
         self.report.tell(self.names.total());
         Ok(())
