@@ -85,3 +85,15 @@ fn an_upload_goes_on_after_a_restart() {
     );
     assert_eq!((said.code, said.out), (0, place.ok("cksum films/long")), "{}", said.err);
 }
+
+#[test]
+fn a_restart_waits_for_input_from_a_pipe() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command"]);
+    node.start();
+
+    // The rows exceed all buffers, so their upload has begun before the restart.
+    let rows = "seq 5000000; rc-node restart >&2 & sleep 4; echo end";
+    let said = Workplace::new(&node).run(&format!("{{ {rows}; }} | rc-node exec -i -- wc -l"));
+    assert_eq!((said.code, &*said.out), (0, "5000001\n"), "{}", said.err);
+}

@@ -22,6 +22,8 @@ struct AppStateInner<N> {
     stop: watch::Sender<bool>,
     /// Set if the program can start the node again. It is true once a client has asked for that.
     restart: OnceLock<Arc<AtomicBool>>,
+    /// Has a further owner for each request that delays a restart.
+    unrepeatable_requests: Arc<()>,
     page: Arc<WebPage>,
     bridge: Arc<TaskBridge>,
     series: MetricSeries,
@@ -44,6 +46,7 @@ impl<N: NodeApi> AppState<N> {
             cluster: ClusterOperations::new(node),
             stop,
             restart: OnceLock::new(),
+            unrepeatable_requests: Arc::default(),
             page: Arc::default(),
             bridge: Arc::default(),
             series: MetricSeries::default(),
@@ -75,6 +78,15 @@ impl<N: NodeApi> AppState<N> {
 
     pub(super) fn series(&self) -> &MetricSeries {
         &self.0.series
+    }
+
+    /// Delays a restart while the result lives. For a request that its client cannot send again.
+    pub(super) fn delay_restart(&self) -> Arc<()> {
+        Arc::clone(&self.0.unrepeatable_requests)
+    }
+
+    pub(super) fn unrepeatable_requests(&self) -> usize {
+        Arc::strong_count(&self.0.unrepeatable_requests) - 1
     }
 
     pub(super) fn restart(&self) -> &OnceLock<Arc<AtomicBool>> {

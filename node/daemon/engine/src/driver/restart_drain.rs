@@ -7,6 +7,7 @@ use rc_node_model::reports::DriverError;
 use rc_node_model::task_data::job_place;
 use rc_scheduler::retention::AGENT_PERMISSION;
 use rc_scheduler::service::is_replica;
+use rc_scheduler::suspension::SuspensionCause;
 use rc_scheduler::{Blocked, ExplanationRow, RerunCause, STOPPING, TaskTraits, UnmetRequirement};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -50,6 +51,10 @@ fn awaited_work(driver: &Driver) -> AwaitedWork {
     for task in driver.attempts.tasks() {
         // Replicas never end.
         let Some(spec) = view.spec(task).filter(|spec| !is_replica(spec)) else { continue };
+        // A rest can last for days, and the restart may be meant to end it.
+        if view.suspension_cause(task) == Some(SuspensionCause::Policy) {
+            continue;
+        }
         work.tasks += 1;
         // An agent waits for tasks of its own.
         work.needs_this_device |= spec.required_permissions.contains(AGENT_PERMISSION);

@@ -38,6 +38,8 @@ pub(super) async fn submit<N: NodeApi>(
     body: Body,
 ) -> Result<AcceptedReply, ApiProblem> {
     let options = submit::options(&headers, query?.0.of_many()?)?;
+    // A client that waits finds its batch again.
+    let _submission = (!options.waits).then(|| app.delay_restart());
     if headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(JSON_LINES.as_bytes())) {
         let mut data = body.into_data_stream().map(|data| data.map_err(|error| body::ends_early(&error)));
         let accepted = app.submit_batch_lines(&mut data, &options).await;

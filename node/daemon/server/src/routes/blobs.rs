@@ -46,6 +46,8 @@ pub(super) async fn put<N: NodeApi>(
 ) -> Result<(StatusCode, Json<BlobView>), ApiProblem> {
     let blobs = of(&app)?;
     let length = headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    // Only a pipe has no length, and it cannot be read twice.
+    let _upload = length.is_none().then(|| app.delay_restart());
     app.make_disk_room(length.unwrap_or(0)).await;
     let mut rest = body.into_data_stream();
     let mut broken = None;

@@ -49,7 +49,7 @@ async fn restart<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Valu
 async fn drain<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<RestartDrainView>, ApiProblem> {
     app.restart().get().ok_or_else(cannot_restart)?;
     let mut view = RestartDrainView::default();
-    view.running = app.real_node()?.drain_for_restart().await?;
+    view.running = app.real_node()?.drain_for_restart().await? + app.unrepeatable_requests();
     Ok(Json(view))
 }
 

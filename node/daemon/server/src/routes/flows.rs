@@ -27,6 +27,8 @@ pub(super) async fn run<N: NodeApi>(
     body: Body,
 ) -> Result<AcceptedReply, ApiProblem> {
     let options = submit::options(&headers, query?.0.of_many()?)?;
+    // A client that waits finds its batch again.
+    let _submission = (!options.waits).then(|| app.delay_restart());
     let body = body::read_many(&headers, body, app.payload_bytes_max()).await?;
     Ok(accepted_reply(app.submit_flow(body, &options).await?))
 }

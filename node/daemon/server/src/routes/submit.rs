@@ -32,6 +32,7 @@ pub(super) async fn tasks<N: NodeApi>(
     let (Parts { headers, .. }, body) = request.into_parts();
     let options = options(&headers, disks)?;
 
+    let submission = app.delay_restart();
     let body = within(BODY_PAUSE_MAX, body::read(&headers, body, app.payload_bytes_max())).await??;
     let requests = compute(body.len(), move || parse_tasks(&body))?;
     let many = matches!(requests, TaskRequests::Many(_));
@@ -41,6 +42,7 @@ pub(super) async fn tasks<N: NodeApi>(
 
     if let Some(wait) = wait {
         let id = app.submit_for_id(requests, &options).await?;
+        drop(submission);
         let takes_inline = large::takes_inline(&headers);
         // Frees the buffer of the connection, which a long wait would otherwise keep in memory.
         drop(headers);

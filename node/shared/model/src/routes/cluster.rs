@@ -51,7 +51,7 @@ routes! {
 #[serde(default)]
 #[non_exhaustive]
 pub struct RestartDrainView {
-    /// The number of tasks that run on this device, without the replicas of services.
+    /// The number of tasks that run on this device or are being submitted to it, without the replicas of services.
     pub running: usize,
 }
 
