@@ -45,6 +45,7 @@ fn a_link_stays_a_link_and_its_target_can_be_used() {
         let mut node = crate::trio::device(&dir, "attic", &["--allow", "command"]);
         node.prefix = rc_rig::sandbox_level::at_level(level);
         node.start();
+        rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
         let place = rc_rig::shell::Workplace::new(&node);
         place.ok("mkdir ../shared; echo d > ../shared/a; echo f > ../file; echo i > own
             ln -s ../shared dir; ln -s ${PWD%/*}/file far; ln -s $PWD/own near; ln -s own plain
@@ -86,6 +87,35 @@ fn a_file_is_renamed_into_and_out_of_a_linked_directory() {
         }
         place.fails("rc-node exec --here -- touch ../lost", "lost");
     });
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_folder_in_tmp_or_beside_a_grant_shares_a_mount_with_its_linked_directories() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let home = tempfile::tempdir_in("/var/tmp").expect("a temporary directory");
+    for parent in ["/tmp".as_ref(), home.path()] {
+        let dirs: [_; 3] = std::array::from_fn(|_| tempfile::tempdir_in(parent).expect("a temporary directory"));
+        let [folder, linked, granted] = dirs.each_ref().map(|dir| dir.path().to_str().expect("text"));
+        let mut node =
+            crate::trio::device(&dir, "attic", &["--allow", "command,read_files", "--allowed-path", granted]);
+        node.start();
+        rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
+        let place = rc_rig::shell::Workplace::new(&node);
+        place.ok(&format!("chmod 755 {}; chmod 777 {granted}; echo 1 >{granted}/a", home.path().display()));
+        place.ok(&format!("ln -s {linked} {folder}/done"));
+
+        // Like `rename`, `link` fails between two mounts. The later runs may find the sandbox of the first.
+        for name in ["b", "c", "d"] {
+            let script = format!(
+                "cat {granted}/a >/tmp/copy; cp /tmp/copy a; ln a done/{name}; rm a; pwd -P; ! touch {granted}/b"
+            );
+            let line = format!("cd {folder}; rc-node exec --here --allowed-path {granted} -- sh -ec '{script}'");
+            assert_eq!(place.ok(&format!("{line}; cat {linked}/{name}")), format!("{folder}\n1\n"));
+        }
+        let said = place.run(&format!("cd {folder}; rc-node exec --here -- sh -c 'echo 1 >/tmp/forgotten'"));
+        assert!(said.err.contains("forgotten"), "{said:?}");
+    }
 }
 
 #[test]

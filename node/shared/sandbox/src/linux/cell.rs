@@ -283,9 +283,10 @@ impl ReuseState {
     }
 }
 
-/// `None` if `/tmp` is a link, or if the program has no temporary directory beside its work directory.
+/// `None` if `/tmp` is a link or the alias, or if the program has no temporary directory beside its work directory.
 fn disk_tmp(site: &LaunchSite, launch: &LaunchMessage) -> io::Result<Option<DiskTmp>> {
-    (site.own_tmp && launch.is_nested).then(|| DiskTmp::mount(launch)).transpose()
+    let is_alias = launch.alias_path() == Some("/tmp".as_ref());
+    (site.own_tmp && launch.is_nested && !is_alias).then(|| DiskTmp::mount(launch)).transpose()
 }
 
 /// Enters a mount namespace, at its root.

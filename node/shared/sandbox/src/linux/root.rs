@@ -405,7 +405,24 @@ fn mount_in_work(launch: &LaunchMessage) -> io::Result<()> {
         bind(path_of(source).as_os_str(), &Path::new(WORK).join(path_of(target)), 0)?;
     }
     if let Some((below, path)) = &launch.alias {
-        bind(Path::new(WORK).join(path_of(below)).as_os_str(), path_of(path), libc::MS_REC)?;
+        let source = Path::new(WORK).join(path_of(below));
+        if source.ends_with("..") {
+            keep_grants_visible(launch, &source, path_of(path))?;
+        }
+        bind(source.as_os_str(), path_of(path), libc::MS_REC)?;
+    }
+    Ok(())
+}
+
+/// Repeats the grants below `covered` in the directory that will cover it, where the node has made their mount points.
+/// The copies keep the guards and the read-only flags.
+fn keep_grants_visible(launch: &LaunchMessage, cover: &Path, covered: &Path) -> io::Result<()> {
+    for (_, seen) in granted(launch) {
+        if let Ok(below) = seen.strip_prefix(covered)
+            && cover.join(below).exists()
+        {
+            bind(seen.as_os_str(), &cover.join(below), libc::MS_REC)?;
+        }
     }
     Ok(())
 }

@@ -3,6 +3,8 @@
 //! While the command runs, its folder and the copies of those targets lie side by side in one directory. The
 //! sandbox mounts that directory at the path of the folder's parent. A link takes the place of the folder.
 
+use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -17,6 +19,8 @@ use super::FolderAlias;
 
 /// The directory that is mounted, beside the command's home.
 const PARENT_DIR: &str = "parent";
+/// The only parent in which a command may write.
+const TMP: &str = "/tmp";
 
 /// A directory that has moved. Both paths are below the top of the command's directories.
 struct MovedDirectory {
@@ -32,6 +36,8 @@ pub(in super::super) struct SharedMount {
     /// The links outside of that path which the sandbox has to make, with their targets.
     pub(in super::super) detours: Vec<(PathBuf, PathBuf)>,
     moved: Vec<MovedDirectory>,
+    /// The names in the mounted directory when the command starts.
+    own_names: BTreeSet<OsString>,
 }
 
 /// Lets the owner change a directory. Returns the mode that it had. Fails for a link.
@@ -45,6 +51,10 @@ fn open_up(dir: &Path) -> io::Result<u32> {
     system::set_mode(dir, before | 0o700).map(|()| before)
 }
 
+fn names_in(dir: &Path) -> io::Result<BTreeSet<OsString>> {
+    dir.read_dir()?.map(|entry| Ok(entry?.file_name())).collect()
+}
+
 impl SharedMount {
     /// `None` if a mount at the folder's parent would hide something from the command.
     pub(super) fn plan(top: &Path, alias: &FolderAlias) -> Option<Self> {
@@ -52,8 +62,15 @@ impl SharedMount {
         let has_other_files = alias.granted.iter().any(|dir| path.starts_with(dir))
             || SYSTEM_DIRS.iter().any(|dir| path.starts_with(dir));
 
-        let suits = alias.is_entered && !has_other_files && can_alias(path, &alias.granted);
-        suits.then(|| Self { top: top.to_owned(), path: path.to_owned(), detours: Vec::new(), moved: Vec::new() })
+        let can_cover = path == TMP || path == "/var/tmp" || can_alias(path, &[]);
+        let suits = alias.is_entered && !has_other_files && can_cover;
+        suits.then(|| Self {
+            top: top.to_owned(),
+            path: path.to_owned(),
+            detours: Vec::new(),
+            moved: Vec::new(),
+            own_names: BTreeSet::new(),
+        })
     }
 
     /// Moves the directories. `targets` has the absolute path of each link's target, and the path of its copy below the top.
@@ -85,8 +102,24 @@ impl SharedMount {
             }
         }
 
+        for granted in &alias.granted {
+            let Ok(below) = granted.strip_prefix(&self.path) else { continue };
+            let mount_point = parent.join(below);
+            fs::create_dir_all(mount_point.with_file_name(""))?;
+            if granted.is_dir() {
+                fs::create_dir_all(mount_point)?
+            } else {
+                fs::write(mount_point, "")?
+            }
+            made.extend(below.ancestors().skip(1).map(|dir| parent.join(dir)));
+        }
+
         // Writing to `..` must fail, because nothing there comes back.
         made.iter().try_for_each(|dir| system::set_mode(dir, 0o555))?;
+        if self.path == Path::new(TMP) {
+            system::set_mode(&parent, 0o1777)?;
+        }
+        self.own_names = names_in(&parent)?;
         system::set_mode(&self.top, top_mode)
     }
 
@@ -119,6 +152,15 @@ impl SharedMount {
 
         for MovedDirectory { from, to } in &self.moved {
             self.rename(to, from)?;
+        }
+        // The node looks for forgotten results in the temporary directory.
+        for name in names_in(&parent)?.difference(&self.own_names) {
+            let kept = Path::new(TASK_DIRS[2]).join(name);
+            open_parent(&OpenDirectory::open(&self.top)?, &kept)?;
+            if self.top.join(&kept).symlink_metadata().is_err() {
+                // It is only a temporary file.
+                let _ = fs::rename(parent.join(name), self.top.join(kept));
+            }
         }
 
         remove_path(&parent)?;
