@@ -239,10 +239,16 @@ fn attach_prints_the_output_of_a_command_once() {
     let place = Workplace::new(&trio.nodes[0]);
     let attach = |script: &str| place.ok(&format!("rc-node attach $(rc-node exec --detach -- sh -c '{script}')"));
 
-    assert_eq!(attach("echo $RC_DEVICE; sleep 8; rare a || true; echo end"), "barn\nend\n");
+    for end in ["rare a || true", "r=ra; ${r}re a 2>&-", "if command -v rare; then rare a; fi"] {
+        assert_eq!(attach(&format!("echo $RC_DEVICE; sleep 8; {end}; echo end")), "barn\nend\n", "{end}");
+    }
+    assert_eq!(attach("echo $RC_DEVICE; sleep 2; rare b 2>&- | cat"), "attic\nrare b\n");
+    let script = "echo begun; sleep 8; if true; then rare b 2>&- | cat; fi";
+    let said = place.run(&format!("rc-node attach $(rc-node exec --detach -- sh -c '{script}')"));
+    assert!(said.err.contains("lacks `rare`"), "{said:?}");
 
     let whole = place.ok("seq 1000; echo rare b");
-    assert_eq!(attach("seq 1000; sleep 2; rare b 2>&- | cat"), whole);
+    assert_eq!(attach("seq 1000; sleep 2; r=ra; ${r}re b"), whole);
     assert!(place.ok("rc-node show last").contains("repeated an attempt on barn"));
     assert_eq!(place.ok("rc-node attach last"), whole);
 }

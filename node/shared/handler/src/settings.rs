@@ -71,6 +71,8 @@ pub struct RerunOptions {
     pub is_repeated: bool,
     /// Its submitter may print its output while it runs.
     pub is_streamed: bool,
+    /// It is no part of a job, so a user who reads its output takes that for its result.
+    pub is_single: bool,
     /// Its submitter has named the devices for it.
     pub has_named_devices: bool,
     /// Some other devices; the submitter's comes first.

@@ -83,6 +83,7 @@ fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) 
 
     RerunOptions {
         is_streamed: job.is_none() && (is_followed(spec) || has_users_key),
+        is_single: job.is_none(),
         has_named_devices: !spec.requirements.only_devices.is_empty(),
         traits: TaskTraits::of(spec),
         lacks_sandbox: !has.confines(),

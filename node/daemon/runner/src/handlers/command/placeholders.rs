@@ -5,9 +5,9 @@
 //! to one script, which notes its name and fails as a shell would. Such an attempt never counts: the command runs again
 //! on a device with the program, or else here without that placeholder.
 //!
-//! Output that the user has cannot be taken back. So a command whose output is streamed reaches the directory through a
-//! link, which is removed before its standard output begins to leave. Any other command may get a reader at any time, and
-//! then goes on without its optional programs.
+//! Output that the user has cannot be taken back. So a single command reaches the directory through a link, which is
+//! removed when its standard output begins to leave. A command of a job keeps its placeholders, because the job's results
+//! come later; with a reader, it goes on without its optional programs.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ffi::OsString;
@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rc_node_base::locks::locked;
+use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_base::shell::programs::is_listed_name;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_types::command::CheckedCommand;
@@ -39,7 +40,7 @@ const SCRIPT: &str = r#"IFS=:; set -f
 for note in $PATH; do case $note in */.rc-node-missing) echo "${0##*/}" >> "$note"; esac; done
 echo "sh: ${0##*/}: not found" >&2; exit 127
 "#;
-/// The link to the placeholders, beside the directories of a command whose output is streamed.
+/// The link to the placeholders, beside the directories of a single command.
 const LINK: &str = "programs";
 /// Delays the first output of such a command, so that a heading does not keep it on a device without its programs.
 const OUTPUT_DELAY: Duration = Duration::from_millis(300);
@@ -61,7 +62,8 @@ pub(super) struct CommandPlaceholders {
     optional: Arc<BTreeSet<String>>,
     /// Set when the first of those is started: whether the user had output by then.
     was_read: Arc<OnceLock<bool>>,
-    is_streamed: bool,
+    /// A program with a placeholder that a detached command names, if nobody would see that it is missing.
+    silenced: Option<String>,
     /// Set when the link is removed: whether the command had started a placeholder by then.
     was_started: Arc<OnceLock<bool>>,
     /// Is locked while the first standard output is delayed.
@@ -123,8 +125,37 @@ impl std::fmt::Debug for CommandPlaceholders {
 }
 
 impl CommandPlaceholders {
+    fn new(dir: Arc<PlaceholderDir>, ctx: &TaskContext, needs: &ShellNeeds, dirs: &TaskDirs) -> Self {
+        let optional = BTreeSet::from_iter(needs.optional().map(str::to_owned));
+        let lacked = needs.programs().find(|name| dir.names.contains(*name) && !optional.contains(*name));
+        let is_unchecked = needs.hides_errors && !ctx.settings().reruns.is_streamed;
+        let silenced = if is_unchecked { lacked.map(str::to_owned) } else { None };
+
+        Self {
+            dir,
+            top: dirs.top.clone(),
+            tmp: dirs.tmp.clone(),
+            ctx: ctx.clone(),
+            optional: Arc::new(optional),
+            was_read: Arc::default(),
+            silenced,
+            was_started: Arc::default(),
+            delay: Arc::default(),
+            end_delay: CancellationToken::new(),
+        }
+    }
+
     pub(super) fn has(&self, name: &str) -> bool {
         self.dir.names.contains(name)
+    }
+
+    fn is_streamed(&self) -> bool {
+        let reruns = &self.ctx.settings().reruns;
+        reruns.is_streamed || reruns.is_single && self.has_user_output()
+    }
+
+    fn has_user_output(&self) -> bool {
+        self.ctx.is_output_read() && !self.ctx.captured().0.bytes.is_empty()
     }
 
     /// Lets a program find the placeholders. `seen` are its directories as it sees them.
@@ -138,7 +169,7 @@ impl CommandPlaceholders {
         let Some((_, path)) = program.env.iter_mut().rfind(|(name, _)| name == "PATH") else { return };
         let dir = self.dir.dir.path();
         let mut dir_seen = sandbox.read_seen(dir);
-        if self.is_streamed {
+        if self.ctx.settings().reruns.is_single {
             // On a full disk, the command runs without placeholders.
             let _ = self.set_link(Some(&dir_seen));
             dir_seen = seen.top.join(LINK);
@@ -175,7 +206,7 @@ impl CommandPlaceholders {
             }
             return None;
         }
-        if !self.is_streamed || self.was_started.get().is_some() {
+        if self.was_started.get().is_some() || !self.is_streamed() {
             return None;
         }
 
@@ -191,11 +222,14 @@ impl CommandPlaceholders {
 
     /// Lets a command whose output is streamed see the device as it is from now on.
     pub(super) fn withdraw(&self) {
-        if self.is_streamed && self.was_started.get().is_none() {
+        if self.was_started.get().is_none() && self.is_streamed() {
             // A placeholder that stays fails as a missing program would.
             let _ = self.set_link(None);
             let was_started = self.started().is_some();
             self.was_started.get_or_init(|| was_started);
+            if !was_started && let Some(name) = &self.silenced {
+                unequipped::warn_of_hidden_errors(&self.ctx, name);
+            }
         }
     }
 
@@ -230,14 +264,16 @@ impl CommandPlaceholders {
     }
 
     fn goes_on_without(&self, name: &str) -> bool {
-        let is_read = || self.ctx.is_output_read() && !self.ctx.captured().0.bytes.is_empty();
-        self.optional.contains(name) && *self.was_read.get_or_init(is_read)
+        self.optional.contains(name) && *self.was_read.get_or_init(|| self.has_user_output())
     }
 
     /// Completes once the command has started one; never without placeholders.
     pub(super) async fn until_started(this: Option<&Self>) {
         let Some(this) = this else { return std::future::pending().await };
         while this.started().is_none() {
+            if !this.ctx.settings().reruns.is_streamed {
+                this.withdraw();
+            }
             if this.is_withdrawn_unused() {
                 return std::future::pending().await;
             }
@@ -255,18 +291,7 @@ impl CommandHandler {
         inputs: &WorkDirSnapshot,
     ) -> Option<CommandPlaceholders> {
         let (scope, reruns) = (&ctx.settings().scope, &ctx.settings().reruns);
-        let of_command = |dir| CommandPlaceholders {
-            dir,
-            top: inputs.dirs.top.clone(),
-            tmp: inputs.dirs.tmp.clone(),
-            ctx: ctx.clone(),
-            optional: Arc::new(unequipped::named_in(command, inputs).optional().map(str::to_owned).collect()),
-            was_read: Arc::default(),
-            is_streamed: reruns.is_streamed,
-            was_started: Arc::default(),
-            delay: Arc::default(),
-            end_delay: CancellationToken::new(),
-        };
+        let of_command = |dir| CommandPlaceholders::new(dir, ctx, &unequipped::named_in(command, inputs), &inputs.dirs);
         // A checkpoint or a volume would keep what the attempt has done without its program.
         let keeps_state = command.checkpoint.is_some() || command.volume.is_some();
         let has_own_path = command.env.iter().any(|(name, _)| name == "PATH");

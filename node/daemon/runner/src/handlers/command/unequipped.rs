@@ -3,7 +3,7 @@
 //! a better device can start it at once. Commands with a lasting placeholder for the program need no guess.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use rc_node_base::shell::needs::{SHARED_TMP, ShellNeeds};
 use rc_node_handler::{OutputStream, TaskContext};
@@ -35,7 +35,7 @@ impl LackedProgram<'_> {
     }
 }
 
-fn warn_of_hidden_errors(ctx: &TaskContext, program: &str) {
+pub(super) fn warn_of_hidden_errors(ctx: &TaskContext, program: &str) {
     let notice = format!("rc-node: this device lacks `{program}`, and the command hides its errors\n");
     ctx.output(OutputStream::Stderr, notice.as_bytes());
 }
@@ -153,7 +153,11 @@ impl CommandHandler {
             // A script takes the same branch as in its user's shell, if that device is free.
             names.extend(needs.probed.iter().map(String::as_str));
         }
-        names.retain(|name| !is_covered(name));
+
+        // A detached command loses its placeholders when somebody reads its output.
+        let may_lose = |name: &str| reruns.is_single && has_placeholder(name) && !environment.has(name);
+        let certain_needs = LazyLock::new(|| read_with_scripts(command, inputs, started_scripts));
+        names.retain(|name| !is_covered(name) || may_lose(name) && certain_needs.started().any(|it| it == *name));
         if names.iter().all(|name| self.programs.has(name)) {
             self.programs.note_use(JobPrograms {
                 job: reruns.job,
@@ -163,7 +167,6 @@ impl CommandHandler {
             return Ok(());
         }
 
-        let certain_needs = read_with_scripts(command, inputs, started_scripts);
         let started = Vec::from_iter(certain_needs.started().filter(|name| names.contains(name)));
         if let Some(lacked) = self.lacked_among(ctx, &started).await? {
             self.placeholders.note_missed(reruns.job, lacked.name);
