@@ -14,6 +14,7 @@ from ._errors import RequestRefused, StillRunning
 from ._fields import Argv, EventFilters, Files, Input, RunOptions, StoredTaskFields, TaskFields, TaskFilters, Unpack
 from ._files import whole_file
 from ._paths import AnyPath
+from ._progress import wait_with_progress
 from ._results import CompletedCommand, Json, LogLine, SubmittedBatch, TaskOutcome
 from ._wire import NodeAddress, SyncTransport
 
@@ -112,7 +113,7 @@ class AsyncClient:
 
     async def wait(self, task_id: str, timeout: float | None = None) -> TaskOutcome:
         """Waits for a task and returns how it ended. Raises ``StillRunning`` after ``timeout`` seconds."""
-        result = await self._wire.wait(task_id, timeout)
+        result = await wait_with_progress(self, task_id, timeout)
         if result.ended:
             return result
         why = f": {result.why_waiting}" if result.why_waiting else ""

@@ -8,12 +8,12 @@ import sys
 import threading
 import time
 from collections import deque
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 
 from ._errors import Error
 from ._files import log
-from ._results import Json
+from ._results import Json, TaskOutcome
 
 if TYPE_CHECKING:
     from ._aio import AsyncClient
@@ -55,10 +55,14 @@ class SoftwareProgress:
         #: Times, and the bytes of the step that were done then.
         self._samples: deque[tuple[float, int]] = deque()
 
+    def take_turn(self) -> bool:
+        """Returns whether this wait is the one that reports."""
+        self._has_turn = self._has_turn or _turn.acquire(blocking=False)
+        return self._has_turn
+
     async def update(self, api: AsyncClient, device: str) -> None:
         """Reports on the software that ``device`` is getting, if that is due."""
-        self._has_turn = self._has_turn or _turn.acquire(blocking=False)
-        if not self._has_turn or time.monotonic() - self._looked_at < _LOOK_SECONDS:
+        if not self.take_turn() or time.monotonic() - self._looked_at < _LOOK_SECONDS:
             return
         self._looked_at = time.monotonic()
 
@@ -107,3 +111,22 @@ class SoftwareProgress:
         elif time.monotonic() - self._logged_at >= _LOG_SECONDS:
             self._logged_at = time.monotonic()
             log.info("%s", line)
+
+
+async def wait_with_progress(api: AsyncClient, task_id: str, timeout: float | None) -> TaskOutcome:
+    """Waits for a task. On a terminal, shows the download of its software."""
+    began = time.monotonic()
+    with closing(SoftwareProgress()) as progress:
+        is_shown = _terminal_columns() is not None and progress.take_turn()
+        while is_shown and (timeout is None or time.monotonic() + _LOOK_SECONDS < began + timeout):
+            status = await api._wire.wait(task_id, _LOOK_SECONDS)
+            if status.ended:
+                return status
+
+            task_id = status.task_id
+            cause = status.raw.get("cause") or {}
+            is_shown = cause.get("code") == "preparing_software"
+            if is_shown:
+                await progress.update(api, cause["device"])
+
+    return await api._wire.wait(task_id, None if timeout is None else max(0.0, began + timeout - time.monotonic()))

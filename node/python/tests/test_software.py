@@ -49,6 +49,18 @@ class DownloadProgress(unittest.TestCase):
         second = "software on nas: downloading 56.0 MiB of 90.0 MiB, 3.0 MiB/s"
         self.assertEqual(screen.getvalue().split("\r\x1b[2K"), ["", first, second, ""])
 
+    def test_wait_shows_the_download_until_the_task_starts(self):
+        api, screen = mock.AsyncMock(), io.StringIO()
+        step = {"text": "downloading", "bytes_done": 1 << 20, "bytes_total": 9 << 20}
+        api.get.return_value = {"activities": [{"device": "nas", "id": "a", "failed": False, **step}]}
+        preparing = mock.Mock(ended=False, raw={"cause": {"code": "preparing_software", "device": "nas"}})
+        api._wire.wait.side_effect = [preparing, mock.Mock(ended=False, raw={}), "the end"]
+
+        terminal = {"sys": mock.Mock(stderr=screen), "_terminal_columns": lambda: 80}
+        with mock.patch.multiple(_progress, _LOOK_SECONDS=0, **terminal):
+            self.assertEqual(asyncio.run(_progress.wait_with_progress(api, "film", None)), "the end")
+        self.assertIn("downloading 1.0 MiB of 9.0 MiB", screen.getvalue())
+
 
 if __name__ == "__main__":
     unittest.main()
