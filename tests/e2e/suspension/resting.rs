@@ -41,6 +41,8 @@ fn a_warm_phone_suspends_its_command_says_why_and_goes_on() {
             let said = node.say(verb);
             assert!(said.out.contains("suspended: battery 42 °C"), "{said:?}");
         }
+        assert!(place.ok("rc-node show films").contains(&format!("suspended on attic: {HOT}")));
+        assert!(place.ok("rc-node jobs").contains("1 suspended"));
         until("the job says so", PATIENCE, || {
             let said = fs::read_to_string(place.here.join("err")).unwrap_or_default();
             if said.contains(&format!("suspended on attic: {HOT}")) { Ok(()) } else { Err(said) }
@@ -178,4 +180,79 @@ fn a_command_with_a_grant_waits_and_never_runs_beside_its_successor() {
     upload.finish();
     let result = laptop.result(&id, PATIENCE);
     assert_eq!([&result["status"], &result["device"]], ["completed", NAMES[3 - first]]);
+}
+
+#[test]
+fn a_shell_with_job_control_does_not_notice_a_suspension() {
+    let phone = LonePhone::start();
+    let film = LongCommands::new();
+    let script = format!("set -m; sleep {} & wait $!; echo $?", film.seconds);
+    let place = Workplace::new(&phone.node);
+    let id = place.ok(&format!("rc-node exec -d -- bash -c '{script}'"));
+
+    for _ in 0..5 {
+        film.until(1, 0);
+        rest(&phone.node);
+        film.until(0, 1);
+        end_rest(&phone.node);
+    }
+    film.until(1, 0);
+    film.finish();
+    assert_eq!(place.ok(&format!("rc-node attach {id}")), "143\n");
+}
+
+#[test]
+fn a_command_runs_again_if_its_own_timeout_has_counted_a_suspension() {
+    let phone = LonePhone::start();
+    let film = LongCommands::new();
+    let place = Workplace::new(&phone.node);
+    let id = place.ok(&format!("rc-node exec -d -- timeout 6 sh -c '{}'", film.script()));
+    let first = film.until(1, 0);
+
+    rest(&phone.node);
+    film.until(0, 1);
+    sleep(Duration::from_secs(6));
+    end_rest(&phone.node);
+    until("a second run", PATIENCE, || if film.until(1, 0) == first { Err(String::new()) } else { Ok(()) });
+    film.finish();
+    assert_eq!(place.ok(&format!("rc-node attach {id}")), "begun\ndone\n");
+}
+
+#[test]
+fn a_limit_that_is_lowered_during_a_rest_holds_and_a_restart_waits_for_no_rest() {
+    let phone = LonePhone::start();
+    let node = &phone.node;
+    let films = LongCommands::new();
+    for _ in 0..2 {
+        films.submit(node, &[]);
+    }
+    let processes = films.until(2, 0);
+
+    rest(node);
+    films.until(0, 2);
+    node.json(&["policy", "set", "max_tasks=1"]);
+    end_rest(node);
+    assert_eq!(films.until(1, 1), processes);
+
+    rest(node);
+    films.until(0, 2);
+    Workplace::new(node).ok("rc-node restart");
+    films.until(0, 0);
+}
+
+#[test]
+fn clients_of_detached_jobs_say_that_commands_are_suspended() {
+    let phone = LonePhone::start();
+    let films = LongCommands::new();
+    let place = Workplace::new(&phone.node);
+    place.ok(&format!("rc-node map -d --name films '{} {{}}' ::: a", films.script()));
+    place.ok(&format!("rc-node batch submit --name songs --array 1-1 -- sh -c '{}'", films.script()));
+    films.until(2, 0);
+
+    rest(&phone.node);
+    for verb in ["attach films", "wait films", "wait songs"] {
+        place.ok(&format!(
+            ": >err; rc-node {verb} 2>err & until grep 'suspended on attic: battery' err; do sleep 0.2; done; kill -9 $!"
+        ));
+    }
 }
