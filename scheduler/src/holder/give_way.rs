@@ -109,8 +109,12 @@ impl Scheduler {
     /// of its sender, so the two never both give way.
     fn is_behind(&self, task: TaskId) -> bool {
         let Some(rival) = self.rival_of(task).filter(|rival| !rival.is_suspended()) else { return false };
+        !self.holder.delivering.contains(&task) && self.has_less_work(task, &rival)
+    }
+
+    fn has_less_work(&self, task: TaskId, rival: &Rival<'_>) -> bool {
         let own_work = work(self.holder.run_time(task, self.env.now()), &self.devices.own().capacity);
-        !self.holder.delivering.contains(&task) && rival.note.is_some_and(|it| work(it.ran, rival.capacity) > own_work)
+        rival.note.is_some_and(|note| work(note.ran, rival.capacity) > own_work)
     }
 
     /// Whether memory has become short during a suspension. A command that made it short by itself would never end if it
@@ -138,13 +142,11 @@ impl Scheduler {
         until.is_some_and(|until| until.saturating_sub(self.env.wall_ms()) < ran.as_ms())
     }
 
-    /// The record of a task that is set aside here and runs nowhere else.
+    /// The record of a task that is set aside here and runs nowhere else. If its rival is suspended, too, the attempt
+    /// with more work stays.
     fn stranded(&self, task: TaskId) -> Option<&RecordEntry> {
-        if self.is_set_aside(task) && self.rival_of(task).is_none_or(|rival| rival.is_suspended()) {
-            self.store.get(task)
-        } else {
-            None
-        }
+        let may_leave = |rival: Rival<'_>| rival.is_suspended() && self.has_less_work(task, &rival);
+        if self.is_set_aside(task) && self.rival_of(task).is_none_or(may_leave) { self.store.get(task) } else { None }
     }
 
     /// Whether a resting command has too little work to hold up its job for.
