@@ -125,6 +125,9 @@ impl Scheduler {
         let slack = self.peers.slack();
         let overslept = planned.is_some_and(|planned| now.mono > planned + self.env.config().isolated + slack);
         self.env.advance(now, planned.filter(|_| overslept).unwrap_or(now.mono));
+        if overslept && let Some(planned) = planned {
+            self.discount_sleep(now.mono.since(planned));
+        }
         if overslept && self.peers.knows_any() {
             self.peers.note_absence(OwnAbsence::Stopped);
             self.wake();

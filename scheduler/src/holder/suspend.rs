@@ -10,7 +10,7 @@ use crate::effect::{Effect, StopReason};
 use crate::id::{DeviceId, Epoch, TaskId};
 use crate::record::{Fact, FactKey, FactRecord, LeasedFact};
 use crate::store::RecordEntry;
-use crate::suspension::SuspensionCause;
+use crate::suspension::{SuspensionCause, suspends_commands};
 use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -105,6 +105,20 @@ impl Scheduler {
         }
         run.live_told.clear();
         self.agenda.emit(Effect::Resume { task, epoch: run.started_as });
+    }
+
+    /// Counts the device's sleep as a suspension of the commands that were running.
+    pub(crate) fn discount_sleep(&mut self, slept: TimeSpan) {
+        if !suspends_commands(&self.devices.own().capacity) {
+            return;
+        }
+
+        for (task, run) in self.holder.runs.iter_mut() {
+            if run.command_started.is_some() && !self.holder.suspended.contains_key(&task) {
+                run.suspended_for = run.suspended_for + slept;
+                self.holder.long_commands.review_now();
+            }
+        }
     }
 
     /// Suspends attempts that other coordinators granted, because this device is isolated.
