@@ -128,10 +128,14 @@ impl Scheduler {
         lenders.iter().all(|(task, _)| self.lends_from(*task).is_some()).then_some(lenders)
     }
 
-    /// Resumes the lenders for which there is room again, the most urgent first.
+    /// Resumes the lenders for which there is room again, the most urgent first, and then by the length of their wait.
     pub(crate) fn return_lent_slots(&mut self) {
         let mut lenders = Vec::from_iter(self.holder.lenders());
-        lenders.sort_by_key(|task| Reverse(self.store.get(*task).map(|entry| entry.spec().priority)));
+        lenders.sort_by_key(|task| {
+            let priority = self.store.get(*task).map(|entry| entry.spec().priority);
+            (Reverse(priority), self.holder.suspended[task].since)
+        });
+
         for task in lenders {
             if self.has_room_to_resume(task) {
                 self.end_loan(task);
