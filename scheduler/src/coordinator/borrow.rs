@@ -1,7 +1,9 @@
 //! Leases a waiting task, without a credit, to a device whose record says that a long command would lend its slot (rule
 //! 27f). The holder decides; a lease that gets no slot waits or is returned like any other.
 
+use super::chooser::DeviceChooser;
 use super::faults::traits_of;
+use super::offer::{DeviceOffer, LeaseRoom};
 use super::slow_devices::fits_when_free;
 use super::straggler::running_since;
 use super::suspended::suspension_of;
@@ -9,13 +11,15 @@ use crate::core::Scheduler;
 use crate::id::{DeviceId, TaskId};
 use crate::placement::{fits, score};
 use crate::store::RecordEntry;
-use crate::suspension::{LoanRequest, has_lenders};
+use crate::suspension::{LoanRequest, has_lenders, listed_attempts};
 use crate::time::{MonoTime, TimeSpan};
 use alloc::collections::BTreeMap;
 use core::cmp::Reverse;
 
 /// A task waits this long for a free slot first. Also the shortest interval of the search.
 const FREE_SLOT_WAIT: TimeSpan = TimeSpan::from_ms(300);
+/// After this time, a device's record shows a loan, even if the borrower still fetches its data.
+const LOAN_SHOWS_AFTER: TimeSpan = TimeSpan::from_secs(1);
 
 /// The leases that this coordinator has granted without a credit.
 #[derive(Clone, Debug, Default)]
@@ -79,7 +83,7 @@ impl Scheduler {
             Some((cause, record.device, score(spec, &offer.candidate)))
         });
         let (_, device, terms) = loans
-            .filter(|(_, device, _)| !self.awaits_loan_on(*device))
+            .filter(|(_, device, _)| !self.awaits_loan_on(*device, traits_of(&self.env, entry).job))
             .min_by_key(|(cause, device, terms)| (*cause, Reverse(adjustments.net_total(*device, *terms))))?;
         Some((device, adjustments.shown_total(device, terms)))
     }
@@ -103,10 +107,47 @@ impl Scheduler {
     }
 
     /// Whether the latest lease without a credit has yet to start on a device, whose record then does not show the loan.
-    fn awaits_loan_on(&self, device: DeviceId) -> bool {
+    /// A lease that takes long to start holds up only its own job.
+    fn awaits_loan_on(&self, device: DeviceId, job: Option<u64>) -> bool {
         let Some(&task) = self.coordinator.borrowed.latest.get(&device) else { return false };
         let Some(entry) = self.store.get(task) else { return false };
+        let is_same_job = job.is_some() && job == traits_of(&self.env, entry).job;
+        if !is_same_job && self.env.now().since(entry.seen().lease()) >= LOAN_SHOWS_AFTER {
+            return false;
+        }
+
         let lease = entry.record().resolve().lease_to(device);
         lease.is_some_and(|lease| running_since(&self.env, &self.holder, task, entry, lease).is_none())
+    }
+}
+
+impl DeviceChooser<'_> {
+    /// Removes the devices on which a task would wait behind long commands, if another device would lend it a slot. Such
+    /// devices grant credits in order to fetch data ahead (rule 28f).
+    pub(super) fn skip_devices_without_loan(&self, entry: &RecordEntry, offers: &mut [DeviceOffer<'_>]) {
+        if !offers.iter().any(|offer| self.takes_ahead_of_long_commands(offer)) {
+            return;
+        }
+
+        let wanted = self.coordinator.reservation(self.env, entry);
+        let online = offers.iter().map(|offer| offer.candidate.record);
+        let request = LoanRequest::new(entry.spec(), traits_of(self.env, entry).job, wanted, online);
+        let lends = |offer: &DeviceOffer<'_>| request.lenders_on(&offer.candidate.record.capacity).is_some();
+        if !offers.iter().any(|offer| !offer.avoid && fits_when_free(entry.spec(), offer) && lends(offer)) {
+            return;
+        }
+
+        for offer in offers {
+            if self.takes_ahead_of_long_commands(offer) && !lends(offer) {
+                offer.room = LeaseRoom::No;
+            }
+        }
+    }
+
+    fn takes_ahead_of_long_commands(&self, offer: &DeviceOffer<'_>) -> bool {
+        let record = offer.candidate.record;
+        offer.room == LeaseRoom::Yes
+            && listed_attempts(&record.capacity).count() >= record.capacity.max_concurrent_tasks as usize
+            && self.idle_slots(record.device) == 0
     }
 }

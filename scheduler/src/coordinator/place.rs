@@ -257,6 +257,7 @@ impl DeviceChooser<'_> {
         let fetches = self.fetches(entry, &offers);
         self.await_devices_with_data(class, &fetches, &mut offers);
         self.skip_slow_devices(task, class, &fetches, &mut offers);
+        self.skip_devices_without_loan(entry, &mut offers);
         let adjustments = self.adjustments(spec, &fetches);
         let held_for = self.reserve_for_more_urgent(&mut offers, priority);
 

@@ -118,6 +118,7 @@ impl Coordinator {
             let share = SubmitterShare::of(entry.spec(), entry.acceptors().min());
             let job = traits_of(env, entry).awaited.map(|place| place.job);
             let class = TaskClass::of(entry.spec(), share, &kept_from).sized(entry.coordinated().size(), job);
+            let class = class.in_job(traits_of(env, entry).job);
             self.queue.insert(task, entry.spec(), class, entry.seen().record(), env.now());
             self.beside.extend(crate::service::is_beside(entry.spec()).then_some(task));
         }

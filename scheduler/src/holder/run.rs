@@ -236,6 +236,7 @@ impl Scheduler {
     fn take(&mut self, task: TaskId, lease: &LeasedFact) {
         let entry = &self.store.entries()[&task];
         let class = TaskClass::of(entry.spec(), SubmitterShare::of(entry.spec(), entry.acceptors().min()), &[]);
+        let class = class.in_job(traits_of(&self.env, entry).job);
         self.holder.queue.insert(task, entry.spec(), class, entry.seen().record(), self.env.now());
         let run = HeldLease {
             epoch: lease.epoch,

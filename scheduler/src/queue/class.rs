@@ -76,6 +76,15 @@ impl TaskClass {
         Self { size: size.rounded(), batch_key, ..self }
     }
 
+    /// The class in a line of its job, unless it has one. Only the head of a line may borrow a slot, and the job decides
+    /// whether it does (rule 27f).
+    pub(crate) fn in_job(self, job: Option<u64>) -> Self {
+        match job {
+            Some(job) if self.batch_key.is_none() => Self { hash: self.hash ^ job, ..self },
+            _ => self,
+        }
+    }
+
     /// Whether they differ in the batch at most.
     pub(super) fn is_like(self, other: Self) -> bool {
         self.with_batch(None) == other.with_batch(None)
