@@ -401,7 +401,7 @@ impl DecisionInputs<'_> {
         };
         let held_up = if is_suspended { now } else { self.entry.seen().held_up() };
         let overrun_of = |since: MonoTime| since.max(held_up) + self.entry.spec().timeout + self.env.config().overrun;
-        let overrun = overrun_of(seen);
+        let overrun = overrun_of(seen).max(self.list_expected_by(lease));
         let over = if lease.to == self.env.me() {
             match self.holder.runs().get(self.task) {
                 // A lease that waits or is being stopped here cannot be lost; an attempt that runs too long can.

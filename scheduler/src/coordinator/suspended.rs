@@ -8,7 +8,8 @@ use crate::core::Scheduler;
 use crate::device::DeviceRecords;
 use crate::id::{DeviceId, TaskId};
 use crate::record::LeasedFact;
-use crate::suspension::{AttemptNote, listed_attempts};
+use crate::suspension::{AttemptNote, listed_attempts, suspends_commands};
+use crate::time::MonoTime;
 
 /// The holder's note about a lease, if its attempt is suspended.
 pub(crate) fn suspension_of(devices: &DeviceRecords, task: TaskId, lease: &LeasedFact) -> Option<AttemptNote> {
@@ -38,6 +39,14 @@ impl Scheduler {
 }
 
 impl DecisionInputs<'_> {
+    /// Until when the holder's list may lack a suspension that began during a split; zero if there was no split. A split
+    /// ends link by link, so the list may come well after the first answer of another peer.
+    pub(super) fn list_expected_by(&self, lease: &LeasedFact) -> MonoTime {
+        let reunited = self.peers.returned().unwrap_or_default().max(self.peers.heard_of());
+        let has_list = || self.devices.get(lease.to).is_some_and(|record| suspends_commands(&record.capacity));
+        if reunited > MonoTime(0) && has_list() { reunited + self.env.config().overrun } else { MonoTime(0) }
+    }
+
     /// Whether the attempt under a lease is suspended, and should get a copy meanwhile.
     pub(super) fn needs_stand_in(&self, lease: &LeasedFact) -> bool {
         suspension_of(self.devices, self.task, lease).is_some_and(|note| note.wants_copy)
