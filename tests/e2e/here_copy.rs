@@ -113,7 +113,7 @@ fn a_folder_in_tmp_or_beside_a_grant_shares_a_mount_with_its_linked_directories(
             let line = format!("cd {folder}; rc-node exec --here --allowed-path {granted} -- sh -ec '{script}'");
             assert_eq!(place.ok(&format!("{line}; cat {linked}/{name}")), format!("{folder}\n1\n"));
         }
-        let said = place.run(&format!("cd {folder}; rc-node exec --here -- sh -c 'echo 1 >/tmp/forgotten'"));
+        let said = place.run(&format!("cd {folder}; rc-node map --here 'echo {{}} >/tmp/forgotten' ::: 1"));
         assert!(said.err.contains("forgotten"), "{said:?}");
     }
 }

@@ -121,7 +121,8 @@ fn a_command_that_lends_its_slot_ends_later() {
     let all = forecast(&[peer], &reports, &ForecastChanges::default(), NOW).unwrap();
     let mut ends = Vec::from_iter(all.tasks.iter().map(|task| task.runs.unwrap().2));
     ends.sort_unstable();
-    assert!(about(ends[0], 10) && (ends[2] - ends[1]).abs_diff(10_000) < 500, "{all:#?}");
+    // A command lends after two seconds.
+    assert!(about(ends[0], 12) && (ends[2] - ends[1]).abs_diff(10_000) < 500, "{all:#?}");
 }
 
 #[test]
