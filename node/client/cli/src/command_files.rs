@@ -162,6 +162,12 @@ pub(crate) fn unsent_notice(path: &Path) -> String {
     format!("rc-node: the command names {}, which does not go along without --in", path.display())
 }
 
+/// Sends what commands need before they are submitted: their files, and the list of this shell's programs.
+pub(crate) async fn send_inputs(stager: &mut InputStager, node: &LocalNode) -> Result<(), CliError> {
+    crate::software::send_shell_programs(node).await;
+    Ok(stager.upload(node).await?)
+}
+
 impl CommandFiles {
     /// Checks the files that the flags name; nothing is sent yet.
     pub(crate) fn open(flags: &CommandFlags, naming: InputNaming) -> Result<Self, CliError> {
@@ -216,8 +222,7 @@ impl CommandFiles {
         if self.stager.bytes() > SLOW_UPLOAD_BYTES {
             crate::software::resolve(&ApiClient::new(&node.socket), &self.spec.with, self.spec.needs_gpu).await?;
         }
-        crate::software::send_shell_programs(node).await;
-        Ok(self.stager.upload(node).await?)
+        send_inputs(&mut self.stager, node).await
     }
 
     /// See [`CommandSpec::fill`].

@@ -26,7 +26,7 @@ const COMMANDS_MAX: usize = 100;
 pub(crate) struct NamedPrograms {
     all: BTreeSet<String>,
     /// The programs without which it cannot work.
-    certain: BTreeSet<String>,
+    pub(crate) certain: BTreeSet<String>,
     /// The devices that count, without names of programs.
     pub(crate) devices: ProgramSearch,
 }
@@ -51,6 +51,18 @@ impl NamedPrograms {
         let plain = |name: &str| is_listed_name(name).then(|| name.to_owned());
         let certain = needs.certain().filter(|_| !has_own_path).filter_map(plain).collect();
         Self { all: needs.programs().filter_map(plain).collect(), certain, ..Self::default() }
+    }
+
+    /// `None` for a command that does not take its programs from its device.
+    pub(crate) fn of_payload(payload: &serde_json::Value) -> Option<Self> {
+        let has_software = !payload["with"][0].is_null() || payload["with"].is_string();
+        if has_software || !payload["map"].is_null() || !payload["env"]["PATH"].is_null() {
+            return None;
+        }
+
+        let line = payload["command"].as_str().map(|line| ["sh", "-c", line].map(String::from).to_vec());
+        let argv = line.or_else(|| serde_json::from_value(payload["argv"].clone()).ok()).unwrap_or_default();
+        Some(Self::of(&argv, &[]))
     }
 
     /// Expands `--with`. Debian's system hides the device's programs, so where `local:` has led to it, the other programs
@@ -158,12 +170,8 @@ pub(crate) async fn warn_of_missing(client: &ApiClient, request: &[u8]) {
     commands.dedup_by_key(|it| {
         [&it["argv"][0], &it["argv"][1], &it["argv"][2], &it["command"], &it["with"]].map(Clone::clone)
     });
-    for payload in commands.iter().take(COMMANDS_MAX) {
-        if payload["with"][0].is_null() && payload["map"].is_null() && payload["env"]["PATH"].is_null() {
-            let line = payload["command"].as_str().map(|line| ["sh", "-c", line].map(String::from).to_vec());
-            let argv = line.or_else(|| serde_json::from_value(payload["argv"].clone()).ok()).unwrap_or_default();
-            named.certain.extend(NamedPrograms::of(&argv, &[]).certain);
-        }
+    for programs in commands.iter().take(COMMANDS_MAX).filter_map(NamedPrograms::of_payload) {
+        named.certain.extend(programs.certain);
     }
     named.warn_of_missing(client).await;
 }

@@ -1,7 +1,7 @@
 //! The local files and directories that the tasks of a flow name.
 
 use super::folder::{self, FOLDER_NAME};
-use crate::command_files::command_line;
+use crate::command_files::{command_line, send_inputs};
 use crate::error::CliError;
 use crate::files::{InputStager, database_log, path_and_name, without_data};
 use crate::session::NodePaths;
@@ -173,9 +173,12 @@ impl FlowFiles {
     ) -> Result<DocumentNode, CliError> {
         let mut inputs = InputStager::new(options);
         self.table(&mut inputs)?;
-        inputs.upload(place).await?;
+        send_inputs(&mut inputs, place).await?;
         if self.0.contains_key(FOLDER_NAME) {
             folder::add(&mut flow, &inputs.folder_origin());
+            if !options.is_keyed {
+                folder::add_own_programs(&mut flow, place).await;
+            }
         }
         if let (Some(table), DocumentValue::Map(fields)) = (self.table(&mut inputs)?, &mut flow.kind) {
             let value = DocumentNode::at(flow.place, table);
