@@ -6,6 +6,7 @@
 
 pub mod case;
 mod clients;
+mod deliveries;
 mod folder;
 mod gnu_parallel;
 mod libraries;

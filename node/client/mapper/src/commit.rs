@@ -58,6 +58,7 @@ pub(super) struct ResultCommit<'a> {
     work: &'a MapContext,
     number: u64,
     name: &'a str,
+    pub(super) task: &'a str,
     layout: &'a JobLayout,
     /// In the order of the layout.
     given: &'a [GivenFile],
@@ -123,6 +124,7 @@ impl<'a> ResultCommit<'a> {
             work,
             number,
             name,
+            task: "",
             layout,
             given,
             inputs,
@@ -241,7 +243,13 @@ impl<'a> ResultCommit<'a> {
                 self.layout.shown(path).display()
             ));
         }
-        let why = if is_chosen { "no --out matches it" } else { "--out fetches it when the command runs again" };
+        let why = if is_chosen {
+            "no --out matches it"
+        } else if is_wanted {
+            &format!("`rc-node workdir get {}` fetches it", self.task)
+        } else {
+            "--out fetches it when the command runs again"
+        };
         self.tell(NoticeKind::NotFetched, &format!("not fetched: {} ({why})", self.layout.shown(path).display()));
         false
     }

@@ -373,6 +373,7 @@ impl MapJob<'_> {
             (&self.given, &self.inputs),
             failure.is_none(),
         );
+        commit.task = &view.task_id;
         commit.members.extend(self.subject.member(self.number));
         if self.was_sent {
             commit.mark_as_sent(self.is_adopted);
@@ -388,7 +389,7 @@ impl MapJob<'_> {
         };
         match &fetched {
             Err(error) if error.exit == ExitKind::NotFound => {
-                return Ok(RunEnd::Again(RerunCause::LostDevice, error.in_one_line()));
+                return Ok(handover::without_files(work, self.client, &task, error).await);
             }
             Err(error) if error.exit == ExitKind::NoDaemon => return Err(error.clone()),
             _ => {}
@@ -422,7 +423,8 @@ impl MapJob<'_> {
             ..ResultTerms::default()
         };
         if self.layout.has_folder() {
-            left.date(&mut arrivals, self.began..SystemTime::now(), None);
+            let time = self.began..SystemTime::now();
+            work.input_state(&self.inputs).date_results(&mut arrivals, |results| left.date(results, time, None));
             terms.folder = work.command.mirror.is_none().then(|| work.command.here.clone());
             terms.builder = ForeignBuilder::of(self.client, view, &arrivals).await;
         }

@@ -5,6 +5,7 @@
 
 mod commit;
 mod earlier_tasks;
+mod edits;
 pub mod file_names;
 mod hand_over;
 mod inline_window;

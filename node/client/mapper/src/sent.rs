@@ -45,6 +45,9 @@ pub struct JobHeader {
     /// The inputs that the folder of `--here` has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inputs_in_folder: Vec<BytePath>,
+    /// See [`FileCommand::mends`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mends: Option<String>,
 }
 
 /// A command as it was sent.
@@ -110,6 +113,7 @@ impl JobFile {
             args,
             identity: command.identity.iter().cloned().map(BytePath).collect(),
             settings: command.settings(),
+            mends: command.mends.clone(),
             inputs_in_folder: command.file_flags.inputs_in_folder.iter().map(|path| BytePath::of(path)).collect(),
         };
         Self { place: place.clone(), path: place.data_dir.join(JOBS_DIR).join(job.to_string()), header, file: None }

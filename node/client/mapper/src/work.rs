@@ -1,6 +1,7 @@
 //! The parts of `map` and `watch` that all files have in common, and the request for one command.
 
 use super::earlier_tasks::EarlierTasks;
+use super::edits::EditSearch;
 use super::hand_over::HandOver;
 use super::inline_window::InlineWindow;
 use super::inputs::InputCache;
@@ -107,6 +108,8 @@ pub struct FileCommand {
     pub grant: Option<FileGrant>,
     /// The job of `map` that its tasks belong to.
     pub job: Option<BatchId>,
+    /// For `retry --fresh`, the id of the job with which the user has begun.
+    pub mends: Option<String>,
     /// For `attach`, the [settings](Self::settings) with which the commands were sent.
     pub sent_settings: Option<BTreeMap<String, ShortHash>>,
 }
@@ -145,6 +148,7 @@ pub struct MapContext {
     pub journal: RefCell<MapJournal>,
     pub(super) writer: ResultWriter,
     pub(super) changed: RefCell<ChangedFiles>,
+    pub(super) edit_search: Cell<Option<EditSearch>>,
     /// Orders the commands that share a file.
     pub turns: CommitOrder,
     /// The blobs of single files.
@@ -190,11 +194,13 @@ impl MapContext {
         let writer = ResultWriter::new(place, &command.here, command.backs_up);
         writer.journal().header.job =
             command.job.map_or_else(|| format!("watch-{:08x}", journal.run()), |job| job.to_string());
+        writer.journal().header.mends.clone_from(&command.mends);
         let journal_path = std::path::absolute(journal.path()).unwrap_or_default();
         writer.journal().header.resumed_from = Some((BytePath::of(&journal_path), journal.run()));
         Ok(Self {
             writer,
             changed,
+            edit_search: Cell::default(),
             place: place.clone(),
             command,
             journal: RefCell::new(journal),

@@ -21,6 +21,9 @@ pub struct RunHeader {
     pub folder: BytePath,
     /// The id of its task, batch or `map`.
     pub job: String,
+    /// The id of the `map` whose failures this job has run again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mends: Option<String>,
     /// Its command line.
     pub words: Vec<String>,
     /// It has taken that job's changes back.

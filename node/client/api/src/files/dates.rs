@@ -9,6 +9,31 @@ use std::time::SystemTime;
 /// An earlier correction was measured over the network, and may be too large by this much.
 const TOLERANCE_NS: i64 = 1_000_000_000;
 
+/// Whether the inputs here are still those that a command has got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum InputState {
+    /// None was edited.
+    AsSent,
+    /// One was edited after they were read at this time.
+    EditedSince(SystemTime),
+}
+
+impl InputState {
+    /// Dates new results before an edit, or `make` would take them for current. `date` gives all others their dates.
+    pub fn date_results<T>(self, results: &mut [FetchedFile], date: impl FnOnce(&mut [FetchedFile]) -> T) -> T {
+        let are_new = Vec::from_iter(results.iter().map(|file| file.attributes.modified.is_none()));
+        let dated = date(results);
+
+        if let Self::EditedSince(read_at) = self {
+            for (file, _) in results.iter_mut().zip(are_new).filter(|(_, is_new)| *is_new) {
+                file.attributes.modified = Some(read_at);
+            }
+        }
+        dated
+    }
+}
+
 /// The nanoseconds to add to the device's dates: none or the `earlier` ones if possible, so that the device finds its own
 /// dates again. `there` is the time from the first result to the command's end, which lies within `here`.
 fn correction(here: &Range<i64>, there: Range<i64>, earlier: Option<i64>) -> i64 {

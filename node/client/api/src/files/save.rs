@@ -5,6 +5,7 @@ mod target;
 
 use super::arrival::{FetchedFile, OverwriteBasis};
 use super::fetch::{ArrivedDirectory, FileDestination, OutputFiles, not_requested};
+use super::receipt::{EarlierDelivery, JobReceipt};
 use super::{CommandSpec, RemovedPaths, SentFile, device_path, hash_of, write_link};
 use super::{FileVerdict, ForeignBuilder, LocalContent, ResultTerms, ResultWriter};
 use crate::LocalNode;
@@ -21,7 +22,7 @@ use rc_node_model::removal::files_removed;
 use rc_node_model::routes::RELEASE_BLOB;
 use rc_node_model::task_types::folder::repository_of;
 use rc_scheduler::Status;
-use std::cell::{OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -37,6 +38,8 @@ pub struct FileSaver<'a> {
     backup: bool,
     writer: ResultWriter,
     is_confined: bool,
+    is_dir_implied: bool,
+    receipts: RefCell<HashMap<String, JobReceipt>>,
     /// If somebody has waited for the tasks: their spec if that is known, and the time before their files were read.
     own: Option<(Option<&'a CommandSpec>, SystemTime)>,
     /// Whether an input was edited after it was sent. It is found out before the first result is written.
@@ -70,6 +73,8 @@ impl<'a> FileSaver<'a> {
             backup,
             writer: ResultWriter::new(node, ".".as_ref(), backup),
             is_confined: false,
+            is_dir_implied: false,
+            receipts: RefCell::default(),
             own: None,
             has_edit: OnceCell::new(),
             disks: OnceCell::new(),
@@ -89,6 +94,20 @@ impl<'a> FileSaver<'a> {
     pub const fn awaited_since(mut self, began: SystemTime) -> Self {
         self.own = Some((None, began));
         self
+    }
+
+    /// For a user who has named no directory. Results that were edited after an earlier delivery stay, and files are removed
+    /// only in the folder of their job.
+    #[must_use]
+    pub const fn with_implied_dir(mut self) -> Self {
+        self.is_dir_implied = true;
+        self
+    }
+
+    fn receipt(&self, dir: &SaveTarget<'_>) -> Option<RefMut<'_, JobReceipt>> {
+        let job = dir.receipt_id()?;
+        let read = |job: &String| JobReceipt::read(self.node, job);
+        Some(RefMut::map(self.receipts.borrow_mut(), |all| all.entry(job).or_insert_with_key(read)))
     }
 
     fn spec(&self) -> Option<&'a CommandSpec> {
@@ -138,7 +157,7 @@ impl<'a> FileSaver<'a> {
             return Err(files_removed(&view.task_id).into());
         }
 
-        let dir = &SaveTarget::new(&mut client, view, &left, dir, self.own).await?;
+        let dir = &mut SaveTarget::new(&mut client, view, &left, dir, self.own).await?;
         self.name_job(&view.task_id);
 
         // A task that keeps its files names them.
@@ -164,7 +183,18 @@ impl<'a> FileSaver<'a> {
         let folder = dir.is_folder.then(|| dir.dir.to_owned());
         let terms = ResultTerms { folder, are_named: dir.are_named, links: dir.hints.links.clone(), builder };
         let turn = left.are_listed().then(|| self.writer.begin(&left, terms));
+        if dir.earlier == EarlierDelivery::Unknown
+            && let Some(mut receipt) = self.receipt(dir)
+        {
+            dir.earlier = receipt.earlier(view);
+            receipt.note_beginning(view);
+        }
         let mut missing = self.apply(&left, dir, arrivals, &removed, &seen)?;
+        if missing.is_empty()
+            && let Some(mut receipt) = self.receipt(dir)
+        {
+            receipt.note_completion(view);
+        }
         drop(turn);
 
         let may_release = is_awaited && missing.is_empty();
@@ -201,8 +231,15 @@ impl<'a> FileSaver<'a> {
 
         for mut arrival in arrivals {
             let sent = seen.get(&arrival.name).filter(|_| !removed.contains_key(&arrival.path));
+            let is_from_this_run = self.state.borrow().files.contains_key(&arrival.path);
+            if self.is_dir_implied && !is_from_this_run && dir.has_outdated(&arrival, sent) {
+                let text = format!("{} stays: it has changed since it was fetched", arrival.path.display());
+                self.tell(NoticeKind::NotFetched, text);
+                continue;
+            }
+
             let is_shared = dir.is_folder && self.is_changed_by_another(&arrival.path, sent);
-            let is_log = dir.adds_to(&arrival, sent);
+            let is_log = dir.adds_to(&arrival, sent) || is_from_this_run && sent.is_none() && dir.is_log(&arrival);
             let written = match sent {
                 Some(sent) if is_shared && sent.blob == arrival.content.blob => Ok(()),
                 Some(sent) if (is_shared || is_log) && arrival.keep_added_lines(sent) => self.append(arrival),

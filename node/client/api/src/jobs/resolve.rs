@@ -24,12 +24,16 @@ pub enum JobIntent {
     Cancel,
     Retry,
     Attach,
+    Result,
+    /// A verb that looks into one task of a job.
+    Inspect,
 }
 
 impl JobIntent {
     const fn verb(self) -> &'static str {
         match self {
-            Self::Show => "show",
+            Self::Show | Self::Inspect => "show",
+            Self::Result => "result",
             Self::Wait => "wait",
             Self::Logs => "logs",
             Self::Cancel => "cancel",
@@ -68,8 +72,10 @@ pub async fn resolve(
         Err(error) => return Err(error),
     };
 
+    let is_confirmed = text.eq_ignore_ascii_case("last") && task.is_some() && job.is_some();
     let found = job.as_ref().map(|job| job.batch_id.clone()).or(task);
-    let may_guess = !matches!(intent, JobIntent::Cancel | JobIntent::Retry) || text.parse::<TaskId>().is_ok();
+    let may_guess =
+        !matches!(intent, JobIntent::Cancel | JobIntent::Retry) || text.parse::<TaskId>().is_ok() || is_confirmed;
     Ok(JobTarget { id: found.filter(|_| may_guess).unwrap_or_else(|| text.to_owned()), job })
 }
 
@@ -117,11 +123,20 @@ async fn job_instead(
         return job_view(client, map).await.ok();
     }
 
+    if intent == JobIntent::Inspect {
+        return None;
+    }
     let verb = intent.verb();
     if is_last {
         let job = job_view(client, map.as_ref().or(task.batch.as_ref().map(|place| &place.batch_id))?).await.ok()?;
         let BatchView { kind, batch_id, name, completed, total, .. } = &job;
         let name = name.as_ref().unwrap_or(batch_id);
+        if intent == JobIntent::Cancel
+            && !job.is_over()
+            && user.confirm(&format!("`last` is one task of the {kind} {name}. Cancel the whole job?")) == Some(true)
+        {
+            return Some(job);
+        }
         user.notice(&format!(
             "rc-node: `last` is one task of the {kind} {name} ({completed} of {total} done); \
              for the whole job: rc-node {verb} {batch_id}"

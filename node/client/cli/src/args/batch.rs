@@ -112,9 +112,9 @@ If an output is a JSON object, or ends with a line that is one, its fields becom
         /// The batch: its id or the start of it, its name, its idempotency key, or `last`: the last one submitted here
         #[arg(value_name = "BATCH", value_parser = id)]
         id: String,
-        /// Where to save them; with {#} in it, each task gets a directory with its number
-        #[arg(value_name = "DIR", default_value = ".")]
-        dir: PathBuf,
+        /// Where to save them; with {#} in it, each task gets a directory with its number [default: .]
+        #[arg(value_name = "DIR")]
+        dir: Option<PathBuf>,
         #[command(flatten)]
         backup: BackupFlag,
     },

@@ -10,7 +10,7 @@ use crate::args::{BatchArgs, BatchSubmitArgs, BatchVerb, TaskSelection};
 use crate::bulk::{self, BatchInput};
 use crate::client::post_pieces;
 use crate::error::{CliError, ExitKind};
-use crate::files::{InlineShare, InputStager, inline_room};
+use crate::files::{InlineShare, InputStager, JobReceipt, inline_room};
 use crate::interrupt::fetched;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
@@ -92,7 +92,7 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
         BatchVerb::Files { id, dir, backup } => {
             let mut session = NodeSession::daemon(place).await?;
             let id = results::batch_meant(&mut session, id).await?;
-            fetched(fetch(place, &mut session, &id, &dir, backup)).await
+            fetched(fetch(place, &mut session, &id, dir.as_deref(), backup)).await
         }
         BatchVerb::Cancel { id, output } => {
             let mut session = NodeSession::daemon(place).await?;
@@ -125,15 +125,14 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     }
 
     let (mut session, began) = (NodeSession::daemon(place).await?, Instant::now());
-    if !files.is_empty() {
-        if key.is_none() {
-            files.read_small(inline_room(&mut session.client).await, InlineShare::OwnFiles(input.own_inputs()))?;
-        }
-        files.upload(place).await?;
-        body = input.json(&mut files)?;
-    } else {
-        software::send_shell_programs(place).await;
+    if !files.is_empty() && key.is_none() {
+        files.read_small(inline_room(&mut session.client).await, InlineShare::OwnFiles(input.own_inputs()))?;
     }
+    crate::command_files::send_inputs(&mut files, place).await?;
+    if !files.is_empty() {
+        body = input.json(&mut files)?;
+    }
+
     let (call, key) = (SUBMIT_BATCH.call().query(&args.submission.query()), key.as_deref());
     let accepted = match body {
         Some(body) => {
@@ -148,6 +147,10 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         }
     };
     let accepted = accepted.map_err(|error| input.placed(error))?;
+    if args.files.here && key.is_none() {
+        JobReceipt::note_submission(place, &accepted.batch_id);
+    }
+
     let mut output = FormatPrinter::stdout(args.submission.output.output);
     match report_accepted(&accepted, &args.submission, "batch", &mut output)? {
         Some(timeout) => {

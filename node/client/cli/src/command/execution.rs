@@ -12,7 +12,7 @@ use super::submission::{awaited_command, send, warn_no_fit};
 use crate::args::ExecArgs;
 use crate::command_files::{CommandFiles, InlineScope, print_preview, unsent_notice, warn_ahead};
 use crate::error::{CliError, ExitKind};
-use crate::files::{CommandSpec, FileSaver, InputStager, STDIN};
+use crate::files::{CommandSpec, FileSaver, InputStager, JobReceipt, STDIN};
 use crate::interrupt::InterruptListener;
 use crate::logs::CommandRuns;
 use crate::output::{FormatPrinter, OutputFormat};
@@ -228,6 +228,9 @@ async fn run(
         return Ok(ExitKind::ExecOurs.code());
     };
     if args.detach {
+        if args.files.here && args.task.idempotency_key.is_none() {
+            JobReceipt::note_submission(paths, &accepted.task_id);
+        }
         return detached(&accepted);
     }
 

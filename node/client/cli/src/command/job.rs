@@ -25,12 +25,11 @@ use rc_node_client::jobs::{JobFollower, JobIntent, JobTarget};
 use rc_node_model::api::{BatchDone, BatchView};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::endpoint::ApiEndpoint;
-use rc_node_model::map_job::{FILES_LABEL, JOB_LABEL, MAP_KIND, MapJobView, summary};
+use rc_node_model::map_job::{MAP_KIND, MapJobView};
 use rc_node_model::routes::{
     BATCH, BATCH_REMARKS, BATCH_TASKS_SHOWN_MAX, BatchListQuery, BatchQuery, MAP_JOB, NOT_LIVE, RETRY_BATCH,
     RetryQuery, TASK,
 };
-use rc_node_model::task_metadata::TaskMetadata;
 use stall::BatchStallDetector;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -297,21 +296,6 @@ pub(super) async fn resolve(session: &mut NodeSession, text: &str, intent: JobIn
     Ok(rc_node_client::jobs::resolve(&mut session.client, text, intent, &StderrDialog).await?)
 }
 
-/// The job that a text means, unless it also means a task.
-pub(super) async fn unless_task(session: &mut NodeSession, text: &str) -> Option<BatchView> {
-    let Ok(task) = session.client.call(TASK.of(text).query(&NOT_LIVE)).await else {
-        return resolve(session, text, JobIntent::Show).await.ok()?.job;
-    };
-
-    // The commands of a `map` in the foreground carry its name.
-    let labels = TaskMetadata::decode(task.extra.as_ref()?.get().as_bytes()).labels.read()?;
-    let map = labels.get(JOB_LABEL).filter(|_| labels.contains_key(FILES_LABEL) && !task.task_id.starts_with(text))?;
-    let counts = summary(&look(session, map, TaskSelection::None, 1).await.ok()?, &Default::default());
-    let notice = format!("rc-node: this is only one task of a map ({counts}); for all results: rc-node result {map}");
-    ProgressReporter::stderr().notice(&notice);
-    None
-}
-
 /// The text for the routes of tasks. A job means its first task that is among the `preferred`, or else its first
 /// failed one, or its first.
 pub(super) async fn one_task(
@@ -319,7 +303,7 @@ pub(super) async fn one_task(
     text: &str,
     preferred: TaskSelection,
 ) -> Result<String, CliError> {
-    let Some(job) = unless_task(session, text).await else { return Ok(text.to_owned()) };
+    let Some(job) = resolve(session, text, JobIntent::Inspect).await?.job else { return Ok(text.to_owned()) };
     for which in [preferred, TaskSelection::Failed, TaskSelection::All] {
         if let Some(task) =
             look(session, &job.batch_id, which, 5).await?.tasks.into_iter().find(|it| !it.task_id.is_empty())

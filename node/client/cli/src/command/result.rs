@@ -10,8 +10,10 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::fetch_directory;
+use rc_node_client::jobs::JobIntent;
 use rc_node_model::api::{BatchView, TaskDetail};
-use rc_node_model::routes::{RESULT, TASK};
+use rc_node_model::map_job::summary;
+use rc_node_model::routes::{NOT_LIVE, RESULT, TASK};
 use rc_scheduler::Status;
 use std::path::Path;
 
@@ -21,10 +23,26 @@ pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, Cl
         return checkpoint(place, &session.client.call(TASK.of(&args.task.id)).await?, dir).await;
     }
 
-    if let Some(job) = job::unless_task(&mut session, &args.task.id).await {
+    let Some(job) = job::resolve(&mut session, &args.task.id, JobIntent::Result).await?.job else {
+        return of_task(place, session, &args).await;
+    };
+
+    // The commands of a `map` in the foreground carry its name, and scripts read the output of the newest one.
+    let is_for_person = FormatPrinter::stdout(args.task.output.output).is_for_terminal() && args.out.is_none();
+    if is_for_person || session.client.call(TASK.of(&args.task.id).query(&NOT_LIVE)).await.is_err() {
         return of_job(place, session, &job, &args).await;
     }
 
+    ProgressReporter::stderr().notice(&format!(
+        "rc-node: this is only one task of a map ({}); for all results: rc-node result {}",
+        summary(&job, &Default::default()),
+        job.batch_id
+    ));
+    let code = of_task(place, session, &args).await?;
+    Ok(if code == 0 && job.failed > 0 { job::over_code(&job) } else { code })
+}
+
+async fn of_task(place: &NodePaths, mut session: NodeSession, args: &ResultArgs) -> Result<u8, CliError> {
     let view = session.client.call(RESULT.of(&args.task.id)).await?;
     let mut output = FormatPrinter::stdout(args.task.output.output);
     let code = print(&session.client, &mut output, &view).await?;
@@ -58,7 +76,7 @@ async fn of_job(
     };
     job::results::print(&mut session, &job.batch_id, format, u32::MAX).await?;
     if let Some(dir) = &args.out {
-        job::fetch(place, &mut session, &job.batch_id, dir, args.backup).await?;
+        job::fetch(place, &mut session, &job.batch_id, Some(dir), args.backup).await?;
     }
     Ok(if job.is_over() { job::over_code(job) } else { ExitKind::WaitTimedOut.code() })
 }

@@ -6,13 +6,20 @@ use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::units::show_size;
+use rc_node_client::jobs::job_view;
 use rc_node_model::api::{RemoveRequest, StoreView};
-use rc_node_model::routes::REMOVE_FILES;
+use rc_node_model::routes::{MAP_JOB, REMOVE_FILES};
+use std::collections::BTreeMap;
 
 pub(super) async fn rm(place: &NodePaths, args: RmArgs) -> Result<u8, CliError> {
-    let body = serde_json::to_vec(&RemoveRequest { ids: args.ids }).expect("it has only strings");
+    let body = serde_json::to_vec(&RemoveRequest { ids: args.ids.clone() }).expect("it has only strings");
     let mut session = NodeSession::daemon(place).await?;
+    let unwritten = unwritten_results(&mut session, &args.ids).await;
     let view = session.client.call(REMOVE_FILES.call().body(body)).await?;
+    for notice in view.ids.iter().filter_map(|id| unwritten.get(id)) {
+        place.user.notice(notice);
+    }
+
     super::aftermath::dismiss(&mut session.client, &view.ids).await;
     let mut out = FormatPrinter::stdout(args.output.output);
     match out.format() {
@@ -40,6 +47,21 @@ pub(super) async fn rm(place: &NodePaths, args: RmArgs) -> Result<u8, CliError> 
         return Err(CliError::new(ExitKind::SomeFailed, what, "no device that answered knows these tasks", hint));
     }
     Ok(exit_code(&view.stores))
+}
+
+/// A notice for each of these jobs whose results wait for `attach`, by the job's id.
+async fn unwritten_results(session: &mut NodeSession, texts: &[String]) -> BTreeMap<String, String> {
+    let mut notices = BTreeMap::new();
+    for text in texts {
+        if let Ok(map) = session.client.call(MAP_JOB.of(text)).await
+            && map.attach_line.is_some()
+            && let Ok(job) = job_view(&mut session.client, &map.batch_id).await
+            && let files @ 1.. = job.completed.saturating_sub(map.progress.completed as usize)
+        {
+            notices.insert(map.batch_id, format!("rc-node: {text}: deleted results that waited for `attach`: {files}"));
+        }
+    }
+    notices
 }
 
 const ON_RETURN: &str = "; it removes the files when it returns";

@@ -20,7 +20,7 @@ use std::path::Path;
 
 /// Makes the changes of commands with `--here` in the current directory.
 pub(super) async fn save_here(place: &NodePaths, client: &ApiClient, ids: &[&str]) -> Result<(), CliError> {
-    let saver = FileSaver::new(place, true);
+    let saver = FileSaver::new(place, true).with_implied_dir();
     for id in ids {
         let mut client = client.another();
         let view = client.call(RESULT.of(id)).await?;

@@ -1,14 +1,16 @@
 //! Passes a command from one process to a later one: notes what went with it, and takes it up again from those notes.
 
 use super::{JobOutcome, MapJob, RunEnd};
+use crate::client::ApiClient;
 use crate::commit::GivenFile;
 use crate::error::{CliError, ExitKind};
 use crate::journal::{ShortHash, journal_path};
 use crate::sent::SentCommand;
 use crate::system::file_name;
 use crate::trees::JobInputs;
+use crate::work::MapContext;
 use rc_node_model::request::TaskRequest;
-use rc_node_model::routes::{CANCEL, NOT_LIVE, PEERS, TASK};
+use rc_node_model::routes::{CANCEL, NOT_LIVE, PEERS, RESULT, TASK};
 use rc_scheduler::{RerunCause, Status};
 
 impl MapJob<'_> {
@@ -75,7 +77,7 @@ impl MapJob<'_> {
                 Ok((Some(place), stored)) => self.inputs.trees.push((place, stored)),
                 Ok((None, stored)) => self.inputs.data.push(stored),
                 Err(error) if error.exit == ExitKind::NotFound => {
-                    return Ok(RunEnd::Again(RerunCause::LostDevice, error.in_one_line()));
+                    return Ok(without_files(work, self.client, &task, &error).await);
                 }
                 Err(error) => return Err(error),
             }
@@ -93,4 +95,16 @@ impl MapJob<'_> {
         self.is_adopted = false;
         end
     }
+}
+
+/// Ends a run whose files the cluster no longer has. If the user has removed them, no device was lost, and so no effect may
+/// be repeated.
+pub(super) async fn without_files(work: &MapContext, client: &mut ApiClient, task: &str, error: &CliError) -> RunEnd {
+    if !work.command.may_rerun_anywhere(RerunCause::Detached)
+        && client.call(RESULT.of(task)).await.is_ok_and(|view| view.are_files_removed())
+    {
+        let why = "its results were deleted with `rc-node rm`, and another run would repeat its effects";
+        return RunEnd::Finished(Box::new(JobOutcome::failed(why.to_owned())));
+    }
+    RunEnd::Again(RerunCause::LostDevice, error.in_one_line())
 }

@@ -6,7 +6,7 @@ use crate::error::FilesError;
 use crate::files::{
     FetchedFile, OutputFiles, OverwriteBasis, RemovedPaths, SentFile, device_path, hash_of, is_database_part,
 };
-use crate::files::{FileVerdict, last_visit::LastVisit};
+use crate::files::{FileVerdict, InputState, last_visit::LastVisit};
 use crate::notices::NoticeKind;
 use rc_node_base::file_details::{BytePath, to_nanoseconds};
 use rc_node_model::api::{ResultView, TaskDetail};
@@ -51,17 +51,13 @@ impl FileSaver<'_> {
         view: &ResultView,
         dir: &SaveTarget<'_>,
     ) {
-        let written: Vec<_> = results.iter().map(|file| file.attributes.modified.is_none()).collect();
         let device = view.device_id.clone().unwrap_or_default();
         let mut lag = dir.hints.lag.clone().filter(|lag| lag.device == device);
-        let behind = if dir.is_folder { left.date(results, dir.time.clone(), lag.as_ref()) } else { None };
-
-        // `make` would take the results for newer than the edit.
-        if !results.is_empty() && *self.has_edit.get_or_init(|| dir.has_edit(self.node, self.spec())) {
-            for (file, _) in results.iter_mut().zip(written).filter(|(_, is_written)| *is_written) {
-                file.attributes.modified = Some(dir.time.start);
-            }
-        }
+        let has_edit = !results.is_empty() && *self.has_edit.get_or_init(|| dir.has_edit(self.node, self.spec()));
+        let inputs = if has_edit { InputState::EditedSince(dir.time.start) } else { InputState::AsSent };
+        let behind = inputs.date_results(results, |results| {
+            if dir.is_folder { left.date(results, dir.time.clone(), lag.as_ref()) } else { None }
+        });
 
         // Only the process that has waited knows when the command ended.
         if let Some(behind) = behind.filter(|_| self.own.is_some()) {
@@ -129,6 +125,15 @@ impl FileSaver<'_> {
             {
                 all.insert(path, name.clone());
             }
+        }
+
+        if self.is_dir_implied
+            && let Some(folder) = dir.other_folder()
+            && all.keys().any(|path| path.symlink_metadata().is_ok())
+        {
+            let text = format!("nothing was removed here, because the job has run in {}", folder.display());
+            self.tell(NoticeKind::NotRemoved, text);
+            all.clear();
         }
         Ok(all)
     }

@@ -4,9 +4,10 @@ use super::folder::passed_files;
 use crate::LocalNode;
 use crate::client::ApiClient;
 use crate::error::FilesError;
+use crate::files::receipt::EarlierDelivery;
 use crate::files::sent::sent_files;
 use crate::files::trees::sent_in_trees;
-use crate::files::{CommandSpec, FetchedFile, InputSource, OutputFiles, SentFile};
+use crate::files::{CommandSpec, FetchedFile, InputSource, OutputFiles, SentFile, hash_of};
 use crate::stored::SendOptions;
 use crate::system;
 use rc_node_base::file_details::{BytePath, FolderHints, from_nanoseconds};
@@ -17,6 +18,7 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::routes::{NOT_LIVE, TASK};
 use rc_node_model::task_types::folder::ALL_CHANGES;
 use rc_node_tree::{EntryKind, LocalTree, TreeSelection};
+use rc_scheduler::BatchId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -34,8 +36,11 @@ pub(super) struct SaveTarget<'a> {
     pub(super) are_named: bool,
     /// From before its files were read until its end was known here.
     pub(super) time: Range<SystemTime>,
-    /// The files on the device that its line names only after `>>`, if its results are written for the first time.
+    /// The files on the device that its line names only after `>>`.
     logs: BTreeSet<PathBuf>,
+    pub(super) earlier: EarlierDelivery,
+    /// The folder of `--here`.
+    origin: Option<PathBuf>,
     task: Option<TaskDetail>,
 }
 
@@ -75,7 +80,9 @@ impl<'a> SaveTarget<'a> {
                 .any(|out| results_in.join(ALL_CHANGES) != Path::new(out)),
             results_in,
             time: began..ended,
-            logs: if is_first_time { appended_files(&payload) } else { BTreeSet::new() },
+            logs: appended_files(&payload),
+            earlier: if is_first_time { EarlierDelivery::Never } else { EarlierDelivery::Unknown },
+            origin: payload.here.clone().read().map(|origin| origin.path),
             task,
         })
     }
@@ -107,9 +114,38 @@ impl<'a> SaveTarget<'a> {
         path.metadata().is_ok_and(|metadata| system::changed_at(&metadata) > self.time.start)
     }
 
+    /// The job or single task whose receipt covers these results, if they have one.
+    pub(super) fn receipt_id(&self) -> Option<String> {
+        if self.dir != Path::new(".") || !self.is_folder && self.task.as_ref()?.batch.is_none() {
+            return None;
+        }
+        let task = self.task.as_ref()?;
+        let batch = task.batch.as_ref().and_then(|place| place.batch_id.parse().ok());
+        Some(batch.map_or_else(|| task.task_id.clone(), |batch| BatchId::whole(batch).to_string()))
+    }
+
+    /// The folder in which the command has run, if it is still there, and the results go to another directory.
+    pub(super) fn other_folder(&self) -> Option<&Path> {
+        let origin = self.origin.as_deref()?;
+        (origin.canonicalize().ok()? != self.dir.canonicalize().ok()?).then_some(origin)
+    }
+
+    /// Whether the file here has changed since this result arrived. `undo` restores a file's date, and so changes nothing.
+    pub(super) fn has_outdated(&self, result: &FetchedFile, sent: Option<&SentFile>) -> bool {
+        let is_other = |hash: String| hash != result.content.blob && sent.is_none_or(|sent| sent.blob != hash);
+        self.earlier == EarlierDelivery::Complete
+            && result.path.metadata().and_then(|here| here.modified()).is_ok_and(|date| date >= self.time.start)
+            && hash_of(&result.path).is_ok_and(is_other)
+    }
+
+    pub(super) fn is_log(&self, result: &FetchedFile) -> bool {
+        self.logs.contains(&result.name.to_path())
+    }
+
     /// Whether a result has lines for a file that is not as the command got it, as when several `exec` share a log.
     pub(super) fn adds_to(&self, result: &FetchedFile, sent: Option<&SentFile>) -> bool {
-        self.logs.contains(&result.name.to_path())
+        self.is_log(result)
+            && self.earlier == EarlierDelivery::Never
             && (self.is_edited(&result.path) || self.is_folder && sent.is_none() && result.path.is_file())
     }
 

@@ -13,7 +13,6 @@ use crate::session::{NodePaths, NodeSession};
 use rc_node_base::units::show_duration;
 use rc_node_model::api::BatchView;
 use rc_node_model::map_job::MAP_KIND;
-use std::path::Path;
 use tokio::time::Instant;
 
 /// A wait for a job that is over, whether or not the job is.
@@ -51,7 +50,7 @@ impl JobEnding {
     ) -> Result<u8, CliError> {
         if has_ended(self.code) {
             let summary = self.review(session).await.and_then(|view| self.summary(&view));
-            fetched(fetch_and_sum_up(paths, session, &self.id, Path::new("."), backup, summary)).await?;
+            fetched(fetch_and_sum_up(paths, session, &self.id, None, backup, summary)).await?;
         }
         Ok(self.code)
     }

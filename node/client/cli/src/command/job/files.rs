@@ -17,13 +17,13 @@ const AT_ONCE: usize = 8;
 /// Most steps of a flow that are fetched in order, because one may change the results of another.
 const ORDERED_MAX: usize = 1_000;
 
-/// Writes the files of all tasks that have ended to a directory. It is an error if several left different ones with
-/// the same name.
+/// Writes the files of all tasks that have ended to a directory, by default the current one. It is an error if several
+/// left different ones with the same name.
 pub(in crate::command) async fn fetch(
     place: &NodePaths,
     session: &mut NodeSession,
     id: &str,
-    dir: &Path,
+    dir: Option<&Path>,
     backup: BackupFlag,
 ) -> Result<u8, CliError> {
     fetch_and_sum_up(place, session, id, dir, backup, None).await
@@ -34,7 +34,7 @@ pub(super) async fn fetch_and_sum_up(
     place: &NodePaths,
     session: &mut NodeSession,
     id: &str,
-    dir: &Path,
+    dir: Option<&Path>,
     backup: BackupFlag,
     summary: Option<String>,
 ) -> Result<u8, CliError> {
@@ -42,6 +42,8 @@ pub(super) async fn fetch_and_sum_up(
     let has_files = |status: Status| status.is_terminal() && status != Status::Cancelled;
     let over = view.tasks.iter().filter(|task| task.status().is_some_and(has_files));
     let saver = FileSaver::new(place, !backup.no_backup);
+    let saver = if dir.is_none() { saver.with_implied_dir() } else { saver };
+    let dir = dir.unwrap_or(Path::new("."));
     saver.name_job(&view.batch_id);
     let fetch = async |task: &BatchTaskView| {
         let mut client = session.client.another();

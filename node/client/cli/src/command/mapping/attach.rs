@@ -111,6 +111,7 @@ pub(super) fn enter(place: &NodePaths, stored: &mut StoredJob) -> Result<(MapArg
 
     let mut command = super::flags::of_map(place, &args)?;
     command.identity = stored.header.identity.iter().map(|part| part.0.clone()).collect();
+    command.mends.clone_from(&stored.header.mends);
     Ok((args, command))
 }
 

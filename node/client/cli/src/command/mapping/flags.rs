@@ -208,6 +208,7 @@ pub(super) fn of_line(
         disks: KnownDisks::new(&place.data_dir).into(),
         grant: None,
         job: None,
+        mends: None,
         sent_settings: None,
     };
     command.check().map(|()| command)

@@ -38,6 +38,7 @@ pub(in crate::command) async fn retry(
     let gone = || refused("its commands are on another device, were never sent, or belong to a later job");
     let mut stored = StoredJob::open(place, id)?.ok_or_else(gone)?;
     let (args, mut command) = enter(place, &mut stored)?;
+    command.mends.get_or_insert_with(|| id.to_string());
 
     let unread = |error| CliError::file("read", "the commands of the job", &error);
     let (mut tasks, mut failed, mut files) = (BatchTasks::new(session.client.another(), id), Vec::new(), 0);

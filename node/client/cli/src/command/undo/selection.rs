@@ -70,6 +70,16 @@ async fn job_id(paths: &NodePaths, runs: &[StoredRun], typed: &str) -> Result<St
     Ok(resolved.await.map_or_else(|_| typed.to_owned(), |target| target.id))
 }
 
+/// The ids of a job and of its runs of `retry --fresh`. Only the id of such a run means that run alone.
+fn with_retries(runs: &[StoredRun], job: String, typed: &str) -> HashSet<String> {
+    let headers = runs.iter().map(|run| &run.header);
+    let mended = headers.clone().filter(|header| header.job == job).find_map(|header| header.mends.clone());
+    let first = if job.starts_with(&typed.to_lowercase()) { job } else { mended.unwrap_or(job) };
+
+    let retries = headers.filter(|header| header.mends.as_ref() == Some(&first));
+    retries.map(|header| header.job.clone()).chain([first.clone()]).collect()
+}
+
 /// A copy of a run that `search` has looked for, with the rights of the run's writer.
 fn located(run: &StoredRun, search: fn(&mut StoredRun, &Path), here: &Path) -> StoredRun {
     let mut run = run.clone();
@@ -139,7 +149,8 @@ pub(super) async fn select(
         runs.retain(|run| run.id == typed && kind.fits_latest(run));
     } else {
         let job = job_id(paths, &runs, typed).await?;
-        runs.retain(|run| run.header.job == job && kind.fits_named(run));
+        let jobs = with_retries(&runs, job, typed);
+        runs.retain(|run| jobs.contains(&run.header.job) && kind.fits_named(run));
     }
     if runs.is_empty() {
         let state = if kind == RunKind::Undos { "is not undone" } else { "is undone already" };

@@ -1,0 +1,107 @@
+//! Remembers which results of a job have arrived in the current directory, so that fetching them again neither replaces
+//! the user's edits nor adds lines twice.
+//!
+//! A receipt is a file with one event on each line. It is not synced: without it, an edited result still gets a backup.
+
+use crate::LocalNode;
+use rc_node_model::api::ResultView;
+use std::collections::HashSet;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const DIR: &str = "receipts";
+/// Longer than the cluster usually keeps results.
+const KEPT: Duration = Duration::from_hours(90 * 24);
+/// The line that says that no delivery can be missing from the receipt.
+const SUBMITTED: &str = "submitted";
+
+/// Whether the results of an attempt were written to a directory before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum EarlierDelivery {
+    Never,
+    /// Some may have been: a delivery has failed, or the job was submitted elsewhere.
+    Unknown,
+    Complete,
+}
+
+/// The deliveries of one job to the current directory.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct JobReceipt {
+    path: PathBuf,
+    lines: HashSet<String>,
+}
+
+fn event(word: &str, view: &ResultView) -> String {
+    format!("{word} {} {}", view.task_id, view.epoch.unwrap_or(0))
+}
+
+impl JobReceipt {
+    /// Begins the receipt of a new job or single task. A job with an idempotency key may not be new.
+    pub fn note_submission(node: &LocalNode, job: &str) {
+        // Without a receipt, lines are added only to a file that the same delivery has made.
+        drop(Self::read(node, job).add(SUBMITTED.to_owned()));
+    }
+
+    pub(super) fn read(node: &LocalNode, job: &str) -> Self {
+        let here = Path::new(".").canonicalize().unwrap_or_default();
+        let name = blake3::hash(&[job.as_bytes(), here.as_os_str().as_encoded_bytes()].concat());
+        let path = node.data_dir.join(DIR).join(&name.to_hex()[..32]);
+
+        let lines = fs::read_to_string(&path).unwrap_or_default().lines().map(str::to_owned).collect();
+        Self { path, lines }
+    }
+
+    pub(super) fn earlier(&self, view: &ResultView) -> EarlierDelivery {
+        if self.lines.contains(&event("complete", view)) {
+            EarlierDelivery::Complete
+        } else if self.lines.contains(SUBMITTED) && !self.lines.contains(&event("begun", view)) {
+            EarlierDelivery::Never
+        } else {
+            EarlierDelivery::Unknown
+        }
+    }
+
+    /// Call it before the first file changes.
+    pub(super) fn note_beginning(&mut self, view: &ResultView) {
+        if self.earlier(view) == EarlierDelivery::Never && self.add(event("begun", view)).is_err() {
+            // It would claim that nothing has arrived.
+            drop(fs::remove_file(&self.path));
+        }
+    }
+
+    pub(super) fn note_completion(&mut self, view: &ResultView) {
+        // The next delivery then counts this one as unknown.
+        drop(self.add(event("complete", view)));
+    }
+
+    fn add(&mut self, line: String) -> io::Result<()> {
+        if self.lines.is_empty() {
+            self.prepare_directory()?;
+        }
+        if !self.lines.contains(&line) {
+            File::options().create(true).append(true).open(&self.path)?.write_all(format!("{line}\n").as_bytes())?;
+            self.lines.insert(line);
+        }
+        Ok(())
+    }
+
+    /// One new receipt in 256 removes the expired ones.
+    fn prepare_directory(&self) -> io::Result<()> {
+        let dir = self.path.with_file_name("");
+        fs::create_dir_all(&dir)?;
+        if !self.path.to_string_lossy().ends_with("00") {
+            return Ok(());
+        }
+
+        for file in dir.read_dir()?.flatten() {
+            let written = file.metadata().and_then(|metadata| metadata.modified());
+            if written.is_ok_and(|at| at.elapsed().is_ok_and(|age| age > KEPT)) {
+                drop(fs::remove_file(file.path()));
+            }
+        }
+        Ok(())
+    }
+}
