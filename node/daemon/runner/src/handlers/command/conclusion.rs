@@ -140,6 +140,7 @@ impl CommandHandler {
         });
         let Some(ExitDiagnosis { message, hint, cause, missing, is_doubt }) = diagnosis else {
             if let Some(program) = missed_after_output(&payload, &inputs, stdout, stderr)
+                && self.is_elsewhere(ctx, program).await
                 && self.ask_for_rerun(ctx, &payload, RerunCause::MissingInPipeline, Some(program)).await
             {
                 return Err(TaskError::task(missing::elsewhere(program)).with_result(result.to_value()));
@@ -147,8 +148,16 @@ impl CommandHandler {
             return Ok(result.to_value());
         };
         let program = if let Some(MissingSoftware::Program(name)) = &missing { Some(name.as_str()) } else { None };
-        let is_program_unfound = inputs.placeholders.as_ref().is_some_and(|it| it.is_reported_in(stderr));
-        let cause = cause.or(is_program_unfound.then_some(RerunCause::SuspectedDevice));
+        let unfound = inputs.placeholders.as_ref().and_then(|it| it.reported_in(stderr));
+        // The command may have chosen this program only because it has seen the placeholder.
+        if let Some(name) = unfound.or_else(|| inputs.placeholders.as_ref()?.missed_by_shell(stderr))
+            && ctx.settings().reruns.permits_here(RerunCause::Fallback)
+            && !self.is_elsewhere(ctx, name).await
+        {
+            return Err(self.after_placeholder(ctx, &payload, name).await);
+        }
+
+        let cause = cause.or(unfound.and(Some(RerunCause::SuspectedDevice)));
         let runs_again = match cause {
             Some(cause) => self.ask_for_rerun(ctx, &payload, cause, program).await,
             None => false,
@@ -176,6 +185,12 @@ impl CommandHandler {
         let error = TaskError::task(format!("{message} ({hint})"));
         result[HINT_FIELD] = hint.into();
         Err(error.with_result(result))
+    }
+
+    /// Whether a device that could run the command again has this program.
+    async fn is_elsewhere(&self, ctx: &TaskContext, program: &str) -> bool {
+        let others = ctx.settings().reruns.permitted(RerunCause::Placeholder);
+        !self.devices_with(program, &others).await.is_empty()
     }
 
     /// Asks the coordinator to run a command again that has started, if that is permitted and may help. `program` is the one

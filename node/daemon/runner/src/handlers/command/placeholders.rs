@@ -233,13 +233,21 @@ impl CommandPlaceholders {
         }
     }
 
+    /// Whether the command has started a placeholder before its output was due, so that the next run will print it.
+    pub(super) fn is_output_void(&self) -> bool {
+        self.was_started.get() == Some(&true)
+    }
+
     fn is_withdrawn_unused(&self) -> bool {
         self.was_started.get() == Some(&false)
     }
 
-    /// Whether a command reports the program of a withdrawn placeholder as a missing file, as `make` and Python do.
-    pub(super) fn is_reported_in(&self, stderr: &str) -> bool {
-        self.is_withdrawn_unused() && missing::unfound_names(stderr).any(|name| self.has(name))
+    /// The program of a withdrawn placeholder that a command reports as a missing file, as `make` and Python do.
+    pub(super) fn reported_in<'a>(&self, stderr: &'a str) -> Option<&'a str> {
+        if !self.is_withdrawn_unused() {
+            return None;
+        }
+        missing::unfound_names(stderr).find(|name| self.has(name))
     }
 
     /// The program of a withdrawn placeholder that a shell reports as missing.
@@ -299,7 +307,7 @@ impl CommandHandler {
         let submitter = reruns.submitter.filter(|_| !is_excluded)?;
         let (others, has_fallback) =
             (reruns.permitted(RerunCause::Placeholder), reruns.permits_here(RerunCause::Fallback));
-        let allows_all = reruns.allows_all_placeholders();
+        let allows_all = !reruns.has_named_devices;
         if others.is_empty() && !(has_fallback && allows_all) {
             return None;
         }
@@ -322,7 +330,7 @@ impl CommandHandler {
                 left_out.insert(name);
             }
         }
-        if !allows_all {
+        if !reruns.allows_all_placeholders() {
             let probed = unequipped::named_in(command, inputs).probed;
             left_out.extend(probed.into_iter().filter(|name| !self.programs.has(name)));
         }

@@ -183,10 +183,16 @@ impl CommandHandler {
             Some(lacked) => return Err(lacked.pass_on(ctx, RerunCause::PassedOn)),
             // The device for which the job has waited is gone.
             None => {
+                // The summary of the job names a program that a placeholder has stood for.
+                let is_summed_up = !reruns.is_single
+                    && reruns.allows_all_placeholders()
+                    && reruns.permits_here(RerunCause::Fallback)
+                    && command.checkpoint.is_none();
                 let awaited = started.iter().find(|name| missed.contains(**name) && !self.programs.has(name));
                 if let Some(name) = awaited
                     && needs.hides_errors
                     && inputs.placeholders.is_none()
+                    && !is_summed_up
                 {
                     warn_of_hidden_errors(ctx, name);
                 }
