@@ -277,7 +277,7 @@ fn nothing_is_missing_without_a_word() {
     assert_snapshot!(said, @"
     exit code 1
     --- stderr
-    rc-node: a.wav: not fetched: a.xml (--out fetches it when the command runs again)
+    rc-node: a.wav: not fetched: a.xml (`rc-node workdir get [ID]` fetches it)
     rc-node: a.wav failed: the command exited with code 1 on attic
     rc-node: 0 files done in [DURATION], 1 failed: a.wav
     ");

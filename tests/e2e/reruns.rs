@@ -99,7 +99,7 @@ fn a_missing_program_is_noticed_when_it_is_started() {
     {
         let line = format!("sh -c 'f{at}() {{ :; }}; f{at}; {script}'");
         let local = place.ok(&format!("{path}{line}"));
-        place.ok(&format!("{path}rc-node exec --detach --in Makefile -- {line}; rc-node wait last"));
+        place.ok(&format!("{path}rc-node batch submit --array 1-1 --wait --in Makefile -- {line}"));
         assert_eq!(place.ok("rc-node logs last"), local, "{script}");
         let shown = place.ok("rc-node show last");
         assert!(shown.contains("repeated an attempt on barn: the shell cannot find `rare`"), "{script}\n{shown}");
@@ -115,13 +115,19 @@ fn a_missing_program_is_noticed_when_it_is_started() {
     let unused = place.run(&format!("{path}rc-node map 'echo $RC_DEVICE 2>&1 || rare {{}}' ::: 1"));
     assert!(unused.out == "barn\n" && !unused.err.contains("rare"), "{unused:?}");
 
-    // No device has it, so the job runs as it does without placeholders, and says so once for each device.
+    // No device has it, so the job runs as it does without placeholders, and says so once.
     let line = "if command -v fancy >/dev/null; then fancy; else echo plain {}; fi";
     let said = place.run(&format!("{path}rc-node map -k --name plain '{line}' ::: $(seq 12)"));
     assert_eq!(said.out, place.ok("seq -f 'plain %g' 12"), "{said:?}");
     for text in [said.err, place.ok("rc-node show plain")] {
-        assert!((1..=2).contains(&text.matches("no available device has `fancy`").count()), "{text}");
+        assert_eq!(text.matches("no available device has `fancy`").count(), 1, "{text}");
     }
+
+    // So does `exec`, without the output of the first run.
+    let said = place.run(&format!("{path}rc-node exec -- sh -c 'f=fan; rows=$(${{f}}cy 2>&-); date +%N'"));
+    assert!(said.out.lines().count() == 1 && said.err.contains("no available device has `fancy`"), "{said:?}");
+    let misled = "f=fan; command -v ${f}cy >/dev/null && tool=${f}cy; echo begun; sleep 2; ${tool:-echo} plain";
+    assert_eq!(place.ok(&format!("{path}rc-node exec -- sh -c '{misled}'")), "begun\nplain\n");
 }
 
 #[test]
@@ -196,6 +202,7 @@ fn a_command_with_the_network_waits_for_the_device_with_its_program() {
     let said = place.run("rc-node map -k --allow-network 'sh get.sh {} 2>/dev/null' ::: $(seq 8)");
     assert_eq!((said.code, &said.out), (0, &place.ok("seq -f 'rare %g' 8")));
     assert!(said.err.contains("barn could not help: the shell cannot find `rare`"), "{said:?}");
+    assert!(!said.err.contains("no more work"), "{said:?}");
 }
 
 #[test]

@@ -10,6 +10,7 @@ use super::output_writer::OutputWriter;
 use super::progress::ProgressReporter;
 use crate::client::ApiClient;
 use crate::files::COMPARED_BYTES;
+use crate::width::prose_for_stderr;
 use rc_node_client::jobs::{OutputGaps, read_log};
 use rc_node_model::api::LogView;
 use rc_node_model::reasons::AttemptEnd;
@@ -147,7 +148,11 @@ impl PrintedLog {
     }
 
     fn err(&mut self, bytes: &[u8]) {
-        self.broken = self.outlet.write(true, bytes);
+        // The device's own notices arrive among the errors of the command, each as one piece.
+        let notice =
+            str::from_utf8(bytes).ok().filter(|text| text.starts_with("rc-node: ") && text.lines().count() == 1);
+        let fitted = notice.map(|text| prose_for_stderr(text, 2));
+        self.broken = self.outlet.write(true, fitted.as_ref().map_or(bytes, String::as_bytes));
     }
 
     fn note(&mut self, view: &LogView) {

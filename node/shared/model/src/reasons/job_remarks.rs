@@ -36,6 +36,21 @@ impl JobRemarks {
             )),
             _ => None,
         };
-        self.repeated.iter().map(Repetition::words).chain(odd).collect()
+        self.repeated_by_message().iter().map(Repetition::words).chain(odd).collect()
+    }
+
+    /// One entry for all devices on which attempts have ended alike.
+    fn repeated_by_message(&self) -> Vec<Repetition> {
+        let mut merged: Vec<Repetition> = Vec::new();
+        for attempts in &self.repeated {
+            match merged.iter_mut().find(|known| known.message == attempts.message && !known.device.is_empty()) {
+                Some(known) if !attempts.device.is_empty() && known.cause == attempts.cause => {
+                    known.count = known.count.saturating_add(attempts.count);
+                    known.device = format!("{}, {}", known.device, attempts.device);
+                }
+                _ => merged.push(attempts.clone()),
+            }
+        }
+        merged
     }
 }

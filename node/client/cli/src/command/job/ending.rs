@@ -1,7 +1,7 @@
 //! Ends the wait for a batch or a flow: deals with its files, and sums it up in one line on a terminal.
 
 use super::files::fetch_and_sum_up;
-use super::idle_devices::dropped_devices;
+use super::idle_devices::DroppedDevices;
 use super::look;
 use crate::args::{BackupFlag, TaskSelection};
 use crate::command::aftermath::{has_ended, name_batch_files};
@@ -60,7 +60,7 @@ impl JobEnding {
         let view = look(session, &self.id, TaskSelection::All, 1).await.ok()?;
         if self.began.is_some()
             && let Some(task) = view.tasks.first()
-            && let Some((_, notice)) = dropped_devices(&mut session.client, &task.task_id).await
+            && let Some(notice) = DroppedDevices::of(&mut session.client, &task.task_id).await.notice()
         {
             ProgressReporter::stderr().notice(&notice);
         }

@@ -9,21 +9,36 @@ use std::collections::BTreeMap;
 /// A shorter transfer is no reason to leave a device out.
 const FETCH_SECONDS_MIN: f64 = 0.5;
 
-/// The devices whose failed commands succeeded elsewhere, and a line about all that got no more of this task's job.
-pub(in crate::command) async fn dropped_devices(client: &mut ApiClient, task: &str) -> Option<(Vec<String>, String)> {
-    let rows = client.call(EXPLAIN.of(task)).await.ok()?.rows;
-    let mut by_reason = BTreeMap::<String, Vec<String>>::new();
-    for row in rows.into_iter().filter(rc_node_model::compat::is_dropped_from_job) {
-        by_reason.entry(row.avoided_because?).or_default().push(row.device);
+/// The devices that got no more tasks of a job, by the reason.
+#[derive(Default)]
+pub(in crate::command) struct DroppedDevices(BTreeMap<String, Vec<String>>);
+
+impl DroppedDevices {
+    /// Asks about the job of this task.
+    pub(in crate::command) async fn of(client: &mut ApiClient, task: &str) -> Self {
+        let rows = client.call(EXPLAIN.of(task)).await.map(|view| view.rows).unwrap_or_default();
+        let mut dropped = Self::default();
+        for row in rows.into_iter().filter(rc_node_model::compat::is_dropped_from_job) {
+            dropped.0.entry(row.avoided_because.unwrap_or_default()).or_default().push(row.device);
+        }
+        dropped
     }
 
-    if by_reason.is_empty() {
-        return None;
+    /// Whether commands have failed on a device, and then succeeded on another one.
+    pub(in crate::command) fn is_proven_faulty(&self, device: &String) -> bool {
+        self.0.get(rc_scheduler::DROPPED_FROM_JOB).is_some_and(|names| names.contains(device))
     }
 
-    let parts = by_reason.iter().map(|(reason, names)| format!("{} got no more work: {reason}", names.join(", ")));
-    let line = format!("rc-node: {}", Vec::from_iter(parts).join("; "));
-    Some((by_reason.remove(rc_scheduler::DROPPED_FROM_JOB).unwrap_or_default(), line))
+    /// Leaves out a device that another notice explains.
+    pub(in crate::command) fn forget(&mut self, device: &str) {
+        self.0.values_mut().for_each(|names| names.retain(|name| name != device));
+        self.0.retain(|_, names| !names.is_empty());
+    }
+
+    pub(in crate::command) fn notice(&self) -> Option<String> {
+        let parts = self.0.iter().map(|(reason, names)| format!("{} got no more work: {reason}", names.join(", ")));
+        (!self.0.is_empty()).then(|| format!("rc-node: {}", Vec::from_iter(parts).join("; ")))
+    }
 }
 
 fn obstacle(row: &ExplainRowView) -> Option<String> {

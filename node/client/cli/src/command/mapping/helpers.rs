@@ -1,7 +1,7 @@
 //! Says at the end of a `map` which devices have tried its commands in vain, and why.
 
 use crate::client::ApiClient;
-use crate::command::job::idle_devices::dropped_devices;
+use crate::command::job::idle_devices::DroppedDevices;
 use rc_node_model::api::HistoryView;
 use rc_node_model::reasons::Repetition;
 use rc_node_model::routes::{HISTORY, PEERS};
@@ -38,12 +38,14 @@ impl HelpingDevices {
         // One command needs no second device.
         let Some(task) = self.first_tasks.iter().nth(1) else { return Vec::new() };
         let mut idle = client.call(PEERS.call()).await.unwrap_or_default();
-        let (dropped, notice) = if idle.len() > 1 { dropped_devices(client, task).await } else { None }.unzip();
-        let dropped = dropped.unwrap_or_default();
-        idle.retain(|peer| !self.ids.contains(&peer.id) && !peer.only_submits() && !dropped.contains(&peer.name));
+        let mut dropped =
+            if idle.len() > 1 { DroppedDevices::of(client, task).await } else { DroppedDevices::default() };
+        idle.retain(|peer| {
+            !self.ids.contains(&peer.id) && !peer.only_submits() && !dropped.is_proven_faulty(&peer.name)
+        });
         idle.retain(|peer| repeated.iter().all(|attempts| attempts.device != peer.shown_name()));
         if idle.is_empty() {
-            return Vec::from_iter(notice);
+            return Vec::from_iter(dropped.notice());
         }
 
         let mut reasons = BTreeMap::<String, String>::new();
@@ -58,12 +60,13 @@ impl HelpingDevices {
 
         let mut names: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (why, name) in idle.into_iter().filter_map(|peer| Some((reasons.remove(&peer.id)?, peer.name))) {
+            dropped.forget(&name);
             names.entry(why).or_default().push(name);
         }
         names
             .iter()
             .map(|(why, names)| format!("rc-node: {} could not help: {why}", names.join(", ")))
-            .chain(notice)
+            .chain(dropped.notice())
             .collect()
     }
 }
