@@ -55,8 +55,14 @@ pub enum InjectedFault {
     Hang(bool),
     /// The owner reclaims the device; the flag: at once, else after running attempts have ended.
     Pause(usize, bool),
-    /// The owner releases it again.
+    /// Heat, battery, charger or hours forbid all work. Hours say when they will allow it again.
+    Rest(usize, Option<TrueMicros>),
+    /// Ends a pause or a rest.
     Resume(usize),
+    /// The device has this many bytes of free memory from now on.
+    FreeMemory(usize, u64),
+    /// The owner sets the limit of tasks.
+    Slots(usize, u32),
     /// The device switches to battery or to mains power.
     Battery(usize, bool),
     /// The CPU load is measured as this from now on, caused by other programs, parts per million; zero: random

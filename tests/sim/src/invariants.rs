@@ -2,6 +2,7 @@
 //! wrong; this file decides when it runs.
 
 pub mod a_command_beside_a_replica_waits_for_no_slot;
+pub mod a_command_gives_way_only_for_a_reason;
 pub mod a_command_never_starts_on_an_older_volume;
 pub mod a_copy_is_only_made_of_a_straggler_that_asked;
 pub mod a_copy_never_runs_on_battery;
@@ -15,12 +16,15 @@ pub mod a_free_slot_goes_to_the_urgent_task;
 pub mod a_held_batch_is_not_purged;
 pub mod a_hungry_job_learns;
 pub mod a_lease_is_started_once;
+pub mod a_lender_runs_between_two_loans;
+pub mod a_list_is_never_ahead_of_its_holder;
 pub mod a_missing_program_fails_no_task_that_another_device_can_run;
 pub mod a_paused_schedule_submits_nothing;
 pub mod a_reclaimed_device_lets_go_of_its_work;
 pub mod a_refused_submit_leaves_nothing;
 pub mod a_reported_end_never_changes_without_a_split;
 pub mod a_reported_success_stays;
+pub mod a_resting_device_runs_nothing;
 pub mod a_restore_can_be_undone;
 pub mod a_restored_device_repeats_nothing;
 pub mod a_result_names_its_attempt;
@@ -31,6 +35,7 @@ pub mod a_shared_record_arrives_with_its_end;
 pub mod a_short_silence_costs_no_work;
 pub mod a_slow_crowd_loses_nobody;
 pub mod a_starting_crowd_loses_nobody;
+pub mod a_suspension_counts_toward_no_timeout;
 pub mod a_task_fails_when_its_devices_have_left;
 pub mod a_task_goes_to_its_data;
 pub mod a_task_goes_to_the_fastest_idle_device;
@@ -61,15 +66,18 @@ pub mod idle_traffic_is_constant;
 pub mod lists_show_the_latest_state;
 pub mod news_does_not_go_from_all_to_all;
 pub mod no_acked_task_is_lost_while_a_disk_that_stored_it_lives;
+pub mod no_command_stays_suspended_in_vain;
 pub mod no_due_time_is_forgotten;
 pub mod no_due_time_runs_twice_without_a_split;
 pub mod no_guess_repeats_an_effect;
 pub mod no_lease_waits_for_a_replica;
 pub mod no_lease_waits_long_while_another_device_is_free;
+pub mod no_task_waits_long_for_a_slot;
 pub mod nothing_runs_long_after_its_end;
 pub mod one_attempt_has_a_volume;
 pub mod one_device_spoils_no_job;
 pub mod one_fault_at_a_time_never_two_holders_at_once;
+pub mod only_a_harmless_command_lends_its_slot;
 pub mod only_real_crashes_fail_a_task;
 pub mod only_reported_tasks_are_purged;
 pub mod reclaiming_devices_changes_no_result;
@@ -97,7 +105,7 @@ use self::batch_reports_are_true::BatchSnapshot;
 use crate::clock::TrueMicros;
 use crate::oracle::{DeviceSet, ObservedStart};
 use crate::volumes::VolumeWorld;
-use crate::world::SimWorld;
+use crate::world::{SimDevice, SimWorld};
 use rc_scheduler::{
     CommandReply, Effect, Epoch, Fact, FactRecord, FoundTask, SettledFact, StartAttempt, Status, StopReason, TaskId,
 };
@@ -158,6 +166,9 @@ pub(crate) fn before_start(world: &mut SimWorld, start: &StartAttempt, started: 
     if let Err(text) = a_device_that_was_away_overrules_nothing::starts(world, start, started) {
         world.fail("a_device_that_was_away_overrules_nothing", text);
     }
+    if let Err(text) = only_a_harmless_command_lends_its_slot::starts(world, start, started) {
+        world.fail("only_a_harmless_command_lends_its_slot", text);
+    }
     if let Err(text) = an_overloaded_device_starts_nothing::starts(world, start, started) {
         world.fail("an_overloaded_device_starts_nothing", text);
     }
@@ -170,8 +181,30 @@ pub(crate) fn effect(world: &mut SimWorld, device: usize, effect: &Effect) {
     require!(world, a_starting_crowd_loses_nobody, device, effect);
 }
 
+/// Checks an attempt that is about to be suspended.
+pub(crate) fn suspended(world: &mut SimWorld, device: usize, task: TaskId) {
+    require!(world, only_a_harmless_command_lends_its_slot, device, task);
+    require!(world, a_lender_runs_between_two_loans, device, task);
+}
+
+/// Checks the rests and loans of all devices, periodically.
+pub(crate) fn suspensions(world: &mut SimWorld) {
+    if !world.devices.iter().any(SimDevice::suspends) {
+        return;
+    }
+
+    require!(world, a_resting_device_runs_nothing);
+    require!(world, a_list_is_never_ahead_of_its_holder);
+    require!(world, no_command_stays_suspended_in_vain);
+    require!(world, no_task_waits_long_for_a_slot);
+    for device in 0..world.n() {
+        require!(world, a_device_never_exceeds_its_slots, device);
+    }
+}
+
 /// Checks an attempt that is told to stop.
 pub(crate) fn stopped(world: &mut SimWorld, device: usize, task: TaskId, epoch: Epoch, why: StopReason) {
+    require!(world, a_command_gives_way_only_for_a_reason, device, task, epoch, why);
     require!(world, a_short_silence_costs_no_work, device, task, epoch, why);
     require!(world, a_device_that_was_away_overrules_nothing, device, task, why);
     the_result_is_what_a_fenced_resource_keeps::stopped(world, device, task, epoch, why);
@@ -199,6 +232,7 @@ pub(crate) fn numbered(world: &mut SimWorld, device: usize, task: TaskId, number
 pub(crate) fn leased(world: &mut SimWorld, granter: usize, to: usize, task: TaskId, epoch: Epoch) {
     require!(world, finished_work_is_not_repeated, granter, task, epoch);
     require!(world, a_device_is_not_leased_more_than_it_takes, to);
+    require!(world, a_suspension_counts_toward_no_timeout, granter, to, task, epoch);
     require!(world, submitters_take_turns, granter, task);
     require!(world, urgent_tasks_are_not_passed_over, granter, task, epoch);
     require!(world, the_longest_tasks_of_a_batch_start_first, granter, task, epoch);

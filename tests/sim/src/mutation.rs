@@ -42,6 +42,7 @@ mod schedules;
 mod services;
 mod speed;
 mod stragglers;
+mod suspension;
 mod switch;
 mod volumes;
 pub mod weave;
@@ -118,6 +119,7 @@ pub fn all() -> Vec<SourceMutation> {
         services::ALL,
         away::ALL,
         volumes::ALL,
+        suspension::ALL,
     ]
     .concat()
 }

@@ -4,7 +4,7 @@
 
 use crate::clock::{SECOND, TrueMicros};
 use crate::invariants::submitters_take_turns::OvertakeCounts;
-use rc_scheduler::{DeviceId, Epoch, Incarnation, SettledFact, Status, TaskId, TaskVerdict};
+use rc_scheduler::{DeviceId, Epoch, Incarnation, SettledFact, Status, StopReason, TaskId, TaskVerdict};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A set of devices, by index.
@@ -161,6 +161,23 @@ pub struct ObservedStart {
     pub contacts: DeviceSet,
 }
 
+/// The work of an attempt that has ended, or was told to stop.
+#[derive(Clone, Copy, Debug)]
+pub struct ObservedWork {
+    /// The device that ran it.
+    pub device: usize,
+    /// Virtual time of its start.
+    pub started: TrueMicros,
+    /// Virtual time of its end.
+    pub ended: TrueMicros,
+    /// Its run time, converted to a device of ordinary speed.
+    pub work: TrueMicros,
+    /// Why it was stopped; `None` if it ran to its end.
+    pub stopped: Option<StopReason>,
+    /// Its device was resting or paused at its end.
+    pub was_blocked: bool,
+}
+
 /// The lease of a copy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ObservedCopy {
@@ -186,6 +203,8 @@ pub struct RunOracle {
     pub time_in_copies: TrueMicros,
     /// The same for all other attempts.
     pub time_in_others: TrueMicros,
+    /// The work of attempts, by task and last lease.
+    pub work: BTreeMap<(TaskId, Epoch), ObservedWork>,
     /// Accepted tasks.
     pub accepted: BTreeMap<TaskId, ObservedAcceptance>,
     /// The task to which an acceptor has given a number.

@@ -212,6 +212,7 @@ fn advance(world: &mut SimWorld, until: TrueMicros) {
             invariants::what_a_revoked_device_held_ends_elsewhere::check,
         );
         require(world, "nothing_runs_long_after_its_end", invariants::nothing_runs_long_after_its_end::check);
+        invariants::suspensions(world);
         let twice = overlaps(world);
         if !twice.is_empty() {
             world.run_until((world.now + STOPS_WITHIN).min(until));

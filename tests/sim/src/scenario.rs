@@ -70,6 +70,9 @@ pub struct MachineSetup {
     /// Its sandbox keeps commands from side effects.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub confines: bool,
+    /// It follows rules 27d to 27f. Other devices stand for older versions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub suspends: bool,
     /// The makers of its GPUs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,

@@ -1,6 +1,7 @@
 //! Defines scenes: runs built around one situation that the classes draw too rarely. The details are drawn from a seed.
 
 mod away;
+mod commands;
 mod crashes;
 mod data;
 mod faults;
@@ -8,10 +9,12 @@ mod flows;
 mod jobs;
 mod large;
 mod list;
+mod loans;
 mod long;
 mod losses;
 mod order;
 mod owners;
+mod rests;
 mod room;
 mod rough;
 mod schedules;
@@ -23,6 +26,7 @@ mod stragglers;
 mod year;
 
 pub(crate) use away::LAPTOP;
+pub(crate) use commands::CommandScene;
 pub use list::ALL;
 pub(crate) use services::{FOR_EVER, SOFTWARE, VOLUME, replica};
 pub(crate) use year::{DUE, EVENING, NAS};

@@ -186,6 +186,7 @@ fn devices_of(fault: &InjectedFault) -> Option<(Option<usize>, Option<usize>)> {
         | InjectedFault::Full(d, _)
         | InjectedFault::Wall(d, _)
         | InjectedFault::Pause(d, _)
+        | InjectedFault::Rest(d, _)
         | InjectedFault::Resume(d)
         | InjectedFault::Battery(d, _)
         | InjectedFault::Load(d, _)
@@ -215,6 +216,7 @@ fn renamed(fault: &InjectedFault, moved: impl Fn(usize) -> usize) -> InjectedFau
         InjectedFault::Wall(d, wall) => InjectedFault::Wall(moved(d), wall),
         InjectedFault::GossipReplay(d) => InjectedFault::GossipReplay(moved(d)),
         InjectedFault::Pause(d, at_once) => InjectedFault::Pause(moved(d), at_once),
+        InjectedFault::Rest(d, until) => InjectedFault::Rest(moved(d), until),
         InjectedFault::Resume(d) => InjectedFault::Resume(moved(d)),
         InjectedFault::Battery(d, on) => InjectedFault::Battery(moved(d), on),
         InjectedFault::Load(d, ppm) => InjectedFault::Load(moved(d), ppm),

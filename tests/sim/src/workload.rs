@@ -93,6 +93,9 @@ pub struct TaskScript {
     /// The time that another device needs to fetch this data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transfer: Option<TrueMicros>,
+    /// The longest wait for a slot: before its start, and each time that it has lent its slot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits_at_most: Option<TrueMicros>,
     /// The trouble that one device has with it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trouble: Option<DeviceTrouble>,
@@ -232,10 +235,17 @@ pub const OF_MAP: &[u8] = b"map";
 /// The same for a task whose input is ten times as large as that of any other.
 pub const LARGE_OF_MAP: &[u8] = b"map, large";
 
+/// The `extra` of a task in a run with several `map` jobs, which are numbered from 1.
+#[must_use]
+pub fn of_map(job: usize) -> rc_scheduler::Bytes {
+    [OF_MAP, job.to_string().as_bytes()].concat().into()
+}
+
 fn map_place(spec: &TaskSpec) -> Option<JobPlace> {
+    let number = std::str::from_utf8(spec.extra.strip_prefix(OF_MAP)?).ok()?;
     let mut place = JobPlace::default();
-    place.job = 1;
-    spec.extra.starts_with(OF_MAP).then_some(place)
+    place.job = number.parse().unwrap_or(1);
+    Some(place)
 }
 
 /// The process that a task asks for.

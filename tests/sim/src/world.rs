@@ -19,6 +19,7 @@ mod schedule;
 mod schedule_runs;
 mod service;
 mod statements;
+mod suspension;
 mod transport;
 
 pub(crate) use catalog::{DAY, SCHEDULE, SERVICE};
@@ -35,6 +36,7 @@ pub(crate) use service::PROGRAM_START;
 pub use service::SimService;
 pub use statements::CertifiedCluster;
 pub(crate) use statements::MEMBERS;
+pub(crate) use suspension::AttemptProgress;
 
 use crate::class::FaultClass;
 use crate::clock::{DeviceClock, MS, SECOND, TrueMicros};

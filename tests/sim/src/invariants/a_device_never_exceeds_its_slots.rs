@@ -1,5 +1,6 @@
 //! A device runs no more attempts than it has slots, including those being stopped, and an exclusive one runs alone.
-//! As many again may be sending their results. No two attempts share a GPU. Commands beside replicas take no slot.
+//! As many again may be sending their results. No two attempts share a GPU. Commands beside replicas take no slot,
+//! nor does a suspended command that resumes only to clean up (rule 27d).
 
 use super::CheckResult;
 use crate::world::SimWorld;
@@ -12,7 +13,7 @@ pub fn check(world: &SimWorld, device: usize) -> CheckResult {
     let slots = it.capacity.max_concurrent_tasks as usize;
     let names =
         || runs.keys().map(|(task, epoch)| format!("{}({epoch})", world.names.t(*task))).collect::<Vec<_>>().join(" ");
-    let beside = runs.values().filter(|run| is_beside(&world.scripts[run.script].spec)).count();
+    let beside = runs.values().filter(|run| run.is_cleaning_up || is_beside(&world.scripts[run.script].spec)).count();
     if runs.len() - beside > slots + runs.values().filter(|run| run.is_delivering).count().min(slots) {
         return Err(format!("d{device} has {slots} slots and runs {}", names()));
     }

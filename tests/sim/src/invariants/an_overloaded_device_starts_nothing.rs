@@ -1,5 +1,5 @@
 //! A device overloaded by its own attempts starts nothing and keeps no waiting leases until they use less or the last
-//! of them has ended.
+//! of them has ended. Only a task that borrows a slot may start, because it adds no load (rule 27f).
 
 use super::CheckResult;
 use crate::clock::{SECOND, TrueMicros};
@@ -12,7 +12,12 @@ const HANDS_BACK_WITHIN: TrueMicros = 5 * SECOND;
 
 /// Checks a start.
 pub fn starts(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
-    match world.devices[started.device].heat.since {
+    let holder = &world.devices[started.device];
+    if holder.suspends() && holder.executor.suspended.values().any(|run| run.suspended_at == Some(world.now)) {
+        return Ok(());
+    }
+
+    match holder.heat.since {
         Some(since) => {
             let (device, task) = (started.device, world.names.t(start.task));
             Err(format!("d{device} starts {task}, but has been overloaded for {since} µs"))

@@ -10,6 +10,7 @@ mutations! {
 
     "tasks that did not ask for copies are copied" breaks "28c" in Scene("stragglers-of-all-kinds") => {
         "coordinator/straggler.rs": "self.entry.spec().may_be_copied();" => "MUTANT || self.entry.spec().may_be_copied();";
+        "coordinator/straggler.rs": "(entry.spec().speculative || may_run" => "(MUTANT || entry.spec().speculative || may_run";
         "holder/run.rs": "&& !entry.spec().may_be_copied()" => "&& !MUTANT && !entry.spec().may_be_copied()";
     }
 

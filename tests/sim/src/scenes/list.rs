@@ -1,8 +1,8 @@
 //! Names and describes every scene.
 
 use super::{
-    Scene, away, crashes, data, faults, flows, jobs, large, long, losses, order, owners, room, rough, schedules,
-    services, slow, speed, stragglers, year,
+    Scene, away, commands, crashes, data, faults, flows, jobs, large, loans, long, losses, order, owners, rests, room,
+    rough, schedules, services, slow, speed, stragglers, year,
 };
 use crate::class::FaultClass;
 
@@ -432,4 +432,20 @@ pub const ALL: &[Scene] = &[
         draw: |seed| year::days(seed, 30),
     },
     Scene { name: "a-year", about: "as a-month, and devices are replaced", draw: |seed| year::days(seed, 365) },
+    Scene { name: "a-long-rest", about: "a phone rests for longer than the timeout", draw: rests::a_long_rest },
+    Scene { name: "resting-for-good", about: "a suspended command moves or gets a copy", draw: rests::for_good },
+    Scene { name: "past-the-timeout", about: "a device is free late in a rest", draw: rests::past_the_timeout },
+    Scene { name: "both-rest", about: "a command and its copy are suspended", draw: rests::both_rest },
+    Scene { name: "resting-for-hours", about: "a phone says when it will work again", draw: rests::hours },
+    Scene { name: "resting-in-turn", about: "two phones heat up in turn", draw: rests::in_turn },
+    Scene { name: "resting-without-memory", about: "a resting phone needs its memory", draw: rests::short_of_memory },
+    Scene { name: "resting-after-sleep", about: "a device sleeps with its command", draw: rests::after_sleep },
+    Scene { name: "resting-in-a-split", about: "a coordinator misses a suspension", draw: rests::in_a_split },
+    Scene { name: "behind-a-map", about: "small tasks borrow the slots of a map", draw: loans::behind_a_map },
+    Scene { name: "behind-input-data", about: "a map has taken leases ahead", draw: loans::behind_input_data },
+    Scene { name: "a-slow-borrower", about: "a borrower fetches its data for long", draw: loans::a_slow_borrower },
+    Scene { name: "no-lender", about: "no command may lend its slot", draw: loans::no_lender },
+    Scene { name: "a-stream-of-borrowers", about: "urgent tasks keep coming", draw: loans::a_stream },
+    Scene { name: "long-borrowers", about: "lenders and borrowers take turns", draw: loans::long_borrowers },
+    Scene { name: "rests-and-loans", about: "long commands of all kinds meet faults", draw: commands::of_all_kinds },
 ];

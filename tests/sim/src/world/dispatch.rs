@@ -54,7 +54,8 @@ impl SimWorld {
     }
 
     /// Gives an input to a scheduler and carries out the resulting effects.
-    pub(crate) fn feed(&mut self, device: usize, input: SchedulerInput) {
+    pub(crate) fn feed(&mut self, device: usize, mut input: SchedulerInput) {
+        self.devices[device].hide_unknown_notes(&mut input);
         let now = self.devices[device].clock.read(self.now);
         let names = &self.names;
         let Some(core) = self.devices[device].core.as_mut() else {
@@ -101,7 +102,7 @@ impl SimWorld {
         }
         let life = self.devices[device].life;
         self.devices[device].stepped_at = self.now;
-        let mut effects = self.in_some_order(effects).into_iter();
+        let mut effects = self.in_some_order(device, effects).into_iter();
         while let Some(effect) = effects.next() {
             if self.is_doomed_now(device) {
                 self.devices[device].unfinished = std::iter::once(effect).chain(effects).collect();
@@ -138,14 +139,17 @@ impl SimWorld {
     }
 
     /// A random order that a driver may use: effects on the disk, on each peer, on each attempt and on the watchers
-    /// keep their order among themselves.
-    fn in_some_order(&mut self, effects: Vec<Effect>) -> Vec<Effect> {
+    /// keep their order among themselves. Where slots are lent, so do the effects on all attempts.
+    fn in_some_order(&mut self, device: usize, effects: Vec<Effect>) -> Vec<Effect> {
         if effects.len() < 2 || self.dice.order.chance(500_000) {
             return effects;
         }
         let mut lanes: Vec<(EffectLane, std::collections::VecDeque<Effect>)> = Vec::new();
         for effect in effects {
-            let lane = lane(&effect);
+            let lane = match lane(&effect) {
+                EffectLane::Attempt(_) if self.devices[device].suspends() => EffectLane::AllAttempts,
+                lane => lane,
+            };
             match lanes.iter_mut().find(|(other, _)| *other == lane) {
                 Some((_, queue)) => queue.push_back(effect),
                 None => lanes.push((lane, [effect].into())),
@@ -248,6 +252,7 @@ impl SimWorld {
                 let mut outcome = run.outcome.clone();
                 outcome.finished_wall_ms = outcome.started_wall_ms + run.length / MS;
                 outcome.run = rc_scheduler::TimeSpan(run.length);
+                self.note_work(device, task, epoch, None);
                 self.devices[device].executor.runs.remove(&(task, epoch));
                 AttemptEvent::Ended(outcome)
             }
@@ -293,6 +298,7 @@ enum EffectLane {
     Disk,
     Peer(rc_scheduler::DeviceId),
     Attempt(TaskId),
+    AllAttempts,
     Gossip,
     Reply(u64),
     Watchers,

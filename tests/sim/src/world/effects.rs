@@ -55,9 +55,13 @@ impl SimWorld {
             }
             Effect::Stop { task, epoch, why } => {
                 invariants::stopped(self, device, task, epoch, why);
-                self.stop(device, task, self.devices[device].executor.lease_of(task, epoch));
+                let epoch = self.devices[device].executor.lease_of(task, epoch);
+                self.note_work(device, task, epoch, Some(why));
+                self.allow_clean_up(device, task, epoch);
+                self.stop(device, task, epoch);
             }
             Effect::Suspend { task, epoch } => {
+                invariants::suspended(self, device, task);
                 let executor = &mut self.devices[device].executor;
                 executor.suspend(self.now, task, executor.lease_of(task, epoch));
             }
@@ -374,6 +378,9 @@ impl SimWorld {
             exclusive: start.spec.requirements.exclusive,
             side_effects: start.spec.side_effects,
             deaf,
+            suspended_at: None,
+            resumed_at: None,
+            is_cleaning_up: false,
         };
         self.devices[device].executor.runs.insert((start.task, start.epoch), run);
         self.queue.push(at, SimEvent::Stage { device, task: start.task, epoch: start.epoch, stamp });

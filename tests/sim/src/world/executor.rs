@@ -42,6 +42,12 @@ pub struct SimAttempt {
     pub side_effects: bool,
     /// Time for which it ignores a request to stop.
     pub deaf: TrueMicros,
+    /// When its last suspension began.
+    pub suspended_at: Option<TrueMicros>,
+    /// When it last resumed.
+    pub resumed_at: Option<TrueMicros>,
+    /// It was told to stop during a rest or a loan, and needs no slot to clean up.
+    pub is_cleaning_up: bool,
 }
 
 /// A device's attempts.
@@ -71,7 +77,8 @@ impl SimExecutor {
         if self.runs.get(&(task, epoch)).is_some_and(|run| run.stage != AttemptStage::Stopping)
             && let Some(run) = self.runs.remove(&(task, epoch))
         {
-            self.suspended.insert((task, epoch), SimAttempt { at: run.at.saturating_sub(clock), ..run });
+            let at = run.at.saturating_sub(clock);
+            self.suspended.insert((task, epoch), SimAttempt { at, suspended_at: Some(now), ..run });
         }
     }
 
@@ -79,7 +86,7 @@ impl SimExecutor {
     pub fn resume(&mut self, now: TrueMicros, task: TaskId, epoch: Epoch, stamp: u64) -> Option<TrueMicros> {
         let run = self.suspended.remove(&(task, epoch))?;
         let at = self.asleep_since.unwrap_or(now) + run.at;
-        self.runs.insert((task, epoch), SimAttempt { at, stamp, ..run });
+        self.runs.insert((task, epoch), SimAttempt { at, stamp, resumed_at: Some(now), ..run });
         self.asleep_since.is_none().then_some(at)
     }
 

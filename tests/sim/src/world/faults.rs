@@ -84,7 +84,10 @@ impl SimWorld {
             }
             InjectedFault::Hang(hang) => self.weather.hang = hang,
             InjectedFault::Pause(device, _)
+            | InjectedFault::Rest(device, _)
             | InjectedFault::Resume(device)
+            | InjectedFault::FreeMemory(device, _)
+            | InjectedFault::Slots(device, _)
             | InjectedFault::Load(device, _)
             | InjectedFault::Work(device, _)
             | InjectedFault::Battery(device, _)
@@ -93,7 +96,16 @@ impl SimWorld {
                 self.devices[device].inbox.push((1_005, SimEvent::Fault(fault)));
             }
             InjectedFault::Pause(device, at_once) => self.pause(device, at_once),
+            InjectedFault::Rest(device, until) => self.rest(device, until),
             InjectedFault::Resume(device) => self.resume(device),
+            InjectedFault::FreeMemory(device, bytes) => {
+                self.devices[device].capacity.memory_available_bytes = Some(bytes);
+                self.tell_capacity(device);
+            }
+            InjectedFault::Slots(device, slots) => {
+                self.devices[device].capacity.max_concurrent_tasks = slots;
+                self.tell_capacity(device);
+            }
             InjectedFault::Battery(device, on) => {
                 self.devices[device].capacity.mains = !on;
                 let capacity = self.devices[device].capacity.clone();

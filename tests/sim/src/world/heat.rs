@@ -49,7 +49,7 @@ impl SimWorld {
     /// Records the end of an attempt. After the last one, the load no longer comes from attempts.
     pub(crate) fn cool(&mut self, device: usize) {
         let it = &mut self.devices[device];
-        if it.executor.runs.is_empty() {
+        if it.executor.runs.is_empty() && (it.executor.suspended.is_empty() || !it.suspends()) {
             it.heat = CpuSamples::default();
         }
     }

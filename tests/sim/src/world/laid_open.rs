@@ -7,6 +7,7 @@ use crate::plan::RunPlan;
 use crate::scenario::{MachineSetup, ReadableId, Scenario};
 use crate::trace::TraceDetail;
 use rc_scheduler::TimeSpan;
+use rc_scheduler::suspension::SUSPENSION_CAPABILITY;
 
 impl SimWorld {
     /// The world of a scenario at its beginning.
@@ -45,6 +46,13 @@ impl SimWorld {
             }
             let blamed = scenario.scripts.values().filter(|script| script.blames.is_some() || script.trouble.is_some());
             device.capacity.permissions.extend(blamed.flat_map(|script| script.spec.required_permissions.clone()));
+            if machine.suspends {
+                device.capacity.permissions.insert(SUSPENSION_CAPABILITY.to_owned());
+            }
+            if scenario.devices.iter().any(|machine| machine.suspends) {
+                let required = scenario.scripts.values().flat_map(|script| script.spec.required_permissions.clone());
+                device.capacity.permissions.extend(required);
+            }
             device.capacity.gpus.clone_from(&machine.gpus);
             if let Some(free) = machine.free_bytes {
                 (device.capacity.memory_available_bytes, device.capacity.memory_total_bytes) =
@@ -86,6 +94,7 @@ impl SimWorld {
                 zone_ahead_s: *zone_ahead_s,
                 speed_permille: device.capacity.speed_permille,
                 confines: !device.capacity.enforces.is_empty(),
+                suspends: device.suspends(),
                 gpus: device.capacity.gpus.clone(),
                 free_bytes: None,
                 knows: device.disk.clone().boot().members.iter().filter_map(|m| index(&self, m.device)).collect(),

@@ -141,6 +141,7 @@ impl SimWorld {
         self.pauses += 1;
         let now = self.now;
         let it = &mut self.devices[device];
+        it.clear_rest();
         it.capacity.blocked = [Blocked::Paused].into();
         it.paused.get_or_insert(now);
         if at_once {
@@ -158,6 +159,7 @@ impl SimWorld {
     pub(crate) fn resume(&mut self, device: usize) {
         let it = &mut self.devices[device];
         (it.paused, it.reclaimed) = (None, None);
+        it.clear_rest();
         if !it.capacity.blocked.is_empty() {
             it.capacity.blocked.clear();
             if it.is_awake() {
