@@ -15,6 +15,7 @@ cargo sim --scale [10,100,1000]                      table: costs by number of d
 cargo sim --balance                                  tables: load balancing and order of tasks
 cargo sim --stragglers                               table: effect of copies of long attempts
 cargo sim --place TASKS DEVICES                      place many tasks on many devices: time and balance
+cargo sim week [N]                                   table: lost work and waits in N weeks of a household (4)
 cargo sim-mutations [--only TEXT] [--part K/N]       break each rule of the scheduler in turn; some run must notice
 
   WHAT
@@ -79,6 +80,8 @@ pub enum SimCommand {
     Stragglers,
     /// Place a number of tasks on a number of devices.
     Place(usize, usize),
+    /// Print the lost work and the waits in so many weeks of a household.
+    Week(u64),
     /// Print the help text.
     Help,
 }
@@ -146,6 +149,13 @@ impl SimArgs {
                     return Err("--place: 1 to 1000000 tasks, 2 to 2000 devices".to_owned());
                 }
                 return Ok(Self { what: SimCommand::Place(tasks as usize, devices as usize), ..args });
+            }
+            Some("week") => {
+                let weeks = words.nth(1).map_or(Ok(4), |word| number(&word))?;
+                if weeks == 0 || words.next().is_some() {
+                    return Err("week takes one number, at least 1".to_owned());
+                }
+                return Ok(Self { what: SimCommand::Week(weeks), ..args });
             }
             Some("hunt-traces") => return Ok(Self { what: SimCommand::Traces, ..args }),
             Some("hunt") => return Ok(Self { what: SimCommand::Hunt(hunt(words.skip(1))?), ..args }),

@@ -27,6 +27,7 @@ pub mod scenes;
 pub mod shrink;
 pub mod trace;
 pub mod volumes;
+pub mod week;
 pub mod workload;
 pub mod world;
 

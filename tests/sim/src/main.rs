@@ -27,6 +27,7 @@ fn main() -> ExitCode {
         SimCommand::Scale(sizes) => rc_sim::scale::print(sizes.as_deref()).map(|()| true),
         SimCommand::Balance => rc_sim::balance::print().map(|()| true),
         SimCommand::Stragglers => rc_sim::balance::stragglers::print().map(|()| true),
+        SimCommand::Week(weeks) => rc_sim::week::print(*weeks),
         SimCommand::Place(tasks, devices) => rc_sim::balance::print_place(*tasks, *devices).map(|()| true),
         SimCommand::Replay(file) => command::trace::replay(&args, file),
         SimCommand::Mutations(words) => command::mutations::weave_and_hunt(words),

@@ -18,3 +18,4 @@ mod stragglers;
 mod traces;
 mod urgent;
 mod versions;
+mod week;
