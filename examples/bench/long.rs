@@ -35,13 +35,13 @@ enum Interruption {
     Heat,
 }
 
-/// Each with the number of its breaks.
+/// Each with the number of breaks in which the command cannot work.
 const INTERRUPTIONS: [(&str, Interruption, u32); 7] = [
     ("calm", Interruption::None, 0),
-    ("wifi", Interruption::Wifi, 1),
-    ("router", Interruption::Router, 1),
-    ("asleep", Interruption::PhoneSleeps, 1),
-    ("laptop_asleep", Interruption::LaptopSleeps, 1),
+    ("wifi", Interruption::Wifi, 0),
+    ("router", Interruption::Router, 0),
+    ("asleep", Interruption::PhoneSleeps, 0),
+    ("laptop_asleep", Interruption::LaptopSleeps, 0),
     ("charger", Interruption::Charger, 1),
     ("heat", Interruption::Heat, 2),
 ];
