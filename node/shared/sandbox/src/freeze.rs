@@ -205,14 +205,19 @@ impl TaskProcesses {
 
     /// The files below a directory that the processes have open for writing; `None` if the system does not tell.
     pub fn written_files(&self, below: &Path) -> Option<Vec<WrittenFile>> {
-        let mut files = Vec::new();
         let pids = Self::are_visible().then(|| self.pids(&self.reasons()))?;
-        for pid in pids {
-            if written_by(pid, below, &mut files).is_err() && is_alive(pid) {
-                return None;
-            }
+        let search = || {
+            let mut files = Vec::new();
+            let is_complete = pids.iter().all(|pid| written_by(*pid, below, &mut files).is_ok() || !is_alive(*pid));
+            is_complete.then_some(files)
+        };
+
+        // Without `CAP_SYS_PTRACE`, as in Docker, root sees the files of a process only as its user.
+        #[cfg(target_os = "linux")]
+        if rustix::process::geteuid().is_root() {
+            return search().or_else(|| super::user::with_task_users_rights(search).ok()?);
         }
-        Some(files)
+        search()
     }
 
     /// Whether a process listens on a TCP port of the device, and then whether on all addresses.

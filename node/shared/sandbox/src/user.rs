@@ -163,6 +163,13 @@ pub(super) fn drop_root(user: TaskUser) -> io::Result<()> {
     Ok(())
 }
 
+/// Does some work in a thread that has the rights of the tasks' user to files. Needs root.
+#[cfg(target_os = "linux")]
+pub(super) fn with_task_users_rights<T: Send>(work: impl FnOnce() -> T + Send) -> std::io::Result<T> {
+    let as_user = || use_files_as(super::task_user()).map(|()| work());
+    std::thread::scope(|threads| threads.spawn(as_user).join().unwrap_or_else(|it| std::panic::resume_unwind(it)))
+}
+
 /// Leaves this thread of root with only a user's rights to files.
 #[cfg(target_os = "linux")]
 pub(super) fn use_files_as(user: TaskUser) -> io::Result<()> {

@@ -96,10 +96,7 @@ pub fn writer_dirs(data_dir: &Path) -> Vec<PathBuf> {
 pub fn as_writer_of<T: Send>(dir: &Path, work: impl FnOnce() -> T + Send) -> std::io::Result<T> {
     #[cfg(target_os = "linux")]
     if dir.ends_with(Path::new(AGENTS_DIR).join("data")) && rustix::process::geteuid().is_root() {
-        let as_user = || super::user::use_files_as(super::task_user()).map(|()| work());
-        return std::thread::scope(|threads| {
-            threads.spawn(as_user).join().unwrap_or_else(|it| std::panic::resume_unwind(it))
-        });
+        return super::user::with_task_users_rights(work);
     }
     Ok(work())
 }
