@@ -85,7 +85,7 @@ impl SharedMount {
         let way_up: PathBuf = alias.below.iter().map(|_| "..").collect();
         system::symlink(way_up.join(folder).as_os_str().as_encoded_bytes(), &self.top.join(usual))?;
 
-        let mut made = vec![parent.clone()];
+        let mut made = Vec::new();
         for (target, copy) in targets {
             // Each copy has a directory of its own in the home.
             let name = copy.strip_prefix(TASK_DIRS[1]).map_err(io::Error::other)?;
@@ -102,6 +102,7 @@ impl SharedMount {
             }
         }
 
+        let mut above_grants = vec![parent.clone()];
         for granted in &alias.granted {
             let Ok(below) = granted.strip_prefix(&self.path) else { continue };
             let mount_point = parent.join(below);
@@ -111,14 +112,13 @@ impl SharedMount {
             } else {
                 fs::write(mount_point, "")?
             }
-            made.extend(below.ancestors().skip(1).map(|dir| parent.join(dir)));
+            above_grants.extend(below.ancestors().skip(1).map(|dir| parent.join(dir)));
         }
 
         // Writing to `..` must fail, because nothing there comes back.
         made.iter().try_for_each(|dir| system::set_mode(dir, 0o555))?;
-        if self.path == Path::new(TMP) {
-            system::set_mode(&parent, 0o1777)?;
-        }
+        let mode = if self.path == Path::new(TMP) { 0o1777 } else { 0o555 };
+        above_grants.iter().try_for_each(|dir| system::set_mode(dir, mode))?;
         self.own_names = names_in(&parent)?;
         system::set_mode(&self.top, top_mode)
     }
