@@ -126,8 +126,12 @@ fn a_missing_program_is_noticed_when_it_is_started() {
     // So does `exec`, without the output of the first run.
     let said = place.run(&format!("{path}rc-node exec -- sh -c 'f=fan; rows=$(${{f}}cy 2>&-); date +%N'"));
     assert!(said.out.lines().count() == 1 && said.err.contains("no available device has `fancy`"), "{said:?}");
-    let misled = "f=fan; command -v ${f}cy >/dev/null && tool=${f}cy; echo begun; sleep 2; ${tool:-echo} plain";
-    assert_eq!(place.ok(&format!("{path}rc-node exec -- sh -c '{misled}'")), "begun\nplain\n");
+    for (probe, end) in [("command -v $p", "2>&-"), ("eval comm${n}and -v $p", ""), ("eval comm${n}and -v $p", "| cat")]
+    {
+        let line =
+            format!("for p in fancy echo; do {probe} >/dev/null && break; done; echo begun; sleep 2; $p plain {end}");
+        assert_eq!(place.ok(&format!("{path}rc-node exec -- sh -c '{line}'")), "begun\nplain\n", "{line}");
+    }
 }
 
 #[test]

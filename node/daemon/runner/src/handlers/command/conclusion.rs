@@ -139,20 +139,20 @@ impl CommandHandler {
             has_outside_effects: ctx.settings().reruns.traits.has_outside_effects(),
         });
         let Some(ExitDiagnosis { message, hint, cause, missing, is_doubt }) = diagnosis else {
-            if let Some(program) = missed_after_output(&payload, &inputs, stdout, stderr)
-                && self.is_elsewhere(ctx, program).await
-                && self.ask_for_rerun(ctx, &payload, RerunCause::MissingInPipeline, Some(program)).await
-            {
-                return Err(TaskError::task(missing::elsewhere(program)).with_result(result.to_value()));
+            if let Some(program) = missed_after_output(&payload, &inputs, stdout, stderr) {
+                if self.needs_fallback(ctx, program).await {
+                    return Err(self.after_placeholder(ctx, &payload, program).await);
+                }
+                if self.ask_for_rerun(ctx, &payload, RerunCause::MissingInPipeline, Some(program)).await {
+                    return Err(TaskError::task(missing::elsewhere(program)).with_result(result.to_value()));
+                }
             }
             return Ok(result.to_value());
         };
         let program = if let Some(MissingSoftware::Program(name)) = &missing { Some(name.as_str()) } else { None };
         let unfound = inputs.placeholders.as_ref().and_then(|it| it.reported_in(stderr));
-        // The command may have chosen this program only because it has seen the placeholder.
         if let Some(name) = unfound.or_else(|| inputs.placeholders.as_ref()?.missed_by_shell(stderr))
-            && ctx.settings().reruns.permits_here(RerunCause::Fallback)
-            && !self.is_elsewhere(ctx, name).await
+            && self.needs_fallback(ctx, name).await
         {
             return Err(self.after_placeholder(ctx, &payload, name).await);
         }
@@ -187,10 +187,12 @@ impl CommandHandler {
         Err(error.with_result(result))
     }
 
-    /// Whether a device that could run the command again has this program.
-    async fn is_elsewhere(&self, ctx: &TaskContext, program: &str) -> bool {
-        let others = ctx.settings().reruns.permitted(RerunCause::Placeholder);
-        !self.devices_with(program, &others).await.is_empty()
+    /// Whether a command has to run again without a withdrawn placeholder. No other device has the program, and the command
+    /// may have chosen it only because it has seen the placeholder.
+    async fn needs_fallback(&self, ctx: &TaskContext, program: &str) -> bool {
+        let reruns = &ctx.settings().reruns;
+        reruns.permits_here(RerunCause::Fallback)
+            && self.devices_with(program, &reruns.permitted(RerunCause::Placeholder)).await.is_empty()
     }
 
     /// Asks the coordinator to run a command again that has started, if that is permitted and may help. `program` is the one

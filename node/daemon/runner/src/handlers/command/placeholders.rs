@@ -127,7 +127,10 @@ impl std::fmt::Debug for CommandPlaceholders {
 impl CommandPlaceholders {
     fn new(dir: Arc<PlaceholderDir>, ctx: &TaskContext, needs: &ShellNeeds, dirs: &TaskDirs) -> Self {
         let optional = BTreeSet::from_iter(needs.optional().map(str::to_owned));
-        let lacked = needs.programs().find(|name| dir.names.contains(*name) && !optional.contains(*name));
+        let lacked = needs
+            .programs()
+            .chain(needs.probed.iter().map(String::as_str))
+            .find(|name| dir.names.contains(*name) && !optional.contains(*name));
         let is_unchecked = needs.hides_errors && !ctx.settings().reruns.is_streamed;
         let silenced = if is_unchecked { lacked.map(str::to_owned) } else { None };
 
@@ -307,7 +310,9 @@ impl CommandHandler {
         let submitter = reruns.submitter.filter(|_| !is_excluded)?;
         let (others, has_fallback) =
             (reruns.permitted(RerunCause::Placeholder), reruns.permits_here(RerunCause::Fallback));
-        let allows_all = !reruns.has_named_devices;
+        // A script that chooses among programs must not choose one that vanishes with its output, and that no device has.
+        let may_be_misled = reruns.is_single && !unequipped::named_in(command, inputs).probed.is_empty();
+        let allows_all = !reruns.has_named_devices && !may_be_misled;
         if others.is_empty() && !(has_fallback && allows_all) {
             return None;
         }
