@@ -12,7 +12,8 @@ pub(super) const NOT_FOUND: u8 = 127;
 /// Suggests a shell for a command that was typed as one word, which no program is called.
 pub(crate) fn shell(argv: &[String], code: Option<u8>) -> Option<String> {
     let [whole] = argv else { return None };
-    let is_line = whole.trim().contains(char::is_whitespace) && code.is_none_or(|code| code == NOT_FOUND);
+    let is_line = whole.trim().contains(|c: char| c.is_whitespace() || ";|&".contains(c))
+        && code.is_none_or(|code| code == NOT_FOUND);
     let line = shell_word(whole);
     is_line.then(|| format!("rc-node: no program has this name; for a shell command: -- sh -c {line}"))
 }
