@@ -75,6 +75,19 @@ fn each_command_adds_its_line_to_a_log_once() {
 }
 
 #[test]
+fn a_log_that_is_fetched_in_parts_has_each_line_once() {
+    crate::here::in_folder(|place| {
+        for (flags, dir) in [("--out log", ""), ("--here", "."), ("--here --idempotency-key k", "$PWD")] {
+            let lines = place.ok(&format!(
+                "rc-node batch submit {flags} --array 1-3 -- sh -c 'test {{}} != 1 || sleep 3; echo {{}} >>log' >&2
+                until rc-node batch files last {dir}; do sleep 0.5; done; rc-node batch files last; sort log; rm log"
+            ));
+            assert_eq!(lines, "1\n2\n3\n", "{flags}");
+        }
+    });
+}
+
+#[test]
 fn results_are_older_than_an_edit_that_they_have_missed() {
     let script = "run; echo new >source; sleep 0.1; fetch; ls -t page source";
     in_all_clients("cat source >page", script, |_| "source\npage\n".to_owned());

@@ -37,7 +37,9 @@ impl MapContext {
 
         // An id begins with 48 bits of time.
         let read_at = SystemTime::UNIX_EPOCH + Duration::from_millis((u128::from_be_bytes(job.0) >> 80) as u64);
-        let mut files = folder.listed.iter().filter(|(_, entry)| matches!(entry.kind, EntryKind::File(_)));
+        // A file that was empty is more likely the log of this job than a source.
+        let mut files =
+            folder.listed.iter().filter(|(_, entry)| matches!(&entry.kind, EntryKind::File(it) if it.blob.bytes > 0));
         let has_edit = files.any(|(path, _)| self.is_edited(&folder.source.join(path), read_at));
 
         let found = if has_edit { InputState::EditedSince(read_at) } else { InputState::AsSent };

@@ -14,8 +14,6 @@ use std::time::Duration;
 const DIR: &str = "receipts";
 /// Longer than the cluster usually keeps results.
 const KEPT: Duration = Duration::from_hours(90 * 24);
-/// The line that says that no delivery can be missing from the receipt.
-const SUBMITTED: &str = "submitted";
 
 /// Whether the results of an attempt were written to a directory before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +30,8 @@ pub(super) enum EarlierDelivery {
 pub struct JobReceipt {
     path: PathBuf,
     lines: HashSet<String>,
+    /// It has existed before this process, so an attempt that it lacks has not arrived.
+    has_history: bool,
 }
 
 fn event(word: &str, view: &ResultView) -> String {
@@ -42,7 +42,7 @@ impl JobReceipt {
     /// Begins the receipt of a new job or single task. A job with an idempotency key may not be new.
     pub fn note_submission(node: &LocalNode, job: &str) {
         // Without a receipt, lines are added only to a file that the same delivery has made.
-        drop(Self::read(node, job).add(SUBMITTED.to_owned()));
+        drop(Self::read(node, job).add("submitted".to_owned()));
     }
 
     pub(super) fn read(node: &LocalNode, job: &str) -> Self {
@@ -50,14 +50,14 @@ impl JobReceipt {
         let name = blake3::hash(&[job.as_bytes(), here.as_os_str().as_encoded_bytes()].concat());
         let path = node.data_dir.join(DIR).join(&name.to_hex()[..32]);
 
-        let lines = fs::read_to_string(&path).unwrap_or_default().lines().map(str::to_owned).collect();
-        Self { path, lines }
+        let lines: HashSet<_> = fs::read_to_string(&path).unwrap_or_default().lines().map(str::to_owned).collect();
+        Self { path, has_history: !lines.is_empty(), lines }
     }
 
     pub(super) fn earlier(&self, view: &ResultView) -> EarlierDelivery {
         if self.lines.contains(&event("complete", view)) {
             EarlierDelivery::Complete
-        } else if self.lines.contains(SUBMITTED) && !self.lines.contains(&event("begun", view)) {
+        } else if self.has_history && !self.lines.contains(&event("begun", view)) {
             EarlierDelivery::Never
         } else {
             EarlierDelivery::Unknown
@@ -66,7 +66,7 @@ impl JobReceipt {
 
     /// Call it before the first file changes.
     pub(super) fn note_beginning(&mut self, view: &ResultView) {
-        if self.earlier(view) == EarlierDelivery::Never && self.add(event("begun", view)).is_err() {
+        if self.add(event("begun", view)).is_err() {
             // It would claim that nothing has arrived.
             drop(fs::remove_file(&self.path));
         }

@@ -52,6 +52,8 @@ pub struct FileSaver<'a> {
 struct SaveReport {
     /// The paths here, with the hashes of their contents.
     files: HashMap<PathBuf, String>,
+    /// The files that have only got further lines.
+    extended: BTreeSet<PathBuf>,
     /// Results that have not taken their place, and the reasons.
     missing: Vec<String>,
     /// The files that the last command has left. Those of a batch often leave the same ones.
@@ -232,8 +234,13 @@ impl<'a> FileSaver<'a> {
         for mut arrival in arrivals {
             let sent = seen.get(&arrival.name).filter(|_| !removed.contains_key(&arrival.path));
             let is_from_this_run = self.state.borrow().files.contains_key(&arrival.path);
-            if self.is_dir_implied && !is_from_this_run && dir.has_outdated(&arrival, sent) {
-                let text = format!("{} stays: it has changed since it was fetched", arrival.path.display());
+            // A log of a batch has the lines of other commands, too.
+            let keeps_changes = self.is_dir_implied || dir.is_in_batch() && dir.is_log(&arrival);
+            if keeps_changes && !is_from_this_run && dir.has_outdated(&arrival, sent) {
+                let text = format!(
+                    "{} stays: it has changed since it was fetched (to fetch it again, move it away)",
+                    arrival.path.display()
+                );
                 self.tell(NoticeKind::NotFetched, text);
                 continue;
             }
@@ -393,7 +400,8 @@ impl<'a> FileSaver<'a> {
     /// Waits until the files are on the disk. Returns their number, unless some are missing.
     pub fn end(self) -> Result<usize, FilesError> {
         self.sync()?;
-        let SaveReport { files, mut missing, mut notices, .. } = self.state.into_inner();
+        let SaveReport { files, extended, mut missing, mut notices, .. } = self.state.into_inner();
+        let files = BTreeSet::from_iter(files.into_keys().chain(extended));
         notices.end(self.node.user);
 
         if missing.len() > NAMED_MAX {

@@ -174,6 +174,7 @@ impl FileSaver<'_> {
                 format!("{} has the lines that several commands have added", path.display()),
             );
         }
+        self.state.borrow_mut().extended.insert(path.clone());
         self.state.borrow_mut().unsynced.push(path);
         Ok(())
     }

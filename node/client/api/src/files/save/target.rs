@@ -116,9 +116,11 @@ impl<'a> SaveTarget<'a> {
 
     /// The job or single task whose receipt covers these results, if they have one.
     pub(super) fn receipt_id(&self) -> Option<String> {
-        if self.dir != Path::new(".") || !self.is_folder && self.task.as_ref()?.batch.is_none() {
+        let is_here = self.dir.canonicalize().ok()? == Path::new(".").canonicalize().ok()?;
+        if !is_here || !self.is_folder && !self.is_in_batch() {
             return None;
         }
+
         let task = self.task.as_ref()?;
         let batch = task.batch.as_ref().and_then(|place| place.batch_id.parse().ok());
         Some(batch.map_or_else(|| task.task_id.clone(), |batch| BatchId::whole(batch).to_string()))
@@ -136,6 +138,10 @@ impl<'a> SaveTarget<'a> {
         self.earlier == EarlierDelivery::Complete
             && result.path.metadata().and_then(|here| here.modified()).is_ok_and(|date| date >= self.time.start)
             && hash_of(&result.path).is_ok_and(is_other)
+    }
+
+    pub(super) fn is_in_batch(&self) -> bool {
+        self.task.as_ref().is_some_and(|task| task.batch.is_some())
     }
 
     pub(super) fn is_log(&self, result: &FetchedFile) -> bool {
