@@ -18,7 +18,10 @@ fn exec_exits_as_the_command_did() {
         &["--env", "A=b c", "--", "sh", "-c", "echo $A"],
         &["--", "printf", "%s|", "a b", "*"],
     ];
-    assert_snapshot!("exit_codes", transcript(&node, &["exec"], cases));
+    // These commands end so soon that `exec` may miss their second loss. `suspension` tests that notice.
+    let said = transcript(&node, &["exec"], cases);
+    let said = String::from_iter(said.split_inclusive('\n').filter(|line| !line.contains("has lost its work")));
+    assert_snapshot!("exit_codes", said);
     let said = finish(node.command(&["exec", "-i", "--", "tr", "a-z", "A-Z"]), b"loud");
     assert_eq!((said.code, said.out.as_str()), (0, "LOUD"), "{said:?}");
     let said = node.say(&["exec", "--", "/no/such/program"]);
