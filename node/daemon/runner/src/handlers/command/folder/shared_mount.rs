@@ -103,7 +103,8 @@ impl SharedMount {
         }
 
         let mut above_grants = vec![parent.clone()];
-        for granted in &alias.granted {
+        // A path that the owner has written with `..` is also listed without.
+        for granted in alias.granted.iter().filter(|path| path.iter().all(|name| name != "..")) {
             let Ok(below) = granted.strip_prefix(&self.path) else { continue };
             let mount_point = parent.join(below);
             fs::create_dir_all(mount_point.with_file_name(""))?;
