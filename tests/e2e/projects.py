@@ -209,7 +209,7 @@ class Versions(Checkout):
         (self.top / "bin/uv").symlink_to(shutil.which("uv"))
         self.env["PATH"] = f"{self.top}/bin:/usr/bin"
         self.assertRegex(self.version("unbuilt").stdout, "^2.0")
-        self.assertIn("curl -fL", self.sh("! rc-node exec --with hello -- hello").stderr)
+        self.assertIn("setup --finish", self.sh("! rc-node exec --with hello -- hello").stderr)
 
 
 class Clients(Checkout):
