@@ -45,7 +45,6 @@ fn a_link_stays_a_link_and_its_target_can_be_used() {
         let mut node = crate::trio::device(&dir, "attic", &["--allow", "command"]);
         node.prefix = rc_rig::sandbox_level::at_level(level);
         node.start();
-        rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
         let place = rc_rig::shell::Workplace::new(&node);
         place.ok("mkdir ../shared; echo d > ../shared/a; echo f > ../file; echo i > own
             ln -s ../shared dir; ln -s ${PWD%/*}/file far; ln -s $PWD/own near; ln -s own plain
