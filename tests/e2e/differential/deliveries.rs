@@ -88,6 +88,15 @@ fn a_log_that_is_fetched_in_parts_has_each_line_once() {
 }
 
 #[test]
+fn two_fetches_at_once_add_each_line_once() {
+    crate::here::in_folder(|place| {
+        place.ok("rc-node batch submit --name rows --here --array 1-40 -- sh -c 'echo {} >>log'; rc-node wait rows");
+        let lines = place.ok("rc-node batch files rows & rc-node batch files rows; wait $!; sort -n log");
+        assert_eq!(lines, place.ok("seq 40"));
+    });
+}
+
+#[test]
 fn results_are_older_than_an_edit_that_they_have_missed() {
     let script = "run; echo new >source; sleep 0.1; fetch; ls -t page source";
     in_all_clients("cat source >page", script, |_| "source\npage\n".to_owned());

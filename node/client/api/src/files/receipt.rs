@@ -4,6 +4,7 @@
 //! A receipt is a file with one event on each line. It is not synced: without it, an edited result still gets a backup.
 
 use crate::LocalNode;
+use rc_node_base::file_lock::FileLock;
 use rc_node_model::api::ResultView;
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -24,11 +25,12 @@ pub(super) enum EarlierDelivery {
     Complete,
 }
 
-/// The deliveries of one job to the current directory.
+/// The deliveries of one job to the current directory. Holds a lock, so that two deliveries do not both add a line.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct JobReceipt {
     path: PathBuf,
+    file: File,
     lines: HashSet<String>,
     /// It has existed before this process, so an attempt that it lacks has not arrived.
     has_history: bool,
@@ -42,16 +44,21 @@ impl JobReceipt {
     /// Begins the receipt of a new job or single task. A job with an idempotency key may not be new.
     pub fn note_submission(node: &LocalNode, job: &str) {
         // Without a receipt, lines are added only to a file that the same delivery has made.
-        drop(Self::read(node, job).add("submitted".to_owned()));
+        drop(Self::open(node, job).and_then(|mut receipt| receipt.add("submitted".to_owned())));
     }
 
-    pub(super) fn read(node: &LocalNode, job: &str) -> Self {
+    /// Waits while another process delivers the same job.
+    pub(super) fn open(node: &LocalNode, job: &str) -> io::Result<Self> {
         let here = Path::new(".").canonicalize().unwrap_or_default();
         let name = blake3::hash(&[job.as_bytes(), here.as_os_str().as_encoded_bytes()].concat());
         let path = node.data_dir.join(DIR).join(&name.to_hex()[..32]);
 
-        let lines: HashSet<_> = fs::read_to_string(&path).unwrap_or_default().lines().map(str::to_owned).collect();
-        Self { path, has_history: !lines.is_empty(), lines }
+        Self::prepare_directory(&path)?;
+        let file = File::options().create(true).read(true).append(true).open(&path)?;
+        FileLock::lock(&file)?;
+
+        let lines: HashSet<_> = io::read_to_string(&file)?.lines().map(str::to_owned).collect();
+        Ok(Self { path, file, has_history: !lines.is_empty(), lines })
     }
 
     pub(super) fn earlier(&self, view: &ResultView) -> EarlierDelivery {
@@ -78,21 +85,18 @@ impl JobReceipt {
     }
 
     fn add(&mut self, line: String) -> io::Result<()> {
-        if self.lines.is_empty() {
-            self.prepare_directory()?;
-        }
         if !self.lines.contains(&line) {
-            File::options().create(true).append(true).open(&self.path)?.write_all(format!("{line}\n").as_bytes())?;
+            self.file.write_all(format!("{line}\n").as_bytes())?;
             self.lines.insert(line);
         }
         Ok(())
     }
 
-    /// One new receipt in 256 removes the expired ones.
-    fn prepare_directory(&self) -> io::Result<()> {
-        let dir = self.path.with_file_name("");
+    /// One receipt in 256 removes the expired ones.
+    fn prepare_directory(path: &Path) -> io::Result<()> {
+        let dir = path.with_file_name("");
         fs::create_dir_all(&dir)?;
-        if !self.path.to_string_lossy().ends_with("00") {
+        if !path.to_string_lossy().ends_with("00") {
             return Ok(());
         }
 

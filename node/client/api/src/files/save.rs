@@ -39,7 +39,8 @@ pub struct FileSaver<'a> {
     writer: ResultWriter,
     is_confined: bool,
     is_dir_implied: bool,
-    receipts: RefCell<HashMap<String, JobReceipt>>,
+    /// The receipt of the latest job, with that job's id.
+    receipt: RefCell<Option<(String, JobReceipt)>>,
     /// If somebody has waited for the tasks: their spec if that is known, and the time before their files were read.
     own: Option<(Option<&'a CommandSpec>, SystemTime)>,
     /// Whether an input was edited after it was sent. It is found out before the first result is written.
@@ -76,7 +77,7 @@ impl<'a> FileSaver<'a> {
             writer: ResultWriter::new(node, ".".as_ref(), backup),
             is_confined: false,
             is_dir_implied: false,
-            receipts: RefCell::default(),
+            receipt: RefCell::default(),
             own: None,
             has_edit: OnceCell::new(),
             disks: OnceCell::new(),
@@ -108,8 +109,12 @@ impl<'a> FileSaver<'a> {
 
     fn receipt(&self, dir: &SaveTarget<'_>) -> Option<RefMut<'_, JobReceipt>> {
         let job = dir.receipt_id()?;
-        let read = |job: &String| JobReceipt::read(self.node, job);
-        Some(RefMut::map(self.receipts.borrow_mut(), |all| all.entry(job).or_insert_with_key(read)))
+        let mut held = self.receipt.borrow_mut();
+        held.take_if(|(id, _)| *id != job);
+        if held.is_none() {
+            *held = JobReceipt::open(self.node, &job).ok().map(|receipt| (job, receipt));
+        }
+        RefMut::filter_map(held, |held| held.as_mut().map(|(_, receipt)| receipt)).ok()
     }
 
     fn spec(&self) -> Option<&'a CommandSpec> {
@@ -161,6 +166,8 @@ impl<'a> FileSaver<'a> {
 
         let dir = &mut SaveTarget::new(&mut client, view, &left, dir, self.own).await?;
         self.name_job(&view.task_id);
+        // The receipt's lock comes before the writer's, which its holder needs.
+        drop(self.receipt(dir));
 
         // A task that keeps its files names them.
         let is_awaited = view.blobs.is_empty();
