@@ -16,7 +16,7 @@ pub(crate) struct AttemptProgress<'a> {
     pub(crate) run: &'a SimAttempt,
     /// Its run time, without transfers, suspensions and sleep.
     pub(crate) ran: TrueMicros,
-    /// That time on a device of ordinary speed.
+    /// The run time that a device of ordinary speed would need for the same work.
     pub(crate) work: TrueMicros,
     /// The length of its present suspension, or of one that ends at this moment.
     pub(crate) suspended_for: Option<TrueMicros>,

@@ -63,13 +63,17 @@ impl TableRow for JobView {
     fn cells(&self, style: &OutputStyle) -> Vec<StyledCell> {
         let by_status = with_suspended(self);
         let counts = Vec::from_iter(by_status.iter().map(|(word, count)| format!("{count} {word}")));
-        let single = by_status.keys().next().filter(|_| self.kind == "task");
-        let left = self.eta_seconds.filter(|_| by_status.contains_key(Status::Running.word()));
+        let status = match by_status.keys().next() {
+            Some(word) if self.kind == "task" => StyledCell::status(word),
+            _ => StyledCell::new(counts.join(", ")),
+        };
+        let left = if by_status.contains_key(Status::Running.word()) { self.eta_seconds } else { None };
+
         vec![
             StyledCell::new(&self.id),
             StyledCell::some(self.name.as_ref().or(self.command.as_ref()).map(|text| crate::width::clip(text, 40))),
             StyledCell::new(&self.kind),
-            single.map_or_else(|| StyledCell::new(counts.join(", ")), |word| StyledCell::status(word)),
+            status,
             StyledCell::new(Vec::from_iter(self.devices.iter().map(String::as_str)).join(", ")),
             StyledCell::some(left.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).map(show_duration)),
             style.age(self.submitted_at.as_ref()),
