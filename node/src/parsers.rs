@@ -59,18 +59,18 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("flow_file", flow_file),
     ("holes", placeholders),
     ("shell_line", shell_line),
-    ("sweep_table", rc_node_sweep::fuzz_tables),
+    ("sweep_table", rc_node_table::fuzz_tables),
     ("submit_line", rc_node_cli::fuzz_submit_line),
     ("pipe_blocks", rc_node_cli::fuzz_blocks),
     ("device_path", |bytes| {
-        drop(rc_node_client::files::DevicePath::parse_named(String::from_utf8_lossy(bytes).as_ref().as_ref()));
+        drop(rc_node_client::describe::DevicePath::parse_named(String::from_utf8_lossy(bytes).as_ref().as_ref()));
     }),
     ("env_blob", |bytes| drop(rc_node_model::privacy::read_env_blob(bytes))),
-    ("env_file", rc_node_client::env_file::fuzz_env_file),
-    ("native_header", rc_node_client::files::fuzz_native_header),
-    ("database_log", rc_node_client::files::fuzz_database_log),
-    ("requirements_file", rc_node_client::software_lists::fuzz_requirements),
-    ("script_header", rc_node_client::software_lists::fuzz_script),
+    ("env_file", rc_node_client::describe::env_file::fuzz_env_file),
+    ("native_header", rc_node_client::deliver::fuzz_native_header),
+    ("database_log", rc_node_client::deliver::fuzz_database_log),
+    ("requirements_file", rc_node_client::describe::software_lists::fuzz_requirements),
+    ("script_header", rc_node_client::describe::software_lists::fuzz_script),
 ];
 
 /// Size limit for blobs in this target.

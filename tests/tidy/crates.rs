@@ -10,13 +10,13 @@ use std::process::Command;
 const ALLOWED: &str = "
     bench:      node p2p rig scheduler sim
     node:       base checkpoint cli client config device engine handler mcp model notify p2p pages runner sandbox
-                scheduler serve server software store sweep terminal tree undo volumes workdirs
+                scheduler serve server software store table terminal tree undo volumes workdirs
     autostart:  base sandbox scheduler
     base:       p2p scheduler
     checkpoint: base sandbox scheduler store tree
-    cli:        autostart base client config device doctor manual map mapper mcp model outcome p2p sandbox scheduler
-                software store supply sweep terminal tree undo workdirs
-    client:     base map model scheduler tree undo
+    cli:        autostart base client config device doctor manual map mcp model outcome p2p sandbox scheduler
+                software store supply table terminal tree undo workdirs
+    client:     base model scheduler tree undo
     config:     base device handler model p2p scheduler store
     device:     base model p2p sandbox scheduler store
     doctor:     base device model scheduler
@@ -24,12 +24,11 @@ const ALLOWED: &str = "
                 software store terminal tree volumes workdirs
     handler:    base model scheduler store
     manual:
-    map:        base model tree
-    mapper:     base client map model outcome scheduler tree
+    map:        base client model outcome scheduler tree
     mcp:        base
     model:      axum base p2p scheduler
     notify:     base model scheduler
-    outcome:    base client map model scheduler sweep tree
+    outcome:    base client model scheduler table tree
     pages:      manual
     runner:     base checkpoint device handler model monty sandbox scheduler secrets serve software store terminal
                 tree volumes wasmi workdirs
@@ -40,7 +39,7 @@ const ALLOWED: &str = "
     software:   base sandbox
     store:      base scheduler
     supply:
-    sweep:      base map
+    table:      base client
     terminal:   base sandbox scheduler
     tree:       base scheduler store
     undo:       base

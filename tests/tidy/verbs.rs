@@ -24,15 +24,14 @@ fn a_verb_needs_no_other_verb_and_no_modules_form_a_circle() {
     for (name, text) in &files {
         let code = text.split("#[cfg(test)]").next().unwrap_or_default();
         if *name == format!("{COMMAND}.rs") {
-            // `mapping` is shared, and has the loop of `watch`.
-            verbs.extend(named_after("=> block(", code).filter(|verb| *verb != "mapping"));
+            verbs.extend(named_after("=> block(", code).filter(|verb| *verb != "crate"));
         } else if let Some(path) = name.strip_prefix(&format!("{COMMAND}/")) {
             let siblings = named_after(if path.contains('/') { "super::super::" } else { "super::" }, code);
             let used = siblings.chain(named_after("crate::command::", code));
             uses.entry(first_word(path)).or_default().extend(used.filter(|other| *other != first_word(path)));
         }
     }
-    assert!(verbs.len() > 40 && uses["show"].contains("job"), "the files were not understood");
+    assert!(verbs.len() > 40 && uses["rm"].contains("freed_space"), "the files were not understood");
 
     let needed =
         uses.iter().flat_map(|(user, used)| used.intersection(&verbs).map(move |verb| format!("{user}: {verb}")));
@@ -45,8 +44,18 @@ fn a_verb_needs_no_other_verb_and_no_modules_form_a_circle() {
 }
 
 #[test]
+fn the_stages_and_clients_need_no_verb() {
+    let needs_verb = |(name, text): &(String, String)| {
+        let is_below = name.starts_with("node/client/cli/src/") && !name.starts_with(COMMAND);
+        is_below && text.split("#[cfg(test)]").next().is_some_and(|code| code.contains("use crate::command::"))
+    };
+    let names = sources().into_iter().filter(needs_verb).map(|(name, _)| name);
+    complain("move what these need out of `command`", names.filter(|name| !name.contains("/manual")).collect());
+}
+
+#[test]
 fn only_the_client_library_judges_that_no_device_fits() {
     let judges =
         |(name, text): &(String, String)| name.starts_with("node/client/cli/") && text.contains("NoEligibleDevice");
-    complain("use rc_node_client::jobs", sources().into_iter().filter(judges).map(|(name, _)| name).collect());
+    complain("use rc_node_client::follow", sources().into_iter().filter(judges).map(|(name, _)| name).collect());
 }

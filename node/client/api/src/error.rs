@@ -1,8 +1,8 @@
 //! The ways in which sending or saving the files of a command fails.
 
 use crate::client::{ClientError, TransferError};
+use crate::describe::MapError;
 use rc_node_base::text::strip_os_error_code;
-use rc_node_map::MapError;
 use rc_node_model::problem::ApiProblem;
 use rc_node_tree::{TreeError, TreeFailure};
 use std::io;

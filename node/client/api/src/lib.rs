@@ -1,19 +1,22 @@
-//! The client of the node on this device: the connection, the payload of a command with its files, and the writing of
-//! its results, and finding and following jobs. Every verb uses these rules. Knows neither flags nor terminals.
+//! The client of the node on this device. A command takes the same path in every verb: [`describe`], [`prepare`], submit
+//! through [`client`], [`follow`], [`deliver`]. Knows neither flags nor terminals.
 
 #![forbid(unsafe_code)]
 
 pub mod client;
-pub mod env_file;
+pub mod deliver;
+pub mod describe;
 mod error;
-pub mod files;
-pub mod jobs;
+pub mod follow;
 pub mod notices;
-pub mod software_lists;
+pub mod prepare;
+pub mod resolve;
+mod short_hash;
 pub mod stored;
 pub mod system;
 
 pub use error::FilesError;
+pub use short_hash::ShortHash;
 
 use std::path::PathBuf;
 

@@ -1,7 +1,9 @@
 //! Calls to the operating system that differ between Unix and Windows.
 
-pub use rc_node_map::file_system::*;
-pub use rc_node_map::input::split_name;
+mod file_system;
+
+pub use crate::describe::input::split_name;
+pub use file_system::*;
 
 use std::fs::File;
 use std::io;

@@ -2,7 +2,7 @@
 
 use super::error::{CliError, ExitKind};
 use super::{grammar, manual};
-use crate::meant_line::{as_command, as_submitted_command};
+use crate::describe::meant_line::{as_command, as_submitted_command};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use rc_node_base::parse_error::reworded;
 use rc_node_base::suggest::nearest;

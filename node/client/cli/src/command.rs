@@ -1,7 +1,5 @@
 //! Lists the verbs and runs the chosen one; each verb has a file of its own.
 
-mod aftermath;
-mod agent_task;
 mod allow;
 mod alone;
 mod attach;
@@ -9,9 +7,7 @@ mod autostart;
 mod batch;
 mod blob;
 mod boot_unit;
-mod breakage;
 mod cancel;
-mod catalog;
 mod completions;
 mod config;
 mod demo;
@@ -20,12 +16,9 @@ mod doctor;
 mod embedded;
 mod events;
 mod exec;
-mod execution;
 mod explain;
-mod explanation;
 mod flag_expansion;
 mod flow;
-mod flow_file;
 mod forward;
 mod freed_space;
 mod history;
@@ -34,18 +27,14 @@ mod inside_task;
 mod installation;
 mod invitation;
 mod invite;
-mod job;
 mod jobs;
 mod join;
 mod joining;
-mod kept_folder;
-mod kept_work_dir;
 mod last_run;
 mod leave;
 mod logs;
 mod manpages;
 mod map;
-mod mapping;
 #[cfg(feature = "mcp")]
 mod mcp;
 mod members;
@@ -60,10 +49,8 @@ mod peers;
 mod permissions;
 mod plan;
 mod policy;
-mod private_variables;
 mod ps;
 mod qr;
-mod register;
 mod renaming;
 mod result;
 mod retry;
@@ -87,17 +74,13 @@ mod store_input;
 mod stored_settings;
 mod stored_template;
 mod stores;
-mod submission;
 mod submit;
 mod task;
-mod task_result;
-mod task_wait;
 mod template;
 mod temporary_nodes;
 mod undo;
 mod untried_changes;
 mod unusable_settings;
-mod upload;
 mod volume;
 mod wait;
 mod with_sudo;
@@ -373,7 +356,7 @@ pub(super) fn dispatch(
     }
     verb.iter().try_for_each(|verb| inside_task::check(verb, &global))?;
     if let Some(CliVerb::Submit(args) | CliVerb::Plan(args)) = &mut verb {
-        crate::submit_line::interpret(args, std::env::args_os())?;
+        crate::describe::submit_line::interpret(args, std::env::args_os())?;
     }
 
     let place = NodePaths::of(&global, launcher);
@@ -410,7 +393,7 @@ pub(super) fn dispatch(
         Some(CliVerb::Submit(args)) => block(submit::submit(&place?, *args)),
         Some(CliVerb::Exec(args)) => block(exec::exec(&place?, *args)),
         Some(CliVerb::Attach(args)) => block(attach::attach(&place?, args)),
-        Some(CliVerb::Watch(args)) => block(mapping::watch(&place?, *args)),
+        Some(CliVerb::Watch(args)) => block(crate::map::watch(&place?, *args)),
         Some(CliVerb::Map(args)) => block(map::map(&place?, *args)),
         Some(CliVerb::Peers(args)) => block(peers::peers(&place?, args)),
         Some(CliVerb::Policy(args)) => block(policy::policy(&place?, args)),
@@ -489,7 +472,7 @@ async fn read_scheduled_map(place: &NodePaths, args: &mut ScheduleArgs) -> Resul
 
 #[cfg(unix)]
 pub(super) fn run_agent(launcher: &'static dyn NodeLauncher) -> Result<u8, CliError> {
-    block(mapping::agent::agent(launcher))
+    block(crate::map::agent::agent(launcher))
 }
 
 /// Runs a verb on the current thread, which is enough for a client.

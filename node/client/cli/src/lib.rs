@@ -5,44 +5,42 @@
 
 mod advice;
 mod args;
-mod bulk;
+mod batch;
+mod catalog;
 mod command;
-mod command_files;
+mod deliver;
+mod describe;
 mod dialog;
+mod exec;
+mod flow;
+mod follow;
 mod help;
-mod hints;
-mod input;
 mod interrupt;
-mod key_values;
 pub mod launcher;
-mod logs;
 mod manual;
-mod meant_line;
+mod map;
 mod output;
 mod output_writer;
+mod prepare;
 mod progress;
-mod request;
 mod screen;
 mod session;
 mod software;
 mod spelling;
-mod submit_line;
-mod watch;
-mod watched;
+mod submit;
 
+#[doc(hidden)]
+pub use describe::submit_line::fuzz_submit_line;
 pub use error::{CliError, ExitKind};
 pub use launcher::EngineError;
 #[doc(hidden)]
 pub use rc_node_map::blocks::fuzz_blocks;
-#[doc(hidden)]
-pub use submit_line::fuzz_submit_line;
 
 use clap::error::ErrorKind;
 use clap::{Arg, Command, CommandFactory, FromArgMatches, Parser};
 use launcher::NodeLauncher;
-use rc_node_client::{client, files, notices, stored, system};
+use rc_node_client::{client, notices, stored, system};
 use rc_node_manual::ManualText;
-use rc_node_map::replacement;
 use rc_node_outcome::{error, width};
 use std::io::Write;
 use std::process::ExitCode;

@@ -1,17 +1,14 @@
 //! The flags `--with`, `--project` and `--script`: reads the files that they name, and has the node choose the versions.
 
 mod missing;
-mod own_programs;
 mod progress;
 
 pub(super) use missing::{error_words, hint};
-pub(super) use own_programs::{NamedPrograms, warn_of_missing};
 pub(super) use progress::{SoftwareProgress, preparing, resolving, shown_entries, unavailable};
 
 use crate::args::CommandFlags;
 use crate::client::{ApiClient, ApiResponse};
 use crate::error::{CliError, ExitKind, SOFTWARE_HELP};
-use crate::files::{input_name, is_below};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use rc_node_base::further_packages::LOCAL;
@@ -19,7 +16,9 @@ use rc_node_base::image_name::archive_path;
 use rc_node_base::pip_files::PROJECT_VERSION_VARIABLE;
 use rc_node_base::shell::programs::{programs_in, version_of};
 use rc_node_base::text::mentions;
-use rc_node_client::software_lists::{ListedSoftware, ProjectChoice, version_by_git};
+use rc_node_client::describe::input::is_below;
+use rc_node_client::describe::input_name;
+use rc_node_client::describe::software_lists::{ListedSoftware, ProjectChoice, version_by_git};
 use rc_node_model::api::{SoftwareResolveRequest, SoftwareView};
 use rc_node_model::conventions::NOTICE_HEADER;
 use rc_node_model::routes::{RESOLVE_SOFTWARE, ResolveQuery, SHELL_PROGRAMS, ShellPrograms};
@@ -213,7 +212,7 @@ pub(super) fn observer(client: &ApiClient, request: &[u8]) -> Option<ApiClient> 
 }
 
 /// The payloads of the commands in a request of any kind.
-fn commands_in(request: &[u8]) -> Vec<Value> {
+pub(super) fn commands_in(request: &[u8]) -> Vec<Value> {
     let is_read = request.len() <= REQUEST_BYTES_MAX && (mentions(request, b"argv") || mentions(request, b"command"));
     let (mut open, mut found) =
         (Vec::from_iter(is_read.then(|| serde_json::from_slice(request).ok()).flatten()), vec![]);

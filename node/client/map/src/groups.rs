@@ -1,7 +1,7 @@
 //! Cuts the names of files into the groups that one command gets.
 
 use crate::layout::word_for;
-use crate::template::{CommandTemplate, assignment};
+use rc_node_client::describe::template::{CommandTemplate, assignment};
 use std::ffi::OsString;
 use std::path::Path;
 

@@ -9,14 +9,15 @@ mod undone;
 mod watched;
 
 pub use changed::ChangedFiles;
-pub use entry::{FileState, FileVersion, GroupMember, JournalEntry, ShortHash, SyncMark, journal_path};
+pub use entry::{FileState, FileVersion, GroupMember, JournalEntry, SyncMark, journal_path};
+use rc_node_client::ShortHash;
 pub use undone::note_undo;
 
-use crate::error::MapError;
-use crate::file_system::{file_name, hash_of};
 use entry::{AnnouncedFiles, SharedResultAddition, json_line};
 use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_details::BytePath;
+use rc_node_client::describe::MapError;
+use rc_node_client::system::{file_name, hash_of};
 use rc_node_tree::{InputVersion, WalkOptions};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsStr;

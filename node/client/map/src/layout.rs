@@ -1,15 +1,16 @@
 //! Places a file, the current directory and all that the command names in the command's work directory, so that the
 //! same paths lead from one to the other there as here. Says where a result belongs here.
 
-mod folder;
 mod stored;
+mod with_here;
 
 pub use stored::StoredLayout;
 
-use super::template::{CommandTemplate, FileAccess, PathMention, assignment, quoted};
-use crate::file_system::{self, file_name, path_bytes};
-use crate::replacement::replaced_for_group;
 use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, glob_escaped, out_matches};
+use rc_node_client::describe::input::without_data;
+use rc_node_client::describe::replacement::replaced_for_group;
+use rc_node_client::describe::template::{CommandTemplate, FileAccess, PathMention, assignment, quoted};
+use rc_node_client::system::{self, file_name, path_bytes};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_tree::TreeSelection;
 use std::collections::{BTreeSet, HashMap};
@@ -133,12 +134,6 @@ impl FileFlags {
     }
 }
 
-/// The files of the directory with this name, without the paths at which a command finds `data` instead.
-pub fn without_data(name: impl AsRef<Path>, data: impl Iterator<Item = impl AsRef<Path>>) -> TreeSelection {
-    let top = name.as_ref().strip_prefix(".").unwrap_or(name.as_ref());
-    TreeSelection::Sources(data.filter_map(|path| Some(path.as_ref().strip_prefix(top).ok()?.to_owned())).collect())
-}
-
 /// The path between two absolute ones.
 fn way(from: &Path, to: &Path) -> PathBuf {
     let common = common(from, to);
@@ -159,10 +154,7 @@ fn is_below(path: &Path) -> bool {
 /// have.
 pub(crate) fn real(here: &Path, path: &Path) -> io::Result<PathBuf> {
     if !is_below(path) {
-        // The command may create the last directories.
-        let whole = here.join(path);
-        let existing = whole.ancestors().find(|above| above.exists() || above.ends_with("..")).unwrap_or(&whole);
-        return Ok(existing.canonicalize()?.iter().chain(whole.iter().skip(existing.iter().count())).collect());
+        return rc_node_client::system::without_links(&here.join(path));
     }
     Ok(here.components().chain(path.components().filter(|part| *part != Component::CurDir)).collect())
 }
@@ -187,7 +179,7 @@ impl JobLayout {
         template: &CommandTemplate,
         flags: &FileFlags,
     ) -> io::Result<Self> {
-        let typed = crate::values::split(typed);
+        let typed = rc_node_client::describe::values::split(typed);
         let is_file = |typed: &&OsString| !template.has_values() || here.join(typed).is_file();
         let word = |typed: &OsString| match is_file(&typed) {
             true => word_for(here, typed.as_ref()),
@@ -209,7 +201,7 @@ impl JobLayout {
         let (own_trees, own_files): (Vec<_>, _) = own(&flags.own_ins)?.into_iter().partition(|own| own.source.is_dir());
         let mut own_trees: Vec<_> = own_trees.into_iter().map(|tree| tree.without(&flags.common_data)).collect();
         if flags.has_folder() {
-            folder::add_directories(&mut own_trees, &files);
+            with_here::add_directories(&mut own_trees, &files);
         }
         let [trees, data] =
             [(&flags.common_trees, own_trees), (&flags.common_data, own(&flags.own_data)?)].map(|(common, own)| {
@@ -263,13 +255,13 @@ impl JobLayout {
             layout.name(NamedFile { source: Some(path.clone()), path, access: FileAccess::Any, is_common: false });
         }
         let mentions = template.mentions(&layout.words, number);
-        for mention in if flags.has_folder() { folder::shared_logs(mentions) } else { mentions } {
+        for mention in if flags.has_folder() { with_here::shared_logs(mentions) } else { mentions } {
             let own = mention.file.filter(|_| !template.has_values()).map_or(&files[..], |at| &files[at..=at]);
             layout.mention(mention, own);
         }
         let logs = layout.named.iter().filter_map(|named| {
-            let source = Some(file_system::database_log(named.source.as_ref().unwrap_or(&named.path))?);
-            Some(NamedFile { path: file_system::with_suffix(&named.path, "-wal"), source, ..named.clone() })
+            let source = Some(system::database_log(named.source.as_ref().unwrap_or(&named.path))?);
+            Some(NamedFile { path: system::with_suffix(&named.path, "-wal"), source, ..named.clone() })
         });
         logs.collect::<Vec<_>>().into_iter().for_each(|log| layout.name(log));
         layout.base = layout.dirs.iter().fold(here.to_owned(), |base, dir| common(&base, dir));
@@ -417,7 +409,7 @@ impl JobLayout {
     /// The directories that go along, for the payload.
     pub fn directories(&self) -> Vec<FileDetails> {
         let details = |dir: &PathBuf| {
-            let mode = dir.metadata().ok().and_then(|about| file_system::mode(&about)).map(|mode| mode & MODE_BITS);
+            let mode = dir.metadata().ok().and_then(|about| system::mode(&about)).map(|mode| mode & MODE_BITS);
             FileDetails { path: Some(BytePath(self.there(dir))), mode, ..FileDetails::default() }
         };
         self.dirs.iter().map(details).collect()

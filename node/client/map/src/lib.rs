@@ -1,26 +1,43 @@
-//! The local side of running a command for many files: the script for each file, the places of its files on the other
-//! device, the journal of what is done, and the search for new files. Knows neither nodes nor terminals.
+//! The driver of `map` and `watch`: finds the files, places them for each command, sends them, waits for the task, and
+//! delivers its results. A journal remembers what is done. Knows neither flags nor terminals.
 
 #![forbid(unsafe_code)]
 
-pub mod aliases;
 pub mod blocks;
-pub mod disks;
-mod error;
-pub mod file_system;
+mod deliver;
+mod earlier_tasks;
+mod edits;
+pub mod file_names;
 pub mod grant;
 pub mod groups;
-pub mod guess;
-pub mod input;
+mod hand_over;
+mod inline_window;
+pub mod inputs;
+pub mod job;
 pub mod journal;
 pub mod layout;
+pub mod lineup;
 pub mod mirror;
 pub mod presence;
-pub mod replacement;
-pub mod template;
+pub mod resume;
+pub mod sent;
+pub mod subject;
+mod submitter;
+mod sync;
+mod trees;
 pub mod turns;
-pub mod values;
+mod uploads;
 pub mod walk;
 pub mod watch;
+pub mod window;
+pub mod work;
 
-pub use error::MapError;
+use rc_node_client::{client, notices, stored, system};
+use rc_node_outcome::error;
+use std::ffi::OsString;
+
+/// The files of a command, for people.
+pub fn shown(names: &[OsString]) -> String {
+    let first = names.first().map(|name| name.to_string_lossy().replace('\0', " ")).unwrap_or_default();
+    if names.len() > 1 { format!("{first} and {} more", names.len() - 1) } else { first }
+}

@@ -2,7 +2,7 @@
 //! anew, or hide the results below a mount point.
 
 use super::layout::JobLayout;
-use crate::file_system::{FileId, file_id};
+use rc_node_client::system::{FileId, file_id};
 use std::path::{Path, PathBuf};
 
 /// The directories of a command as they were at its start; that of its file comes first.

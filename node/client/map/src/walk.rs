@@ -1,9 +1,9 @@
 //! Lists the files below a directory for `map -r`, one directory at a time, so that the first are known at once.
 
-use crate::MapError;
-use crate::disks::KnownDisks;
-use crate::file_system::{FileId, file_id};
 use crate::watch::NameFilter;
+use rc_node_client::deliver::KnownDisks;
+use rc_node_client::describe::MapError;
+use rc_node_client::system::{FileId, file_id};
 use std::ffi::OsString;
 use std::fs::{self, FileType};
 use std::io;

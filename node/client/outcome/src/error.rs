@@ -4,14 +4,14 @@ use super::width::{prose_for_stderr, shown_lines};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_client::FilesError;
 use rc_node_client::client::{ClientError, TransferError};
-use rc_node_map::MapError;
+use rc_node_client::describe::MapError;
 use rc_node_model::api::InvalidRequest;
 use rc_node_model::compat;
 use rc_node_model::problem::{
     ApiProblem, ErrorCode, SECRET_NOT_FOUND, SERVICE_NOT_FOUND, SOFTWARE_NOT_FOUND, VOLUME_NOT_FOUND,
     WORK_DIR_NOT_FOUND,
 };
-use rc_node_sweep::SweepError;
+use rc_node_table::SweepError;
 use rc_node_tree::{TreeError, TreeFailure};
 use std::io::Write;
 

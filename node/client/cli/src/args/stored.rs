@@ -1,7 +1,7 @@
 //! Flags as JSON, for another process: `attach` on this device, or an agent on another one. The names of the fields are
 //! a stored format, so a renamed field needs an alias.
 
-pub(crate) use rc_node_mapper::file_names;
+pub(crate) use rc_node_map::file_names;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -1,14 +1,16 @@
 //! `attach`: shows a command or a job that runs already, as `exec` or `map` would have, and exits with its code.
 
-use super::execution::as_internal_error;
-use super::execution::follow::{WatchedCommand, follow_to_end};
-use super::{aftermath, job};
 use crate::args::AttachArgs;
+use crate::deliver::aftermath;
 use crate::error::{CliError, ExitKind};
+use crate::exec::as_internal_error;
+use crate::exec::follow::{WatchedCommand, follow_to_end};
+use crate::follow::job;
+use crate::follow::logs::{CommandRuns, TaskLogFormat};
 use crate::interrupt::InterruptListener;
-use crate::logs::{CommandRuns, TaskLogFormat};
 use crate::session::{NodePaths, NodeSession};
-use rc_node_client::jobs::{JobIntent, JobTarget, job_view};
+use rc_node_client::follow::job_view;
+use rc_node_client::resolve::{JobIntent, JobTarget};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::map_job::MAP_KIND;
 use rc_node_model::routes::{HISTORY, MAP_JOB, NOT_LIVE, TASK};
@@ -21,7 +23,7 @@ pub(super) async fn attach(place: &NodePaths, args: AttachArgs) -> Result<u8, Cl
 
     let code = if job.kind == MAP_KIND {
         let map = session.client.call(MAP_JOB.of(&id)).await.map_err(|error| as_internal_error(error.into()))?;
-        super::mapping::attach(place, &mut session, id.parse().unwrap_or_default(), map).await?
+        crate::map::attach(place, &mut session, id.parse().unwrap_or_default(), map).await?
     } else {
         let code = job::output::print(&mut session.client, &id, true, TaskLogFormat::Streams).await?;
         aftermath::name_batch_files(&mut session.client, &id, code).await

@@ -1,22 +1,25 @@
 //! `batch`: submits many tasks at once, shows their progress, and cancels or retries them.
 
-use super::aftermath::{self, has_ended, name_batch_files};
-use super::job::{
-    BatchWaitOutcome, JobDetails, JobEnding, LISTED, fetch, list, look, over_code, print, print_done, results,
-    wait_for, wait_over, wait_silently,
-};
-use super::submission::{accepted_code, check_key, report_accepted, send_batch};
 use crate::args::{BatchArgs, BatchSubmitArgs, BatchVerb, TaskSelection};
-use crate::bulk::{self, BatchInput};
+use crate::batch::ending::JobEnding;
+use crate::batch::files::fetch;
+use crate::batch::request::{self, BatchInput};
+use crate::batch::results;
 use crate::client::post_pieces;
+use crate::deliver::aftermath::{self, has_ended, name_batch_files};
 use crate::error::{CliError, ExitKind};
-use crate::files::{InlineShare, InputStager, JobReceipt, inline_room};
+use crate::follow::job::{
+    BatchWaitOutcome, JobDetails, LISTED, list, look, over_code, print, print_done, wait_for, wait_over, wait_silently,
+};
 use crate::interrupt::fetched;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::software;
 use crate::stored::SendOptions;
+use crate::submit::{accepted_code, check_key, report_accepted, send_batch};
+use rc_node_client::deliver::JobReceipt;
+use rc_node_client::prepare::{InlineShare, InputStager, inline_room};
 use rc_node_model::api::JSON_LINES;
 use rc_node_model::routes::{BATCHES, CANCEL_BATCH, SUBMIT_BATCH};
 use tokio::time::Instant;
@@ -62,7 +65,7 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
         BatchVerb::RetryFailed { id, cancelled, wait, output } => {
             let mut session = NodeSession::daemon(place).await?;
             let mut output = FormatPrinter::stdout(output.output);
-            let done = super::job::retry(&mut session, &id, cancelled).await?;
+            let done = crate::follow::job::retry(&mut session, &id, cancelled).await?;
             match wait.wait {
                 Some(timeout) if done.refused == 0 => {
                     ProgressReporter::stderr().notice(&format!("tasks retried: {}", done.tasks));
@@ -105,7 +108,7 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
 
 async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliError> {
     if args.submission.wait.wait.is_some() && !args.argv.is_empty() {
-        crate::watched::mark(&mut args.task);
+        crate::submit::watched::mark(&mut args.task);
     }
     // An idempotency key covers the batch as a whole.
     let key = args.task.idempotency_key.take();
@@ -115,7 +118,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         args.description.get_or_insert_with(|| line.chars().take(DESCRIBED_CHARS).collect());
     }
     let options = SendOptions { is_confirmed: args.files.yes, is_keyed: key.is_some(), keeps_links: false };
-    let (text, mut files) = (bulk::read(&args)?, InputStager::new(options));
+    let (text, mut files) = (request::read(&args)?, InputStager::new(options));
     let input = BatchInput::new(&args, &text)?;
     let mut body = input.json(&mut files)?;
     files.list(place)?;
@@ -128,7 +131,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     if !files.is_empty() && key.is_none() {
         files.read_small(inline_room(&mut session.client).await, InlineShare::OwnFiles(input.own_inputs()))?;
     }
-    crate::command_files::send_inputs(&mut files, place).await?;
+    crate::describe::command_files::send_inputs(&mut files, place).await?;
     if !files.is_empty() {
         body = input.json(&mut files)?;
     }
@@ -136,7 +139,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     let (call, key) = (SUBMIT_BATCH.call().query(&args.submission.query()), key.as_deref());
     let accepted = match body {
         Some(body) => {
-            software::warn_of_missing(&session.client, &body).await;
+            crate::prepare::programs::warn_of_missing(&session.client, &body).await;
             send_batch(&mut session, call.body(body), key, args.task.traceparent, args.submission.wait.wait).await
         }
         None => {

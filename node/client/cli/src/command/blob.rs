@@ -1,17 +1,17 @@
 //! `blob`: stores and fetches large files. Streams the data, so that a file need not fit into memory.
 
 use super::stores;
-use super::upload::put;
 use crate::args::{BlobArgs, BlobVerb};
+use crate::catalog::upload::put;
 use crate::client::download;
 use crate::error::{CliError, ExitKind};
-use crate::files::{TempDownload, is_stream};
 use crate::interrupt::fetched;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::{LocalSource, SendOptions, fetch_directory};
 use rc_node_base::units::show_size;
+use rc_node_client::deliver::{TempDownload, is_stream};
 use rc_node_model::api::BlobsView;
 use rc_node_model::routes::{BLOBS, BLOBS_LISTED_MAX};
 use std::collections::BTreeMap;

@@ -1,14 +1,16 @@
 //! `cancel`: cancels jobs and tasks, and waits a moment for the devices that run them to confirm it.
 
-use super::{aftermath, job};
 use crate::args::CancelArgs;
 use crate::client::{ApiClient, ClientError};
+use crate::deliver::aftermath;
 use crate::error::{CliError, ExitKind};
+use crate::follow::job;
+use crate::follow::task::is_end;
 use crate::output::FormatPrinter;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
-use crate::watch::is_end;
-use rc_node_client::jobs::{JobIntent, job_view};
+use rc_node_client::follow::job_view;
+use rc_node_client::resolve::JobIntent;
 use rc_node_model::api::{BatchDone, CancelledView};
 use rc_node_model::routes::{CANCEL, CANCEL_BATCH, RESULT, ResultQuery};
 use rc_scheduler::{FOUND_MAX, Status};

@@ -1,7 +1,7 @@
 //! Takes this device out of its cluster.
 
-use super::breakage;
 use crate::args::LeaveArgs;
+use crate::catalog::breakage;
 use crate::error::{CliError, ExitKind};
 use crate::progress::ProgressReporter;
 use crate::session::{CommandPermission, NodePaths, NodeSession};

@@ -1,7 +1,7 @@
 //! `events`: prints cluster events, one per line.
 
-use super::register::notice_mistyped;
 use crate::args::EventsArgs;
+use crate::catalog::register::notice_mistyped;
 use crate::client::ClientError;
 use crate::error::{CliError, ExitKind};
 use crate::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};

@@ -1,15 +1,15 @@
 //! `explain`: shows why a task runs where it does, or why it waits.
 
-use super::explanation::print;
 use crate::args::{IdArgs, TaskSelection};
 use crate::error::{CliError, ExitKind};
+use crate::follow::explanation::print;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::routes::EXPLAIN;
 
 pub(super) async fn explain(place: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
-    let id = super::job::one_task(&mut session, &args.id, TaskSelection::Open).await?;
+    let id = crate::follow::job::one_task(&mut session, &args.id, TaskSelection::Open).await?;
     let view = session.client.call(EXPLAIN.of(&id)).await?;
     let mut output = FormatPrinter::stdout(args.output.output);
     match output.format() {

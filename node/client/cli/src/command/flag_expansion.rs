@@ -4,9 +4,10 @@ use super::CliVerb;
 use crate::args::{BatchVerb, CommandFlags, ScheduleVerb};
 use crate::client::ApiClient;
 use crate::error::CliError;
+use crate::prepare::programs::NamedPrograms;
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
-use crate::software::{NamedPrograms, expand_script};
+use crate::software::expand_script;
 use rc_node_base::further_packages::APT;
 use rc_node_base::image_name::{ENTRYPOINT, IMAGE};
 use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
@@ -82,7 +83,7 @@ pub(super) async fn expand_flags(
     (programs.devices.only_devices, programs.devices.exclude_devices) = devices;
     programs.expand(flags, place)?;
     if let Some(place) = place {
-        super::private_variables::mark(flags, &private_names, place).await;
+        crate::prepare::private_variables::mark(flags, &private_names, place).await;
         programs.add_missing(flags, place).await;
         if runs_later && flags.with.is_empty() {
             programs.warn_of_missing(&ApiClient::new(&place.socket)).await;

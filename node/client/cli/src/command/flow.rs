@@ -1,10 +1,10 @@
 //! `flow`: runs tasks that depend on each other; checks and draws flows, and shows the state of each task.
 
-use super::aftermath::name_batch_files;
-use super::flow_file::{check_types, print, read, read_with, run, shown_when_over, submit};
-use super::job::JobDetails;
 use crate::args::{BackupFlag, FlowArgs, FlowVerb};
+use crate::deliver::aftermath::name_batch_files;
 use crate::error::{CliError, ExitKind};
+use crate::flow::{check_types, print, read, read_with, run, shown_when_over, submit};
+use crate::follow::job::JobDetails;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::SendOptions;
@@ -38,7 +38,7 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
         FlowVerb::Run { file, set, run: flags, here, yes, dry_run } => {
             let (root, plan, files) = read_with(&file, &set, place().ok().as_ref(), here)?;
             if dry_run {
-                return crate::command_files::print_preview(&files.preview(&place()?, &plan, yes)?);
+                return crate::describe::command_files::print_preview(&files.preview(&place()?, &plan, yes)?);
             }
             let mut session = NodeSession::daemon(&place()?).await?;
             let options =
@@ -73,7 +73,7 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
         }
         FlowVerb::Ls { limit, output } => {
             let mut session = NodeSession::daemon(&place()?).await?;
-            super::job::list(&mut session, FLOWS, limit, output.output).await
+            crate::follow::job::list(&mut session, FLOWS, limit, output.output).await
         }
     }
 }

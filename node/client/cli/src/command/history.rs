@@ -8,7 +8,7 @@ use rc_node_model::routes::HISTORY;
 
 pub(super) async fn history(place: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
-    let id = super::job::one_task(&mut session, &args.id, TaskSelection::Failed).await?;
+    let id = crate::follow::job::one_task(&mut session, &args.id, TaskSelection::Failed).await?;
     let rows = session.client.call(HISTORY.of(&id)).await?;
     FormatPrinter::stdout(args.output.output).list(&rows)?;
     Ok(ExitKind::Ok.code())

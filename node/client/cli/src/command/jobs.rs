@@ -1,8 +1,8 @@
 //! `jobs`: lists what the overview of the web page lists.
 
-use super::job;
 use crate::args::OutputArgs;
 use crate::error::{CliError, ExitKind};
+use crate::follow::job;
 use crate::output::{FormatPrinter, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::session::{NodePaths, NodeSession};
 use clap::Args;

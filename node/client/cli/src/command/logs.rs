@@ -1,14 +1,14 @@
 //! `logs`: prints the output of a task or of a job.
 
-use super::job;
-use super::task_result::{ALL_OF_IT, command_output};
 use crate::args::LogsArgs;
+use crate::deliver::task_result::{ALL_OF_IT, command_output};
 use crate::error::{CliError, ExitKind};
-use crate::logs::{self, PrintedLog, TaskLogFormat};
+use crate::follow::job;
+use crate::follow::logs::{self, PrintedLog, TaskLogFormat};
 use crate::output::OutputFormat;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
-use rc_node_client::jobs::JobIntent;
+use rc_node_client::resolve::JobIntent;
 use rc_node_model::removal::files_removed;
 use rc_node_model::routes::{LogsQuery, MAP_JOB, RESULT};
 use rc_node_model::states::StateWord;

@@ -1,8 +1,8 @@
 //! `map`: runs a shell command for each of many files, on all devices, as if it ran here.
 
-use super::mapping::{as_internal_error, map_here, remote, typed_line, value_lists};
 use crate::args::MapArgs;
 use crate::error::CliError;
+use crate::map::{as_internal_error, map_here, remote, typed_line, value_lists};
 use crate::session::NodePaths;
 use std::collections::HashSet;
 use std::path::Path;

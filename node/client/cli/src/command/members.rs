@@ -1,7 +1,7 @@
 //! The verbs of `peers` that decide who belongs to a certified cluster.
 
-use super::breakage;
 use crate::args::ChangeArgs;
+use crate::catalog::breakage;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;

@@ -1,8 +1,9 @@
 //! `peers`: lists the cluster's devices, and pauses, drains or removes one of them.
 
 use super::orders::{pause_body, say, say_what_ends, say_whether_it_works};
-use super::{alone, breakage, members};
+use super::{alone, members};
 use crate::args::{DeviceArgs, PeersArgs, PeersVerb};
+use crate::catalog::breakage;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::output::{DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell};

@@ -1,13 +1,13 @@
 //! `plan`: shows where a task would run, without submitting it.
 
-use super::{explanation, task_wait};
 use crate::args::{ExecOnlyFlags, SubmitArgs};
+use crate::describe::input::SubmitInput;
+use crate::describe::request::SubmitTasks;
 use crate::error::{CliError, ExitKind};
-use crate::input::SubmitInput;
+use crate::follow::task::fits_nowhere;
+use crate::follow::{explanation, task_list};
 use crate::output::{FormatPrinter, OutputFormat};
-use crate::request::SubmitTasks;
 use crate::session::{NodePaths, NodeSession};
-use crate::watch::fits_nowhere;
 use rc_node_model::api::ExplainView;
 use rc_node_model::routes::PLAN;
 
@@ -16,7 +16,7 @@ pub(super) async fn plan(place: &NodePaths, mut args: SubmitArgs) -> Result<u8, 
         return Err(CliError::usage("`plan` does not take -d, -i, -t, -T, --all or --no-backup", "leave it out"));
     }
     if args.is_program() {
-        crate::submit_line::program_as_payload(&mut args);
+        crate::describe::submit_line::program_as_payload(&mut args);
     }
 
     let input = SubmitInput::read(place, &args).await?;
@@ -24,7 +24,7 @@ pub(super) async fn plan(place: &NodePaths, mut args: SubmitArgs) -> Result<u8, 
     let draft = tasks.checked_draft(&files)?;
     let mut session = NodeSession::daemon_or_embedded(place, draft.command_permission()).await?;
     let done = async {
-        let after = task_wait::ids(&mut session, &args.after).await?;
+        let after = task_list::ids(&mut session, &args.after).await?;
         let body = draft.with_after(&after)?.body();
         let many = body.many;
         let call = PLAN.call().body(body.bytes);

@@ -1,7 +1,7 @@
 //! `ps`: lists the cluster's tasks.
 
-use super::register::notice_mistyped;
 use crate::args::PsArgs;
+use crate::catalog::register::notice_mistyped;
 use crate::client::{ApiClient, ClientError};
 use crate::error::{CliError, ExitKind};
 use crate::output::FormatPrinter;

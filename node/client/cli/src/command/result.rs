@@ -1,16 +1,16 @@
 //! `result`: prints how a task ended, and writes its files or its checkpoint.
 
-use super::job;
-use super::task_result::print;
 use crate::args::{ResultArgs, ResultsFormat};
+use crate::deliver::task_result::print;
 use crate::error::{CliError, ExitKind};
-use crate::files::{FileSaver, OutputFiles, why_none};
+use crate::follow::job;
 use crate::interrupt::fetched;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::fetch_directory;
-use rc_node_client::jobs::JobIntent;
+use rc_node_client::deliver::{FileSaver, OutputFiles, why_none};
+use rc_node_client::resolve::JobIntent;
 use rc_node_model::api::{BatchView, TaskDetail};
 use rc_node_model::map_job::summary;
 use rc_node_model::routes::{NOT_LIVE, RESULT, TASK};
@@ -74,9 +74,9 @@ async fn of_job(
         OutputFormat::Wide => ResultsFormat::Wide,
         OutputFormat::Table | OutputFormat::Id => ResultsFormat::Table,
     };
-    job::results::print(&mut session, &job.batch_id, format, u32::MAX).await?;
+    crate::batch::results::print(&mut session, &job.batch_id, format, u32::MAX).await?;
     if let Some(dir) = &args.out {
-        job::fetch(place, &mut session, &job.batch_id, Some(dir), args.backup).await?;
+        crate::batch::files::fetch(place, &mut session, &job.batch_id, Some(dir), args.backup).await?;
     }
     Ok(if job.is_over() { job::over_code(job) } else { ExitKind::WaitTimedOut.code() })
 }

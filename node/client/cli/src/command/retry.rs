@@ -1,13 +1,13 @@
 //! `retry`: retries tasks that ended without a result, also all those of a job; they keep their ids.
 
-use super::job;
-use super::mapping::fresh;
 use crate::args::CancelArgs;
 use crate::error::{CliError, ExitKind};
+use crate::follow::job;
+use crate::map::fresh;
 use crate::output::FormatPrinter;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
-use rc_node_client::jobs::JobIntent;
+use rc_node_client::resolve::JobIntent;
 use rc_node_model::map_job::JOB_LABEL;
 use rc_node_model::routes::{MAP_JOB, NOT_LIVE, RETRY, TASK};
 

@@ -6,7 +6,7 @@ use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::units::show_size;
-use rc_node_client::jobs::job_view;
+use rc_node_client::follow::job_view;
 use rc_node_model::api::{RemoveRequest, StoreView};
 use rc_node_model::routes::{MAP_JOB, REMOVE_FILES};
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ pub(super) async fn rm(place: &NodePaths, args: RmArgs) -> Result<u8, CliError> 
         place.user.notice(notice);
     }
 
-    super::aftermath::dismiss(&mut session.client, &view.ids).await;
+    crate::deliver::aftermath::dismiss(&mut session.client, &view.ids).await;
     let mut out = FormatPrinter::stdout(args.output.output);
     match out.format() {
         OutputFormat::Json | OutputFormat::Jsonl => out.json(&view)?,

@@ -2,11 +2,11 @@
 //! has written, and the `error` if some are missing.
 
 use crate::error::{CliError, ExitKind};
-use crate::files::FileSaver;
 use crate::interrupt::fetched;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{NodePaths, NodeSession};
 use clap::Args;
+use rc_node_client::deliver::FileSaver;
 use rc_node_model::routes::RESULT;
 use serde_json::json;
 use std::path::PathBuf;

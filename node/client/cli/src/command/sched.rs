@@ -1,9 +1,9 @@
 //! `sched simulate`: simulates adding or removing devices, and replays past tasks.
 
 use crate::args::{SchedArgs, SchedVerb, SimulateArgs};
+use crate::describe::request;
 use crate::error::{CliError, ExitKind};
 use crate::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
-use crate::request;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::names::padded;
 use rc_node_base::units::show_duration;

@@ -1,19 +1,20 @@
 //! `schedule`: stores what runs at certain times, and shows what has run.
 
-use super::kept_folder::{self, FolderUser};
-use super::mapping::remote::RemoteMap;
-use super::mapping::typed_line;
-use super::{flow_file, stored_template, submission};
+use super::stored_template;
 use crate::args::{ScheduleAddArgs, ScheduleArgs, ScheduleVerb, SubmitArgs, TaskFlags};
-use crate::command_files::{CommandFiles, warn_ahead};
+use crate::describe::command_files::{CommandFiles, warn_ahead};
+use crate::describe::input::SubmitInput;
+use crate::describe::request::{self, RawObject, SubmitTasks};
 use crate::error::{CliError, ExitKind};
-use crate::input::SubmitInput;
+use crate::follow::task::{NoFitReason, fits_nowhere};
+use crate::map::remote::RemoteMap;
+use crate::map::typed_line;
 use crate::output::{ColourRole, DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
+use crate::prepare::kept_folder::{self, FolderUser};
 use crate::progress::ProgressReporter;
-use crate::request::{self, RawObject, SubmitTasks};
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::SendOptions;
-use crate::watch::{NoFitReason, fits_nowhere};
+use crate::{flow, submit};
 use rc_node_base::clock;
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_base::units::show_duration;
@@ -113,7 +114,7 @@ async fn add(place: &NodePaths, mut args: ScheduleAddArgs) -> Result<u8, CliErro
         return shown(FormatPrinter::stdout(OutputFormat::Table).text(&next));
     }
     let mut session = NodeSession::daemon(place).await?;
-    super::kept_folder::confirm_choice(&mut session, args.files.volume.as_deref(), None).await?;
+    crate::prepare::kept_folder::confirm_choice(&mut session, args.files.volume.as_deref(), None).await?;
     confirm_forgetting(&mut session, &args).await?;
     let (task, flow) = work(place, &mut session, &args).await?;
     FormatPrinter::stdout(OutputFormat::Table).text(&next)?;
@@ -123,7 +124,7 @@ async fn add(place: &NodePaths, mut args: ScheduleAddArgs) -> Result<u8, CliErro
         NewSchedule::from(ScheduleRequest { name, when, zone, missed, overlap, task: task.clone(), flow });
     request.late = args.late.map(|late| late.as_secs_f64());
     let body = request::to_json(&request);
-    crate::software::warn_of_missing(&session.client, &body).await;
+    crate::prepare::programs::warn_of_missing(&session.client, &body).await;
     let stored = session.client.call(ADD_SCHEDULE.call().body(body)).await?;
     ProgressReporter::stderr().notice(&format!("stored {} on {}", stored.name, stored.ack_devices.join(", ")));
     if stored.paused {
@@ -149,7 +150,7 @@ async fn confirm_forgetting(session: &mut NodeSession, args: &ScheduleAddArgs) -
     {
         let text = format!("rc-node: the schedule will no longer get the volume {left}, which has its files");
         ProgressReporter::stderr().notice(&text);
-        return super::breakage::ask();
+        return crate::catalog::breakage::ask();
     }
     Ok(())
 }
@@ -160,7 +161,7 @@ async fn warn_if_no_device_fits(session: &mut NodeSession, task: &RawValue) {
     let Ok(view) = session.client.call(call).await else { return };
     if fits_nowhere(view.task.status(), view.task.reason.as_deref()) {
         let why = NoFitReason::new(view.task.cause.as_ref(), view.task.detail.as_ref());
-        ProgressReporter::stderr().notice(&submission::no_fit_now(&why));
+        ProgressReporter::stderr().notice(&submit::no_fit_now(&why));
     }
 }
 
@@ -174,13 +175,11 @@ async fn work(
 ) -> Result<(OptionalJson, OptionalJson), CliError> {
     let submitter = args.task.submitter.as_ref();
     let flow = match (&args.flow, &args.template) {
-        (Some(file), _) => {
-            Some(flow_file::read(file, &args.set, Some(place)).map(|(flow, _, files)| (flow, Some(files)))?)
-        }
+        (Some(file), _) => Some(flow::read(file, &args.set, Some(place)).map(|(flow, _, files)| (flow, Some(files)))?),
         (None, Some(name)) => {
             let task = stored_template::find(session, name).await?;
             let stored = stored_template::to_run(session, &task).await?;
-            Some((flow_file::of_template(name, stored.get(), &args.set)?, None))
+            Some((flow::of_template(name, stored.get(), &args.set)?, None))
         }
         _ => None,
     };
@@ -196,7 +195,7 @@ async fn work(
                 .send(place, flow, SendOptions { is_confirmed: args.files.yes, is_keyed: false, keeps_links: false })
                 .await?;
         }
-        return Ok((None, Some(raw(flow_file::body(flow, &args.set, submitter)?)?)));
+        return Ok((None, Some(raw(flow::body(flow, &args.set, submitter)?)?)));
     }
     if !args.set.set.is_empty() {
         let hint = "a task's input is set with -p KEY=VALUE";
@@ -311,7 +310,7 @@ fn scheduled_map(args: &ScheduleAddArgs) -> Result<Option<RemoteMap>, CliError> 
 /// The command or the flow with its files, if the schedule has one.
 async fn preview(place: &NodePaths, args: &ScheduleAddArgs) -> Result<String, CliError> {
     if let Some(file) = &args.flow {
-        let (_, plan, files) = flow_file::read(file, &args.set, Some(place))?;
+        let (_, plan, files) = flow::read(file, &args.set, Some(place))?;
         return files.preview(place, &plan, args.files.yes);
     }
     if args.argv.is_empty() || scheduled_map(args)?.is_some() {

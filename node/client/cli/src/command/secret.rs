@@ -2,8 +2,8 @@
 
 mod value;
 
-use super::breakage;
 use crate::args::OutputArgs;
+use crate::catalog::breakage;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::progress::ProgressReporter;

@@ -3,14 +3,14 @@
 mod beside;
 mod output;
 
-use super::kept_folder::{self, FolderUser};
 use super::rollout;
 use crate::args::{CommandFlags, OutputArgs, TaskFlags, duration};
-use crate::command_files::{CommandFiles, print_preview};
+use crate::describe::command_files::{CommandFiles, print_preview};
+use crate::describe::request;
 use crate::error::{CliError, ExitKind};
 use crate::output::FormatPrinter;
+use crate::prepare::kept_folder::{self, FolderUser};
 use crate::progress::{ProgressReporter, transfers};
-use crate::request;
 use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
 use rc_node_model::api::{REPLICAS_MAX, ScaleRequest, ServiceRequest, ServiceView};
@@ -190,7 +190,7 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
         kept_folder::add_volume(&mut args.files, &args.service)?;
     }
     if let Some(args) = args.added().filter(|args| !args.wait.detach) {
-        crate::watched::mark(&mut args.task);
+        crate::submit::watched::mark(&mut args.task);
     }
     if let ServeVerb::Add(args) = &args.verb
         && args.files.dry_run
@@ -202,7 +202,12 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
     match &args.verb {
         ServeVerb::Add(args) => {
             confirm_loss(&mut session, &args.service).await?;
-            super::kept_folder::confirm_choice(&mut session, args.files.volume.as_deref(), Some(&args.service)).await?;
+            crate::prepare::kept_folder::confirm_choice(
+                &mut session,
+                args.files.volume.as_deref(),
+                Some(&args.service),
+            )
+            .await?;
         }
         ServeVerb::Restart { service, .. }
         | ServeVerb::Rm { service }
@@ -216,7 +221,7 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
     let (call, wait) = match args.verb {
         ServeVerb::Add(args) => {
             let body = request_of(place, &session, &args).await?;
-            crate::software::warn_of_missing(&session.client, &body).await;
+            crate::prepare::programs::warn_of_missing(&session.client, &body).await;
             (ADD_SERVICE.call().body(body), args.wait)
         }
         ServeVerb::Scale { service, replicas, wait } => {
@@ -227,7 +232,7 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
         ServeVerb::Restart { service, wait } => (RESTART_SERVICE.of(&service), wait),
         ServeVerb::Rm { service } => {
             let removal = BreakageQuery { service: Some(service.clone()), ..BreakageQuery::default() };
-            super::breakage::confirm(&mut session.client, &removal).await?;
+            crate::catalog::breakage::confirm(&mut session.client, &removal).await?;
             (REMOVE_SERVICE.of(&service), DetachFlag { detach: true })
         }
         ServeVerb::Exec(args) => return beside::exec(place, session, args).await,
@@ -287,7 +292,7 @@ fn tell_unsaved(view: &ServiceView) -> bool {
 async fn confirm_loss(session: &mut NodeSession, service: &str) -> Result<(), CliError> {
     // The command itself reports a wrong name.
     let is_losing = session.client.call(SERVICE.of(service)).await.is_ok_and(|view| tell_unsaved(&view));
-    if is_losing { super::breakage::ask() } else { Ok(()) }
+    if is_losing { crate::catalog::breakage::ask() } else { Ok(()) }
 }
 
 fn task(args: &ServeAddArgs, files: &CommandFiles) -> Result<TaskRequest, CliError> {

@@ -1,12 +1,13 @@
 //! `show`: prints a job, or a task and its attempts.
 
-use super::{flow_file, job};
 use crate::args::{IdArgs, TaskSelection};
 use crate::error::{CliError, ExitKind};
+use crate::flow;
+use crate::follow::job;
+use crate::follow::task::waits_for_device;
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::session::{NodePaths, NodeSession};
-use crate::watch::waits_for_device;
-use rc_node_client::jobs::JobIntent;
+use rc_node_client::resolve::JobIntent;
 use rc_node_model::api::{AttemptView, OpenAttempt, TaskDetail};
 use rc_node_model::routes::{FLOW, TASK};
 use rc_scheduler::Status;
@@ -18,7 +19,7 @@ pub(super) async fn show(place: &NodePaths, args: IdArgs) -> Result<u8, CliError
     let target = job::resolve(&mut session, &args.id, JobIntent::Show).await?;
     if let Some(found) = target.job {
         if found.kind == "flow" {
-            flow_file::print(&mut output, &session.client.call(FLOW.of(&target.id)).await?)?;
+            flow::print(&mut output, &session.client.call(FLOW.of(&target.id)).await?)?;
         } else {
             let view = job::look(&mut session, &target.id, TaskSelection::Failed, job::LISTED).await?;
             job::print(&mut session, &mut output, &view).await?;
@@ -37,7 +38,7 @@ pub(super) async fn show(place: &NodePaths, args: IdArgs) -> Result<u8, CliError
         output.list(&started(&task))?;
         if task.task_type.as_deref() == Some("command") {
             output.prose(
-                &super::kept_work_dir::summary(&mut session.client, &task.task_id).await.unwrap_or_default(),
+                &crate::deliver::kept_work_dir::summary(&mut session.client, &task.task_id).await.unwrap_or_default(),
                 2,
             )?;
         }

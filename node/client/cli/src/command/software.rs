@@ -1,7 +1,7 @@
 //! `software`: lists, updates and removes the software that commands have named.
 
-use super::breakage;
 use crate::args::OutputArgs;
+use crate::catalog::breakage;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::progress::ProgressReporter;

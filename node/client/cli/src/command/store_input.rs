@@ -4,12 +4,12 @@
 use crate::args::CommandFlags;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
-use crate::files::{add_folder_hints, folder_links, folder_origin, folder_summary};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::NodePaths;
 use crate::stored::{LocalSource, SendOptions, walk, walk_without_targets};
 use clap::Args;
 use rc_node_base::file_details::{BytePath, FolderHints};
+use rc_node_client::prepare::{add_folder_hints, folder_links, folder_origin, folder_summary};
 use rc_node_tree::{EntryKind, TreeEntry, TreeError, TreeSelection};
 use serde_json::json;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Finds a template in the cluster's catalog.
 
-use super::catalog;
+use crate::catalog;
 use crate::error::{CliError, ExitKind};
 use crate::session::NodeSession;
 use rc_node_model::api::SecretView;

@@ -3,20 +3,21 @@
 mod program;
 mod unknown_type;
 
-use super::submission::{misspelt, no_fit_now, send, stored, warn_no_fit};
-use super::{aftermath, task_result, task_wait};
 use crate::args::SubmitArgs;
-use crate::command_files::{InlineScope, print_preview, warn_ahead};
+use crate::deliver::{aftermath, task_result};
+use crate::describe::command_files::{InlineScope, print_preview, warn_ahead};
+use crate::describe::input::SubmitInput;
+use crate::describe::request::{self, RequestBody, SubmitTasks};
 use crate::error::{CliError, ExitKind};
-use crate::files::InputStager;
-use crate::input::SubmitInput;
+use crate::follow::task::{self, NoFitReason, WaitLimits, WaitOutcome};
+use crate::follow::task_list;
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle};
 use crate::progress::{ProgressReporter, transfers};
-use crate::request::{self, RequestBody, SubmitTasks};
 use crate::session::{NodePaths, NodeSession, next};
-use crate::watch::{self, NoFitReason, WaitLimits, WaitOutcome};
+use crate::submit::{misspelt, no_fit_now, send, stored, warn_no_fit};
 use rc_node_base::text::mentions;
+use rc_node_client::prepare::InputStager;
 use rc_node_model::api::AcceptedView;
 use rc_node_model::removal::{files_removed, says_removed};
 use rc_node_model::task_types::built_in;
@@ -25,7 +26,7 @@ use std::time::Duration;
 pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8, CliError> {
     // A file may have keys of its own.
     if args.wait.is_some() && args.file.is_none() {
-        crate::watched::mark(&mut args.task);
+        crate::submit::watched::mark(&mut args.task);
     }
     if args.is_program() {
         return program::submit(paths, &args).await;
@@ -34,7 +35,7 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
     let (tasks, mut files) = SubmitTasks::read(&args, &SubmitInput::read(paths, &args).await?)?;
     let draft = tasks.checked_draft(&files).map_err(|error| match &args.task_type {
         Some(typed) if typed.contains('/') || rc_scheduler::shell_word(typed) != *typed => {
-            CliError { hint: crate::meant_line::instead_of_type(typed), ..error }
+            CliError { hint: crate::describe::meant_line::instead_of_type(typed), ..error }
         }
         Some(typed) if args.files.is_given() && built_in(typed).is_none() => {
             CliError { hint: format!("for a program, write it after the options: -- {typed}"), ..error }
@@ -64,7 +65,7 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
             transfers::storing(&reporter(&args), files.stager.bytes(), files.upload(paths)).await?;
         }
 
-        let after = task_wait::ids(&mut session, &args.after).await?;
+        let after = task_list::ids(&mut session, &args.after).await?;
         let body = tasks.with_files(&files)?.with_after(&after)?.body();
         send_and_report(paths, &mut session, &args, body, &files.stager).await
     };
@@ -102,7 +103,7 @@ async fn send_and_report(
     let mut progress = reporter(args);
 
     if !stays {
-        crate::software::warn_of_missing(&session.client, &body.bytes).await;
+        crate::prepare::programs::warn_of_missing(&session.client, &body.bytes).await;
     }
     let accepted = send(session, body, args.ack, &progress).await?;
     let unknown_type = unknown_type::notice(session, &accepted).await;
@@ -135,7 +136,7 @@ async fn send_and_report(
     let what = if many { "each task" } else { "the task" };
     let ended = wait_for(session, &accepted, timeout, interrupt, &mut output, &mut progress).await;
     let code = ended.map_err(|error| error.while_waiting(what, &format!("rc-node wait {}", ids.join(" "))))?;
-    if !has_commands || !super::aftermath::has_ended(code) {
+    if !has_commands || !crate::deliver::aftermath::has_ended(code) {
         return Ok(code);
     }
 
@@ -192,7 +193,9 @@ fn notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedView], 
             // When this process stops waiting, it prints what happens to the task.
             true => {
                 progress.notice(&no_fit_now(&why));
-                why.unknown_type.iter().for_each(|typed| progress.notice(&crate::meant_line::instead_of_type(typed)));
+                why.unknown_type
+                    .iter()
+                    .for_each(|typed| progress.notice(&crate::describe::meant_line::instead_of_type(typed)));
             }
             false => warn_no_fit(&view.task_id, &why, progress),
         }
@@ -200,7 +203,7 @@ fn notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedView], 
 }
 
 fn no_fit(view: &AcceptedView) -> bool {
-    watch::fits_nowhere(view.status(), view.reason.as_deref())
+    task::fits_nowhere(view.status(), view.reason.as_deref())
 }
 
 fn no_fit_code(accepted: &[AcceptedView]) -> u8 {
@@ -217,7 +220,7 @@ async fn wait_for<W: std::io::Write>(
 ) -> Result<u8, CliError> {
     let [one] = accepted else {
         let ids: Vec<_> = accepted.iter().map(|view| view.task_id.clone()).collect();
-        return task_wait::many(session, &ids, timeout, interrupt, output, progress).await;
+        return task_list::many(session, &ids, timeout, interrupt, output, progress).await;
     };
 
     let id = &one.task_id;
@@ -227,7 +230,7 @@ async fn wait_for<W: std::io::Write>(
         needs_device: timeout.is_none(),
     };
 
-    let outcome = watch::one(&mut session.client, id, limits, interrupt, progress).await?;
+    let outcome = task::one(&mut session.client, id, limits, interrupt, progress).await?;
     end_wait(session, id, outcome, interrupt, output, progress).await
 }
 
@@ -243,7 +246,7 @@ async fn end_wait<W: std::io::Write>(
     match outcome {
         WaitOutcome::Settled(view) => task_result::print(&session.client, output, &view).await,
         WaitOutcome::TimedOut(state) => {
-            Err(watch::timed_out(&state, next(&format!("rc-node wait {id}"), "the task continues")))
+            Err(task::timed_out(&state, next(&format!("rc-node wait {id}"), "the task continues")))
         }
         WaitOutcome::NoFit(why) => {
             let explain = next(&format!("rc-node explain {id}"), "the task starts when a device becomes available");
@@ -279,7 +282,7 @@ async fn stay(
 
     for view in accepted {
         let limits = WaitLimits { timeout: None, needs_device: true };
-        let ended = watch::one(&mut session.client, &view.task_id, limits, interrupt, progress).await?;
+        let ended = task::one(&mut session.client, &view.task_id, limits, interrupt, progress).await?;
         match ended {
             WaitOutcome::Settled(result) => {
                 // Without --wait, scripts rely on standard output for the ids, and on the exit code for the acceptance.

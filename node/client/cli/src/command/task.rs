@@ -1,7 +1,8 @@
 //! `task`: lists the task types, the devices that offer each, and why the others do not; registers new types.
 
-use super::{catalog, register};
 use crate::args::{TaskArgs, TaskVerb};
+use crate::catalog;
+use crate::catalog::register;
 use crate::error::{CliError, ExitKind};
 use crate::output::{ColourRole, FormatPrinter, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::session::{NodePaths, NodeSession};

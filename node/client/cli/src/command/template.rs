@@ -1,10 +1,10 @@
 //! `template`: stores flows by name in the catalog, and lists, shows, runs and removes them.
 
-use super::catalog::{self, ListedEntry};
-use super::flow_file;
 use super::stored_template::{definition, find, missing, to_run, value};
 use crate::args::{TemplateArgs, TemplateVerb};
+use crate::catalog::{self, ListedEntry};
 use crate::error::{CliError, ExitKind};
+use crate::flow;
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
@@ -44,8 +44,8 @@ pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8
             let mut session = NodeSession::daemon(place).await?;
             let task = find(&mut session, &name).await?;
             let flow = to_run(&mut session, &task).await?;
-            let flow = flow_file::of_template(&name, flow.get(), &set)?;
-            flow_file::run(&mut session, flow, &set, &run).await
+            let flow = flow::of_template(&name, flow.get(), &set)?;
+            flow::run(&mut session, flow, &set, &run).await
         }
         TemplateVerb::Show { name } => {
             let mut session = NodeSession::daemon(place).await?;
@@ -84,17 +84,17 @@ pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8
 async fn add(place: &NodePaths, name: &str, file: &str) -> Result<u8, CliError> {
     let refused = |why| CliError::usage(format!("{name:?} is not a valid name for a template: it {why}"), "");
     let name = &checked(name, "_-., ").map_err(refused)?;
-    let flow = flow_file::read_template(place, file).await?;
-    let flow = to_raw_value(&flow).map_err(|error| flow_file::not_valid(&error.to_string()))?;
+    let flow = flow::read_template(place, file).await?;
+    let flow = to_raw_value(&flow).map_err(|error| flow::not_valid(&error.to_string()))?;
     // Older devices read the template, too.
     let flow =
         with_numbers(flow.get()).ok().flatten().and_then(|text| RawValue::from_string(text).ok()).unwrap_or(flow);
     let bytes = flow.get().len();
     if bytes > TEMPLATE_BYTES_MAX {
-        return Err(flow_file::not_valid(&format!("it has {bytes} bytes; the limit is {TEMPLATE_BYTES_MAX}")));
+        return Err(flow::not_valid(&format!("it has {bytes} bytes; the limit is {TEMPLATE_BYTES_MAX}")));
     }
     let mut session = NodeSession::daemon(place).await?;
-    crate::software::warn_of_missing(&session.client, flow.get().as_bytes()).await;
+    crate::prepare::programs::warn_of_missing(&session.client, flow.get().as_bytes()).await;
     let entry = NewEntry::<TemplateKind> { name, metadata: &(), payload: &flow, blobs: &[] };
     let kept = catalog::put(&mut session, &entry).await?;
     ProgressReporter::stderr().notice(&format!("stored {name} on {}", kept.ack_devices.join(", ")));

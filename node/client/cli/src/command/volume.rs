@@ -2,12 +2,12 @@
 
 mod restore;
 
-use super::breakage;
-use super::kept_folder;
 use crate::args::OutputArgs;
+use crate::catalog::breakage;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::fetched;
 use crate::output::{ColourRole, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
+use crate::prepare::kept_folder;
 use crate::progress::ProgressReporter;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
 use crate::stored::fetch_directory;

@@ -1,16 +1,19 @@
 //! `wait`: waits for jobs and tasks, and prints their results.
 
-use super::job::{JobDetails, JobEnding};
-use super::task_wait::many;
-use super::{aftermath, flow_file, job, task_result};
 use crate::args::{TaskSelection, WaitArgs};
+use crate::batch::ending::JobEnding;
+use crate::deliver::{aftermath, task_result};
 use crate::error::CliError;
+use crate::flow;
+use crate::follow::job;
+use crate::follow::job::JobDetails;
+use crate::follow::task::{self, WaitLimits, WaitOutcome, WatchedState};
+use crate::follow::task_list::many;
 use crate::interrupt::InterruptListener;
 use crate::output::FormatPrinter;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
-use crate::watch::{self, WaitLimits, WaitOutcome, WatchedState};
-use rc_node_client::jobs::JobIntent;
+use rc_node_client::resolve::JobIntent;
 use std::time::Instant;
 
 pub(super) async fn wait(place: &NodePaths, args: WaitArgs) -> Result<u8, CliError> {
@@ -23,7 +26,7 @@ pub(super) async fn wait(place: &NodePaths, args: WaitArgs) -> Result<u8, CliErr
     for found in jobs.into_iter().filter_map(|target| target.job) {
         let (id, mut output) = (&found.batch_id, FormatPrinter::stdout(args.output.output));
         let code = if found.kind == "flow" {
-            flow_file::shown_when_over(&mut session, id, left(), JobDetails::AfterFailure, &mut output).await?
+            flow::shown_when_over(&mut session, id, left(), JobDetails::AfterFailure, &mut output).await?
         } else {
             job::wait_for(
                 &mut session,
@@ -52,23 +55,22 @@ async fn wait_for_tasks(mut session: NodeSession, args: WaitArgs) -> Result<u8, 
     let mut interrupt = InterruptListener::arm()?;
     if let [id] = &args.ids[..] {
         let limits = WaitLimits { timeout: args.timeout, needs_device: false };
-        let ended = watch::one(&mut session.client, id, limits, &mut interrupt, &mut progress).await?;
+        let ended = task::one(&mut session.client, id, limits, &mut interrupt, &mut progress).await?;
         return match ended {
             WaitOutcome::Settled(view) => {
                 task_result::print(&session.client, &mut output, &view).await.inspect(|_| aftermath::name_files(&view))
             }
             WaitOutcome::TimedOut(state) => {
-                Err(watch::timed_out(&state, format!("rc-node explain {id} (the task continues)")))
+                Err(task::timed_out(&state, format!("rc-node explain {id} (the task continues)")))
             }
-            WaitOutcome::NoFit(why) => Err(watch::timed_out(
-                &WatchedState::pending(&why),
-                format!("rc-node explain {id} (the task continues)"),
-            )),
+            WaitOutcome::NoFit(why) => {
+                Err(task::timed_out(&WatchedState::pending(&why), format!("rc-node explain {id} (the task continues)")))
+            }
             WaitOutcome::Interrupted => Ok(interrupt.code()),
         };
     }
     let code = many(&mut session, &args.ids, args.timeout, &mut interrupt, &mut output, &mut progress).await?;
-    if super::aftermath::has_ended(code) {
+    if crate::deliver::aftermath::has_ended(code) {
         aftermath::name_files_of(&mut session.client, &args.ids).await;
     }
     Ok(code)

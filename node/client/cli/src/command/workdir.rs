@@ -1,8 +1,8 @@
 //! `workdir`: lists and fetches the files that a command has left on its device.
 
-use super::kept_work_dir::files;
 use crate::args::OutputArgs;
 use crate::client::get_stream;
+use crate::deliver::kept_work_dir::files;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::fetched;
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
@@ -63,7 +63,7 @@ struct PartArgs {
 pub(super) async fn workdir(place: &NodePaths, args: WorkDirArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
     let (WorkDirVerb::Ls { part, .. } | WorkDirVerb::Cat(part) | WorkDirVerb::Get { part, .. }) = &args.verb;
-    let id = super::job::one_task(&mut session, &part.id, crate::args::TaskSelection::Failed).await?;
+    let id = crate::follow::job::one_task(&mut session, &part.id, crate::args::TaskSelection::Failed).await?;
     let mut client = session.client;
     let query = WorkDirQuery { path: part.path.clone(), device: part.device.clone(), limit: None };
     let mut notices = Vec::new();

@@ -1,7 +1,9 @@
 //! Completes the advice for a program or a Python module that no device has: only this device knows the user's own files.
 
 use crate::args::ExecArgs;
-use crate::files::{InputStager, OutputFiles, input_name};
+use rc_node_client::deliver::OutputFiles;
+use rc_node_client::describe::input_name;
+use rc_node_client::prepare::InputStager;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_result::{MissingSoftware, ResultOutput};
 use rc_node_model::compat;

@@ -2,10 +2,11 @@
 //! it knows files by their paths, and belongs to one current directory.
 
 use super::entry::json_line;
-use super::{JournalEntry, MapJournal, ShortHash};
-use crate::error::MapError;
-use crate::file_system::{file_name, hash_of, path_bytes};
+use super::{JournalEntry, MapJournal};
 use rc_node_base::file_details::BytePath;
+use rc_node_client::ShortHash;
+use rc_node_client::describe::MapError;
+use rc_node_client::system::{file_name, hash_of, path_bytes};
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
 use std::fs::{File, Metadata};

@@ -1,8 +1,9 @@
 //! Tells a journal which results `rc-node undo` has taken back, so that `--resume` does their files again.
 
 use super::entry::json_line;
-use super::{JournalEntry, MapJournal, ShortHash, SyncMark};
-use crate::error::MapError;
+use super::{JournalEntry, MapJournal, SyncMark};
+use rc_node_client::ShortHash;
+use rc_node_client::describe::MapError;
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use std::fs::File;

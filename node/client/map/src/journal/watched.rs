@@ -1,9 +1,10 @@
 //! Opens the journal of a watched directory.
 
-use super::{FileState, JournalEntry, JournalVerdict, MapJournal, ShortHash};
-use crate::error::MapError;
+use super::{FileState, JournalEntry, JournalVerdict, MapJournal};
 use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_lock::{FileLock, TryLockError};
+use rc_node_client::ShortHash;
+use rc_node_client::describe::MapError;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

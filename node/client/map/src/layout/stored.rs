@@ -1,10 +1,10 @@
 //! The parts of a layout that depend on which files and directories existed, for a later process that writes the results.
 
 use super::{JobLayout, NamedFile};
-use crate::file_system::file_name;
 use crate::journal::journal_path;
-use crate::template::FileAccess;
 use rc_node_base::file_details::BytePath;
+use rc_node_client::describe::template::FileAccess;
+use rc_node_client::system::file_name;
 use serde::{Deserialize, Serialize};
 
 /// A layout as it was when its command was sent. Paths start at the current directory.

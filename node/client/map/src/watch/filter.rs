@@ -1,9 +1,9 @@
 //! Chooses the files of a watched directory by their paths from that directory. Does not look at the disk.
 
-use crate::error::MapError;
-use crate::file_system::path_bytes;
 use fast_glob::glob_match;
 use rc_node_base::names::composed;
+use rc_node_client::describe::MapError;
+use rc_node_client::system::path_bytes;
 use std::path::Path;
 
 /// The thumbnails, waste bins and snapshots of Synology, QNAP, Windows and file systems, unless they are hidden anyway.

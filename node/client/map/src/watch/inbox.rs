@@ -1,9 +1,10 @@
 //! Decides which files of the watched directory are new and complete, and in which order they are worked on.
 
 use super::tree::WatchedTree;
-use crate::file_system::open_current;
-use crate::journal::{JournalVerdict, MapJournal, ShortHash};
+use crate::journal::{JournalVerdict, MapJournal};
 use rc_node_base::text::strip_os_error_code;
+use rc_node_client::ShortHash;
+use rc_node_client::system::open_current;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};

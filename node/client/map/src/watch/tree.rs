@@ -7,8 +7,8 @@
 use super::budget::{CostMeter, IDLE_PAUSE, PollBudget};
 use super::filter::NameFilter;
 use super::notifier::{ChangeNotifier, WatchId};
-use crate::file_system::{FileId, changed_at, file_id, open_current};
-use crate::journal::ShortHash;
+use rc_node_client::ShortHash;
+use rc_node_client::system::{FileId, changed_at, file_id, open_current};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::fs;

@@ -31,7 +31,7 @@ mod env_blob;
 #[cfg(unix)]
 mod environment;
 mod files;
-mod folder;
+mod folder_copy;
 mod granted_paths;
 mod hardware;
 mod home;
@@ -153,7 +153,7 @@ pub struct CommandHandler {
     shelter: Arc<Sandbox>,
     work_root: PathBuf,
     data: Arc<DataCache>,
-    folders: Arc<folder::IdleFolders>,
+    folders: Arc<folder_copy::IdleFolders>,
     #[cfg(target_os = "linux")]
     spare_dirs: spare_dirs::SpareDirs,
     grants: CommandGrants,
@@ -405,7 +405,7 @@ impl TaskHandler for CommandHandler {
         if let Some(folder) = &mut payload.folder {
             folder.hints.lag.take_if(|lag| lag.device.parse().ok() != self.programs.device());
         }
-        let returning = folder::returning_key(&ctx, &payload);
+        let returning = folder_copy::returning_key(&ctx, &payload);
         let dir =
             self.work_dir(&ctx, returning.as_deref().filter(|_| self.shelter.tier() < SandboxTier::Namespaces)).await?;
         // Programs write tokens into their home directory, and shells the lines that were typed.

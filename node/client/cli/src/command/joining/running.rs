@@ -1,6 +1,6 @@
 //! Lets a node that runs alone join another cluster: asks about all that this could cost.
 
-use crate::command::catalog;
+use crate::catalog;
 use crate::dialog::StderrDialog;
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};

@@ -3,10 +3,10 @@
 use super::ToolReply;
 use super::cluster::ToolContext;
 use crate::error::CliError;
-use crate::files::{FileSaver, OutputFiles};
-use crate::watch::is_end;
+use crate::follow::task::is_end;
 use rc_node_base::locks::locked;
 use rc_node_client::LocalNode;
+use rc_node_client::deliver::{FileSaver, OutputFiles};
 use rc_node_model::api::ResultView;
 
 /// Writes the changes once the task has ended, and adds the outcome to the reply.

@@ -3,7 +3,7 @@
 
 use crate::error::{CliError, ExitKind};
 use crate::software::OwnValue;
-use rc_node_client::software_lists::ListedSoftware;
+use rc_node_client::describe::software_lists::ListedSoftware;
 use rc_node_model::software_request::InvalidSoftware;
 use std::fs::{File, OpenOptions};
 use std::io;

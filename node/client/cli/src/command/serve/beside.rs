@@ -46,5 +46,5 @@ pub(super) async fn exec(paths: &NodePaths, mut session: NodeSession, args: Serv
     // The command can read them, so this device must be allowed to.
     exec.files.secrets = secrets_of_replica(&mut session.client, task).await?;
     exec.task.requirements.only_devices = vec![device];
-    Box::pin(crate::command::execution::exec(paths, exec)).await
+    Box::pin(crate::exec::exec(paths, exec)).await
 }

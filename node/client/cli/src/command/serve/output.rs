@@ -3,7 +3,7 @@
 use crate::client::ApiClient;
 use crate::command::rollout::devices;
 use crate::error::{CliError, ExitKind};
-use crate::logs::{self, PrintedLog, TaskLogFormat};
+use crate::follow::logs::{self, PrintedLog, TaskLogFormat};
 use crate::output::{ColourRole, DetailCard, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::progress::ProgressReporter;
 use futures_util::StreamExt;

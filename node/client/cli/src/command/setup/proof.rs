@@ -2,10 +2,10 @@
 
 use super::say;
 use crate::error::{CliError, ExitKind};
+use crate::follow::task::{self, WaitLimits, WaitOutcome};
 use crate::interrupt::InterruptListener;
 use crate::progress::ProgressReporter;
 use crate::session::NodeSession;
-use crate::watch::{self, WaitLimits, WaitOutcome};
 use rc_node_model::routes::{CANCEL, CLUSTER, SUBMIT};
 use rc_scheduler::Status;
 use serde_json::json;
@@ -28,7 +28,7 @@ pub(super) async fn run_task(session: &mut NodeSession, runs_commands: bool) -> 
 
     let limits = WaitLimits { timeout: Some(Duration::from_mins(1)), needs_device: true };
     let mut progress = ProgressReporter::terminal_only();
-    let outcome = watch::one(&mut session.client, &id, limits, &mut InterruptListener::arm()?, &mut progress).await?;
+    let outcome = task::one(&mut session.client, &id, limits, &mut InterruptListener::arm()?, &mut progress).await?;
     progress.clear();
 
     let why = match outcome {

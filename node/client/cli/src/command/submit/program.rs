@@ -2,16 +2,16 @@
 
 use super::{end_wait, notices, reporter, send_and_report};
 use crate::args::{BackupFlag, ExecArgs, ExecOnlyFlags, SubmitArgs};
-use crate::command::execution::follow::{WatchedCommand, follow_queued};
-use crate::command::execution::{self, OwnCommand};
-use crate::command::submission::send;
-use crate::command::task_wait;
+use crate::describe::request::{RequestBody, SubmitTasks};
 use crate::error::{CliError, ExitKind};
+use crate::exec::follow::{WatchedCommand, follow_queued};
+use crate::exec::{self, OwnCommand};
+use crate::follow::logs::CommandRuns;
+use crate::follow::task_list;
 use crate::interrupt::InterruptListener;
-use crate::logs::CommandRuns;
 use crate::output::{FormatPrinter, OutputFormat};
-use crate::request::{RequestBody, SubmitTasks};
 use crate::session::{NodePaths, NodeSession};
+use crate::submit::send;
 use std::ops::ControlFlow;
 
 pub(super) async fn submit(paths: &NodePaths, args: &SubmitArgs) -> Result<u8, CliError> {
@@ -27,12 +27,12 @@ pub(super) async fn submit(paths: &NodePaths, args: &SubmitArgs) -> Result<u8, C
                 "use --wait with --timeout",
             ));
         }
-        return Box::pin(execution::exec(paths, exec)).await;
+        return Box::pin(exec::exec(paths, exec)).await;
     }
 
     let is_followed = !exec.detach;
-    let submitted = execution::with_task(paths, exec, async |session, task, own| {
-        let after = task_wait::ids(session, &args.after).await?;
+    let submitted = exec::with_task(paths, exec, async |session, task, own| {
+        let after = task_list::ids(session, &args.after).await?;
         let runs = CommandRuns::of_request(&task);
         let body = SubmitTasks::of_program(task, args).with_after(&after)?.body();
         if is_followed {

@@ -1,10 +1,10 @@
 //! Answers a task whose type no device has. Such a type is usually the name of a program.
 
+use crate::describe::meant_line::instead_of_type;
 use crate::error::CliError;
-use crate::meant_line::instead_of_type;
+use crate::follow::task::NoFitReason;
 use crate::session::NodeSession;
-use crate::watch::NoFitReason;
-use rc_node_client::jobs::NoFitTimer;
+use rc_node_client::follow::NoFitTimer;
 use rc_node_model::api::AcceptedView;
 use rc_node_model::routes::{NOT_LIVE, PEERS, TASK};
 use std::time::Duration;

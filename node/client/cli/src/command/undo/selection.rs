@@ -2,7 +2,7 @@
 
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
-use rc_node_client::jobs::JobIntent;
+use rc_node_client::resolve::JobIntent;
 use rc_node_sandbox::work_roots::{as_writer_of, writer_dirs};
 use rc_node_undo::{RunHeader, StoredRun, UndoStore};
 use std::collections::HashSet;
@@ -66,7 +66,7 @@ async fn job_id(paths: &NodePaths, runs: &[StoredRun], typed: &str) -> Result<St
     }
 
     let resolved =
-        async { crate::command::job::resolve(&mut NodeSession::daemon(paths).await?, typed, JobIntent::Show).await };
+        async { crate::follow::job::resolve(&mut NodeSession::daemon(paths).await?, typed, JobIntent::Show).await };
     Ok(resolved.await.map_or_else(|_| typed.to_owned(), |target| target.id))
 }
 

@@ -2,10 +2,10 @@
 
 use super::report::{UndoCall, WAITING_NOTICE, described, first_few, print, unreachable_originals};
 use crate::error::{CliError, ExitKind};
-use crate::files::remove_stale_drafts;
 use crate::system::file_name;
 use rc_node_base::file_details::{BACKUP_DIR, to_nanoseconds};
 use rc_node_client::LocalNode;
+use rc_node_client::deliver::remove_stale_drafts;
 use rc_node_sandbox::work_roots::as_writer_of;
 use rc_node_tree::{EntryKind, LocalTree, WalkOptions};
 use rc_node_undo::{ReplacedResults, StoredRun, UndoPlan, UndoStep};

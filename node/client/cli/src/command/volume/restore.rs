@@ -1,8 +1,9 @@
 //! `volume restore` and `volume put`: replace the files of a volume, and say how to undo that.
 
 use super::{age, notice, tell_of_task};
-use crate::command::{breakage, kept_folder};
+use crate::catalog::breakage;
 use crate::error::{CliError, ExitKind};
+use crate::prepare::kept_folder;
 use crate::progress::{ProgressReporter, transfers};
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::LocalSource;
@@ -101,7 +102,7 @@ async fn replace(
     request: &VolumeRestoreRequest,
     source: &str,
 ) -> Result<(), CliError> {
-    let view = session.client.call(RESTORE_VOLUME.of(name).body(crate::request::to_json(request))).await?;
+    let view = session.client.call(RESTORE_VOLUME.of(name).body(crate::describe::request::to_json(request))).await?;
     let parts = if view.revision_restored == Some(true) { "files and the revision" } else { "files" };
     notice(&format!("{} has the {parts} of {source}", view.name));
     if view.revision_restored == Some(false) {

@@ -1,6 +1,6 @@
 //! Copies files into a command's work directory before it starts, and tells afterwards what it has done to them.
 
-mod folder;
+mod folder_state;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
 use super::data::copies::LentCopy;
 use super::data::placement::{DataMethod, DataPlacement, DataUsage, command_text};
-use super::folder::{FolderAlias, IdleFolders, LentFolder, SharedMount};
+use super::folder_copy::{FolderAlias, IdleFolders, LentFolder, SharedMount};
 use super::home::{self, TaskDirs};
 use super::system;
 use super::trees::copy_trees;
@@ -112,7 +112,7 @@ pub(super) struct WorkDirSnapshot {
     pub(super) alias: Option<FolderAlias>,
     /// Exists while a command runs whose folder has links to directories.
     pub(super) shared_mount: Option<SharedMount>,
-    pub(super) links: Vec<super::folder::links::RestoredLink>,
+    pub(super) links: Vec<super::folder_copy::links::RestoredLink>,
     /// The changes that no search finds, each with the reason.
     pub(super) stranded: Vec<String>,
     pub(super) placeholders: Option<super::placeholders::CommandPlaceholders>,

@@ -1,0 +1,220 @@
+//! Puts a fetched file into its place, as the command would have written it here.
+
+use super::database::{has_same_rows, open_database};
+use super::draft::{FileAttributes, TempDownload, WriteMethod, back_up, backup_path, directory_of, leads_into_system};
+use super::native::NativePlatform;
+use crate::describe::SentFile;
+use crate::error::FilesError;
+use crate::system;
+use crate::system::{database_log, hash_of};
+use rc_node_base::file_details::{BytePath, MODE_BITS};
+use rc_node_undo::{FileChange, RunJournal};
+use std::io::{BufRead, Read};
+use std::path::PathBuf;
+use std::{fs, io};
+
+/// The content of a fetched file.
+#[derive(Debug)]
+pub struct FetchedContent {
+    /// Its hash.
+    pub blob: String,
+    /// `None` if the file here has it already.
+    pub(crate) draft: Option<TempDownload>,
+}
+
+impl FetchedContent {
+    /// Its length, if it was fetched.
+    pub fn bytes(&self) -> Option<u64> {
+        self.draft.as_ref()?.bytes()
+    }
+}
+
+/// A fetched file that has not taken its place yet.
+#[derive(Debug)]
+pub struct FetchedFile {
+    /// Its path on the device.
+    pub name: BytePath,
+    /// Its path here.
+    pub path: PathBuf,
+    /// Its content.
+    pub content: FetchedContent,
+    pub(crate) device_mode: Option<u32>,
+    pub(crate) device_date_ns: Option<i64>,
+    /// For a new file.
+    pub attributes: FileAttributes,
+    /// It went with the command, which has not touched it.
+    pub is_unchanged: bool,
+    /// It went with the command, which has put another file in its place.
+    pub is_replaced: bool,
+}
+
+/// The command's knowledge of the file that its result takes the place of.
+#[derive(Clone, Copy, Debug)]
+pub enum OverwriteBasis<'a> {
+    /// The file went along, and has not changed here since.
+    Seen(&'a SentFile),
+    /// The command line names it only after `>`.
+    Truncated,
+    /// The command line names it only after `>>`, so the result is what has to be added.
+    Appended,
+    /// None.
+    Unseen,
+}
+
+impl FetchedFile {
+    /// Whether the command has left the file as it was sent.
+    pub fn is_as_sent(&self, sent: &SentFile) -> bool {
+        // An older device tells only the content, and whether it is a program.
+        let is_program = self.attributes.mode.is_some_and(|mode| mode & 0o100 != 0);
+        let looks_so = self.device_mode.is_none() && self.content.blob == sent.blob && (sent.executable || !is_program);
+        self.is_unchanged || looks_so
+    }
+
+    /// Whether it belongs to a database that is open here, and has no change of its rows.
+    pub(crate) fn is_query_trace(&self) -> bool {
+        open_database(&self.path).is_some_and(|database| match &self.content.draft {
+            Some(draft) if database == self.path => has_same_rows(&database, &draft.0).unwrap_or(false),
+            Some(_) => self.name.0.ends_with(b"-shm") || self.content.bytes() == Some(0),
+            None => true,
+        })
+    }
+
+    pub(crate) fn native_platform(&self) -> Option<NativePlatform> {
+        NativePlatform::of(&self.content.draft.as_ref()?.0)
+    }
+
+    /// Whether it is empty, and the file here is not.
+    pub(crate) fn empties(&self) -> bool {
+        self.path.metadata().is_ok_and(|here| here.is_file() && here.len() > 0) && self.content.bytes() == Some(0)
+    }
+
+    /// The mode for a file that has the mode `old` now.
+    fn mode_over(&self, old: u32, basis: OverwriteBasis<'_>) -> u32 {
+        if let (OverwriteBasis::Seen(SentFile { details, .. }), Some(now)) = (basis, self.device_mode)
+            && let Some(given) = details.mode
+        {
+            // The device makes every file readable.
+            return if now == given & MODE_BITS | 0o400 { old } else { now };
+        }
+        // Writing to a file leaves its mode alone. So only an unusual mode can be the command's choice, and it must not
+        // show the file to more users.
+        let Some(new) = self.attributes.mode.filter(|new| *new != 0o666 & !system::umask()) else { return old };
+        let narrowed = old & (new | (new & 0o444) >> 2 | 0o700);
+        if new & 0o100 == 0 { narrowed } else { narrowed | (narrowed & 0o444) >> 2 }
+    }
+
+    /// Writes the file. With `backs_up`, other content that it replaces is kept; returns where.
+    pub(crate) fn write(
+        self,
+        journal: &mut RunJournal,
+        basis: OverwriteBasis<'_>,
+        backs_up: bool,
+    ) -> Result<Option<PathBuf>, FilesError> {
+        let path = self.path.clone();
+        let is_new = !matches!(basis, OverwriteBasis::Seen(sent) if sent.blob == self.content.blob);
+        if let Some(database) = open_database(&path) {
+            if !is_new {
+                return Ok(None);
+            }
+            let kept = format!("the result is in {}", self.set_aside()?.unwrap_or_default().display());
+            return Err(FilesError::failed(
+                format!("a program here has the database {} open", database.display()),
+                kept,
+                "",
+            ));
+        }
+        if is_new && let Some(log) = database_log(&path) {
+            // SQLite would apply the old log to the new database.
+            let moved = hash_of(&log).and_then(|hash| back_up(journal, &log, backup_path(&log, &hash)?));
+            moved.map_err(|error| FilesError::file("move", log.display(), &error))?;
+        }
+
+        self.try_write(journal, basis, backs_up).map_err(|error| FilesError::file("write", path.display(), &error))
+    }
+
+    fn try_write(
+        self,
+        journal: &mut RunJournal,
+        basis: OverwriteBasis<'_>,
+        backs_up: bool,
+    ) -> io::Result<Option<PathBuf>> {
+        let existing = fs::metadata(&self.path).ok().filter(fs::Metadata::is_file);
+        let mut attributes = self.attributes;
+        if let Some(existing) = &existing {
+            attributes.mode = system::mode(existing).map(|old| self.mode_over(old, basis));
+        }
+        let method = match basis {
+            OverwriteBasis::Seen(sent) if self.is_as_sent(sent) => return Ok(None),
+            OverwriteBasis::Seen(_) if self.is_replaced => WriteMethod::Rename,
+            // An earlier result may have made this link.
+            _ if leads_into_system(&self.path) => WriteMethod::Rename,
+            OverwriteBasis::Appended => WriteMethod::Append,
+            // A link without a target has no content to compare, and writing through it would create the target.
+            _ if self.is_replaced && !self.path.exists() => WriteMethod::Rename,
+            _ => WriteMethod::Overwrite,
+        };
+        let Some(draft) = self.content.draft else {
+            return attributes.apply_undoably(journal, &self.path).map(|()| None);
+        };
+        let is_at_risk =
+            backs_up && method != WriteMethod::Append && existing.is_some_and(|existing| existing.len() > 0);
+        let old = is_at_risk.then(|| hash_of(&self.path)).transpose()?.filter(|old| *old != self.content.blob);
+        let backup = old.map(|old| backup_path(&self.path, &old)).transpose()?;
+
+        let placement = draft.prepare(&self.path, method)?;
+        let place = || draft.place_as(&placement, attributes, backup.as_deref());
+        let Some(mut change) = placement.effect.map(FileChange::from) else { return place().map(|()| None) };
+        change.blob = (method != WriteMethod::Append).then_some(&self.content.blob);
+        change.backup = backup.as_deref();
+        journal.create_dirs(directory_of(&placement.target))?;
+        journal.change(&placement.target, change, place)?;
+        Ok(backup)
+    }
+
+    /// Reduces the result to the lines that the command has added to the file that it got, if it has done nothing else,
+    /// and if the file here still begins as that one. Returns whether it has; then write it as
+    /// [`OverwriteBasis::Appended`].
+    pub fn keep_added_lines(&mut self, sent: &SentFile) -> bool {
+        let Some(lines) = self.added_lines(&sent.blob) else { return false };
+        let Ok(draft) = TempDownload::write(&self.path, &lines) else { return false };
+        self.content = FetchedContent { blob: blake3::hash(&lines).to_hex().to_string(), draft: Some(draft) };
+        true
+    }
+
+    /// The hash and the length of those lines, for a result that replaces the file as a whole.
+    pub fn describe_added_lines(&self, sent: &SentFile) -> Option<(String, u64)> {
+        if self.content.bytes()? <= self.path.metadata().ok()?.len() {
+            return None;
+        }
+        let lines = self.added_lines(&sent.blob)?;
+        Some((blake3::hash(&lines).to_hex().to_string(), lines.len() as u64))
+    }
+
+    fn added_lines(&self, sent: &str) -> Option<Vec<u8>> {
+        const LINES_BYTES_MAX: u64 = 64 << 20;
+        let sent: blake3::Hash = sent.parse().ok()?;
+        let draft = self.content.draft.as_ref().filter(|_| !self.is_replaced)?;
+        let after_sent = |path: &PathBuf| {
+            let mut file = io::BufReader::new(fs::File::open(path).ok()?);
+            let mut hasher = blake3::Hasher::new();
+            while hasher.finalize() != sent {
+                let mut line = Vec::new();
+                (&mut file).take(LINES_BYTES_MAX).read_until(b'\n', &mut line).ok()?;
+                hasher.update(line.ends_with(b"\n").then_some(&line)?);
+            }
+            Some(file.take(LINES_BYTES_MAX))
+        };
+
+        let mut rest = after_sent(&self.path).and(after_sent(&draft.0))?;
+        let mut lines = Vec::new();
+        rest.read_to_end(&mut lines).ok()?;
+        (rest.limit() > 0 && lines.ends_with(b"\n") && !lines.contains(&0)).then_some(lines)
+    }
+
+    /// Leaves the file here as it is, and keeps the result as a backup. Returns its path, if there is anything to keep.
+    pub(crate) fn set_aside(self) -> Result<Option<PathBuf>, FilesError> {
+        let FetchedContent { blob, draft } = self.content;
+        let kept = draft.map(|draft| draft.set_aside(&self.path, &blob, self.attributes)).transpose();
+        kept.map_err(|error| FilesError::file("keep the result for", self.path.display(), &error))
+    }
+}

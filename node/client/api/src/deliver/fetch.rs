@@ -1,0 +1,400 @@
+//! Reads from a command's result which files it left, and fetches them. Nothing here changes a file of the user.
+
+use super::arrival::{FetchedContent, FetchedFile};
+use super::draft::{DownloadWriter, FileAttributes, TempDownload};
+use crate::LocalNode;
+use crate::client::{ApiClient, TransferError, download};
+use crate::describe::input::is_below;
+use crate::error::FilesError;
+use crate::notices::{NoticeKind, PendingNotice};
+use crate::system;
+use rc_node_base::archive::{self, ArchiveEntry};
+use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::durable;
+use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, from_nanoseconds};
+use rc_node_base::locks::locked;
+use rc_node_base::text::strip_os_error_code;
+use rc_node_base::windows_names::check_name;
+use rc_node_model::api::ResultView;
+use rc_node_model::command_payload::CommandFile;
+use rc_node_model::command_result::{ResultArchive, ResultFiles, SKIPPED_SPECIAL};
+use rc_node_model::routes::{FREE_DISK, FreeDiskQuery};
+use rc_node_model::task_types::folder::repository_of;
+use rc_node_undo::{RunJournal, UndoStore};
+use serde_json::value::RawValue;
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+
+/// Size of the buffer between fetching an archive and unpacking it.
+const PIPE_BYTES: usize = 256 * 1024;
+/// The room that a file may take beyond its length.
+const FILE_SLACK_BYTES: u64 = 32 * 1024;
+
+/// The files that a command left, as its result lists them, and the reasons for which this system cannot have some.
+#[derive(Debug, Default)]
+pub struct OutputFiles(ResultFiles, Mutex<Vec<String>>);
+
+impl std::ops::Deref for OutputFiles {
+    type Target = ResultFiles;
+
+    fn deref(&self) -> &ResultFiles {
+        &self.0
+    }
+}
+
+/// The decision about a file that a device returned.
+#[derive(Debug)]
+pub enum FileDestination {
+    /// It is not wanted.
+    Nowhere,
+    /// It goes to this path.
+    At(PathBuf),
+    /// The same, but this path has its content already.
+    Known(PathBuf),
+}
+
+/// Decides about a file by its path on the device; its blob is known unless it is in an archive.
+type DestinationChooser<'a> = dyn FnMut(&Path, Option<&str>) -> Result<FileDestination, FilesError> + 'a;
+
+/// The error for a file that a faulty or malicious device returns, which must not choose what is written here.
+pub fn not_requested(name: &Path) -> FilesError {
+    let why = format!("the device returned {name:?}, which was not requested");
+    FilesError::failed("refused to save a file", why, "")
+}
+
+/// A path of the other device, which must be below its work directory.
+pub fn device_path(path: &BytePath) -> Result<PathBuf, FilesError> {
+    let unwritten = |error| FilesError::failed(format!("cannot write {path}"), strip_os_error_code(&error), "");
+    check_name(&path.0).map_err(unwritten)?;
+    let path = PathBuf::from(system::file_name(path.0.clone()));
+    if is_below(&path) { Ok(path) } else { Err(not_requested(&path)) }
+}
+
+/// Whether this system allows the name of a result. Another name costs only its own file.
+fn is_allowed(name: &BytePath, refused: &mut Vec<String>) -> bool {
+    check_name(&name.0).map_err(|why| refused.push(format!("cannot write {:?}: {why}", name.to_string()))).is_ok()
+}
+
+fn damaged(error: io::Error) -> FilesError {
+    FilesError::failed("cannot fetch the files", strip_os_error_code(&error), "")
+}
+
+impl OutputFiles {
+    /// Reads the list from a result.
+    pub fn of(result: Option<&RawValue>) -> Self {
+        let mut files = result.map(|result| ResultFiles::decode(result.get())).unwrap_or_default();
+        let mut refused = Vec::new();
+        if let Some(details) = &mut files.details {
+            details.directories.retain(|dir| dir.path.as_ref().is_none_or(|path| is_allowed(path, &mut refused)));
+            details.links.retain(|link| is_allowed(&link.path, &mut refused));
+            // With a directory there may be thousands, and each file is looked up.
+            details.replaced.sort_unstable();
+        }
+        Self(files, refused.into())
+    }
+
+    /// Whether the device has looked for files.
+    pub const fn are_listed(&self) -> bool {
+        self.0.listed.is_some()
+    }
+
+    /// The limit because of which files are missing.
+    fn limit(&self) -> Option<&str> {
+        let old = "the device runs a version that returns only the first files; update it, or pack the files with tar";
+        self.limit.as_deref().or(self.lacks_archive().then_some(old))
+    }
+
+    /// Says so if the device that ran the command has sent no details.
+    pub fn older_device(&self, device: Option<&str>) -> Option<PendingNotice> {
+        let device = device.filter(|_| self.are_listed() && self.details.is_none())?;
+        let text =
+            format!("{device} runs an older version: modes, dates, empty directories and removals do not travel");
+        Some((NoticeKind::Differs, text))
+    }
+
+    /// Names the files that no pattern matches, and says how to get them.
+    pub fn leftovers(&self, view: &ResultView) -> Option<String> {
+        let details = self.details.as_ref()?;
+        // Programs leave temporary files all the time.
+        let outside = details.visible_outside().filter(|name| name.0.starts_with(b"~"));
+        let names: Vec<_> = details.left.iter().chain(outside).map(ToString::to_string).collect();
+        let more = details.left_count.saturating_sub(details.left.len());
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        let rescue = self.rescue(&view.task_id);
+        (!names.is_empty())
+            .then(|| format!("not fetched, because no --out matches: {}{more}{rescue}", names.join(", ")))
+    }
+
+    /// Names the directories of the folder of `--here` whose changes do not come back.
+    pub fn withheld_notices(&self) -> impl Iterator<Item = PendingNotice> {
+        self.withheld.iter().flatten().map(|dir| {
+            let why = match repository_of(dir.as_ref()) {
+                Some(_) => String::new(),
+                None => format!(", because yours was left out; a line !{dir} in .rcignore sends and updates it"),
+            };
+            (NoticeKind::NotFetched, format!("the command's changes in {dir} do not come back{why}"))
+        })
+    }
+
+    /// The end of a message about files that stayed on the device of this task, if that keeps them.
+    pub fn rescue(&self, task: &str) -> String {
+        if self.is_kept { format!("; to get the files: rc-node workdir get {task}") } else { String::new() }
+    }
+
+    /// The reasons for which results that were asked for are missing.
+    pub fn gaps(&self) -> impl Iterator<Item = String> {
+        let stayed = self.stayed().map(String::as_str).filter(|why| !why.ends_with(SKIPPED_SPECIAL));
+        stayed.chain(self.limit()).map(str::to_owned).chain(locked(&self.1).clone())
+    }
+
+    /// The length of the files.
+    pub fn bytes(&self) -> u64 {
+        let lengths = self.single().iter().filter_map(|file| file.bytes).chain(self.archive.iter().map(|it| it.bytes));
+        lengths.fold(0, u64::saturating_add)
+    }
+
+    /// The room that the files take in the user's folder.
+    fn room_in_folder(&self) -> u64 {
+        let files = self.single().len() + self.archive.as_ref().map_or(0, |archive| archive.files);
+        self.bytes().saturating_add((files as u64).saturating_mul(FILE_SLACK_BYTES))
+    }
+
+    /// The room that the node needs to pass the files on.
+    fn room_in_node(&self) -> u64 {
+        if self.stored_blobs().next().is_some() { self.bytes().saturating_add(BLOB_SPARE_BYTES) } else { 0 }
+    }
+
+    /// Lets the node drop cached data if its disk is short, so that no original gives way for that.
+    async fn drop_caches(&self, node: &LocalNode) {
+        let mut query = FreeDiskQuery::default();
+        query.bytes = self.room_in_node().saturating_add(self.room_in_folder());
+        if UndoStore::new(&node.data_dir).would_give_way(query.bytes) {
+            let call = FREE_DISK.call().query(&query);
+            // A node before 0.6.0 lacks the route.
+            drop(ApiClient::new(&node.socket).request(call.method, &call.uri, None).await);
+        }
+    }
+
+    /// Lets originals give way: on the node's disk, which gets the files first, and on that of a result.
+    fn make_room(&self, node: &LocalNode, result: &Path) {
+        let store = UndoStore::new(&node.data_dir);
+        let dir = result.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
+        let both = self.room_in_node().saturating_add(self.room_in_folder());
+        if store.is_short_of(both) {
+            store.give_way(None, if store.shares_disk_with(dir) { both } else { self.room_in_node() });
+        }
+        store.give_way(Some(dir), self.room_in_folder());
+    }
+
+    fn route(
+        &self,
+        router: &mut DestinationChooser<'_>,
+        name: &BytePath,
+        blob: Option<&str>,
+    ) -> Result<FileDestination, FilesError> {
+        let is_allowed = is_allowed(name, &mut locked(&self.1));
+        if is_allowed { router(&device_path(name)?, blob) } else { Ok(FileDestination::Nowhere) }
+    }
+
+    /// Fetches the files that `router` asks for, and waits until their contents are on the disk.
+    pub async fn fetch(
+        &self,
+        node: &LocalNode,
+        router: &mut DestinationChooser<'_>,
+    ) -> Result<Vec<FetchedFile>, FilesError> {
+        self.drop_caches(node).await;
+        let mut all = self.download(node, router).await?;
+        all.retain(|file| !file.is_query_trace());
+        if self.withheld.is_some() {
+            // If the writing is interrupted, no result is here before those that it was made from.
+            all.sort_by_key(|file| file.device_date_ns);
+        }
+
+        let drafts: BTreeSet<_> = all.iter().filter_map(|file| Some(file.content.draft.as_ref()?.0.clone())).collect();
+        if let Some(first) = all.first() {
+            let synced = tokio::task::spawn_blocking(move || durable::sync_group(&drafts)).await;
+            synced
+                .map_err(io::Error::other)
+                .flatten()
+                .map_err(|error| FilesError::file("write", first.path.display(), &error))?;
+        }
+        Ok(all)
+    }
+
+    async fn download(
+        &self,
+        node: &LocalNode,
+        router: &mut DestinationChooser<'_>,
+    ) -> Result<Vec<FetchedFile>, FilesError> {
+        let (mut all, mut taken) = (Vec::new(), std::collections::HashSet::new());
+        let mut has_room = false;
+        let router = &mut |name: &Path, blob: Option<&str>| match router(name, blob)? {
+            FileDestination::At(path) | FileDestination::Known(path)
+                if cfg!(windows) && !taken.insert(path.to_string_lossy().to_uppercase()) =>
+            {
+                let why = "the name of another result differs only in case, which Windows takes for the same";
+                locked(&self.1).push(format!("cannot write {}: {why}", path.display()));
+                Ok(FileDestination::Nowhere)
+            }
+            FileDestination::At(path) if !std::mem::replace(&mut has_room, true) => {
+                self.make_room(node, &path);
+                Ok(FileDestination::At(path))
+            }
+            destination => Ok(destination),
+        };
+        for (at, CommandFile { path: name, blob, executable, .. }) in self.single().iter().enumerate() {
+            let name = BytePath(name.clone().into_bytes());
+            let (path, draft) = match self.route(router, &name, Some(blob))? {
+                FileDestination::Nowhere => continue,
+                FileDestination::Known(path) => (path, None),
+                FileDestination::At(path) => {
+                    let draft = match self.inline.get(blob) {
+                        Some(content) => TempDownload::write(&path, &content)?,
+                        None => {
+                            TempDownload::fetch(&path, async |sink| download(&node.socket, blob, sink).await).await?
+                        }
+                    };
+                    (path, Some(draft))
+                }
+            };
+            let details = self.details.as_ref().and_then(|details| details.files.get(at)).cloned().unwrap_or_default();
+            all.push(self.arrival(
+                name,
+                path,
+                FetchedContent { blob: blob.clone(), draft },
+                *executable == Some(true),
+                &details,
+            ));
+        }
+        let Some(ResultArchive { blob, .. }) = &self.archive else { return Ok(all) };
+        let (mut sink, source) = tokio::io::duplex(PIPE_BYTES);
+        // Each side drops its end when it is done, so that the other one notices.
+        let fetch = async move { download(&node.socket, blob, &mut sink).await };
+        match tokio::join!(fetch, self.unpack(source, router, &mut all)) {
+            // The node's error explains why the archive ended early.
+            (Err(TransferError::Node(error)), _) => Err(error.into()),
+            (_, unpacked) => unpacked.map(|()| all),
+        }
+    }
+
+    async fn unpack(
+        &self,
+        mut source: impl AsyncRead + Unpin,
+        router: &mut DestinationChooser<'_>,
+        all: &mut Vec<FetchedFile>,
+    ) -> Result<(), FilesError> {
+        while let Some(ArchiveEntry { path: name, bytes, mode, modified_ns }) =
+            ArchiveEntry::read(&mut source).await.map_err(damaged)?
+        {
+            let (name, mut content) = (BytePath(name), (&mut source).take(bytes));
+            if let FileDestination::At(path) | FileDestination::Known(path) = self.route(router, &name, None)? {
+                let mut hasher = blake3::Hasher::new();
+                let fill = async |sink: &mut DownloadWriter| {
+                    copy(&mut content, sink, &mut hasher).await.map_err(TransferError::Local)
+                };
+                let draft = Some(TempDownload::fetch(&path, fill).await?);
+                let content = FetchedContent { blob: hasher.finalize().to_hex().to_string(), draft };
+                let details =
+                    FileDetails { mode: Some(mode), modified_ns: Some(modified_ns), ..FileDetails::default() };
+                all.push(self.arrival(name, path, content, mode & 0o100 != 0, &details));
+            } else {
+                tokio::io::copy(&mut content, &mut tokio::io::sink()).await.map_err(damaged)?;
+            }
+            archive::skip_padding(&mut source, bytes).await.map_err(damaged)?;
+        }
+        // The rest is empty, and the node waits until it is read.
+        tokio::io::copy(&mut source, &mut tokio::io::sink()).await.map(drop).map_err(damaged)
+    }
+
+    fn arrival(
+        &self,
+        name: BytePath,
+        path: PathBuf,
+        content: FetchedContent,
+        executable: bool,
+        file: &FileDetails,
+    ) -> FetchedFile {
+        let usual = if executable { 0o777 } else { 0o666 };
+        let details = self.details.as_ref();
+        FetchedFile {
+            path,
+            content,
+            device_mode: details.and(file.mode).map(|mode| mode & MODE_BITS),
+            device_date_ns: file.modified_ns,
+            attributes: self.attributes(file, usual),
+            is_unchanged: details.is_some_and(|details| details.unchanged.contains(&name)),
+            is_replaced: details.is_some_and(|details| details.replaced.binary_search(&name).is_ok()),
+            name,
+        }
+    }
+
+    /// The mode and the date that a new file would have got here. `usual` is the mode that programs ask for.
+    fn attributes(&self, file: &FileDetails, usual: u32) -> FileAttributes {
+        let umask = system::umask();
+        let Some(details) = &self.details else { return FileAttributes { mode: Some(usual & !umask), modified: None } };
+        let mode = match file.mode.map(|mode| mode & MODE_BITS) {
+            Some(mode) if details.umask == umask => mode,
+            Some(mode) if mode != usual & !details.umask => mode & !umask,
+            _ => usual & !umask,
+        };
+        let modified = file.modified_ns.and_then(|date| details.chosen_date(date)).map(from_nanoseconds);
+        FileAttributes { mode: Some(mode), modified }
+    }
+
+    /// The directories that the command has made or changed, the deepest first, by their paths on the device.
+    pub fn directories(&self) -> Result<Vec<(PathBuf, FileAttributes)>, FilesError> {
+        let listed = self.details.iter().flat_map(|details| &details.directories);
+        let one =
+            |dir: &FileDetails| Ok((device_path(&dir.path.clone().unwrap_or_default())?, self.attributes(dir, 0o777)));
+        listed.map(one).collect()
+    }
+}
+
+/// A directory that a command has made or changed.
+#[derive(Debug)]
+pub struct ArrivedDirectory {
+    /// Its path here.
+    pub path: PathBuf,
+    /// `None` if it was here before, and the command has not seen it.
+    attributes: Option<FileAttributes>,
+}
+
+impl ArrivedDirectory {
+    /// Call it before the files are written.
+    pub fn new(path: PathBuf, mut attributes: FileAttributes, is_seen: bool) -> Self {
+        if let Some(above) = path.ancestors().find(|above| above.exists()).filter(|above| *above != path) {
+            attributes.mode = attributes.mode.map(|mode| super::rights::new_mode(above, mode));
+        }
+        Self { attributes: Some(attributes).filter(|_| is_seen || !path.exists()), path }
+    }
+
+    /// Call it after the files are written, because they change its date and its mode may forbid them.
+    pub fn make(&self, journal: &mut RunJournal) -> Result<(), FilesError> {
+        let unmade = |error| FilesError::file("create", self.path.display(), &error);
+        journal.create_dirs(&self.path).map_err(unmade)?;
+        // A shared folder passes its group on by the set-group-ID bit.
+        let special = self.path.metadata().ok().and_then(|about| system::mode(&about)).unwrap_or(0) & 0o3000;
+        let Some(given) = self.attributes else { return Ok(()) };
+        FileAttributes { mode: given.mode.map(|mode| mode | special), ..given }
+            .apply_undoably(journal, &self.path)
+            .map_err(unmade)
+    }
+}
+
+/// Copies all of a file in an archive.
+async fn copy(
+    content: &mut tokio::io::Take<impl AsyncRead + Unpin>,
+    sink: &mut DownloadWriter,
+    hasher: &mut blake3::Hasher,
+) -> io::Result<()> {
+    let mut part = vec![0; usize::try_from(content.limit()).unwrap_or(usize::MAX).min(PIPE_BYTES)];
+    while content.limit() > 0 {
+        let length @ 1.. = content.read(&mut part).await? else { return Err(io::ErrorKind::UnexpectedEof.into()) };
+        hasher.update(&part[..length]);
+        sink.write_all(&part[..length]).await?;
+    }
+    Ok(())
+}

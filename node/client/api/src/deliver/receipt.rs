@@ -1,0 +1,111 @@
+//! Remembers which results of a job have arrived in the current directory, so that fetching them again neither replaces
+//! the user's edits nor adds lines twice.
+//!
+//! A receipt is a file with one event on each line. It is not synced: without it, an edited result still gets a backup.
+
+use crate::LocalNode;
+use rc_node_base::file_lock::FileLock;
+use rc_node_model::api::ResultView;
+use std::collections::HashSet;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const DIR: &str = "receipts";
+/// Longer than the cluster usually keeps results.
+const KEPT: Duration = Duration::from_hours(90 * 24);
+
+/// Whether the results of an attempt were written to a directory before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EarlierDelivery {
+    Never,
+    /// Some may have been: a delivery has failed, or the job was submitted elsewhere.
+    Unknown,
+    Complete,
+}
+
+/// The deliveries of one job to the current directory. Holds a lock, so that two deliveries do not both add a line.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct JobReceipt {
+    path: PathBuf,
+    file: File,
+    lines: HashSet<String>,
+    /// It has existed before this process, so an attempt that it lacks has not arrived.
+    has_history: bool,
+}
+
+fn event(word: &str, view: &ResultView) -> String {
+    format!("{word} {} {}", view.task_id, view.epoch.unwrap_or(0))
+}
+
+impl JobReceipt {
+    /// Begins the receipt of a new job or single task. A job with an idempotency key may not be new.
+    pub fn note_submission(node: &LocalNode, job: &str) {
+        // Without a receipt, lines are added only to a file that the same delivery has made.
+        drop(Self::open(node, job).and_then(|mut receipt| receipt.add("submitted".to_owned())));
+    }
+
+    /// Waits while another process delivers the same job.
+    pub(crate) fn open(node: &LocalNode, job: &str) -> io::Result<Self> {
+        let here = Path::new(".").canonicalize().unwrap_or_default();
+        let name = blake3::hash(&[job.as_bytes(), here.as_os_str().as_encoded_bytes()].concat());
+        let path = node.data_dir.join(DIR).join(&name.to_hex()[..32]);
+
+        Self::prepare_directory(&path)?;
+        let file = File::options().create(true).read(true).append(true).open(&path)?;
+        FileLock::lock(&file)?;
+
+        let lines: HashSet<_> = io::read_to_string(&file)?.lines().map(str::to_owned).collect();
+        Ok(Self { path, file, has_history: !lines.is_empty(), lines })
+    }
+
+    pub(crate) fn earlier(&self, view: &ResultView) -> EarlierDelivery {
+        if self.lines.contains(&event("complete", view)) {
+            EarlierDelivery::Complete
+        } else if self.has_history && !self.lines.contains(&event("begun", view)) {
+            EarlierDelivery::Never
+        } else {
+            EarlierDelivery::Unknown
+        }
+    }
+
+    /// Call it before the first file changes.
+    pub(crate) fn note_beginning(&mut self, view: &ResultView) {
+        if self.add(event("begun", view)).is_err() {
+            // It would claim that nothing has arrived.
+            drop(fs::remove_file(&self.path));
+        }
+    }
+
+    pub(crate) fn note_completion(&mut self, view: &ResultView) {
+        // The next delivery then counts this one as unknown.
+        drop(self.add(event("complete", view)));
+    }
+
+    fn add(&mut self, line: String) -> io::Result<()> {
+        if !self.lines.contains(&line) {
+            self.file.write_all(format!("{line}\n").as_bytes())?;
+            self.lines.insert(line);
+        }
+        Ok(())
+    }
+
+    /// One receipt in 256 removes the expired ones.
+    fn prepare_directory(path: &Path) -> io::Result<()> {
+        let dir = path.with_file_name("");
+        fs::create_dir_all(&dir)?;
+        if !path.to_string_lossy().ends_with("00") {
+            return Ok(());
+        }
+
+        for file in dir.read_dir()?.flatten() {
+            let written = file.metadata().and_then(|metadata| metadata.modified());
+            if written.is_ok_and(|at| at.elapsed().is_ok_and(|age| age > KEPT)) {
+                drop(fs::remove_file(file.path()));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,476 @@
+//! Saves the files of tasks in a directory, for `exec`, `result` and `batch`.
+
+mod here_changes;
+mod target;
+
+use super::KnownDisks;
+use super::arrival::{FetchedFile, OverwriteBasis};
+use super::fetch::{ArrivedDirectory, FileDestination, OutputFiles, not_requested};
+use super::receipt::{EarlierDelivery, JobReceipt};
+use super::{FileVerdict, ForeignBuilder, LocalContent, ResultTerms, ResultWriter};
+use super::{RemovedPaths, device_path, write_link};
+use crate::LocalNode;
+use crate::client::{ApiClient, ClientError};
+use crate::describe::{CommandSpec, SentFile};
+use crate::error::FilesError;
+use crate::notices::{NoticeKind, NoticeLog};
+use crate::system::hash_of;
+use crate::system::path_bytes;
+use rc_node_base::durable;
+use rc_node_base::file_details::{BytePath, FileLink, is_optional_out, out_matches};
+use rc_node_model::api::ResultView;
+use rc_node_model::problem::ErrorCode;
+use rc_node_model::removal::files_removed;
+use rc_node_model::routes::RELEASE_BLOB;
+use rc_node_model::task_types::folder::repository_of;
+use rc_scheduler::Status;
+use std::cell::{OnceCell, RefCell, RefMut};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+use target::SaveTarget;
+
+/// Most files that an error names.
+const NAMED_MAX: usize = 5;
+
+/// Saves the files of one or more tasks.
+#[derive(Debug)]
+pub struct FileSaver<'a> {
+    node: &'a LocalNode,
+    backup: bool,
+    writer: ResultWriter,
+    is_confined: bool,
+    is_dir_implied: bool,
+    /// The receipt of the latest job, with that job's id.
+    receipt: RefCell<Option<(String, JobReceipt)>>,
+    /// If somebody has waited for the tasks: their spec if that is known, and the time before their files were read.
+    own: Option<(Option<&'a CommandSpec>, SystemTime)>,
+    /// Whether an input was edited after it was sent. It is found out before the first result is written.
+    has_edit: OnceCell<bool>,
+    disks: OnceCell<KnownDisks>,
+    state: RefCell<SaveReport>,
+}
+
+#[derive(Debug, Default)]
+struct SaveReport {
+    /// The paths here, with the hashes of their contents.
+    files: HashMap<PathBuf, String>,
+    /// The files that have only got further lines.
+    extended: BTreeSet<PathBuf>,
+    /// Results that have not taken their place, and the reasons.
+    missing: Vec<String>,
+    /// The files that the last command has left. Those of a batch often leave the same ones.
+    last_left: Option<Vec<BytePath>>,
+    /// The paths that were written since the last sync.
+    unsynced: Vec<PathBuf>,
+    /// Several tasks have left different files with one name.
+    has_clash: bool,
+    /// A pattern with wildcards has matched nothing.
+    has_optional: bool,
+    notices: NoticeLog,
+}
+
+impl<'a> FileSaver<'a> {
+    /// With `backup`, originals are kept.
+    pub fn new(node: &'a LocalNode, backup: bool) -> Self {
+        Self {
+            node,
+            backup,
+            writer: ResultWriter::new(node, ".".as_ref(), backup),
+            is_confined: false,
+            is_dir_implied: false,
+            receipt: RefCell::default(),
+            own: None,
+            has_edit: OnceCell::new(),
+            disks: OnceCell::new(),
+            state: RefCell::default(),
+        }
+    }
+
+    /// For tasks whose files this process has read after `began`.
+    #[must_use]
+    pub const fn of_own(mut self, spec: &'a CommandSpec, began: SystemTime) -> Self {
+        self.own = Some((Some(spec), began));
+        self
+    }
+
+    /// The same for a task that another process has submitted and waited for.
+    #[must_use]
+    pub const fn awaited_since(mut self, began: SystemTime) -> Self {
+        self.own = Some((None, began));
+        self
+    }
+
+    /// For a user who has named no directory. Results that were edited after an earlier delivery stay, and files are removed
+    /// only in the folder of their job.
+    #[must_use]
+    pub const fn with_implied_dir(mut self) -> Self {
+        self.is_dir_implied = true;
+        self
+    }
+
+    fn receipt(&self, dir: &SaveTarget<'_>) -> Option<RefMut<'_, JobReceipt>> {
+        let job = dir.receipt_id()?;
+        let mut held = self.receipt.borrow_mut();
+        held.take_if(|(id, _)| *id != job);
+        if held.is_none() {
+            *held = JobReceipt::open(self.node, &job).ok().map(|receipt| (job, receipt));
+        }
+        RefMut::filter_map(held, |held| held.as_mut().map(|(_, receipt)| receipt)).ok()
+    }
+
+    fn spec(&self) -> Option<&'a CommandSpec> {
+        self.own?.0
+    }
+
+    /// The paths of the files that were written so far.
+    pub fn written(&self) -> BTreeSet<BytePath> {
+        self.state.borrow().files.keys().map(|path| BytePath::of(path)).collect()
+    }
+
+    /// Gives the job's id to `undo`, unless that has one. Otherwise it is that of the first task.
+    pub fn name_job(&self, id: &str) {
+        let job = &mut self.writer.journal().header.job;
+        if job.is_empty() {
+            id.clone_into(job);
+        }
+    }
+
+    fn tell(&self, kind: NoticeKind, text: String) {
+        self.state.borrow_mut().notices.tell(self.node.user, (kind, text));
+    }
+
+    /// The path here of a result, unless nobody has asked for it.
+    fn destination(&self, dir: &SaveTarget<'_>, name: &Path) -> Result<PathBuf, FilesError> {
+        let is_asked = |outs: &[String]| outs.iter().any(|out| out_matches(out.as_bytes(), &path_bytes(name)));
+        if self.spec().is_none_or(|spec| is_asked(&spec.outs)) && !(dir.is_folder && repository_of(name).is_some()) {
+            self.check_inside(dir, name).map(|()| dir.path_of(name))
+        } else {
+            Err(not_requested(name))
+        }
+    }
+
+    /// Writes the files of a task below `dir`. A file that cannot be written does not keep the others from it.
+    pub async fn save(&self, mut client: ApiClient, view: &ResultView, dir: &Path) -> Result<(), FilesError> {
+        let saved = self.fetch_and_write(client.another(), view, dir).await;
+        // No file has changed if the node was lost.
+        if matches!(&saved, Err(FilesError::Node(error)) if error.is_node_away()) && client.wait_for_restart().await {
+            return self.fetch_and_write(client, view, dir).await;
+        }
+        saved
+    }
+
+    async fn fetch_and_write(&self, mut client: ApiClient, view: &ResultView, dir: &Path) -> Result<(), FilesError> {
+        let left = OutputFiles::of(view.result.as_deref());
+        if view.are_files_removed() && left.blobs().next().is_some() {
+            return Err(files_removed(&view.task_id).into());
+        }
+
+        let dir = &mut SaveTarget::new(&mut client, view, &left, dir, self.own).await?;
+        self.name_job(&view.task_id);
+        // The receipt's lock comes before the writer's, which its holder needs.
+        drop(self.receipt(dir));
+
+        // A task that keeps its files names them.
+        let is_awaited = view.blobs.is_empty();
+        let mut router = |name: &Path, _: Option<&str>| {
+            let path = self.destination(dir, name)?;
+            let disks = self.disks.get_or_init(|| KnownDisks::new(&self.node.data_dir));
+            disks.check(path.parent().unwrap_or(&path))?;
+            Ok(FileDestination::At(path))
+        };
+        let fetched = left.fetch(self.node, &mut router).await;
+        let mut arrivals = fetched.map_err(|error| if is_awaited { with_release_hint(error) } else { error })?;
+        self.date(&mut arrivals, &left, view, dir);
+
+        let directories = left.directories()?;
+        let removed = self.removed(&left, dir)?;
+        let mut existing = existing_names(&arrivals, directories.iter().map(|(name, _)| name.as_path()), dir);
+        existing.extend(removed.values().cloned());
+        let seen = dir.seen(self.node, &mut client, existing).await?;
+        arrivals.retain(|arrival| !is_second_name(arrival, &seen));
+
+        let builder = if dir.is_folder { ForeignBuilder::of(&mut client, view, &arrivals).await } else { None };
+        let folder = dir.is_folder.then(|| dir.dir.to_owned());
+        let terms = ResultTerms { folder, are_named: dir.are_named, links: dir.hints.links.clone(), builder };
+        let turn = left.are_listed().then(|| self.writer.begin(&left, terms));
+        if dir.earlier == EarlierDelivery::Unknown
+            && let Some(mut receipt) = self.receipt(dir)
+        {
+            dir.earlier = receipt.earlier(view);
+            receipt.note_beginning(view);
+        }
+        let mut missing = self.apply(&left, dir, arrivals, &removed, &seen)?;
+        if missing.is_empty()
+            && let Some(mut receipt) = self.receipt(dir)
+        {
+            receipt.note_completion(view);
+        }
+        drop(turn);
+
+        let may_release = is_awaited && missing.is_empty();
+        self.state.borrow_mut().missing.append(&mut missing);
+        self.tell_differences(&left, view, dir);
+        if may_release {
+            self.sync()?;
+            release_blobs(&mut client, &left).await;
+        }
+        Ok(())
+    }
+
+    /// Makes the changes of one command. Returns the reasons for those that are missing.
+    fn apply(
+        &self,
+        left: &OutputFiles,
+        dir: &SaveTarget<'_>,
+        mut arrivals: Vec<FetchedFile>,
+        removed: &BTreeMap<PathBuf, BytePath>,
+        seen: &BTreeMap<BytePath, SentFile>,
+    ) -> Result<Vec<String>, FilesError> {
+        let directories = left.directories()?;
+        let links = left.links().iter().filter_map(|link| device_path(&link.path).ok());
+        let made = directories.iter().map(|(name, _)| name.clone()).chain(links).map(|name| dir.path_of(&name));
+        let paths = RemovedPaths::new(dir.dir, removed.keys().cloned().collect(), &mut arrivals, made);
+        let remove =
+            |path: &PathBuf, is_complete| self.remove(&paths, path, seen.get(&removed[path]), is_complete).err();
+        let mut missing: Vec<_> = paths.paths(true).filter_map(|path| remove(path, false)).collect();
+
+        let arrived = |(name, attributes): (PathBuf, _)| {
+            ArrivedDirectory::new(dir.path_of(&name), attributes, seen.contains_key(&BytePath(path_bytes(&name))))
+        };
+        let directories: Vec<_> = directories.into_iter().map(arrived).collect();
+
+        for mut arrival in arrivals {
+            let sent = seen.get(&arrival.name).filter(|_| !removed.contains_key(&arrival.path));
+            let is_from_this_run = self.state.borrow().files.contains_key(&arrival.path);
+            // A log of a batch has the lines of other commands, too.
+            let keeps_changes = self.is_dir_implied || dir.is_in_batch() && dir.is_log(&arrival);
+            if keeps_changes && !is_from_this_run && dir.has_outdated(&arrival, sent) {
+                let text = format!(
+                    "{} stays: it has changed since it was fetched (to fetch it again, move it away)",
+                    arrival.path.display()
+                );
+                self.tell(NoticeKind::NotFetched, text);
+                continue;
+            }
+
+            let is_shared = dir.is_folder && self.is_changed_by_another(&arrival.path, sent);
+            let is_log = dir.adds_to(&arrival, sent) || is_from_this_run && sent.is_none() && dir.is_log(&arrival);
+            let written = match sent {
+                Some(sent) if is_shared && sent.blob == arrival.content.blob => Ok(()),
+                Some(sent) if (is_shared || is_log) && arrival.keep_added_lines(sent) => self.append(arrival),
+                None if is_log => self.append(arrival),
+                _ => self.write(arrival, sent, dir),
+            };
+            missing.extend(written.err());
+        }
+        for link in left.links() {
+            missing.extend(self.link(link, dir).err().map(|error| error.to_string()));
+        }
+
+        let is_complete = missing.is_empty();
+        if !self.backup && !removed.is_empty() {
+            self.sync()?;
+        }
+        missing.extend(paths.paths(false).filter_map(|path| remove(path, is_complete)));
+        left.directories()?.iter().try_for_each(|(name, _)| self.check_inside(dir, name))?;
+        directories.iter().try_for_each(|directory| directory.make(&mut self.writer.journal()))?;
+        self.state.borrow_mut().unsynced.extend(directories.into_iter().map(|directory| directory.path));
+        Ok(missing)
+    }
+
+    /// Writes a file, or says why it is missing. `sent` went with the command under the same name.
+    fn write(&self, arrival: FetchedFile, sent: Option<&SentFile>, dir: &SaveTarget<'_>) -> Result<(), String> {
+        let path = arrival.path.clone();
+        let blob = arrival.content.blob.clone();
+        let first = self.state.borrow().files.get(&path).cloned();
+        if first.as_ref() == Some(&blob) {
+            return Ok(());
+        }
+
+        // Writing compares the content of a file that the command has not seen.
+        let here = path.is_file().then(|| sent.and_then(|_| hash_of(&path).ok()).unwrap_or_default());
+        let basis =
+            sent.filter(|sent| here.as_ref() == Some(&sent.blob)).map_or(OverwriteBasis::Unseen, OverwriteBasis::Seen);
+        let content = match first {
+            Some(_) => LocalContent::OtherResult,
+            None => {
+                LocalContent::of_versions(sent.map(|sent| &*sent.blob), here.as_deref(), &blob, dir.is_edited(&path))
+            }
+        };
+        if content == LocalContent::Cached {
+            let why = "it differs from what was sent, which the command has not changed";
+            self.tell(NoticeKind::NotFetched, format!("{} stays: {why}", path.display()));
+        }
+
+        let content = self.writer.examine(&arrival, content);
+        let verdict = content.verdict(basis);
+        let backup = self.writer.put(arrival, basis, verdict).map_err(|error| error.to_string())?;
+        match verdict {
+            FileVerdict::SetAside => return self.note_set_aside(&path, content, &backup.unwrap_or_default()),
+            FileVerdict::Leave => {}
+            FileVerdict::Write | FileVerdict::BackUp => self.note_written(path, blob, backup, basis),
+        }
+        Ok(())
+    }
+
+    fn note_set_aside(&self, path: &Path, content: LocalContent, kept: &Path) -> Result<(), String> {
+        let is_clash = content == LocalContent::OtherResult;
+        self.state.borrow_mut().has_clash |= is_clash;
+        let why = if is_clash { "is already the result of another task" } else { "was changed here after it was sent" };
+        let text = format!(
+            "{} {}, so the result is in {}",
+            path.display(),
+            content.objection().unwrap_or(why),
+            kept.display()
+        );
+        if content.is_conflict() {
+            return Err(text);
+        }
+        self.tell(NoticeKind::BackedUp, text);
+        Ok(())
+    }
+
+    fn link(&self, link: &FileLink, dir: &SaveTarget<'_>) -> Result<(), FilesError> {
+        let path = self.destination(dir, &device_path(&link.path)?)?;
+        let written = |name: &Path| Some(dir.path_of(name)).filter(|path| self.state.borrow().files.contains_key(path));
+        let backup = write_link(&self.writer, link, &path, dir.dir, written)?;
+        if !link.hard {
+            self.note_written(path, link.target.to_string(), backup, OverwriteBasis::Truncated);
+        }
+        Ok(())
+    }
+
+    fn note_written(&self, path: PathBuf, content: String, backup: Option<PathBuf>, basis: OverwriteBasis<'_>) {
+        if let Some(backup) = backup {
+            self.tell(NoticeKind::BackedUp, backup_notice(&path, &backup, basis));
+        }
+        let mut state = self.state.borrow_mut();
+        state.unsynced.push(path.clone());
+        state.files.insert(path, content);
+    }
+
+    fn sync(&self) -> Result<(), FilesError> {
+        let paths = std::mem::take(&mut self.state.borrow_mut().unsynced);
+        let journal = paths.first().map(|_| self.writer.journal().path());
+        durable::sync_names(paths.into_iter().chain(journal))
+            .map_err(|error| FilesError::file("write", "the results", &error))
+    }
+
+    fn tell_differences(&self, left: &OutputFiles, view: &ResultView, dir: &SaveTarget<'_>) {
+        left.withheld_notices().for_each(|(kind, text)| self.tell(kind, text));
+        for skipped in left.stayed() {
+            self.tell(NoticeKind::NotFetched, format!("not fetched: {skipped}"));
+        }
+        if let Some((kind, text)) = left.older_device(view.device.as_deref()) {
+            self.tell(kind, text);
+        }
+        self.state.borrow_mut().missing.extend(left.gaps());
+
+        let outs = self.spec().map_or(&[][..], |spec| &spec.outs);
+        let is_empty = left.blobs().next().is_none() && left.links().is_empty();
+        let Some(details) = &left.details else {
+            if !outs.is_empty() && is_empty && !dir.is_folder {
+                self.tell(NoticeKind::Unmatched, format!("{}: {}", outs.join(", "), why_none(left)));
+            }
+            return;
+        };
+        for out in &details.unmatched {
+            self.tell(NoticeKind::Unmatched, format!("no file of the command matches --out '{out}'"));
+        }
+        self.state.borrow_mut().has_optional |= details.unmatched.iter().any(|out| is_optional_out(out.as_bytes()));
+        for name in details.removed.iter().filter(|_| !dir.is_folder) {
+            self.tell(NoticeKind::NotRemoved, format!("the command has removed its copy of {name}; yours stays"));
+        }
+
+        let has_succeeded = view.status() == Some(Status::Completed);
+        if let Some(text) = left.leftovers(view).filter(|_| has_succeeded || left.are_listed()) {
+            // The user probably means one of these files by the name.
+            let missed = details.unmatched.iter().find(|out| !is_optional_out(out.as_bytes()));
+            if let Some(out) = missed.filter(|_| has_succeeded && !details.left.is_empty()) {
+                self.state.borrow_mut().missing.push(format!("{text}\nif {out} is optional, write --out '{out}*'"));
+            } else if self.state.borrow_mut().last_left.replace(details.left.clone()).as_ref() != Some(&details.left) {
+                self.tell(NoticeKind::NotFetched, text);
+            }
+        }
+    }
+
+    /// Whether the commands have made files, and nobody has asked for any of them or for optional ones.
+    pub fn has_only_leftovers(&self) -> bool {
+        let state = self.state.borrow();
+        state.files.is_empty() && state.last_left.is_some() && !state.has_optional
+    }
+
+    /// Whether several tasks have left different files with one name.
+    pub fn has_clash(&self) -> bool {
+        self.state.borrow().has_clash
+    }
+
+    /// Waits until the files are on the disk. Returns their number, unless some are missing.
+    pub fn end(self) -> Result<usize, FilesError> {
+        self.sync()?;
+        let SaveReport { files, extended, mut missing, mut notices, .. } = self.state.into_inner();
+        let files = BTreeSet::from_iter(files.into_keys().chain(extended));
+        notices.end(self.node.user);
+
+        if missing.len() > NAMED_MAX {
+            let more = missing.split_off(NAMED_MAX).len();
+            missing.push(format!("and {more} more"));
+        }
+        let what = format!("some files were not written (written: {})", files.len());
+        if missing.is_empty() { Ok(files.len()) } else { Err(FilesError::failed(what, missing.join("\n"), "")) }
+    }
+}
+
+/// The names of the results that may have gone along: those that are here already, or came back unchanged.
+fn existing_names<'a>(
+    arrivals: &[FetchedFile],
+    directories: impl Iterator<Item = &'a Path>,
+    dir: &SaveTarget<'_>,
+) -> BTreeSet<BytePath> {
+    let files = arrivals.iter().filter(|arrival| arrival.is_unchanged || arrival.path.exists());
+    let directories = directories.filter(|name| dir.path_of(name).is_dir());
+    files.map(|arrival| arrival.name.clone()).chain(directories.map(|name| BytePath(path_bytes(name)))).collect()
+}
+
+/// Lets the cluster delete the blobs of results that are on the disk here.
+async fn release_blobs(client: &mut ApiClient, left: &OutputFiles) {
+    for blob in left.stored_blobs().collect::<BTreeSet<_>>() {
+        // If this fails, the blob stays as long as its task.
+        let call = RELEASE_BLOB.of(blob);
+        drop(client.request(call.method, &call.uri, None).await);
+    }
+}
+
+/// Whether a result is only the input `a/b` that went along as `b`, too.
+fn is_second_name(arrival: &FetchedFile, sent: &BTreeMap<BytePath, SentFile>) -> bool {
+    let ending = [b"/", &arrival.name.0[..]].concat();
+    arrival.is_unchanged
+        && sent.values().any(|sent| sent.blob == arrival.content.blob && sent.name.0.ends_with(&ending))
+}
+
+fn with_release_hint(mut error: FilesError) -> FilesError {
+    if let FilesError::Node(ClientError::Problem(problem)) = &mut error
+        && matches!(ErrorCode::from_word(&problem.code), Some(ErrorCode::BlobMissing | ErrorCode::NotFound))
+    {
+        let hint = "written files of exec and map stay only while there is room; run the command again, or wait for its \
+                    device if that is offline";
+        problem.hint = Some(hint.into());
+    }
+    error
+}
+
+/// The notice for a backup.
+pub fn backup_notice(path: &Path, backup: &Path, basis: OverwriteBasis<'_>) -> String {
+    let why = if matches!(basis, OverwriteBasis::Unseen) { ", which the command has not seen" } else { "" };
+    format!("replaced {}{why}; the old one is {}", path.display(), backup.display())
+}
+
+/// Explains why a command has left no files.
+pub const fn why_none(left: &OutputFiles) -> &'static str {
+    if left.are_listed() {
+        "no file of the command matches --out"
+    } else {
+        "no files came back: they do so only if --out named them and the command ended by itself"
+    }
+}

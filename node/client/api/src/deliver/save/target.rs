@@ -1,0 +1,184 @@
+//! Reads from a task where its results belong, and what its command has seen.
+
+use super::here_changes::passed_files;
+use crate::LocalNode;
+use crate::client::ApiClient;
+use crate::deliver::receipt::EarlierDelivery;
+use crate::deliver::trees::sent_in_trees;
+use crate::deliver::{FetchedFile, OutputFiles};
+use crate::describe::guess::appended_files;
+use crate::describe::input::InputSource;
+use crate::describe::sent_files;
+use crate::describe::{CommandSpec, SentFile};
+use crate::error::FilesError;
+use crate::stored::SendOptions;
+use crate::system;
+use crate::system::hash_of;
+use rc_node_base::file_details::{BytePath, FolderHints, from_nanoseconds};
+use rc_node_base::timestamp::parse_rfc3339;
+use rc_node_model::api::{ResultView, TaskDetail};
+use rc_node_model::command_payload::CommandPayload;
+use rc_node_model::routes::{NOT_LIVE, TASK};
+use rc_node_model::task_types::folder::ALL_CHANGES;
+use rc_node_tree::{EntryKind, LocalTree, TreeSelection};
+use rc_scheduler::BatchId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+/// The place for the results of one task.
+pub(super) struct SaveTarget<'a> {
+    pub(super) dir: &'a Path,
+    /// The directory on the device that `dir` stands for.
+    pub(super) results_in: PathBuf,
+    /// The command has run with `--here`.
+    pub(super) is_folder: bool,
+    pub(super) hints: FolderHints,
+    /// It has `--out`.
+    pub(super) are_named: bool,
+    /// From before its files were read until its end was known here.
+    pub(super) time: Range<SystemTime>,
+    /// The files on the device that its line names only after `>>`.
+    logs: BTreeSet<PathBuf>,
+    pub(super) earlier: EarlierDelivery,
+    /// The folder of `--here`.
+    origin: Option<PathBuf>,
+    task: Option<TaskDetail>,
+}
+
+impl<'a> SaveTarget<'a> {
+    /// `own` is that of the [`FileSaver`](super::FileSaver).
+    pub(super) async fn new(
+        client: &mut ApiClient,
+        view: &ResultView,
+        left: &OutputFiles,
+        dir: &'a Path,
+        own: Option<(Option<&CommandSpec>, SystemTime)>,
+    ) -> Result<Self, FilesError> {
+        let ended = SystemTime::now();
+        let task =
+            if left.are_listed() { Some(client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await?) } else { None };
+        let json = task.as_ref().and_then(|task| task.payload.as_ref()).map_or("", |json| json.get());
+        let payload = CommandPayload::decode(json.as_bytes());
+        let details = payload.details();
+
+        let submitted = task.as_ref().and_then(|task| parse_rfc3339(task.submitted_at.as_deref()?)).unwrap_or(0);
+        let (spec, began) = own.unwrap_or((None, SystemTime::UNIX_EPOCH + Duration::from_millis(submitted)));
+        let (results_in, is_folder) = spec
+            .map_or((details.results_in, !payload.here.is_unset()), |spec| (spec.results_in(), spec.folder.is_some()));
+        let results_in = results_in.unwrap_or_default().to_path();
+        let is_first_time =
+            own.is_some() && task.as_ref().is_some_and(|task| task.idempotency_key.is_none() && task.batch.is_none());
+        Ok(Self {
+            dir,
+            is_folder,
+            hints: details.folder,
+            are_named: payload
+                .out
+                .clone()
+                .read()
+                .iter()
+                .flatten()
+                .any(|out| results_in.join(ALL_CHANGES) != Path::new(out)),
+            results_in,
+            time: began..ended,
+            logs: appended_files(&payload),
+            earlier: if is_first_time { EarlierDelivery::Never } else { EarlierDelivery::Unknown },
+            origin: payload.here.clone().read().map(|origin| origin.path),
+            task,
+        })
+    }
+
+    pub(super) fn path_of(&self, name: &Path) -> PathBuf {
+        let name = name.strip_prefix(&self.results_in).unwrap_or(name);
+        if self.dir == Path::new(".") && name != Path::new("") { name.to_owned() } else { self.dir.join(name) }
+    }
+
+    /// The files that went with the task, of its directories only those with these names.
+    pub(super) async fn seen(
+        &self,
+        node: &LocalNode,
+        client: &mut ApiClient,
+        mut names: BTreeSet<BytePath>,
+    ) -> Result<BTreeMap<BytePath, SentFile>, FilesError> {
+        let Some(task) = self.task.as_ref().filter(|_| !names.is_empty()) else { return Ok(BTreeMap::new()) };
+        let mut sent = task.payload.as_deref().map(sent_files).unwrap_or_default();
+        sent.extend(passed_files(client, task).await?);
+
+        names.retain(|name| sent.iter().all(|file| file.name != *name || file.tree_bytes.is_some()));
+        let mut seen = sent_in_trees(node, &sent, &names, self.dir).await;
+        seen.extend(sent.into_iter().map(|file| (file.name.clone(), file)));
+        Ok(seen)
+    }
+
+    /// Whether a file here was written after the task's files were read.
+    pub(super) fn is_edited(&self, path: &Path) -> bool {
+        path.metadata().is_ok_and(|metadata| system::changed_at(&metadata) > self.time.start)
+    }
+
+    /// The job or single task whose receipt covers these results, if they have one.
+    pub(super) fn receipt_id(&self) -> Option<String> {
+        let is_here = self.dir.canonicalize().ok()? == Path::new(".").canonicalize().ok()?;
+        if !is_here || !self.is_folder && !self.is_in_batch() {
+            return None;
+        }
+
+        let task = self.task.as_ref()?;
+        let batch = task.batch.as_ref().and_then(|place| place.batch_id.parse().ok());
+        Some(batch.map_or_else(|| task.task_id.clone(), |batch| BatchId::whole(batch).to_string()))
+    }
+
+    /// The folder in which the command has run, if it is still there, and the results go to another directory.
+    pub(super) fn other_folder(&self) -> Option<&Path> {
+        let origin = self.origin.as_deref()?;
+        (origin.canonicalize().ok()? != self.dir.canonicalize().ok()?).then_some(origin)
+    }
+
+    /// Whether the file here has changed since this result arrived. `undo` restores a file's date, and so changes nothing.
+    pub(super) fn has_outdated(&self, result: &FetchedFile, sent: Option<&SentFile>) -> bool {
+        let is_other = |hash: String| hash != result.content.blob && sent.is_none_or(|sent| sent.blob != hash);
+        self.earlier == EarlierDelivery::Complete
+            && result.path.metadata().and_then(|here| here.modified()).is_ok_and(|date| date >= self.time.start)
+            && hash_of(&result.path).is_ok_and(is_other)
+    }
+
+    pub(super) fn is_in_batch(&self) -> bool {
+        self.task.as_ref().is_some_and(|task| task.batch.is_some())
+    }
+
+    pub(super) fn is_log(&self, result: &FetchedFile) -> bool {
+        self.logs.contains(&result.name.to_path())
+    }
+
+    /// Whether a result has lines for a file that is not as the command got it, as when several `exec` share a log.
+    pub(super) fn adds_to(&self, result: &FetchedFile, sent: Option<&SentFile>) -> bool {
+        self.is_log(result)
+            && self.earlier == EarlierDelivery::Never
+            && (self.is_edited(&result.path) || self.is_folder && sent.is_none() && result.path.is_file())
+    }
+
+    /// Whether an input was edited after it was sent.
+    pub(super) fn has_edit(&self, node: &LocalNode, spec: Option<&CommandSpec>) -> bool {
+        let folder = (InputSource::Path(self.dir.to_owned()), TreeSelection::Data.into_folder());
+        match spec {
+            Some(spec) => spec.ins.iter().any(|input| is_edited_since(node, spec.key_of(input), self.time.start)),
+            None => self.is_folder && is_edited_since(node, folder, self.time.start),
+        }
+    }
+}
+
+/// Whether a file, or one that goes along with a directory, has a date between `began` and now.
+fn is_edited_since(node: &LocalNode, (source, selection): (InputSource, TreeSelection), began: SystemTime) -> bool {
+    let Some(path) = source.path() else { return false };
+    let is_new = |date: SystemTime| (began..=SystemTime::now()).contains(&date);
+    if !path.is_dir() {
+        return path.metadata().and_then(|metadata| metadata.modified()).is_ok_and(is_new);
+    }
+    let mut options = SendOptions { is_confirmed: true, ..SendOptions::default() }.walk(&node.data_dir);
+    options.selection = selection;
+    LocalTree::walk(path, &options).is_ok_and(|tree| {
+        let files = tree.entries().iter().filter(|entry| entry.kind != EntryKind::Directory);
+        files.filter_map(|entry| entry.modified_ns).map(from_nanoseconds).any(is_new)
+    })
+}

@@ -1,0 +1,123 @@
+//! Compares the names in a failed command's output with the files that have stayed on this device.
+
+use crate::describe::input::resolved;
+use crate::describe::software_lists::find_program;
+use crate::prepare::InputStager;
+use crate::stored::LocalSource;
+use crate::system::path_bytes;
+use rc_node_base::file_details::is_system_path;
+use rc_node_base::shell::programs::is_listed_name;
+use rc_node_model::software_request::VIRTUAL_ENVIRONMENT_ADVICE;
+use rc_scheduler::shell_word;
+use std::path::{Path, PathBuf};
+
+/// The length of the output's end that is looked at.
+pub const COMPARED_BYTES: usize = 4096;
+const QUOTES: &str = "'\"`‘’“”«»";
+
+/// The flags of a command that a hint must not advise again.
+#[derive(Clone, Copy, Debug)]
+pub struct GivenFlags {
+    /// `--here`.
+    pub has_folder: bool,
+    /// `--with` or `--project`.
+    pub has_software: bool,
+}
+
+/// The existing path from the current directory that a name stands for. An absolute one may begin with the work
+/// directory on the device.
+fn local(name: &str, current: &Path) -> Option<PathBuf> {
+    let path = resolved(Path::new(""), name.trim().trim_end_matches('.'));
+    let path = path.strip_prefix(current).unwrap_or(&path);
+    let is_named = |path: &&Path| path.file_name().is_some() && path.exists();
+    if path.is_relative() {
+        // `make` reports that it finds no makefile.
+        let (first, rest) = path.to_str()?.split_at_checked(1)?;
+        return [path, Path::new(&(first.to_uppercase() + rest))].into_iter().find(is_named).map(Path::to_owned);
+    }
+    let ends = path.ancestors().filter_map(|above| path.strip_prefix(above).ok());
+    ends.filter(|_| !path.exists() && !is_system_path(path)).filter(is_named).last().map(Path::to_owned)
+}
+
+/// The paths here that a line names. A plain word of a sentence means no directory.
+fn named_in(line: &str, current: &Path) -> Vec<PathBuf> {
+    let fields = line.split(|c| c == ':' || QUOTES.contains(c)).skip(1).map(|field| (field, true));
+    let words = line.split(|c: char| c.is_whitespace() || QUOTES.contains(c) || ":;,=()[]<>".contains(c));
+    let names = fields.chain(words.map(|word| (word, word.contains('/'))));
+    names.filter_map(|(name, may_be_dir)| local(name, current).filter(|path| may_be_dir || path.is_file())).collect()
+}
+
+/// The hint for a program of this shell that `make` or Python has not found. Devices know the reports of shells and `env`.
+fn program_hint(output: &str) -> Option<String> {
+    let is_other = |line: &&str| !line.starts_with("rc-node") && !line.contains("env: ");
+    let lines = output.lines().filter(is_other).filter(|line| line.contains("No such file or directory"));
+    let fields = lines.flat_map(|line| line.split(|c| c == ':' || QUOTES.contains(c)).skip(1)).map(str::trim);
+    let name = fields.filter(|name| is_listed_name(name)).find(|name| find_program(name).is_some())?;
+    Some(format!("the command has not found `{name}`; for your shell's program of that name, add --with local:{name}"))
+}
+
+impl GivenFlags {
+    /// The advice for a program in a virtual environment here.
+    pub const fn environment_advice(self) -> &'static str {
+        match self.has_software {
+            true => "a virtual environment works only where it was made; call its programs by name",
+            false => VIRTUAL_ENVIRONMENT_ADVICE,
+        }
+    }
+
+    /// The hint for the last file in this output that has stayed here. `is_known` tells the inputs and the results, by
+    /// their paths from the current directory.
+    pub fn hint(self, output: &[u8], is_known: impl Fn(&Path) -> bool) -> Option<String> {
+        let current = std::env::current_dir().ok()?;
+        let text = String::from_utf8_lossy(&output[output.len().saturating_sub(COMPARED_BYTES)..]);
+        let Some(path) = text.lines().rev().flat_map(|line| named_in(line, &current)).find(|path| !is_known(path))
+        else {
+            return program_hint(&text).filter(|_| self.has_software);
+        };
+
+        let name = shell_word(&path.to_string_lossy()).to_string();
+        let is_marked = path.ancestors().any(rc_node_tree::marks_itself);
+        let advice = if path.ancestors().any(|above| above.join("pyvenv.cfg").is_file()) {
+            self.environment_advice().to_owned()
+        } else if self.has_folder || is_marked || path.starts_with("..") {
+            format!("to send it, add --in {name}")
+        } else {
+            format!("add --here to send this folder, or only --in {name}")
+        };
+        Some(format!("the output names {name}, which has stayed on this device; {advice}"))
+    }
+}
+
+/// The hint about these paths that `--in` has left out, for a command that has failed.
+pub fn ignored_hint<'a>(ignored: impl Iterator<Item = &'a PathBuf>) -> Option<String> {
+    let current = std::env::current_dir().ok()?;
+    let ignored = ignored.filter(|path| !path.ends_with(".git") && !path.ends_with("__pycache__"));
+    let name = |path: &PathBuf| path_bytes(path.strip_prefix(".").or(path.strip_prefix(&current)).unwrap_or(path));
+    let list = crate::prepare::first_of("--in has left out ignored files", &Vec::from_iter(ignored.map(name)));
+    Some(format!("rc-node: {}; to send one, name it with another --in", list.strip_prefix("; ")?))
+}
+
+impl InputStager {
+    /// The hint about the files that the directories of `--in` have left out. Those of `--here` were named at the start.
+    pub fn ignored_hint(&self) -> Option<String> {
+        let dirs = self.inputs.values().filter(|staged| staged.origin.path.as_os_str().is_empty());
+        let ignored = dirs.flat_map(|staged| match staged.listed.as_deref() {
+            Some(LocalSource::Directory(tree)) => &tree.ignored[..],
+            _ => &[],
+        });
+        ignored_hint(ignored.filter(|path| !self.sends(path)))
+    }
+
+    /// Whether a path here goes along, under any name; a directory does if some file of it does.
+    pub fn sends(&self, path: &Path) -> bool {
+        let current = std::env::current_dir().unwrap_or_default();
+        let whole = |path: &Path| resolved(&current, &path.to_string_lossy());
+        let path = whole(path);
+        self.inputs.iter().filter_map(|((source, _), staged)| Some((whole(source.path()?), staged))).any(
+            |(source, staged)| {
+                let has = |below| staged.listed.as_ref().is_none_or(|directory| directory.contains(below));
+                source.starts_with(&path) || path.strip_prefix(&source).is_ok_and(has)
+            },
+        )
+    }
+}

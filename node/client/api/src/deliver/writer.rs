@@ -1,0 +1,328 @@
+//! The one way in which results change the user's files. It holds a lock while it writes those of one command, and keeps
+//! all originals for `rc-node undo`.
+
+use super::native::{ForeignBuilder, NativePlatform};
+use super::{FetchedFile, FileVerdict, LocalContent, OutputFiles, OverwriteBasis, RemovedPaths};
+use crate::LocalNode;
+use crate::error::FilesError;
+use crate::notices::{NoticeKind, NoticeLog};
+use crate::system::hash_of;
+use rc_node_base::disk_names::DiskNames;
+use rc_node_base::file_details::{BytePath, FileLink};
+use rc_node_tree::{ArrivedFiles, CACHE_MARKS, FolderIgnores, is_cache};
+use rc_node_undo::{RunHeader, RunJournal, StoredRun, UndoStore};
+use std::cell::{RefCell, RefMut};
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// Most words of the command line that name a run.
+const WORDS_MAX: usize = 40;
+
+/// The facts about one command on which the fate of its results depends.
+#[derive(Debug, Default)]
+pub struct ResultTerms {
+    /// The folder of `--here`, as the paths of the results begin.
+    pub folder: Option<PathBuf>,
+    /// The user has named the results with `--out`.
+    pub are_named: bool,
+    /// The links of the folder that lead out of it.
+    pub links: Vec<FileLink>,
+    /// The device, if it has another platform.
+    pub builder: Option<ForeignBuilder>,
+}
+
+#[derive(Debug, Default)]
+struct CurrentCommand {
+    terms: ResultTerms,
+    /// The folder without links, and its patterns.
+    folder: Option<(PathBuf, FolderIgnores)>,
+    changes_references: bool,
+    has_missed_tmp: bool,
+    /// The first result that was built for another platform.
+    foreign: Option<PathBuf>,
+}
+
+/// The writer of one run.
+#[derive(Debug)]
+pub struct ResultWriter {
+    node: LocalNode,
+    /// `false` with `--no-backup`.
+    backs_up: bool,
+    journal: RefCell<RunJournal>,
+    began: RefCell<Instant>,
+    /// Names the run in advice.
+    undo_argument: RefCell<Option<String>>,
+    current: RefCell<CurrentCommand>,
+    names: RefCell<DiskNames>,
+    arrived: RefCell<ArrivedFiles>,
+    notices: RefCell<NoticeLog>,
+}
+
+/// Holds the lock. Nothing may be awaited meanwhile, because other commands of the run need it.
+#[derive(Debug)]
+pub struct WriterTurn<'a>(&'a ResultWriter);
+
+impl Drop for WriterTurn<'_> {
+    fn drop(&mut self) {
+        let writer = self.0;
+        let CurrentCommand { terms, foreign, changes_references, .. } = writer.current.take();
+        if changes_references {
+            writer.advise(
+                "the command's commits, branches, tags and stashes do not come back, only its changes to files",
+            );
+        }
+        if let Some((path, builder)) = foreign.zip(terms.builder) {
+            let text = format!(
+                "results such as {} are built for the platform of {}, and do not work here",
+                writer.shown(&path),
+                builder.shown
+            );
+            writer.advise(&text);
+        }
+        if let Some(why) = writer.journal().end() {
+            writer.tell(format!("this run can no longer be undone whole: {why}"));
+        }
+    }
+}
+
+impl Drop for ResultWriter {
+    fn drop(&mut self) {
+        self.notices.get_mut().end(self.node.user);
+    }
+}
+
+impl CurrentCommand {
+    /// The path of a result below the folder.
+    fn below<'a>(&self, path: &'a Path) -> Option<&'a Path> {
+        let folder = self.terms.folder.as_ref()?;
+        let below = if folder == Path::new(".") { path } else { path.strip_prefix(folder).ok()? };
+        crate::describe::input::is_below(below).then_some(below)
+    }
+
+    fn is_cache(&self, path: &Path) -> bool {
+        self.below(path).zip(self.folder.as_ref()).is_some_and(|(below, (top, _))| is_cache(top, below))
+    }
+
+    /// If `.rcignore` leaves a file out: the absolute paths of what it names, and of the file.
+    fn left_out(&mut self, path: &Path) -> Option<(PathBuf, PathBuf)> {
+        let (below, (top, ignores)) = self.below(path).zip(self.folder.as_mut())?;
+        Some((ignores.left_out(below)?, top.join(below)))
+    }
+
+    /// Whether `.rcignore` would leave out a file of any name beside this one, as with `build/` and `build/*`.
+    fn is_in_left_out_dir(&mut self, path: &Path) -> bool {
+        let is_at_top = self.below(path).is_none_or(|below| below.iter().count() == 1);
+        !is_at_top && self.left_out(&path.with_file_name("any name")).is_some()
+    }
+
+    fn is_other_spelling(&self, names: &mut DiskNames, path: &Path) -> bool {
+        let depth = self.below(path).map_or(0, |below| below.iter().count());
+        path.ancestors().take(depth).any(|above| names.is_other_spelling(above))
+    }
+
+    /// The builder of a result that does not suit this device.
+    fn foreign_builder(&self, result: &FetchedFile) -> Option<&ForeignBuilder> {
+        self.terms.builder.as_ref().filter(|builder| result.native_platform().is_some_and(|it| !it.suits(&builder.own)))
+    }
+}
+
+impl ResultWriter {
+    /// For a run in this directory.
+    pub fn new(node: &LocalNode, dir: &Path, backs_up: bool) -> Self {
+        let mut header = RunHeader::default();
+        header.folder = BytePath::of(&dir.canonicalize().unwrap_or_default());
+        header.words = std::env::args_os().skip(1).take(WORDS_MAX).map(|word| word.to_string_lossy().into()).collect();
+        Self {
+            node: node.clone(),
+            backs_up,
+            journal: RunJournal::new(UndoStore::new(&node.data_dir), header, backs_up).into(),
+            began: Instant::now().into(),
+            undo_argument: RefCell::default(),
+            current: RefCell::default(),
+            names: RefCell::default(),
+            arrived: ArrivedFiles::new(&node.data_dir).into(),
+            notices: RefCell::default(),
+        }
+    }
+
+    /// The journal through which each change goes.
+    pub fn journal(&self) -> RefMut<'_, RunJournal> {
+        self.journal.borrow_mut()
+    }
+
+    /// Makes the further changes a run of their own, if this one has lasted so long.
+    pub fn split_after(&self, time: Duration) {
+        if self.began.borrow().elapsed() > time {
+            self.began.replace(Instant::now());
+            self.undo_argument.take();
+            self.journal.replace_with(|old| {
+                RunJournal::new(UndoStore::new(&self.node.data_dir), old.header.clone(), self.backs_up)
+            });
+        }
+    }
+
+    fn tell(&self, text: String) {
+        self.notices.borrow_mut().tell(self.node.user, (NoticeKind::Undoable, text));
+    }
+
+    fn advise(&self, text: &str) {
+        let argument = &mut *self.undo_argument.borrow_mut();
+        if argument.is_none() && self.backs_up {
+            *argument = self.journal().undo_argument();
+        }
+
+        self.tell(match argument {
+            Some(argument) => format!("{text}; to take the run back: rc-node undo {argument}"),
+            None => text.to_owned(),
+        });
+    }
+
+    fn shown(&self, path: &Path) -> String {
+        path.strip_prefix(self.journal().header.folder.to_path()).unwrap_or(path).display().to_string()
+    }
+
+    /// Begins with the results of a command. Call it before looking at the files that they replace.
+    pub fn begin(&self, left: &OutputFiles, terms: ResultTerms) -> WriterTurn<'_> {
+        let on_delay = || self.tell("waiting for another rc-node that writes results".to_owned());
+        for killed in self.journal().begin(on_delay) {
+            self.tell(interruption_notice(&killed));
+        }
+
+        let top = terms.folder.as_ref().and_then(|folder| folder.canonicalize().ok());
+        self.current.replace(CurrentCommand {
+            terms,
+            folder: top.map(|top| (top.clone(), FolderIgnores::new(&top))),
+            changes_references: left.details.as_ref().is_some_and(|details| details.changes_references),
+            has_missed_tmp: left.details.as_ref().is_some_and(|details| details.has_missed_tmp()),
+            ..CurrentCommand::default()
+        });
+        WriterTurn(self)
+    }
+
+    /// Completes what a verb knows about the file at the path of a result with the facts that all verbs share.
+    pub fn examine(&self, result: &FetchedFile, content: LocalContent) -> LocalContent {
+        let (current, path) = (&mut *self.current.borrow_mut(), &result.path);
+        let is_asked = current.terms.are_named;
+        if !matches!(content, LocalContent::Sent | LocalContent::Unsent) {
+            return if !is_asked && current.is_cache(path) { LocalContent::Cached } else { content };
+        } else if !path.is_file() {
+            return content;
+        }
+
+        let is_own_code = |builder: &ForeignBuilder| {
+            !builder.is_named && NativePlatform::of(path).is_some_and(|it| it.suits(&builder.own))
+        };
+        let differs = || hash_of(path).is_ok_and(|hash| hash != result.content.blob);
+        if current.has_missed_tmp && result.empties() {
+            LocalContent::LostInTmp
+        } else if !is_asked && current.foreign_builder(result).is_some_and(is_own_code) {
+            LocalContent::OwnPlatform
+        } else if content == LocalContent::Sent {
+            if current.changes_references { LocalContent::Stashed } else { content }
+        } else if current.is_other_spelling(&mut self.names.borrow_mut(), path) {
+            LocalContent::OtherSpelling
+        } else if let Some((named, file)) = current.left_out(path).filter(|_| !is_asked) {
+            if self.arrived.borrow_mut().has(&named, &file) {
+                content
+            } else if !differs() {
+                LocalContent::Cached
+            } else if (current.is_in_left_out_dir(path) && !is_database(path)) || result.native_platform().is_some() {
+                LocalContent::LeftOutBuild
+            } else {
+                LocalContent::LeftOut
+            }
+        } else {
+            content
+        }
+    }
+
+    /// Carries out a verdict. Returns the backup that it has made, of the old file or of the result.
+    pub fn put(
+        &self,
+        result: FetchedFile,
+        basis: OverwriteBasis<'_>,
+        verdict: FileVerdict,
+    ) -> Result<Option<PathBuf>, FilesError> {
+        let (current, path) = (&mut *self.current.borrow_mut(), result.path.clone());
+        if current.foreign.is_none() && current.foreign_builder(&result).is_some() {
+            current.foreign = Some(path.clone());
+        }
+        match verdict {
+            FileVerdict::Leave => return Ok(None),
+            FileVerdict::SetAside => return result.set_aside(),
+            FileVerdict::Write | FileVerdict::BackUp => {}
+        }
+
+        let appends = matches!(basis, OverwriteBasis::Appended);
+        let empties = !appends && result.empties() && !current.is_cache(&path);
+        let left_out = current.left_out(&path);
+        let is_of_commands = !path.exists()
+            || match &left_out {
+                Some((named, file)) => self.arrived.borrow_mut().has(named, file),
+                None => verdict == FileVerdict::Write,
+            };
+        // An ignored directory may have data instead of a build, which `--no-backup` does not mean.
+        let backs_up = self.backs_up || (left_out.is_some() && !is_of_commands && !current.terms.are_named);
+        let backup = result.write(&mut self.journal(), basis, backs_up && verdict == FileVerdict::BackUp)?;
+        if empties {
+            self.advise(&format!("the command has emptied {}", self.shown(&path)));
+        }
+
+        if let Some((named, file)) =
+            left_out.or_else(|| marked_cache(&path)).filter(|_| is_of_commands && current.folder.is_some())
+        {
+            self.arrived.borrow_mut().add(&named, &file);
+        }
+        Ok(backup)
+    }
+
+    /// Removes a file with this hash, or a link, from the folder of `--here`. Returns its backup. `is_complete`: all results
+    /// of the command are on the disk.
+    pub fn remove(
+        &self,
+        all: &RemovedPaths,
+        path: &Path,
+        hash: &str,
+        is_complete: bool,
+    ) -> io::Result<Option<PathBuf>> {
+        if (self.backs_up || !is_complete) && !all.is_cache(path) {
+            all.keep_aside(&mut self.journal(), path, hash).map(Some)
+        } else {
+            self.journal().remove(path).map(|()| None)
+        }
+    }
+
+    /// Whether a link leads where one of the folder's own links does or did.
+    pub(crate) fn is_known_target(&self, path: &Path, target: &Path) -> bool {
+        let ResultTerms { folder: Some(folder), links, .. } = &self.current.borrow().terms else { return false };
+        let reached = |link: &Path, target: &Path| link.with_file_name("").join(target).canonicalize().ok();
+        let mut known =
+            links.iter().filter_map(|link| reached(&folder.join(link.path.to_path()), &link.target.to_path()));
+        reached(path, target).is_some_and(|real| known.any(|known| known == real))
+    }
+}
+
+fn is_database(path: &Path) -> bool {
+    let mut header = [0; 16];
+    File::open(path).and_then(|mut file| file.read_exact(&mut header)).is_ok() && header == *b"SQLite format 3\0"
+}
+
+fn interruption_notice(killed: &StoredRun) -> String {
+    let line = killed.header.words.join(" ");
+    match &killed.header.takes_back {
+        Some(run) => format!("an undo was killed while it took back: {line}; to finish it: rc-node undo {run}"),
+        None => format!(
+            "an earlier run was killed while it wrote its results, so some are missing: {line}; \
+             to take it back: rc-node undo {}",
+            killed.undo_argument()
+        ),
+    }
+}
+
+/// If a file marks a cache: the absolute paths of the cache, and of the file.
+fn marked_cache(path: &Path) -> Option<(PathBuf, PathBuf)> {
+    let file = CACHE_MARKS.iter().any(|mark| path.ends_with(mark)).then(|| path.canonicalize().ok())??;
+    Some((file.parent()?.to_owned(), file))
+}

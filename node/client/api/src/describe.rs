@@ -1,0 +1,29 @@
+//! The first stage of a command: its line, files, variables and software as plain values. A client fills a
+//! [`CommandSpec`], and [`CommandSpec::fill`] writes it into a payload. Needs no node.
+
+mod device_path;
+pub mod env_file;
+mod error;
+pub mod guess;
+pub mod input;
+mod naming;
+pub mod replacement;
+mod sent;
+pub mod software_lists;
+mod spec;
+pub mod template;
+pub mod values;
+
+pub use device_path::DevicePath;
+pub use error::MapError;
+pub use naming::{input_name, path_and_name};
+pub(crate) use sent::sent_files;
+pub use sent::{NO_HASH, SentFile, list_files, stand_in};
+pub use spec::{CommandSpec, DataSpec, StdinSpec, as_data, check_outs};
+
+use rc_node_base::file_details::out_pattern;
+
+/// The patterns of `--out` as devices match them.
+pub fn patterns(outs: &[String]) -> Vec<String> {
+    outs.iter().map(|out| out_pattern(out)).collect()
+}

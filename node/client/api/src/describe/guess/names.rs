@@ -1,0 +1,249 @@
+//! Decides under which paths a command finds its inputs. `a/b` is found at `a/b`. Up to 0.2.0 most verbs called it `b`,
+//! so it has that name, too, wherever the command may use it. `tests/cases/names.json` has examples.
+
+use crate::describe::input::{InputSource, NamedInput};
+use crate::system::database_log;
+use rc_node_base::file_details::{SINGLE_FILES_MAX, out_matches};
+use rc_node_base::shell::paths::{MovedInput, mentions};
+use std::path::Path;
+
+const SCRIPT_BYTES_MAX: u64 = 64 * 1024;
+/// Programs that copy all that a directory has.
+const ARCHIVERS: [&str; 6] = ["tar", "zip", "7z", "rsync", "restic", "borg"];
+/// Others that look at all of it.
+const SEARCHERS: [&str; 5] = ["find", "du", "grep", "rg", "pytest"];
+/// Further programs and functions that list a directory.
+const LISTERS: [&str; 7] = ["ls", "rglob", "listdir", "scandir", "iterdir", "walk", "unittest"];
+
+/// The facts about a command that the paths of its inputs depend on.
+#[derive(Clone, Debug, Default)]
+pub struct InputNaming {
+    /// The words of the command and its variables, as one text.
+    pub command: String,
+    /// The patterns of its results.
+    pub outs: Vec<String>,
+    /// The request has an idempotency key, so it changes only if it could not work in 0.2.0.
+    pub is_keyed: bool,
+    /// The command can be given the directories above its own.
+    pub may_climb: bool,
+    /// This process fetches the results, so they may lie there, too.
+    pub may_save_above: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum InputPlaces {
+    Path,
+    Name,
+    Both,
+}
+
+/// Whether an input leaves no room for another one at this path. The directory that has the other one here does.
+fn blocks(input: &NamedInput, path: &str) -> bool {
+    let name = Path::new(&input.name);
+    let is_in_place = input.source.path().is_some_and(|here| here.strip_prefix(".").unwrap_or(here) == name);
+    name.starts_with(path) || (Path::new(path).starts_with(name) && !is_in_place)
+}
+
+impl InputNaming {
+    fn words(&self) -> impl Iterator<Item = &str> {
+        self.command.split(|c: char| c.is_whitespace() || "'\";|&()<>".contains(c))
+    }
+
+    /// Whether the command seems to copy all that a directory has.
+    pub fn archives(&self) -> bool {
+        self.has_any(&ARCHIVERS)
+    }
+
+    fn has_any(&self, words: &[&str]) -> bool {
+        self.words().any(|word| words.contains(&word))
+    }
+
+    /// The first place at which the command has this path, or a path below it.
+    pub fn mention(&self, path: &str) -> Option<usize> {
+        mentions(&self.command, path).next()
+    }
+
+    /// The same, but a pattern that matches the path counts, too.
+    fn use_of(&self, path: &str) -> Option<usize> {
+        let mut patterns = self.patterns();
+        self.mention(path)
+            .or_else(|| self.command.find(patterns.find(|word| out_matches(word.as_bytes(), path.as_bytes()))?))
+    }
+
+    /// The text of a short input that the command names.
+    fn script(&self, input: &NamedInput) -> Option<String> {
+        let file = input.source.path().filter(|_| self.command.contains(&input.name))?;
+        let is_short = file.metadata().is_ok_and(|it| it.is_file() && it.len() <= SCRIPT_BYTES_MAX);
+        is_short.then(|| std::fs::read_to_string(file).ok())?
+    }
+
+    fn is_in_script(&self, path: &str, inputs: &[NamedInput]) -> bool {
+        inputs.iter().filter_map(|input| self.script(input)).any(|text| text.contains(path))
+    }
+
+    /// The command followed by its scripts; `None` if another input, such as a manifest or a module, may know paths.
+    fn with_scripts(&self, copied: &[NamedInput]) -> Option<Self> {
+        let mut whole = self.clone();
+        for input in copied.iter().filter(|input| input.typed.is_none() || self.mention(&input.name).is_some()) {
+            let text = self.script(input)?;
+            let is_shell = input.name.ends_with(".sh")
+                || self.has_any(&["sh", "bash"])
+                || text.lines().next().is_some_and(|line| line.ends_with("sh"));
+            // In other languages, it multiplies.
+            let text = if is_shell {
+                text
+            } else {
+                text.replace(" * ", " ").replace(" ** ", " ").replace(")*(", " ").replace("import *", "")
+            };
+            whole.command = format!("{}\n{text}", whole.command);
+        }
+        Some(whole)
+    }
+
+    /// Whether a copy at `path` could only do harm: the command makes that directory, or finds the input by listing its
+    /// own directory and knows neither name.
+    fn needs_only_name(&self, path: &str, name: &str) -> bool {
+        let top = path.split('/').next().unwrap_or_default();
+        let by_pattern = self
+            .patterns()
+            .any(|word| word.contains('/') && !word.contains("**") && out_matches(word.as_bytes(), path.as_bytes()));
+        let knows_path = self.mention(top).is_some() || self.identifiers().any(|word| word == top) || by_pattern;
+        self.makes(top) || self.would_list(top) && !knows_path && self.mention(name).is_none()
+    }
+
+    fn identifiers(&self) -> impl Iterator<Item = &str> {
+        self.command.split(|c: char| !c.is_alphanumeric() && c != '_')
+    }
+
+    fn patterns(&self) -> impl Iterator<Item = &str> {
+        self.words().map(|word| word.trim_start_matches("./")).filter(|word| word.contains('*'))
+    }
+
+    /// Whether the command creates this very directory, and so fails if it exists.
+    fn makes(&self, dir: &str) -> bool {
+        self.words()
+            .zip(self.words().skip(1))
+            .any(|(first, next)| first == "mkdir" && next.trim_end_matches('/') == dir)
+    }
+
+    /// Whether the command would come across a further directory with this name.
+    fn would_list(&self, dir: &str) -> bool {
+        self.patterns().any(|word| word.starts_with("**/") || out_matches(word.as_bytes(), dir.as_bytes()))
+            || self.has_any(&SEARCHERS)
+            || self.identifiers().any(|word| LISTERS.contains(&word))
+    }
+
+    /// The notice for an input `a/b` that the command finds twice, or at one place that its line has not asked for.
+    pub fn place_notice(&self, input: &NamedInput, is_twice: bool) -> Option<String> {
+        let path = input.typed.as_ref().filter(|path| !path.starts_with("../"))?;
+        let name = path.rsplit('/').next()?;
+        let places = match input.name == name {
+            _ if self.use_of(name).is_some() && self.mention(path.split('/').next()?).is_none() => return None,
+            true if is_twice => format!("twice, also as {name}"),
+            true if self.use_of(name).is_none() => format!("as {name}"),
+            _ => return None,
+        };
+        Some(format!("the command finds {path} {places}; to choose its place, write {path}:{name} or {path}:{path}"))
+    }
+
+    /// The places that the command asks for; `None` if it says nothing, as a script does.
+    fn asked_for(&self, path: &str, name: &str, inputs: &[NamedInput]) -> Option<InputPlaces> {
+        let top = path.split('/').next().unwrap_or_default();
+        let is_result = self.outs.iter().any(|out| out_matches(out.as_bytes(), name.as_bytes()));
+        let mut scripts = inputs.iter().filter(|input| input.typed.is_none()).filter_map(|input| self.script(input));
+        match (self.use_of(path), self.use_of(name)) {
+            (None, _) if top == ".." && self.may_climb && self.is_in_script(path, inputs) => Some(InputPlaces::Both),
+            (by_path, _) if top == ".." && !(self.may_climb && by_path.is_some()) => Some(InputPlaces::Name),
+            _ if self.makes(top) || self.is_keyed && self.mention(&format!("mkdir {top}")).is_some() => {
+                Some(InputPlaces::Name)
+            }
+            (Some(_), None)
+                if !self.is_keyed && !is_result && scripts.any(|text| mentions(&text, name).count() > 0) =>
+            {
+                Some(InputPlaces::Both)
+            }
+            (Some(_), None) => Some(InputPlaces::Path),
+            // As in `ffmpeg -i films/a.mp4 a.mp4`.
+            (Some(by_path), Some(by_name)) if by_path < by_name && is_result && !self.is_keyed => {
+                Some(InputPlaces::Path)
+            }
+            _ if self.is_keyed => Some(InputPlaces::Name),
+            (None, None) => None,
+            (None, Some(_))
+                if self.mention(top).is_none() && (is_result || self.would_list(top) || self.has_any(&["."])) =>
+            {
+                Some(InputPlaces::Name)
+            }
+            (_, Some(_)) => Some(InputPlaces::Both),
+        }
+    }
+
+    /// The redirection for an input here that the command finds as `name`, and knows by another path. A request with a
+    /// key stays as it is, because that path could work in 0.2.0 on a device without a sandbox.
+    pub fn moved(&self, path: &Path, name: &str, cwd: Option<&str>) -> Option<MovedInput> {
+        MovedInput::new(&self.command, path.to_str().filter(|_| !self.is_keyed)?, name, cwd)
+    }
+
+    /// Takes the current directory off the absolute paths of results, and returns the same change for the command.
+    pub fn shorten_outs(&self, outs: &mut [String], cwd: Option<&str>) -> Vec<MovedInput> {
+        let mut moved = Vec::new();
+        for out in outs.iter_mut().filter(|out| out.starts_with('/')) {
+            let Ok(current) = std::env::current_dir().map(|dir| format!("{}/", dir.display())) else { break };
+            let Some(below) = out.strip_prefix(&current).filter(|below| !below.is_empty()) else { continue };
+            let plain = |pattern: &str| pattern.trim_end_matches("/**").trim_end_matches('/').to_owned();
+            let change = self.moved(Path::new(&plain(out)), &plain(below), cwd);
+            // Otherwise the command may write to that path on the device.
+            if change.is_some() || !self.command.contains(&current) {
+                *out = below.to_owned();
+                moved.extend(change);
+            }
+        }
+        moved
+    }
+
+    /// The inputs under their final names; one may stand twice. A database brings its log along. `copied` are the
+    /// inputs of `--in`, among which the command's scripts are.
+    pub fn place(&self, inputs: &[NamedInput], copied: &[NamedInput]) -> Vec<NamedInput> {
+        let asked: Vec<_> =
+            inputs.iter().map(|input| self.asked_for(input.typed.as_ref()?, &input.name, inputs)).collect();
+        let would_see_twice = self.has_any(&["."]) && (self.has_any(&ARCHIVERS) || self.has_any(&SEARCHERS));
+        let prefers_path = would_see_twice || asked.contains(&Some(InputPlaces::Path));
+        let whole = std::cell::LazyCell::new(|| self.with_scripts(copied));
+        let usual = |input: &NamedInput| match &input.typed {
+            _ if prefers_path => InputPlaces::Path,
+            Some(path) if whole.iter().any(|whole| whole.needs_only_name(path, &input.name)) => InputPlaces::Name,
+            _ => InputPlaces::Both,
+        };
+        let has_room = inputs.len() + inputs.iter().filter(|input| input.typed.is_some()).count() <= SINGLE_FILES_MAX;
+
+        let mut placed = Vec::new();
+        for (at, (input, asked)) in inputs.iter().zip(asked).enumerate() {
+            let others = || inputs.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, other)| &other.name);
+            let names = match (&input.typed, asked.unwrap_or_else(|| usual(input))) {
+                (None, _) => vec![&input.name],
+                (Some(path), _) if others().any(|name| name == path) => vec![&input.name],
+                (Some(path), InputPlaces::Path) => vec![path],
+                (Some(path), places)
+                    if (places == InputPlaces::Both || !path.starts_with("../"))
+                        && others().any(|name| *name == input.name) =>
+                {
+                    vec![path]
+                }
+                (Some(path), InputPlaces::Both) if has_room && !inputs.iter().any(|it| blocks(it, path)) => {
+                    vec![&input.name, path]
+                }
+                _ => vec![&input.name],
+            };
+            placed.extend(names.into_iter().map(|name| NamedInput { name: name.clone(), ..input.clone() }));
+        }
+
+        let log_of = |input: &NamedInput| {
+            let source = InputSource::Path(database_log(input.source.path()?)?);
+            let name = format!("{}-wal", input.name);
+            placed.iter().all(|other| other.name != name).then_some(NamedInput { source, name, typed: None })
+        };
+        let logs: Vec<_> = placed.iter().filter_map(log_of).collect();
+        placed.extend(logs);
+        placed
+    }
+}

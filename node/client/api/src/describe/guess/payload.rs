@@ -1,0 +1,84 @@
+//! Finds the files and directories that the words of a single command seem to name.
+
+use super::COPIERS;
+use crate::describe::input::{is_below, resolved};
+use crate::system::{file_name, path_bytes};
+use rc_node_base::file_details::{BytePath, FileDetails};
+use rc_node_base::shell::{ShellLine, ShellWord, WordPiece, WordRole, line_of};
+use rc_node_model::command_payload::CommandPayload;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+/// Words after which a directory has to exist.
+const BEFORE_DIRECTORY: [&str; 4] = ["cd", "-C", "--outdir", "-path"];
+
+/// The words of a payload's command, and of its line for a shell. None unless it runs in `here`, which
+/// stands for the current directory, and none with `--here`.
+fn words_of(payload: &CommandPayload<'_>, here: &Path) -> Vec<ShellWord<()>> {
+    if !payload.here.is_unset() || payload.cwd.clone().read().is_some_and(|cwd| Path::new(&cwd) != here) {
+        return Vec::new();
+    }
+    let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
+    let line = payload.command.clone().read().or_else(|| line_of(&argv).map(str::to_owned));
+    let mut words = line.map(|line| ShellLine::plain(&line).words).unwrap_or_default();
+    words.extend(argv.into_iter().enumerate().map(|(at, word)| ShellWord {
+        pieces: vec![WordPiece::Text(word)],
+        role: if at == 0 { WordRole::Program } else { WordRole::Argument },
+        command: usize::MAX,
+        is_pattern: false,
+    }));
+    words
+}
+
+/// The files below the work directory that a payload's line for a shell names after `>>`, and nowhere else.
+pub fn appended_files(payload: &CommandPayload<'_>) -> BTreeSet<PathBuf> {
+    let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
+    let words = line_of(&argv).map(|line| ShellLine::plain(line).words).unwrap_or_default();
+    let cwd = PathBuf::from(payload.cwd.clone().read().unwrap_or_default());
+    let paths = |is_appended| -> BTreeSet<_> {
+        let words = words.iter().filter(|word| (word.role == WordRole::Appended) == is_appended);
+        words.filter_map(ShellWord::text).map(|text| resolved(&cwd, text)).collect()
+    };
+    &paths(true) - &paths(false)
+}
+
+/// The files below the current directory that a payload's command names.
+pub fn named_files(payload: &CommandPayload<'_>, here: &Path) -> BTreeSet<PathBuf> {
+    let words = words_of(payload, here);
+    let named =
+        words.iter().filter_map(|word| word.text().filter(|text| word.role != WordRole::Program || text.contains('/')));
+    named.map(|text| resolved(Path::new(""), text)).filter(|path| is_below(path) && path.is_file()).collect()
+}
+
+/// The directories below the current one that a payload's command writes into: `enc` of `cp a enc/a`. `files` has
+/// the names of the single files that go along.
+pub fn named_directories(payload: &CommandPayload<'_>, files: &[&BytePath], here: &Path) -> Vec<FileDetails> {
+    let words = words_of(payload, here);
+    let commands = |programs: &[&str]| {
+        let is_one = |word: &&ShellWord<()>| {
+            word.role == WordRole::Program && word.text().is_some_and(|text| programs.contains(&text))
+        };
+        words.iter().filter(is_one).map(|word| word.command).collect::<Vec<_>>()
+    };
+    let (copiers, makers) = (commands(&COPIERS), commands(&["mkdir"]));
+    // `mkdir` would fail at the second run.
+    let made = words.iter().filter(|word| makers.contains(&word.command)).filter_map(ShellWord::text);
+    let mut taken: Vec<_> = made.map(|dir| resolved(here, dir)).collect();
+    taken.extend(files.iter().map(|file| PathBuf::from(file_name(file.0.clone()))));
+    let mut found = BTreeSet::from_iter(is_below(here).then(|| path_bytes(here)));
+    for (at, word) in words.iter().enumerate() {
+        let Some(WordPiece::Text(text)) = word.pieces.first() else { continue };
+        let text = text.split_once('=').map_or(text.as_str(), |(_, value)| value);
+        let is_named =
+            words[..at].last().and_then(ShellWord::text).is_some_and(|before| BEFORE_DIRECTORY.contains(&before));
+        let whole = Some(text).filter(|_| word.text().is_some() && (is_named || copiers.contains(&word.command)));
+        for dir in whole.into_iter().chain(text.rsplit_once('/').map(|(dir, _)| dir)) {
+            let exists = Path::new(dir).is_dir();
+            let dir = resolved(here, dir);
+            if is_below(&dir) && !taken.iter().any(|taken| dir.starts_with(taken)) && exists {
+                found.insert(path_bytes(&dir));
+            }
+        }
+    }
+    found.into_iter().map(|dir| FileDetails { path: Some(BytePath(dir)), ..FileDetails::default() }).collect()
+}

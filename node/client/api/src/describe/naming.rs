@@ -1,0 +1,91 @@
+//! Reads the values of `--in` and `--data`: a path here, and perhaps a name for the command.
+
+use super::input::is_below;
+use crate::error::FilesError;
+use crate::system::{self, path_bytes};
+use rc_node_base::file_details::BytePath;
+use rc_node_model::data_entry::DataEntry;
+use std::ffi::OsStr;
+use std::path::{Component, Path, PathBuf};
+
+/// Splits the value `PATH` or `PATH:NAME` of a flag into the path here and the name on the device. The current directory
+/// is `.` there, too.
+pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesError> {
+    let whole = Path::new(text);
+    if let Some(url) = text.to_str().filter(|word| DataEntry::is_url(word)) {
+        return Err(FilesError::usage(format!("{flag} {url}: this is a URL"), "only --data downloads: --data URL"));
+    }
+    if super::DevicePath::parse(text).is_some() {
+        let hint = "only `exec`, and a `map` of that device's files, take DEVICE:/path";
+        return Err(FilesError::usage(format!("{flag} {}: this is a file of another device", text.display()), hint));
+    }
+    let (path, name) = match system::split_name(text) {
+        Some((path, name)) if !whole.exists() => (Path::new(path), name.to_owned()),
+        _ if whole.components().eq([Component::CurDir]) => (whole, ".".into()),
+        _ => {
+            // `..` has the name of the directory that it stands for.
+            let resolved = || Some(whole.canonicalize().ok()?.file_name().unwrap_or(".".as_ref()).to_owned());
+            (whole, whole.file_name().map(OsStr::to_owned).or_else(resolved).unwrap_or_default())
+        }
+    };
+    let Some(name) = name.to_str() else {
+        return Err(FilesError::usage(
+            format!("{flag} {text:?}: the name {name:?} is not UTF-8 text"),
+            format!("give it another name for the command: {flag} FILE:NAME"),
+        ));
+    };
+    let name = if path.is_dir() { name.trim_end_matches('/') } else { name };
+    if !(is_below(Path::new(name)) || name == "." && path.is_dir()) {
+        return Err(FilesError::usage(
+            format!("{flag} {text:?}: {name:?} is not a path inside the command's directory"),
+            format!("write {flag} FILE or {flag} FILE:NAME"),
+        ));
+    }
+    Ok((path.to_owned(), if cfg!(windows) { name.replace('\\', "/") } else { name.to_owned() }))
+}
+
+/// The file or directory that `PATH` or `PATH:NAME` means in `base`, and its name for the command: the path if that
+/// leads down from there, so that the command can use the same one.
+pub fn path_and_name(base: &Path, text: &str, flag: &str) -> Result<(PathBuf, String), FilesError> {
+    let whole = base.join(text);
+    let name = match text.trim_start_matches("./").trim_end_matches('/') {
+        _ if !whole.is_dir() => text,
+        "" | "." if text.starts_with('.') => return Ok((whole, ".".to_owned())),
+        plain => plain,
+    };
+    if whole.exists() && is_below(Path::new(name)) {
+        return Ok((whole, BytePath(path_bytes(Path::new(name))).to_string()));
+    }
+    input_name(whole.as_os_str(), flag)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::describe::guess::InputNaming;
+    use crate::describe::input::NamedInput;
+
+    #[derive(Debug, Default, serde::Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    struct NamingCase {
+        inputs: Vec<String>,
+        command: String,
+        outs: Vec<String>,
+        is_keyed: bool,
+        names: Vec<String>,
+    }
+
+    #[test]
+    fn inputs_get_the_names_of_the_shared_table() {
+        let cases: Vec<NamingCase> =
+            serde_json::from_str(include_str!("../../../../../tests/cases/names.json")).unwrap();
+        for NamingCase { inputs, command, outs, is_keyed, names } in cases {
+            let naming = InputNaming { command, outs, is_keyed, ..InputNaming::default() };
+            let inputs =
+                inputs.iter().map(|text| NamedInput::new(text.as_ref(), input_name(text.as_ref(), "").unwrap()));
+            let inputs: Vec<_> = inputs.collect();
+            let placed: Vec<_> = naming.place(&inputs, &inputs).into_iter().map(|input| input.name).collect();
+            assert_eq!(placed, names, "{naming:?}");
+        }
+    }
+}

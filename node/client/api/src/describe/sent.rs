@@ -1,0 +1,108 @@
+//! Describes in a command's payload the files and directories that go with it.
+
+use crate::system;
+use rc_node_base::file_details::{BytePath, FileDetails, InputDetails, MODE_BITS, to_nanoseconds};
+use rc_node_model::command_payload::{CommandFile, CommandPayload};
+use serde_json::value::RawValue;
+use std::fs::Metadata;
+use std::path::Path;
+
+/// Placeholder for a blob's hash until the blob is uploaded.
+pub const NO_HASH: &str = "0000000000000000000000000000000000000000000000000000000000000000";
+/// Longest path in `in`, in bytes.
+const PATH_BYTES_MAX: usize = 1_000;
+
+/// A file or a directory that goes with a command.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct SentFile {
+    /// Its path on the device.
+    pub name: BytePath,
+    /// The hash of its content.
+    pub blob: String,
+    /// Whether it is a program.
+    pub executable: bool,
+    /// Its mode and date.
+    pub details: FileDetails,
+    /// For a directory, the length of its blobs.
+    pub tree_bytes: Option<u64>,
+}
+
+impl SentFile {
+    /// The file at `path`, which is `about`, before it is uploaded.
+    pub fn new(name: Vec<u8>, path: &Path, about: &Metadata) -> Self {
+        let details = FileDetails {
+            path: None,
+            mode: system::mode(about).map(|mode| mode & MODE_BITS),
+            modified_ns: about.modified().ok().and_then(to_nanoseconds),
+            linked: path.is_symlink() || system::has_other_names(about),
+        };
+        let executable = system::is_executable(about);
+        Self { name: BytePath(name), blob: NO_HASH.to_owned(), executable, details, tree_bytes: None }
+    }
+
+    /// A directory before it is uploaded.
+    pub fn directory(name: Vec<u8>) -> Self {
+        let (blob, details) = (NO_HASH.to_owned(), FileDetails::default());
+        Self { name: BytePath(name), blob, executable: false, details, tree_bytes: Some(0) }
+    }
+
+    /// Its path, if `in` can hold it.
+    pub fn listed_name(&self) -> Option<&str> {
+        std::str::from_utf8(&self.name.0).ok().filter(|name| name.len() <= PATH_BYTES_MAX)
+    }
+}
+
+/// The name in `in` of the file at this place of the list, if `in` cannot hold its path. Older devices leave it under
+/// this name, in the first directory of its path.
+pub fn stand_in(at: usize) -> String {
+    format!("rc-input-{at}")
+}
+
+/// The files that a payload lists.
+pub(crate) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
+    let payload = CommandPayload::decode(payload.get().as_bytes());
+    // In a flow, an entry may be a placeholder.
+    let entries: Vec<serde_json::Value> = payload.files.read_as().unwrap_or_default();
+    let details = payload.details().files.into_iter().chain(std::iter::repeat_with(FileDetails::default));
+    let sent =
+        |(CommandFile { path, blob, executable, directory, bytes }, details): (CommandFile, FileDetails)| SentFile {
+            tree_bytes: (directory == Some(true)).then(|| bytes.unwrap_or(0)),
+            name: details.path.clone().unwrap_or(BytePath(path.into_bytes())),
+            blob,
+            executable: executable.unwrap_or(false),
+            details,
+        };
+    let read = |(entry, details)| Some((serde_json::from_value(entry).ok()?, details));
+    entries.into_iter().zip(details).filter_map(read).map(sent).collect()
+}
+
+/// Lists files and directories in a payload whose `env` is set already.
+pub fn list_files(payload: &mut CommandPayload<'_>, files: &[SentFile], directories: Vec<FileDetails>, is_keyed: bool) {
+    let mut details = InputDetails { umask: Some(system::umask()), directories, ..InputDetails::default() };
+    let mut listed = Vec::new();
+    for (at, file) in files.iter().enumerate() {
+        let top = || file.name.to_string().split_inclusive('/').next().unwrap_or_default().to_owned();
+        let path = file.listed_name().map_or_else(|| top() + &stand_in(at), str::to_owned);
+        let (bytes, directory) = (file.tree_bytes, file.tree_bytes.map(|_| true));
+        let executable = directory.is_none().then_some(file.executable);
+        listed.push(CommandFile { blob: file.blob.clone(), bytes, directory, executable, path });
+        let path = file.listed_name().is_none().then(|| file.name.clone());
+        details.files.push(FileDetails { path, ..file.details.clone() });
+    }
+    if !listed.is_empty() {
+        payload.files.set(listed);
+    }
+    if is_keyed {
+        // The same key must go with the same payload, also after `touch` and from an older version. Only that a file is
+        // private matters more.
+        let private = |file: &FileDetails| FileDetails {
+            mode: file.mode.filter(|mode| mode & 0o077 == 0),
+            ..FileDetails::default()
+        };
+        details = InputDetails { files: details.files.iter().map(private).collect(), ..InputDetails::default() };
+        if details.files.iter().all(|file| file.mode.is_none()) {
+            return;
+        }
+    }
+    payload.set_details(&details);
+}

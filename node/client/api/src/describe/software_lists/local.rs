@@ -1,0 +1,210 @@
+//! `local:PROGRAM`: asks this system where a program of the user's shell has come from, and lists the entries for that.
+
+mod conda;
+mod debian;
+mod python;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use rc_node_base::file_details::is_system_path;
+use rc_node_base::further_packages::{LOCAL, NPM, PREFER, PROGRAM, PROGRAM_BYTES_MAX};
+use rc_node_base::shell::needs::ShellNeeds;
+use rc_node_base::text::{mentions, strip_os_error_code};
+use rc_node_base::units::{show_limit, show_size};
+use rc_node_model::software_request::InvalidSoftware;
+use serde_json::Value;
+
+use super::ListedSoftware;
+use crate::deliver::NativePlatform;
+
+pub(super) use debian::fuzz_status;
+pub use debian::is_in_every_system;
+
+/// The start of a program, which names its interpreter or its loader.
+const HEAD_BYTES: usize = 8 << 10;
+
+/// The software for a program, and its origin in words.
+struct ProgramOrigin {
+    listed: ListedSoftware,
+    words: String,
+}
+
+impl ProgramOrigin {
+    fn new(entries: impl IntoIterator<Item = String>, words: String) -> Self {
+        Self { listed: ListedSoftware { entries: entries.into_iter().collect(), ..ListedSoftware::default() }, words }
+    }
+
+    fn add(&mut self, Self { listed, words }: Self) {
+        self.words.extend(["; it uses ", &words]);
+        self.listed.entries.extend(listed.entries);
+        self.listed.programs.extend(listed.programs);
+        self.listed.files.projects.extend(listed.files.projects);
+    }
+
+    /// A package of conda-forge, in this version if that can be had.
+    fn of_package(name: &str, version: &str, source: &str) -> Self {
+        Self::new([name.to_owned(), format!("{PREFER}{name}={version}")], format!("{name} {version}, from {source}"))
+    }
+}
+
+/// The file that the user's shell would start for a name or a path.
+pub fn find_program(name: &str) -> Option<PathBuf> {
+    let file = [name.trim_end_matches(".exe"), std::env::consts::EXE_SUFFIX].concat();
+    let path = if name.contains('/') { ".".into() } else { std::env::var_os("PATH")? };
+    let all = std::env::split_paths(&path).map(|dir| dir.join(&file));
+    #[cfg(unix)]
+    let all = all.filter(|file| rustix::fs::access(file, rustix::fs::Access::EXEC_OK).is_ok());
+    all.filter(|file| file.is_file()).find_map(|file| std::path::absolute(file).ok())
+}
+
+fn printed(command: &mut Command) -> String {
+    let output = command.stdin(Stdio::null()).output().map(|output| output.stdout).unwrap_or_default();
+    String::from_utf8_lossy(&output).trim().to_owned()
+}
+
+fn file_name(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+}
+
+impl ListedSoftware {
+    /// Lists the software of a program in the user's shell. The first notice says what that is.
+    ///
+    /// # Errors
+    /// The shell has no such program, or other devices cannot get it.
+    pub fn of_local_program(name: &str) -> Result<Self, InvalidSoftware> {
+        let entry = [LOCAL, name].concat();
+        let found = find_program(name).ok_or_else(|| "this shell has no such program on its PATH".to_owned());
+        let ProgramOrigin { mut listed, words } = found
+            .and_then(|path| origin(&path, &mut BTreeSet::new()))
+            .map_err(|why| InvalidSoftware::of_entry(&entry, &why))?;
+        listed.notices.insert(0, format!("{entry} is {words}"));
+        Ok(listed)
+    }
+}
+
+/// `sent` has the files that travel already.
+fn origin(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, String> {
+    let path = &behind_shim(path).unwrap_or_else(|| path.to_owned());
+    let real = &path.canonicalize().map_err(|error| unread(path, &error))?;
+    if real.ends_with("snap") || real.iter().any(|part| part == "flatpak") {
+        return Err("a snap or a flatpak cannot travel; name a package of Debian or conda-forge".to_owned());
+    }
+    if let Some(origin) = python::of_environment(path, real)? {
+        return Ok(origin);
+    }
+    // Other vendors pack npm into their `nodejs`, and Debian's package of that name lacks it.
+    let packaged = conda::origin(real).or_else(|| of_npm(real)).or_else(|| debian::origin(path));
+    packaged.or_else(|| of_homebrew(real)).or_else(|| of_rustup(path)).map_or_else(|| of_file(path, sent), Ok)
+}
+
+fn unread(path: &Path, error: &std::io::Error) -> String {
+    format!("cannot read {}: {}", path.display(), strip_os_error_code(error))
+}
+
+/// pyenv, asdf, mise and their like keep stand-ins in `NAME/shims`, and all answer `NAME which`.
+fn behind_shim(path: &Path) -> Option<PathBuf> {
+    let top = path.parent().filter(|dir| dir.ends_with("shims"))?.parent()?;
+    let name = file_name(top).trim_start_matches('.');
+    let manager = find_program(name).unwrap_or_else(|| top.join("bin").join(name));
+    Some(PathBuf::from(printed(Command::new(manager).args(["which", file_name(path)])))).filter(|real| real.is_file())
+}
+
+fn of_npm(real: &Path) -> Option<ProgramOrigin> {
+    let (top, package) = real.ancestors().find_map(|dir| {
+        let package: Value = serde_json::from_slice(&std::fs::read(dir.join("package.json")).ok()?).ok()?;
+        dir.ends_with(format!("node_modules/{}", package["name"].as_str()?)).then_some((dir, package))
+    })?;
+    let version = package["version"].as_str().filter(|_| package["private"] != true)?;
+    let node = printed(Command::new("node").arg("--version"));
+    let of_node = node.strip_prefix('v').map(|version| ProgramOrigin::of_package("nodejs", version, "conda-forge"));
+    if top.ends_with("node_modules/npm") {
+        return of_node;
+    }
+    let entry = format!("{NPM}{}@{version}", package["name"].as_str()?);
+    let entries = of_node.into_iter().flat_map(|node| node.listed.entries).chain([entry.clone()]);
+    Some(ProgramOrigin::new(entries, entry))
+}
+
+/// Homebrew installs into `Cellar/FORMULA/VERSION_REVISION`.
+fn of_homebrew(real: &Path) -> Option<ProgramOrigin> {
+    let mut below = real.iter().skip_while(|part| *part != "Cellar").skip(1).filter_map(|part| part.to_str());
+    let (formula, version) = (below.next()?.split('@').next()?, below.next()?.split('_').next()?);
+    let name = if formula == "node" { "nodejs" } else { formula };
+    Some(ProgramOrigin::of_package(name, version, "Homebrew; the package of that name stands in for it"))
+}
+
+/// `cargo` and `rustc` are other names of rustup, which needs the user's home directory.
+fn of_rustup(path: &Path) -> Option<ProgramOrigin> {
+    (path.with_file_name("rustup").metadata().ok()?.len() == path.metadata().ok()?.len()).then_some(())?;
+    let said = printed(Command::new(path.with_file_name("rustc")).arg("--version"));
+    Some(ProgramOrigin::of_package("rust", said.split([' ', '-']).nth(1)?, "rustup; conda-forge's stands in for it"))
+}
+
+fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, String> {
+    sent.insert(path.to_owned());
+    if path.metadata().is_ok_and(|about| about.len() > PROGRAM_BYTES_MAX) {
+        return Err(format!("{} is longer than {}", path.display(), show_limit(PROGRAM_BYTES_MAX)));
+    }
+    let mut content = std::fs::read(path).map_err(|error| unread(path, &error))?;
+    let head = content[..content.len().min(HEAD_BYTES)].to_vec();
+    let platform = match NativePlatform::of_head(&head) {
+        None => "script".to_owned(),
+        Some(NativePlatform { system: "windows", .. }) => {
+            return Err("a program for Windows cannot travel; name a package of Debian or conda-forge".to_owned());
+        }
+        Some(NativePlatform { system, arch }) => {
+            let system = match system {
+                "linux" if mentions(&head, b"/ld-musl") => "musl",
+                "linux" if !mentions(&head, b"/ld-linux") => "static",
+                other => other,
+            };
+            format!("{system}-{}", if arch == "x86" { "i686" } else { arch })
+        }
+    };
+
+    let mut all = ProgramOrigin::new([], format!("the file {} ({})", path.display(), show_size(content.len() as u64)));
+    let first_line = head.split(|byte| *byte == b'\n').next().and_then(|line| str::from_utf8(line).ok());
+    let line = first_line.and_then(|line| line.strip_prefix("#!")).unwrap_or_default();
+    let mut words = line.split_whitespace().skip_while(|word| word.ends_with("/env") || *word == "-S");
+    let mut parts = str::from_utf8(&content).map(|text| own_parts(path, text)).unwrap_or_default();
+    if let Some(interpreter) = words.next().and_then(find_program) {
+        if let Some(origin) = python::of_script(&interpreter, path)? {
+            return Ok(origin);
+        }
+        // The devices have their own shells and system interpreters.
+        if is_own(&interpreter) && !file_name(&interpreter).ends_with("sh") {
+            parts.push(interpreter.clone());
+            let command = Vec::from_iter([file_name(&interpreter)].into_iter().chain(words));
+            let split = if command.len() > 1 { "-S " } else { "" };
+            content.splice(2..2 + line.len(), format!("/usr/bin/env {split}{}", command.join(" ")).into_bytes());
+        }
+    }
+    for part in parts {
+        if !sent.contains(&part) {
+            all.add(origin(&part, sent)?);
+        }
+    }
+    all.listed.entries.push(format!("{PROGRAM}{}:{platform}:{}", file_name(path), blake3::hash(&content)));
+    all.listed.programs.push(content);
+    Ok(all)
+}
+
+fn is_own(program: &Path) -> bool {
+    (!is_system_path(program) || program.starts_with("/usr/local")) && !program.ends_with("rc-node")
+}
+
+/// The user's own programs that a script names, and the scripts and Python modules beside it.
+fn own_parts(script: &Path, text: &str) -> Vec<PathBuf> {
+    let mut needs = ShellNeeds::default();
+    needs.add_script(if script.extension() == Some("py".as_ref()) { "" } else { text });
+    let programs = needs.programs().filter_map(find_program).filter(|path| is_own(path));
+
+    let imports = text.lines().map(str::trim).filter_map(|it| it.strip_prefix("import ").or(it.strip_prefix("from ")));
+    let modules = imports.flat_map(|names| names.split([',', ' '])).map(|module| format!("{module}.py"));
+    let real = script.canonicalize().unwrap_or_default();
+    let beside =
+        modules.chain(needs.scripts.clone()).filter(|name| !name.contains('/')).map(|it| real.with_file_name(it));
+    programs.chain(beside.filter(|path| path.is_file())).collect()
+}

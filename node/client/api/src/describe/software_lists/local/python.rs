@@ -1,0 +1,86 @@
+//! Has a Python list the packages that it has from the index, by `installed.py`.
+
+use std::path::Path;
+use std::process::Command;
+
+use serde::Deserialize;
+
+use super::{ProgramOrigin, conda, file_name, printed};
+use crate::describe::software_lists::{FileAccess, LOCAL, ListedSoftware};
+
+/// The answer of `installed.py`.
+#[derive(Deserialize)]
+struct InstalledProjects {
+    python: String,
+    is_virtual: bool,
+    /// The project that has installed the program, with its version unless it is left out.
+    owner: Option<String>,
+    requirements: Vec<String>,
+    constraints: Vec<String>,
+    /// The projects that have not come from an index.
+    left_out: Vec<String>,
+}
+
+fn is_python(path: &Path) -> bool {
+    let version = file_name(path).trim_end_matches(".exe").strip_prefix("python");
+    version.is_some_and(|version| version.chars().all(|c| c.is_ascii_digit() || c == '.'))
+}
+
+impl InstalledProjects {
+    fn of(python: &Path, program: &Path) -> Result<Self, String> {
+        let json = printed(Command::new(python).args(["-Ec", include_str!("installed.py")]).arg(program));
+        serde_json::from_str(&json).map_err(|_| format!("{} cannot list its packages", python.display()))
+    }
+
+    fn origin(self, python: &Path) -> Result<ProgramOrigin, String> {
+        if let Some(owner) = self.owner.as_ref().filter(|owner| self.left_out.contains(owner)) {
+            return Err(format!("its package {owner} is neither from an index nor editable in this folder"));
+        }
+        let text = self.requirements.join("\n");
+        let list = Path::new("the environment's packages");
+        let read = |path: &Path| if path == list { Ok(text.clone().into_bytes()) } else { (LOCAL.read)(path) };
+        let mut listed = ListedSoftware::read(list, &FileAccess { read: &read, ..LOCAL }).map_err(|error| error.0)?;
+        listed.entries.retain(|entry| entry != "python");
+        listed.entries.push(format!("python={}", self.python));
+        listed
+            .entries
+            .extend(self.constraints.iter().map(|pin| [crate::describe::software_lists::CONSTRAINT, pin].concat()));
+
+        let (top, count) = (python.ancestors().nth(2).unwrap_or(python), self.constraints.len());
+        let owner = self.owner.map(|owner| format!("pip:{owner}, with ")).unwrap_or_default();
+        let mut words =
+            format!("{owner}Python {} and the versions of {count} packages in {}", self.python, top.display());
+        if !self.left_out.is_empty() {
+            words += &format!("; left out, as they are not from an index: {}", self.left_out.join(", "));
+        }
+        Ok(ProgramOrigin { listed, words })
+    }
+}
+
+/// The origin of a Python, or of a program that a package has installed in a virtual environment.
+pub(super) fn of_environment(path: &Path, real: &Path) -> Result<Option<ProgramOrigin>, String> {
+    if !is_python(path) {
+        let is_inside = real.ancestors().nth(2).is_some_and(|top| top.join("pyvenv.cfg").is_file());
+        return if is_inside { of_script(&real.with_file_name("python"), real) } else { Ok(None) };
+    }
+    let installed = InstalledProjects::of(path, "".as_ref())?;
+    let of_conda = (!installed.is_virtual).then(|| conda::origin(real)).flatten();
+    if !installed.is_virtual
+        && installed.requirements.is_empty()
+        && let Some(origin) = super::debian::origin(path)
+    {
+        return Ok(Some(origin));
+    }
+    let mut origin = installed.origin(path)?;
+    if let Some(ProgramOrigin { listed, words }) = of_conda {
+        origin.listed.entries.extend(listed.entries.into_iter().filter(|entry| entry != "python"));
+        origin.words = format!("{words}; from pip: {}", origin.words);
+    }
+    Ok(Some(origin))
+}
+
+/// The origin of a program, if `interpreter` is a Python one of whose packages has installed it.
+pub(super) fn of_script(interpreter: &Path, program: &Path) -> Result<Option<ProgramOrigin>, String> {
+    let installed = is_python(interpreter).then(|| InstalledProjects::of(interpreter, program)).transpose()?;
+    installed.filter(|installed| installed.owner.is_some()).map(|installed| installed.origin(interpreter)).transpose()
+}

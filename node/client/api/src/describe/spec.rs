@@ -1,0 +1,392 @@
+//! All that goes with a command as plain values, and the one function that writes it into a payload.
+
+use super::guess::named_directories;
+use super::input::without_data;
+use super::input::{InputSource, NamedInput, resolved};
+use super::sent::list_files;
+use crate::error::FilesError;
+use crate::prepare::{InputKey, InputStager};
+use crate::system::path_bytes;
+use rc_node_base::file_details::{BytePath, InputDetails, glob_escaped};
+use rc_node_base::shell::paths::MovedInput;
+use rc_node_model::command_payload::{CommandFile, CommandPayload};
+use rc_node_model::data_entry::DataEntry;
+use rc_node_model::task_types::cache::CacheUse;
+use rc_node_model::task_types::folder::ALL_CHANGES;
+use rc_node_model::task_types::volume::VolumeUse;
+use rc_node_tree::TreeSelection;
+use rc_node_tree::kept::FILES_DIR;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// Read-only input that stays on the devices.
+#[derive(Clone, Debug)]
+pub enum DataSpec {
+    /// A file or directory here.
+    Local(NamedInput),
+    /// A download.
+    Url(DataEntry),
+}
+
+/// A command's standard input.
+#[derive(Clone, Debug)]
+pub enum StdinSpec {
+    /// It stands in the payload.
+    Text(String),
+    /// It travels as a file does.
+    File(InputSource),
+}
+
+/// All that goes with a command.
+#[derive(Clone, Debug, Default)]
+pub struct CommandSpec {
+    /// For `--here`, the folder. [`Self::placed`] makes it the first of `ins`, and asks for all changes unless there are
+    /// `outs`.
+    pub folder: Option<PathBuf>,
+    /// The files and directories to copy.
+    pub ins: Vec<NamedInput>,
+    /// The read-only input.
+    pub data: Vec<DataSpec>,
+    /// The names of the data that only this command of many has. Leaving it out of the directories of `ins` would make
+    /// a directory for each command.
+    pub own_data: Vec<String>,
+    /// The [patterns](super::patterns) of the results.
+    pub outs: Vec<String>,
+    /// The standard input.
+    pub stdin: Option<StdinSpec>,
+    /// The environment variables.
+    pub env: BTreeMap<String, String>,
+    /// The entries of `--cache`.
+    pub caches: Vec<String>,
+    /// The entries of `--secret`.
+    pub secrets: Vec<String>,
+    /// The directory or file with the command's state.
+    pub checkpoint: Option<String>,
+    /// The value of `--volume`.
+    pub volume: Option<String>,
+    /// The value of `--snapshot`.
+    pub snapshot: Option<String>,
+    /// The entries of `--connect`.
+    pub services: Vec<String>,
+    /// The seconds between two copies of either.
+    pub checkpoint_every: Option<f64>,
+    /// The seconds of `--failover`.
+    pub failover: Option<f64>,
+    /// See `--portable`.
+    pub is_portable: bool,
+    /// The entries of `--with`.
+    pub with: Vec<String>,
+    /// The task requires a GPU, and so may get other builds of that software.
+    pub needs_gpu: bool,
+    /// The directory to start in.
+    pub cwd: Option<String>,
+    /// The path below the work directory that stands for the current directory. [`Self::placed`] sets it.
+    pub here: PathBuf,
+    /// Some results lie above that directory.
+    pub saves_above: bool,
+    /// The inputs and results whose paths in the command are replaced. [`Self::placed`] sets it.
+    pub moved: Vec<MovedInput>,
+}
+
+/// A stored file or directory as an entry of `data`.
+pub fn as_data(CommandFile { blob, bytes, directory, executable, path }: CommandFile) -> DataEntry {
+    DataEntry { blob: Some(blob), bytes, directory, executable: executable.filter(|is_set| *is_set), path, url: None }
+}
+
+/// Refuses patterns of results that no file of the command can match.
+pub fn check_outs(outs: &[String], may_save_above: bool) -> Result<(), FilesError> {
+    let is_outside =
+        |out: &&String| out.starts_with('/') || out.starts_with("~/") || out.starts_with("../") && !may_save_above;
+    let Some(out) = outs.iter().find(is_outside) else { return Ok(()) };
+    let hint = "start in a directory above the results, and name them by a relative path";
+    Err(FilesError::usage(format!("--out {out} lies outside of the command's directory"), hint))
+}
+
+impl DataSpec {
+    /// Reads `URL` or `URL:NAME` for a command with this text.
+    pub fn of_url(word: &str, command: &str) -> Result<Self, FilesError> {
+        let entry = DataEntry::of_url_for(word, command);
+        if entry.path.is_empty() {
+            let what = format!("--data {word}: the URL does not end in a file's name");
+            return Err(FilesError::usage(what, "give it a name for the command: --data URL:NAME"));
+        }
+        Ok(Self::Url(entry))
+    }
+
+    /// Its name for the command.
+    pub const fn name(&self) -> &String {
+        let (Self::Local(NamedInput { name, .. }) | Self::Url(DataEntry { path: name, .. })) = self;
+        name
+    }
+
+    pub(crate) const fn local(&self) -> Option<&NamedInput> {
+        if let Self::Local(input) = self { Some(input) } else { None }
+    }
+}
+
+impl CommandSpec {
+    /// Gives the inputs their final names, and refuses what cannot work.
+    pub fn placed(mut self, naming: &super::guess::InputNaming) -> Result<Self, FilesError> {
+        if self.data.iter().any(|data| data.name() == ".") {
+            let what = "--data cannot be the command's own directory, which is writable";
+            return Err(FilesError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
+        }
+        let moved_outs = naming.shorten_outs(&mut self.outs, self.cwd.as_deref());
+        check_outs(&self.outs, naming.may_save_above)?;
+
+        if let Some(folder) = self.folder.clone() {
+            return self.in_folder(folder, naming.may_climb).nest();
+        }
+
+        let local: Vec<_> = self.data.iter().filter_map(DataSpec::local).cloned().collect();
+        let mut placed = naming.place(&local, &self.ins).into_iter();
+        self.ins = naming.place(&self.ins, &self.ins);
+        // The order is part of a request with a key.
+        for data in self.data.iter_mut().filter(|data| data.local().is_some()) {
+            placed.next().into_iter().for_each(|input| *data = DataSpec::Local(input));
+        }
+        self.data.extend(placed.map(DataSpec::Local));
+
+        let inputs = self.ins.iter().chain(self.data.iter().filter_map(DataSpec::local));
+        let moved = |input: &NamedInput| {
+            naming.moved(
+                input.typed.as_deref().map(Path::new).or(input.source.path())?,
+                &input.name,
+                self.cwd.as_deref(),
+            )
+        };
+        self.moved = inputs.filter_map(moved).chain(moved_outs).collect();
+        self.nest()
+    }
+
+    /// Adds the folder of `--here`. Other inputs are at the relative paths that they have here.
+    fn in_folder(mut self, folder: PathBuf, may_climb: bool) -> Self {
+        let data =
+            self.data.iter_mut().filter_map(|data| if let DataSpec::Local(input) = data { Some(input) } else { None });
+        for input in self.ins.iter_mut().chain(data) {
+            if let Some(path) = input.typed.take().filter(|path| may_climb || !path.starts_with("../")) {
+                input.name = path;
+            }
+        }
+
+        let folder = NamedInput { source: InputSource::Path(folder), name: ".".to_owned(), typed: None };
+        self.ins.retain(|input| (&input.source, &input.name) != (&folder.source, &folder.name));
+        self.ins.insert(0, folder);
+        if self.outs.is_empty() && !self.keeps_folder() {
+            self.outs.push(ALL_CHANGES.to_owned());
+        }
+        self
+    }
+
+    /// Moves the command down in its work directory, as far as paths that begin with `..` need it.
+    fn nest(mut self) -> Result<Self, FilesError> {
+        let names = self.ins.iter().map(|input| &input.name).chain(self.data.iter().map(DataSpec::name));
+        let climbs = names.chain(&self.outs).map(|path| path.split('/').take_while(|part| *part == "..").count());
+        let Some(depth @ 1..) = climbs.max() else { return Ok(self) };
+
+        let current =
+            std::env::current_dir().map_err(|error| FilesError::file("read", "the current directory", &error))?;
+        let here = current
+            .ancestors()
+            .nth(depth)
+            .and_then(|top| current.strip_prefix(top).ok())
+            .filter(|here| here.to_str().is_some());
+        let here = here.ok_or_else(|| {
+            FilesError::usage("a path with `..` leads above the root, or through a name that is not UTF-8", "")
+        })?;
+        let below = |path: &str| BytePath(path_bytes(&resolved(here, path))).to_string();
+
+        for input in &mut self.ins {
+            input.name = below(&input.name);
+        }
+        for DataSpec::Local(NamedInput { name, .. }) | DataSpec::Url(DataEntry { path: name, .. }) in &mut self.data {
+            *name = below(name);
+        }
+        for out in &mut self.outs {
+            let rest = out.trim_start_matches("../");
+            self.saves_above |= rest != out;
+            let dir = BytePath(glob_escaped(below(&out[..out.len() - rest.len()]).as_bytes()));
+            *out = format!("{dir}/{rest}").trim_start_matches('/').to_owned();
+        }
+        for entry in self.secrets.iter_mut().chain(&mut self.caches).chain(&mut self.volume).chain(&mut self.snapshot) {
+            *entry =
+                entry.split_once(':').map_or_else(|| entry.clone(), |(name, path)| format!("{name}:{}", below(path)));
+        }
+        self.checkpoint = self.checkpoint.map(|path| below(&path) + if path.ends_with('/') { "/" } else { "" });
+        self.cwd = Some(below(self.cwd.as_deref().unwrap_or_default()));
+        self.here = here.to_owned();
+        Ok(self)
+    }
+
+    /// The directory here that the results belong into.
+    pub fn top(&self) -> PathBuf {
+        if self.saves_above { self.here.iter().map(|_| "..").collect() } else { ".".into() }
+    }
+
+    /// The path below the work directory that stands for [`Self::top`], unless that is the work directory itself.
+    pub(crate) fn results_in(&self) -> Option<BytePath> {
+        (!self.saves_above && self.here != Path::new("")).then(|| BytePath(path_bytes(&self.here)))
+    }
+
+    /// Whether it has no files, input, variables or software.
+    pub fn is_empty(&self) -> bool {
+        let has_files = !self.ins.is_empty() || !self.data.is_empty() || !self.outs.is_empty() || self.stdin.is_some();
+        !has_files
+            && self.cwd.is_none()
+            && self.env.is_empty()
+            && self.secrets.is_empty()
+            && self.caches.is_empty()
+            && self.checkpoint.is_none()
+            && self.volume.is_none()
+            && self.snapshot.is_none()
+            && self.services.is_empty()
+            && self.with.is_empty()
+    }
+
+    /// The length of the input that goes inside the task as text.
+    pub const fn text_bytes(&self) -> u64 {
+        if let Some(StdinSpec::Text(text)) = &self.stdin { text.len() as u64 } else { 0 }
+    }
+
+    pub(crate) fn key_of(&self, input: &NamedInput) -> InputKey {
+        let common = self.data.iter().map(DataSpec::name).filter(|name| !self.own_data.contains(name));
+        // A kept folder does not give way to other inputs.
+        let secrets =
+            self.secrets.iter().filter_map(|entry| Some(entry.split_once(':')?.1)).filter(|_| self.keeps_folder());
+        let selection = without_data(
+            &input.name,
+            common.map(String::as_str).chain(secrets).map(PathBuf::from).chain(self.kept_dirs()),
+        );
+        let is_folder = self.folder.is_some() && self.ins.first().is_some_and(|first| first.name == input.name);
+        (input.source.clone(), if is_folder { selection.into_folder() } else { selection })
+    }
+
+    /// Whether the folder of `--here` lasts in the volume.
+    pub fn keeps_folder(&self) -> bool {
+        let volume = self.volume.as_ref().and_then(|entry| VolumeUse::parse(entry).ok());
+        self.folder.is_some() && volume.is_some_and(|volume| volume.dir == Path::new(FILES_DIR))
+    }
+
+    /// Forgets the inputs that the [listed](InputStager::list) folder has anyway, such as the file of `--script`.
+    pub fn drop_inputs_of_folder(&mut self, stager: &InputStager) {
+        let Some(folder) = self.ins.first().and_then(|it| stager.staged(&self.key_of(it)).listed.as_ref()) else {
+            return;
+        };
+        let is_inside = |input: &NamedInput| {
+            input.source.path().is_some_and(|path| path == Path::new(&input.name) && folder.contains(path))
+        };
+        self.ins.retain(|input| input.name == "." || !is_inside(input));
+    }
+
+    /// The directories that the device provides: the caches and the volume.
+    pub(crate) fn kept_dirs(&self) -> impl Iterator<Item = PathBuf> {
+        let caches = self.caches.iter().filter_map(|entry| Some(CacheUse::parse(entry).ok()?.dir));
+        let volumes = self.volume.iter().flat_map(|entry| VolumeUse::parse(entry));
+        caches.chain(volumes.flat_map(|volume| volume.further.into_iter().chain([volume.dir])))
+    }
+
+    /// All that has to be stored.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = InputKey> {
+        let stdin = if let Some(StdinSpec::File(source)) = &self.stdin { Some(source) } else { None };
+        let whole = self.data.iter().filter_map(DataSpec::local).map(|data| &data.source).chain(stdin);
+        self.ins.iter().map(|input| self.key_of(input)).chain(whole.map(|source| (source.clone(), TreeSelection::Data)))
+    }
+
+    /// Adds all of this to a payload that has its command; `is_keyed` if its task has an idempotency key. The stager has
+    /// [got](InputStager::add) this spec. Until it has stored the files, their hashes are placeholders, so that the
+    /// request can be checked.
+    pub fn fill(&self, stager: &InputStager, payload: &mut CommandPayload<'_>, is_keyed: bool) {
+        self.fill_settings(payload);
+
+        if !self.data.is_empty() {
+            let entry = |data: &DataSpec| match data {
+                DataSpec::Url(entry) => entry.clone(),
+                DataSpec::Local(input) => as_data(stager.whole(&input.source).entry(input.name.clone())),
+            };
+            let given = payload.data.clone().read().unwrap_or_default();
+            payload.data.set(given.into_iter().chain(self.data.iter().map(entry)).collect());
+        }
+
+        if !self.outs.is_empty() {
+            payload.out.set(self.outs.clone());
+        }
+        let sent: Vec<_> = self.ins.iter().map(|input| stager.staged(&self.key_of(input)).named(&input.name)).collect();
+        let single: Vec<_> = sent.iter().filter(|file| file.tree_bytes.is_none()).map(|file| &file.name).collect();
+        if let Some(folder) = self.ins.first().filter(|_| self.folder.is_some()) {
+            let mut origin = stager.staged(&self.key_of(folder)).origin.clone();
+            origin.left_out.retain(|dir| !self.outs.iter().any(|out| Path::new(out).starts_with(self.here.join(dir))));
+            payload.here.set(origin);
+        }
+        if !self.outs.is_empty() {
+            list_files(payload, &sent, named_directories(payload, &single, &self.here), is_keyed);
+        } else if !sent.is_empty() {
+            list_files(payload, &sent, Vec::new(), is_keyed);
+        }
+
+        if self.here != Path::new("") {
+            payload.set_project_base(&BytePath(path_bytes(&self.here)).to_string());
+            let directories = named_directories(payload, &single, &self.here);
+            payload.set_details(&InputDetails { results_in: self.results_in(), directories, ..payload.details() });
+        }
+
+        if self.keeps_folder() {
+            payload.set_project_base(FILES_DIR);
+        } else if let Some(folder) = self.ins.first().filter(|_| self.folder.is_some() && !is_keyed) {
+            payload.set_details(&InputDetails {
+                folder: stager.staged(&self.key_of(folder)).hints.clone(),
+                ..payload.details()
+            });
+        }
+
+        match &self.stdin {
+            Some(StdinSpec::Text(text)) => payload.stdin.set(text.clone()),
+            Some(StdinSpec::File(source)) => payload.stdin_blob.set(stager.blob_of(source).to_owned()),
+            None => {}
+        }
+        self.keys().for_each(|key| stager.staged(&key).inline.apply(payload, false));
+    }
+
+    /// A word or a script of the command, with the paths at which the device has the inputs.
+    pub fn redirected(&self, text: &str) -> String {
+        self.moved.iter().fold(text.to_owned(), |text, moved| moved.redirected(&text))
+    }
+
+    fn fill_settings(&self, payload: &mut CommandPayload<'_>) {
+        if !self.moved.is_empty() {
+            if let Some(line) = payload.command.clone().read() {
+                payload.command.set(self.redirected(&line));
+            }
+            if let Some(argv) = payload.argv.clone().read() {
+                payload.argv.set(argv.iter().map(|word| self.redirected(word)).collect());
+            }
+        }
+        if !self.env.is_empty() {
+            payload.set_env(self.env.iter().map(|(name, value)| (name.clone(), self.redirected(value))).collect());
+        }
+        if let Some(cwd) = &self.cwd {
+            payload.cwd.set(cwd.clone());
+        }
+        self.checkpoint.iter().for_each(|path| payload.checkpoint.set(path.clone()));
+        self.volume.iter().for_each(|entry| payload.volume.set(entry.clone()));
+        self.snapshot.iter().for_each(|entry| payload.snapshot.set(entry.clone()));
+        self.checkpoint_every.into_iter().for_each(|seconds| payload.checkpoint_every.set(seconds));
+        self.failover.into_iter().for_each(|seconds| payload.failover.set(seconds));
+        if self.is_portable {
+            payload.portable.set(true);
+        }
+
+        // A field that is no list stays, so that the check names it.
+        for (field, more) in [
+            (&mut payload.with, &self.with),
+            (&mut payload.secrets, &self.secrets),
+            (&mut payload.cache, &self.caches),
+            (&mut payload.connect, &self.services),
+        ] {
+            if !more.is_empty()
+                && let Some(given) = field.clone().read().or(field.is_unset().then(Vec::new))
+            {
+                field.set([given, more.clone()].concat());
+            }
+        }
+    }
+}

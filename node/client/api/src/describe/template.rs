@@ -1,0 +1,269 @@
+//! Turns a shell command with replacement strings into a script. A name never becomes part of the command's text: it is
+//! the value of a variable, so that the shell runs nothing that a name contains, whatever the quotes around it.
+
+mod repeat;
+mod script;
+
+pub use rc_node_base::shell::values::{assignment, quoted};
+
+use super::MapError;
+use super::replacement::{FileNamePart, ReplacementString, UnknownString};
+use rc_node_base::shell::{ShellLine, ShellQuoting, ShellWord, WordPiece, WordRole, takes_line};
+use repeat::QuotedCommand;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Variables that a command has on every device, or that say nothing there.
+const DEVICE_VARIABLES: [&str; 8] = ["PATH", "PWD", "OLDPWD", "TMPDIR", "LANG", "IFS", "SHLVL", "_"];
+/// The things that a command can do with a file that it names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub enum FileAccess {
+    /// It may be read, changed or removed.
+    Any,
+    /// It stands after `>`.
+    Truncates,
+    /// It stands after `>>`.
+    Appends,
+}
+
+/// A word of the command for one file, which may be a path.
+#[derive(Debug, PartialEq, Eq)]
+pub struct PathMention {
+    /// The word, with the parts of the name filled in.
+    pub path: Vec<u8>,
+    /// How the command uses it.
+    pub access: FileAccess,
+    /// The index of the first file whose name is in it. `None` if it is the same for all commands, or has only `{#}`.
+    pub file: Option<usize>,
+    /// It is the same for all commands.
+    pub is_common: bool,
+    /// If it is a directory, the command may look at the files in it.
+    pub may_list: bool,
+}
+
+/// A command for each of many files, or for each group of them.
+#[derive(Clone, Debug)]
+pub struct CommandTemplate {
+    command: String,
+    pub(crate) line: ShellLine<ReplacementString>,
+    group_size: usize,
+    /// The number of values in each [combination](super::values).
+    lists: usize,
+    /// The words need not be files, and reach the command unchanged.
+    has_values: bool,
+    /// The parts of the command that are repeated for each file of a group.
+    repeated: Vec<Range<usize>>,
+    /// Notices about replacement strings that GNU parallel treats in another way.
+    left: Vec<String>,
+}
+
+impl CommandTemplate {
+    /// Reads a command that gets at most `group_size` files. Without any replacement string, their names become its
+    /// last words.
+    pub fn read(command: &str, group_size: usize) -> Result<Self, MapError> {
+        Self::read_for_lists(command, group_size, 0)
+    }
+
+    /// The same if the names [combine](super::values) so many lists. `group_size` counts single values.
+    pub fn read_for_lists(command: &str, group_size: usize, lists: usize) -> Result<Self, MapError> {
+        let command = command.trim_end();
+        if command.is_empty() {
+            return Err(MapError::usage("the command is empty", "e.g. rc-node map 'wc -l {}' *.txt"));
+        }
+        let mut template = Self::read_exactly(command, group_size, lists)?;
+        if template.line.placeholders.is_empty() && group_size > 0 {
+            template = Self::read_exactly(&format!("{command} {{}}"), group_size, lists)?;
+        }
+        template.check().map(|()| template)
+    }
+
+    fn read_exactly(text: &str, group_size: usize, lists: usize) -> Result<Self, MapError> {
+        let (mut unknown, mut command) = (Vec::new(), QuotedCommand { text, quotes: vec![None; text.len() + 1] });
+        command.quotes[text.len()] = Some(ShellQuoting::Bare);
+        let line = ShellLine::read(text, |at, quoting| {
+            command.quotes[at] = Some(quoting);
+            let other = UnknownString::at(text, at);
+            // Other programs use `{2}`, too, and single quotes hold their code.
+            let is_meant = |(string, _): &(ReplacementString, usize)| {
+                let is_plain = string.part == FileNamePart::Whole && string.position > Some(0);
+                !is_plain
+                    || (other.is_some() && (lists > 0 || matches!(quoting, ShellQuoting::Bare | ShellQuoting::Double)))
+            };
+            let found = ReplacementString::at(&text[at..], group_size).filter(is_meant);
+            unknown.extend(other.filter(|_| found.is_none()).map(|string| (string, quoting)));
+            found
+        });
+        if let Some((string, _)) =
+            unknown.iter().find(|(string, quoting)| string.is_certain || *quoting == ShellQuoting::Bare)
+        {
+            return Err(string.refusal());
+        }
+        let mut left: Vec<_> = unknown.into_iter().map(|(string, _)| string.notice()).collect();
+        let (mut repeated, mut done) = (Vec::new(), 0);
+        for found in line.placeholders.iter().filter(|found| found.value.is_repeated() && group_size > 1) {
+            if found.range.start >= done {
+                let wide = command.between_blanks(&found.range, done);
+                let part = command.repeatable(&found.range, &wide);
+                if part != wide {
+                    let (part, wide) = (&text[part.clone()], text[wide].replace('\n', "\\n"));
+                    left.push(format!(
+                        "only {part} is repeated for each file; GNU parallel would repeat all of {wide}"
+                    ));
+                }
+                done = part.end;
+                repeated.push(part);
+            }
+        }
+        Ok(Self { command: text.to_owned(), line, group_size, lists: lists.max(1), has_values: false, repeated, left })
+    }
+
+    /// Refuses replacement strings in places where they cannot work.
+    fn check(&self) -> Result<(), MapError> {
+        let has = |word: &ShellWord<ReplacementString>, is_it: fn(ReplacementString) -> bool| {
+            word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(string) if is_it(*string)))
+        };
+        // The inner shell would read the name as a part of its command.
+        let nested = self.line.words.windows(3).any(|words| {
+            let texts = words[0].text().zip(words[1].text());
+            texts.is_some_and(|(program, option)| takes_line(program, option))
+                && has(&words[2], |string| string.part != FileNamePart::Number)
+        });
+        if nested {
+            let hint = "leave out `sh -c`: the command runs in a shell already";
+            return Err(MapError::usage("with `sh -c`, parts of a file's name could run as commands", hint));
+        }
+        if self.line.placeholders.iter().any(|found| found.quoting == ShellQuoting::Document) {
+            let hint = "write it with printf, and pass it on with a pipe";
+            return Err(MapError::usage("a here-document cannot contain the name of a file", hint));
+        }
+        let is_redirected = |word: &ShellWord<ReplacementString>| {
+            matches!(word.role, WordRole::Truncated | WordRole::Appended | WordRole::Input)
+                && has(word, ReplacementString::is_repeated)
+        };
+        if self.group_size > 1 && self.line.words.iter().any(is_redirected) {
+            let hint = "name it after the group, as in > {#}.txt or > {1.}.txt; or loop: for f in {} ; do … > \"$f.txt\"; done";
+            return Err(MapError::usage(
+                "< and > take one file, but with -N or several lists this word is repeated",
+                hint,
+            ));
+        }
+        Ok(())
+    }
+
+    /// The most files or combinations of values that the command gets.
+    pub const fn group_size(&self) -> usize {
+        self.group_size / self.lists
+    }
+
+    /// The most files or single values that the command gets.
+    pub const fn positions(&self) -> usize {
+        self.group_size
+    }
+
+    /// The same command for values, which need not be files.
+    pub fn for_values(&self) -> Self {
+        Self { has_values: true, ..self.clone() }
+    }
+
+    /// Whether the command gets values in place of files.
+    pub const fn has_values(&self) -> bool {
+        self.has_values
+    }
+
+    /// The command for a group of `count` files, in which each replacement string has the position of its file.
+    pub fn for_group(&self, count: usize) -> Cow<'_, Self> {
+        if count < 2 {
+            return Cow::Borrowed(self);
+        }
+        let (mut command, mut strings) = (String::new(), BTreeMap::new());
+        let mut copy = |part: Range<usize>, each: Option<isize>| {
+            if each > Some(1) {
+                command.push(' ');
+            }
+            for found in self.line.placeholders.iter().filter(|found| part.contains(&found.range.start)) {
+                let string = ReplacementString { position: found.value.position.or(each), ..found.value };
+                strings.insert(command.len() + found.range.start - part.start, (string, found.range.len()));
+            }
+            command.push_str(&self.command[part]);
+        };
+        let mut done = 0;
+        for part in &self.repeated {
+            copy(done..part.start, None);
+            (1..).take(count).for_each(|each| copy(part.clone(), Some(each)));
+            done = part.end;
+        }
+        copy(done..self.command.len(), None);
+        let line = ShellLine::read(&command, |at, _| strings.get(&at).copied());
+        Cow::Owned(Self { command, line, repeated: Vec::new(), left: Vec::new(), ..*self })
+    }
+
+    /// The replacement strings of the command.
+    pub fn strings(&self) -> impl Iterator<Item = ReplacementString> {
+        self.line.placeholders.iter().map(|found| found.value)
+    }
+
+    /// Whether the command ends by starting a program with `&`.
+    fn ends_in_background(&self) -> bool {
+        self.line.operators.contains("&") && self.command.ends_with('&')
+    }
+
+    /// Whether the command has syntax that `sh` lacks.
+    pub const fn needs_bash(&self) -> bool {
+        self.line.needs_bash
+    }
+
+    pub(crate) fn runs(&self, program: &str) -> bool {
+        self.line.programs().any(|named| named == program)
+    }
+
+    pub(crate) fn program_of(&self, word: &ShellWord<ReplacementString>) -> &str {
+        let is_it =
+            |other: &&ShellWord<ReplacementString>| other.command == word.command && other.role == WordRole::Program;
+        self.line.words.iter().find(is_it).and_then(ShellWord::text).unwrap_or_default()
+    }
+
+    /// Notices about parts of the command that mean something else on the devices than here. `sent` has the names of the
+    /// variables that go along.
+    pub fn differences(&self, sent: &[&str]) -> Vec<String> {
+        let mut all = self.left.clone();
+        let sets = |name: &str| {
+            let begins =
+                |text: &str| text.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('='));
+            self.line.words.iter().any(|word| matches!(&word.pieces[0], WordPiece::Text(text) if begins(text)))
+        };
+        for name in self.line.variables.iter().map(String::as_str) {
+            if sent.contains(&name) || DEVICE_VARIABLES.contains(&name) || sets(name) {
+                continue;
+            }
+            if name == "HOME" {
+                all.push(
+                    "~ and $HOME are an empty directory on the device, and files in it do not come back".to_owned(),
+                );
+            } else if name.starts_with("PARALLEL_") {
+                all.push(format!("${name} is set only by GNU parallel"));
+            } else if std::env::var_os(name).is_some() {
+                all.push(format!("${name} does not go along; to send it, add --env {name}"));
+            }
+        }
+        for word in self.line.words.iter().filter(|word| word.role == WordRole::Argument) {
+            let has_backslash =
+                |piece: &WordPiece<ReplacementString>| matches!(piece, WordPiece::Text(text) if text.contains('\\'));
+            if !self.needs_bash() && self.program_of(word) == "echo" && word.pieces.iter().any(has_backslash) {
+                all.push("a backslash after `echo` means something else in sh than in bash; use printf".to_owned());
+            }
+        }
+        if self.line.operators.contains("&")
+            && !self.ends_in_background()
+            && !self.command.ends_with("wait")
+            && !self.runs("wait")
+            && !self.runs("kill")
+        {
+            all.push("programs that were started with & are killed when the command ends; add `wait`".to_owned());
+        }
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,151 @@
+//! Writes the script for a command and the names of its files.
+
+use super::CommandTemplate;
+use crate::describe::replacement::{FileNamePart, ReplacementString};
+use rc_node_base::shell::values::{assignment, edited, is_plain, quoted, reference};
+use rc_node_base::shell::{ShellQuoting, WordPiece};
+use std::collections::BTreeSet;
+
+/// Keywords and built-in commands of dash, bash, mksh and BusyBox. A program of such a name, if any, may act otherwise.
+const SHELL_WORDS: &str = ". : alias bg bind break builtin caller case cd chdir command compgen complete compopt continue \
+    coproc declare dirs disown do done echo elif else enable esac eval exec exit export false fc fg fi for function \
+    getopts hash help history if in jobs kill let local logout mapfile popd print printf pushd pwd read readarray readonly \
+    return select set shift shopt source suspend test then time times trap true type typeset ulimit umask unalias unset \
+    until wait whence while";
+
+/// A variable for a replacement string.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct NameVariable {
+    /// The index of its file.
+    file: usize,
+    part: FileNamePart,
+    /// It begins a word, which a program could take for an option.
+    begins: bool,
+}
+
+impl NameVariable {
+    fn value(self, names: &[Vec<u8>], number: u64) -> Vec<u8> {
+        let value = self.part.of(names.get(self.file).map_or(&[][..], Vec::as_slice), number);
+        if self.begins && value.starts_with(b"-") { [b"./", &value[..]].concat() } else { value }
+    }
+
+    fn name(self) -> String {
+        let name = match self.part {
+            FileNamePart::Whole => "rc_file",
+            FileNamePart::Stem => "rc_stem",
+            FileNamePart::Name => "rc_name",
+            FileNamePart::Dir => "rc_dir",
+            FileNamePart::NameStem => "rc_name_stem",
+            FileNamePart::Number => "rc_number",
+        };
+        let file = if self.file == 0 { String::new() } else { self.file.to_string() };
+        format!("{name}{file}{}", if self.begins { "_" } else { "" })
+    }
+}
+
+impl CommandTemplate {
+    /// The script of the command [for a group](Self::for_group) with these names and this number.
+    pub fn script(&self, names: &[Vec<u8>], number: u64) -> String {
+        let (mut line, mut used, mut done) = (String::new(), BTreeSet::new(), 0);
+        for found in &self.line.placeholders {
+            line.push_str(&self.command[done..found.range.start]);
+            done = found.range.end;
+            let part = found.value.part;
+            let Some(file) = found.value.index(0, names.len()) else {
+                // As in GNU parallel, a missing file leaves no word, and the directory of no file is the current one.
+                line.push_str(if names.is_empty() && part == FileNamePart::Dir { "." } else { "" });
+                continue;
+            };
+            let begins = found.begins_word && part != FileNamePart::Number && !self.has_values;
+            let variable = NameVariable { file, part, begins };
+            used.insert(variable);
+            // Arithmetic takes no quotes, and a number needs none.
+            let is_number =
+                part == FileNamePart::Number || (self.has_values && is_integer(&variable.value(names, number)));
+            let is_bare_number = is_number && found.quoting == ShellQuoting::Bare;
+            line.push_str(&reference(
+                &variable.name(),
+                if is_bare_number { ShellQuoting::Double } else { found.quoting },
+            ));
+        }
+        line.push_str(&self.command[done..]);
+        if self.ends_in_background() {
+            // Every process of a command ends with it.
+            line.push_str("\nwait $! && wait");
+        }
+        let assign = |variable: NameVariable| assignment(&variable.name(), &variable.value(names, number));
+        used.into_iter().map(assign).chain([line]).collect()
+    }
+
+    /// The same for people, with the names in their places.
+    pub fn shown(&self, names: &[Vec<u8>], number: u64) -> String {
+        let edits = self.line.placeholders.iter().map(|found| {
+            let value = found.value.value(0, names, number).unwrap_or_default();
+            let text = String::from_utf8_lossy(&value);
+            let word = match found.quoting {
+                _ if is_plain(&text) => text.into_owned(),
+                ShellQuoting::Single => format!("'{}'", quoted(&value)),
+                ShellQuoting::Double => format!("\"{}\"", quoted(&value)),
+                _ => quoted(&value),
+            };
+            (found.range.clone(), word)
+        });
+        edited(&self.command, edits.collect())
+    }
+
+    /// The program and the arguments that the [script](Self::script) would start, if it does nothing else. Starting a
+    /// shell takes half as long as a short command.
+    pub fn argv(&self, names: &[Vec<u8>], number: u64) -> Option<Vec<String>> {
+        let starts = self.line.placeholders.iter().map(|found| found.range.start).chain([self.command.len()]);
+        let ends = [0].into_iter().chain(self.line.placeholders.iter().map(|found| found.range.end));
+        // A script with a path may lack `#!`; a device falls back to the shell only for a name from its `PATH`.
+        let is_program = |name: &str| !name.contains(['/', '=']) && SHELL_WORDS.split(' ').all(|word| word != name);
+        if !is_literal(&ends.zip(starts).map(|(from, to)| &self.command[from..to]).collect::<Vec<_>>().join("x"))
+            || !is_program(self.line.words.first()?.text()?)
+        {
+            return None;
+        }
+        let piece = |(at, piece): (usize, &WordPiece<ReplacementString>)| match piece {
+            WordPiece::Text(text) => Some(text.clone()),
+            WordPiece::Placeholder(string) => {
+                let variable = NameVariable {
+                    file: string.index(0, names.len())?,
+                    part: string.part,
+                    begins: at == 0 && !self.has_values,
+                };
+                String::from_utf8(variable.value(names, number)).ok()
+            }
+            WordPiece::Computed => None,
+        };
+        self.line
+            .words
+            .iter()
+            .map(|word| word.pieces.iter().enumerate().map(piece).collect::<Option<String>>())
+            .collect()
+    }
+
+    /// The most bytes that one more file with this name adds to the script.
+    pub fn script_bytes(&self, name: &[u8]) -> usize {
+        let variable = "rc_name_stem9999_";
+        let strings = self.strings().filter(|string| string.is_repeated()).count();
+        let words: usize = self.repeated.iter().map(|part| part.len() + 1).sum();
+        words + strings * (assignment(variable, name).len() + variable.len())
+    }
+}
+
+fn is_integer(value: &[u8]) -> bool {
+    str::from_utf8(value).is_ok_and(|text| text.parse::<i64>().is_ok())
+}
+
+/// Whether a line means only its words to a shell.
+fn is_literal(text: &str) -> bool {
+    let mut quote = None;
+    let is_plain = text.chars().all(|c| match (c, quote) {
+        ('\'' | '"', None) => quote.replace(c).is_none(),
+        (c, Some(open)) if c == open => quote.take().is_some(),
+        (c, Some(open)) => open == '\'' || !"$`\\".contains(c),
+        (c, None) => c.is_ascii_alphanumeric() || " _-+.,/:=@%".contains(c),
+    });
+    // An empty word has no pieces, and would get lost.
+    is_plain && quote.is_none() && !text.contains("''") && !text.contains("\"\"")
+}

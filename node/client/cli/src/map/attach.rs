@@ -1,0 +1,330 @@
+//! `attach` for the job of a `map`. The device that has the files writes the results; any other shows the progress.
+
+use super::names::{ListedWork, NameSource};
+use super::run::MapRun;
+use super::{RunRole, as_internal_error, detach};
+use crate::args::MapArgs;
+use crate::client::ApiClient;
+use crate::error::{CliError, ExitKind};
+use crate::exec::choice::{InterruptChoice, ask, is_asked};
+use crate::follow::logs::{self, PrintedLog, TaskLogFormat};
+use crate::follow::task::end_of;
+use crate::interrupt::InterruptListener;
+use crate::output::progress_line;
+use crate::progress::ProgressReporter;
+use crate::session::{NodePaths, NodeSession};
+use crate::system::file_name;
+use rc_node_client::follow::{DelayWatch, JobFollower, job_view};
+use rc_node_map::sent::{SentCommand, StoredJob};
+use rc_node_map::work::FileCommand;
+use rc_node_model::api::{PeerView, RemoveRequest};
+use rc_node_model::map_job::{MapJobView, detached_batch_name, summary};
+use rc_node_model::routes::{BATCH, BatchQuery, CANCEL, CANCEL_BATCH, LogsQuery, MAP_JOB, PEERS, REMOVE_FILES};
+use rc_scheduler::{BatchId, Status, shell_word};
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// Pause between two looks at a job.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Tasks of the detached commands that are looked up at once.
+const PAGE_TASKS: usize = 500;
+/// The largest number of failed commands that the exit code gives, and one more for all larger numbers.
+pub(super) const COUNTED_MAX: u8 = 101;
+
+fn where_to_attach(name: &str, device: &str) -> String {
+    format!("rc-node: `rc-node attach {}` on {device} writes the results", shell_word(name))
+}
+
+/// Shows the job until it has ended, and returns the exit code of its `map`.
+pub(crate) async fn attach(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    id: BatchId,
+    job: MapJobView,
+) -> Result<u8, CliError> {
+    let done = async {
+        let view = job_view(&mut session.client, &job.batch_id).await?;
+        let name = view.name.clone().unwrap_or_else(|| job.batch_id.clone());
+        let Some(stored) = StoredJob::open(place, id)?.filter(|_| job.progress.is_last || view.is_over()) else {
+            return follow(session, &job, &name).await;
+        };
+
+        ProgressReporter::stderr().notice(&format!("rc-node: {name}: {}", summary(&view, &job.devices)));
+        let code = collect(place, session, stored, &job).await?;
+        for other in StoredJob::detached(place).iter().filter(|other| other.id != id) {
+            if let Ok(view) = job_view(&mut session.client, &other.id.to_string()).await
+                && view.name.as_ref() == Some(&name)
+            {
+                let text = format!("rc-node: another job of this name has results, too: rc-node attach {}", other.id);
+                ProgressReporter::stderr().notice(&text);
+            }
+        }
+        // The commands of a stopped `map` that were never sent are nowhere else in the exit code.
+        Ok(if code == 0 && has_other_failures(&job) {
+            report_end(session, &job.batch_id, &name).await?.max(1)
+        } else {
+            code
+        })
+    };
+    done.await.map_err(as_internal_error)
+}
+
+/// Whether the job has files that were neither done nor left to the cluster.
+fn has_other_failures(MapJobView { progress, .. }: &MapJobView) -> bool {
+    let followed = progress.commands.iter().filter(|listed| listed.error.is_none()).map(|listed| listed.files);
+    let detached = progress.detached.iter().map(|detached| detached.files);
+    progress.completed + followed.chain(detached).sum::<u32>() < progress.total
+}
+
+/// Writes the results of earlier detached runs of this command, so that `--resume` does not repeat their work.
+pub(super) async fn collect_earlier(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    command: &FileCommand,
+) -> Result<(), CliError> {
+    for stored in StoredJob::detached(place) {
+        let is_same = stored.header.identity.iter().map(|part| &part.0).eq(&command.identity);
+        if is_same && let Ok(job) = session.client.call(MAP_JOB.of(&stored.id.to_string())).await {
+            let notice = format!("rc-node: first the results of the detached job {}", stored.id);
+            ProgressReporter::stderr().notice(&notice);
+            let id = stored.id;
+            let code = Box::pin(collect(place, session, stored, &job)).await?;
+            if code > COUNTED_MAX || StoredJob::detached(place).iter().any(|stored| stored.id == id) {
+                return Err(CliError::new(ExitKind::Interrupted, "stopped before the job had ended", "", ""));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Enters the directory of a job, and reads its command.
+pub(super) fn enter(place: &NodePaths, stored: &mut StoredJob) -> Result<(MapArgs, FileCommand), CliError> {
+    let args: MapArgs = serde_json::from_value(stored.header.args.take())
+        .map_err(|error| CliError::file("read", stored.path().display(), &error.into()))?;
+    let here = file_name(stored.header.here.0.clone());
+    let hint =
+        format!("give the directory this path again; `rc-node batch files {}` saves the results elsewhere", stored.id);
+    std::env::set_current_dir(&here)
+        .map_err(|error| CliError { hint, ..CliError::file("enter", here.display(), &error) })?;
+
+    let mut command = super::flags::of_map(place, &args)?;
+    command.identity = stored.header.identity.iter().map(|part| part.0.clone()).collect();
+    command.mends.clone_from(&stored.header.mends);
+    Ok((args, command))
+}
+
+/// Writes the results of the commands that an earlier process has sent, as that process would have.
+async fn collect(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    mut stored: StoredJob,
+    job: &MapJobView,
+) -> Result<u8, CliError> {
+    let path = stored.path().to_owned();
+    let unread = |error: io::Error| CliError::file("read", path.display(), &error);
+    let (args, mut command) = enter(place, &mut stored)?;
+    command.sent_settings = Some(stored.header.settings.clone());
+    command.file_flags.inputs_in_folder = stored.header.inputs_in_folder.iter().map(|path| path.to_path()).collect();
+    // They were shown when the job began.
+    command.differences.clear();
+    let (work, mut report) = super::prepare(place, command, &args, stored.id).await?;
+    report.is_collecting = true;
+
+    let (commands, files) = stored.commands().map_err(unread)?;
+    let (names, sender) = NameSource::of_sent(files);
+    let batch = BatchTasks::new(work.client(), stored.id);
+    rc_node_base::boxed::spawn(batch.pass_on(commands, sender));
+    let run = MapRun::new(&work, &args, names, report, RunRole::Collecting, None);
+    let code = work.syncing(run.all(session)).await?;
+
+    if work.has_ended.get() {
+        if code == 0 {
+            // The cluster's copies would stay for a week.
+            let request = super::record::json(&RemoveRequest { ids: vec![detached_batch_name(stored.id)] });
+            drop(session.client.call(REMOVE_FILES.call().body(request)).await);
+        }
+        let failed_files = (code == 0 || code < COUNTED_MAX && args.max_replace_args.is_none()).then_some(code.into());
+        release(&mut session.client, job, failed_files.unwrap_or(usize::MAX)).await?;
+        stored.close(code != 0);
+    }
+    Ok(code)
+}
+
+/// Lets the retention of a job begin, unless more files may have `failed` here than in the cluster: then it has results
+/// that are not written.
+async fn release(client: &mut ApiClient, job: &MapJobView, failed: usize) -> Result<(), CliError> {
+    let id = &job.batch_id;
+    if failed > 0 && job_view(client, id).await.is_ok_and(|view| failed > view.failed + view.cancelled) {
+        let text =
+            format!("rc-node: the cluster keeps the results for another `attach`; to delete them: rc-node rm {id}");
+        ProgressReporter::stderr().notice(&text);
+        return Ok(());
+    }
+
+    match client.call(CANCEL.of(&job.task_id)).await.map_err(CliError::from) {
+        Err(error) if error.exit != ExitKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Finds the tasks of the detached commands.
+pub(super) struct BatchTasks {
+    client: ApiClient,
+    batch: String,
+    /// The id and the status of some of them, by their places.
+    page: BTreeMap<u32, (String, Option<Status>)>,
+}
+
+impl BatchTasks {
+    pub(super) fn new(client: ApiClient, job: BatchId) -> Self {
+        Self { client, batch: detached_batch_name(job), page: BTreeMap::new() }
+    }
+
+    async fn pass_on(
+        mut self,
+        commands: impl Iterator<Item = io::Result<SentCommand>> + Send,
+        sender: mpsc::Sender<Result<ListedWork, CliError>>,
+    ) {
+        for command in commands {
+            let listed = match command {
+                Ok(command) => self.with_task(command).await.map(|command| ListedWork::Sent(Box::new(command))),
+                Err(error) => Err(CliError::file("read", "the commands of the job", &error)),
+            };
+            if sender.send(listed).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// A command whose task the cluster has forgotten stays without one.
+    pub(super) async fn with_task(&mut self, mut command: SentCommand) -> Result<SentCommand, CliError> {
+        let Some(place) = command.place else { return Ok(command) };
+        while !self.page.contains_key(&place) {
+            let from = Some(place.saturating_sub(PAGE_TASKS as u32 / 2));
+            let query = BatchQuery { tasks: Some("all".to_owned()), limit: Some(PAGE_TASKS), from };
+            let view = match self
+                .client
+                .call_through_restart(BATCH.of(&self.batch).query(&query))
+                .await
+                .map_err(CliError::from)
+            {
+                Err(error) if error.exit == ExitKind::NotFound => return Ok(command),
+                view => view?,
+            };
+            self.page = view.tasks.iter().map(|task| (task.index, (task.task_id.clone(), task.status()))).collect();
+            if self.page.contains_key(&place) {
+                break;
+            } else if view.is_over() {
+                command.is_cancelled = view.cancelled > 0;
+                return Ok(command);
+            }
+            // Its part of a large batch is not submitted yet, or its devices are offline.
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+
+        let (task, status) = self.page[&place].clone();
+        command.task = Some(task);
+        command.is_cancelled = status == Some(Status::Cancelled);
+        Ok(command)
+    }
+}
+
+/// Shows the progress of a job, and the output of its agent.
+pub(super) async fn follow(session: &mut NodeSession, job: &MapJobView, name: &str) -> Result<u8, CliError> {
+    let (mut interrupt, mut progress) = (InterruptListener::arm()?, ProgressReporter::stderr());
+    let (mut log_client, mut log) = (session.client.another(), PrintedLog::of_agent());
+    let (mut client, mut shared) = (session.client.another(), progress.share());
+    let output = async {
+        if job.has_agent {
+            // The result says what is missing.
+            drop(
+                logs::print(
+                    &mut log_client,
+                    &job.task_id,
+                    LogsQuery { follow: true },
+                    TaskLogFormat::Streams,
+                    &mut log,
+                    progress.share(),
+                )
+                .await,
+            );
+            log.written().await;
+        }
+    };
+    let states = async {
+        let mut follower = JobFollower::begin(&mut client, &job.batch_id).await?;
+        let mut delays = DelayWatch::default();
+        while !follower.view.is_over() {
+            if shared.is_terminal() {
+                shared.tell(&progress_line(&follower.view, delays.for_progress_line().as_deref()), "");
+            }
+            // An agent prints such notices itself.
+            if !job.has_agent {
+                delays.examine_job(&mut client, &follower.view).await.iter().for_each(|text| shared.notice(text));
+            }
+            tokio::time::sleep(follower.pause).await;
+            follower.look(&mut client).await?;
+        }
+        Ok::<_, CliError>(())
+    };
+
+    let mut ended = Box::pin(async {
+        tokio::pin!(output);
+        tokio::select! {
+            () = &mut output, if job.has_agent => Ok(()),
+            // A dry run is no job.
+            over = states, if !job.batch_id.is_empty() => async { over?; output.await; Ok::<_, CliError>(()) }.await,
+        }
+    });
+    loop {
+        tokio::select! {
+            ended = &mut ended => break ended?,
+            () = interrupt.hit() => {}
+        }
+        let choice = if is_asked(&interrupt) { Some(ask(&mut interrupt, &mut progress.share()).await) } else { None };
+        match choice {
+            Some(InterruptChoice::GoOn) => continue,
+            Some(InterruptChoice::Cancel) if job.has_agent => drop(session.client.call(CANCEL.of(&job.task_id)).await?),
+            Some(InterruptChoice::Cancel) => drop(session.client.call(CANCEL_BATCH.of(&job.batch_id)).await?),
+            _ => progress.share().notice(&detach::still_running(name)),
+        }
+        return Ok(if choice == Some(InterruptChoice::Detach) { ExitKind::Ok.code() } else { interrupt.code() });
+    }
+    drop(ended);
+    progress.clear();
+
+    match log.broken.clone() {
+        // The reader of the output is gone; end as a program does on a closed pipe.
+        Some(error) if error.exit == ExitKind::Ok => Ok(ExitKind::BrokenPipe.code()),
+        Some(error) => Err(error),
+        None if job.has_agent => {
+            let view = end_of(&mut session.client, &job.task_id).await?;
+            crate::exec::follow::finish(&session.client, &view, &log).await
+        }
+        None => report_end(session, &job.batch_id, name).await,
+    }
+}
+
+/// Sums up a job whose results this process does not write.
+async fn report_end(session: &mut NodeSession, id: &str, name: &str) -> Result<u8, CliError> {
+    let (view, job) = (job_view(&mut session.client, id).await?, session.client.call(MAP_JOB.of(id)).await?);
+    let mut progress = ProgressReporter::stderr();
+    progress.notice(&format!("rc-node: {name}: {}", summary(&view, &job.devices)));
+
+    let is_here = |peer: &PeerView| peer.me && Some(&peer.name) == job.device.as_ref();
+    let peers = session.client.call(PEERS.call()).await?;
+    match job.device.as_ref().filter(|_| job.progress.detached.is_some() || job.attach_line.is_some()) {
+        Some(_) if peers.iter().any(is_here) => {
+            progress
+                .notice("rc-node: another `attach` has taken the results; `map --resume` repeats those that are gone");
+        }
+        Some(device) => progress.notice(&where_to_attach(name, device)),
+        None => {}
+    }
+    if view.failed > 0 {
+        progress.notice(&format!("rc-node: to see what has failed: rc-node show {}", shell_word(name)));
+    }
+    Ok(u8::try_from(view.failed + view.cancelled).unwrap_or(u8::MAX).min(COUNTED_MAX))
+}

@@ -1,0 +1,226 @@
+//! Tells the cluster about the [job](rc_node_model::map_job) of a run, beside the work and without delaying it.
+
+use crate::args::MapArgs;
+use crate::client::ApiClient;
+use crate::error::CliError;
+use crate::follow::task::end_of;
+use crate::session::NodePaths;
+use rc_node_base::file_lock::FileLock;
+pub(super) use rc_node_map::sent::json;
+use rc_node_model::map_job::{LOCK_EXTENSION, MapJobRequest, MapProgress, REPORTS_MAX};
+use rc_node_model::routes::{BEGIN_MAP_JOB, CANCEL, REPORT_MAP_JOB};
+use rc_scheduler::{BatchId, shell_word};
+use std::fs::File;
+use std::io::{Seek, Write};
+use std::path::PathBuf;
+use std::time::Duration;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
+
+/// Each report is a task on three disks. So the pause between two grows to this share of the job's age, and a job of a
+/// week has fewer than 3,000.
+const PAUSE_MIN: Duration = Duration::from_secs(2);
+const PAUSE_SHARE: u32 = 300;
+/// Places that stay free for the end of the job and of its retries, however often its agent starts again.
+const LAST_REPORTS_MAX: u32 = 1_000;
+/// Failed commands that a report lists while the job runs.
+const EARLY_LISTED_MAX: usize = 20;
+/// The length of the command line that describes a job.
+const TYPED_CHARS_MAX: usize = 400;
+
+/// The command line for people. It may reach a chat, so it has neither the values of variables nor passwords.
+pub(crate) fn typed_line(words: impl Iterator<Item = String>) -> String {
+    let (mut line, mut is_variable) = ("rc-node".to_owned(), false);
+    for word in words.skip(1).skip_while(|word| word != "map") {
+        let variable = if is_variable { Some(&word[..]) } else { word.strip_prefix("--env=") };
+        let login = word.split_once("://").and_then(|(_, rest)| rest.split('/').next()?.rsplit_once('@'));
+        let hidden = variable.and_then(|text| Some(text.split_once('=')?.1)).or(login.map(|(login, _)| login));
+        let shown =
+            hidden.and_then(|hidden| word.rsplit_once(hidden)).map(|(before, after)| format!("{before}...{after}"));
+
+        line = format!("{line} {}", shell_word(shown.as_ref().unwrap_or(&word)));
+        is_variable = word == "--env";
+        if let Some((end, _)) = line.char_indices().nth(TYPED_CHARS_MAX) {
+            return format!("{}…", &line[..end]);
+        }
+    }
+    line
+}
+
+pub(super) fn request(args: &MapArgs, typed: String) -> MapJobRequest {
+    MapJobRequest { name: args.each.task.name.clone(), description: Some(typed), agent: None }
+}
+
+fn locked_file(place: &NodePaths, job: BatchId) -> std::io::Result<(File, PathBuf)> {
+    let path = rc_node_map::sent::jobs_dir(place)?.join(format!("{job}.{LOCK_EXTENSION}"));
+    let file = File::create(&path)?;
+    FileLock::lock(&file).map(|()| (file, path))
+}
+
+/// The state of a job in the cluster.
+#[derive(Clone, Debug)]
+enum RecordState {
+    Opening,
+    Open,
+    Cancelled,
+    /// The node has not stored the job, for example because it is older.
+    Refused(CliError),
+}
+
+/// The link between a run and its job.
+pub(super) struct JobRecord {
+    /// Tells the node that this process lives.
+    lock: Option<(File, PathBuf)>,
+    progress: watch::Sender<MapProgress>,
+    last: oneshot::Sender<MapProgress>,
+    state: watch::Receiver<RecordState>,
+    reporter: JoinHandle<Result<usize, CliError>>,
+}
+
+/// Sends the reports of a job.
+struct JobReporter {
+    client: ApiClient,
+    job: String,
+    /// The last report of an earlier attempt of the agent.
+    earlier: MapProgress,
+    sent: MapProgress,
+}
+
+impl JobRecord {
+    /// Begins the job, or goes on after its `earlier` report.
+    pub(super) fn begin(place: &NodePaths, job: BatchId, request: MapJobRequest, earlier: MapProgress) -> Self {
+        let (progress, updates) = watch::channel(MapProgress::default());
+        let (tell, state) = watch::channel(RecordState::Opening);
+        let (last, end) = oneshot::channel();
+        let sent = MapProgress { number: earlier.number, ..MapProgress::default() };
+        let reporter = JobReporter { client: ApiClient::new(&place.socket), job: job.to_string(), earlier, sent };
+        // Without it, the job of a killed process stays open until it is cancelled.
+        let lock = request.agent.is_none().then(|| locked_file(place, job).ok()).flatten();
+        Self { lock, progress, last, state, reporter: tokio::spawn(reporter.run(request, tell, updates, end)) }
+    }
+
+    /// Waits until the node has stored the job.
+    pub(super) async fn begun(&mut self) -> Result<(), CliError> {
+        match self.state.wait_for(|state| !matches!(state, RecordState::Opening)).await.as_deref() {
+            Ok(RecordState::Refused(error)) => Err(CliError { why: error.in_one_line(), ..super::detach::too_old() }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns when somebody has cancelled the job.
+    pub(super) async fn cancelled(record: Option<&mut Self>) {
+        if let Some(Self { state, .. }) = record
+            && state.wait_for(|state| matches!(state, RecordState::Cancelled)).await.is_ok()
+        {
+            return;
+        }
+        std::future::pending().await
+    }
+
+    pub(super) fn update(&self, mut progress: MapProgress) {
+        progress.commands.truncate(EARLY_LISTED_MAX);
+        self.save(&progress);
+        self.progress.send_replace(progress);
+    }
+
+    /// Leaves the counts for the node, which reports them if this process cannot.
+    pub(super) fn save(&self, progress: &MapProgress) {
+        if let Some(mut file) = self.lock.as_ref().map(|(file, _)| file) {
+            // Without them, the last report counts.
+            drop(file.rewind().and_then(|()| file.write_all(&json(progress))));
+        }
+    }
+
+    /// Sends the last report, and returns the number of disks that have it.
+    pub(super) async fn end(self, progress: MapProgress) -> Result<usize, CliError> {
+        self.save(&progress);
+        drop(self.last.send(MapProgress { is_last: true, eta_seconds: None, ..progress }));
+        let disks = self.reporter.await.map_err(|error| CliError::file("end", "the job", &error.into()))?;
+        if let Some((_, path)) = self.lock.as_ref().filter(|_| disks.is_ok()) {
+            // The node removes it otherwise.
+            drop(std::fs::remove_file(path));
+        }
+        disks
+    }
+}
+
+impl JobReporter {
+    async fn run(
+        mut self,
+        request: MapJobRequest,
+        state: watch::Sender<RecordState>,
+        mut updates: watch::Receiver<MapProgress>,
+        mut end: oneshot::Receiver<MapProgress>,
+    ) -> Result<usize, CliError> {
+        let head = self.client.call(BEGIN_MAP_JOB.of(&self.job).body(json(&request))).await.map_err(CliError::from);
+        state.send_replace(
+            head.as_ref().map_or_else(|error| RecordState::Refused(error.clone()), |_| RecordState::Open),
+        );
+        let (head, began, mut client) = (head?, Instant::now(), self.client.another());
+
+        let watch_head = async {
+            // An agent is cancelled as any task is.
+            if request.agent.is_none() {
+                while end_of(&mut client, &head).await.is_err() {
+                    sleep(PAUSE_MIN).await;
+                }
+                state.send_replace(RecordState::Cancelled);
+            }
+            std::future::pending::<()>().await;
+        };
+        let report = async {
+            let mut pause = PAUSE_MIN / 2;
+            loop {
+                tokio::select! {
+                    last = &mut end => return last,
+                    () = sleep(pause) => {}
+                }
+                let progress = updates.borrow_and_update().clone();
+                let counts = |it: &MapProgress| (it.total, it.completed, it.failed, it.running);
+                if counts(&progress) != counts(&self.sent) && self.sent.number < REPORTS_MAX - LAST_REPORTS_MAX {
+                    // A later one takes its place.
+                    drop(self.send(progress).await);
+                }
+                pause = PAUSE_MIN.max(began.elapsed() / PAUSE_SHARE);
+            }
+        };
+        let last = tokio::select! {
+            last = report => last,
+            () = watch_head => return Ok(0),
+        };
+
+        // Without a last report, the agent is started again.
+        let Ok(last) = last else { return Ok(0) };
+        let disks = self.send(last).await;
+        if matches!(*state.borrow(), RecordState::Cancelled) {
+            // Commands may have failed since `cancel` did this.
+            crate::deliver::aftermath::dismiss(&mut self.client, &[&self.job]).await;
+        }
+        drop(self.client.call(CANCEL.of(&head)).await);
+        disks
+    }
+
+    async fn send(&mut self, mut progress: MapProgress) -> Result<usize, CliError> {
+        for (device, files) in &self.earlier.devices {
+            *progress.devices.entry(device.clone()).or_default() += files;
+        }
+        self.sent = MapProgress { number: self.sent.number + 1, ..progress };
+        Ok(self.client.call(REPORT_MAP_JOB.of(&self.job).body(json(&self.sent))).await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_typed_line_has_no_values_of_variables_and_no_passwords() {
+        let line = |words: &str| typed_line(words.split('|').map(str::to_owned));
+        assert_eq!(
+            line("/bin/map|--data-dir|d|map|--env|A=x|--env=B=y|--env|C|--data|https://me:pw@host/a@b|x=1 {}|a b"),
+            "rc-node map --env A=... --env=B=... --env C --data https://...@host/a@b 'x=1 {}' 'a b'"
+        );
+        assert_eq!(line(&format!("rc-node|map{}", "|ü".repeat(900))).chars().count(), TYPED_CHARS_MAX + 1);
+    }
+}

@@ -1,0 +1,54 @@
+//! Marks the variables of `--env-file` as private, so that the node keeps their values out of the task. Until then they
+//! are entries of `--env` like all others, and a further entry lists their names.
+
+use crate::args::CommandFlags;
+use crate::client::ApiClient;
+use crate::session::NodePaths;
+use rc_node_client::describe::env_file::EnvVariables;
+use rc_node_model::api::PeerView;
+use rc_node_model::compat::takes_env_blob;
+use rc_node_model::member_role::MembershipRole;
+use rc_node_model::privacy::PRIVATE_NAMES_VARIABLE;
+use rc_node_model::routes::PEERS;
+
+/// Marks the variables with these names, if the cluster needs that.
+pub(crate) async fn mark(flags: &mut CommandFlags, names: &[String], paths: &NodePaths) {
+    if names.is_empty() {
+        return;
+    }
+
+    // Without an answer, the node decides.
+    let peers = ApiClient::new(&paths.socket).call(PEERS.call()).await;
+    if peers.ok().is_none_or(|peers| needs_privacy(&peers)) {
+        flags.env.push(format!("{PRIVATE_NAMES_VARIABLE}={}", names.join(" ")));
+    }
+}
+
+/// Older devices cannot run a command with private variables, so they lose such work only for the sake of a guest.
+fn needs_privacy(peers: &[PeerView]) -> bool {
+    let roles: Vec<_> = peers.iter().filter_map(PeerView::membership_role).collect();
+    let has_guest = roles.iter().any(|role| matches!(role, MembershipRole::SubmitOnly | MembershipRole::WorkerOnly));
+    let are_all_new = peers.iter().filter_map(|peer| peer.version.as_deref()).all(takes_env_blob);
+    has_guest || (!roles.is_empty() && are_all_new)
+}
+
+/// The names that an entry of `--env` lists, if it is the mark.
+pub(crate) fn names_in(entry: &str) -> Option<&str> {
+    entry.strip_prefix(PRIVATE_NAMES_VARIABLE)?.strip_prefix('=')
+}
+
+/// Takes the private variables out of the flags. The mark stays.
+pub(crate) fn take(flags: &mut CommandFlags) -> EnvVariables {
+    let names = flags.env.iter().find_map(|entry| names_in(entry)).unwrap_or_default().to_owned();
+
+    let mut private = EnvVariables::new();
+    for entry in std::mem::take(&mut flags.env) {
+        match entry.split_once('=') {
+            Some((name, value)) if names.split_whitespace().any(|listed| listed == name) => {
+                private.insert(name.to_owned(), value.to_owned());
+            }
+            _ => flags.env.push(entry),
+        }
+    }
+    private
+}

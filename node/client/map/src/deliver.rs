@@ -1,0 +1,527 @@
+//! Carries over what the command has done to the files of one job, and notes it in the journal. A result is written only
+//! if the file that it replaces is still the one that the command got.
+
+mod facts;
+mod fetch;
+mod here_rules;
+mod links;
+mod removal;
+
+use crate::error::CliError;
+use crate::journal::{FileState, FileVersion, GroupMember, JournalEntry, ResultOwner, journal_path};
+use crate::layout::{JobLayout, NamedFile};
+use crate::notices::{NoticeKind, PendingNotice};
+use crate::sync::not_synced;
+use crate::trees::JobInputs;
+use crate::uploads::FileSnapshot;
+use crate::work::MapContext;
+use facts::ResultPlace;
+use rc_node_base::durable;
+use rc_node_base::file_details::BytePath;
+use rc_node_client::FilesError;
+use rc_node_client::ShortHash;
+use rc_node_client::deliver::{
+    ArrivedDirectory, FetchedFile, OutputFiles, OverwriteBasis, backup_notice, device_path, not_requested,
+};
+use rc_node_client::deliver::{FileVerdict, LocalContent};
+use rc_node_client::describe::SentFile;
+use rc_node_client::describe::template::FileAccess;
+use std::collections::{HashMap, HashSet};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// A file that the command names, as it was when the command started.
+#[derive(Debug)]
+pub(crate) struct GivenFile {
+    pub(crate) named: NamedFile,
+    pub(crate) before: FileSnapshot,
+    pub(crate) sent: Option<SentFile>,
+    /// It went along in a directory that was made for the command.
+    pub(crate) is_packed: bool,
+}
+
+impl GivenFile {
+    /// Whether the command got the file that is here at this path, and not another one under its name.
+    fn is_in_place(&self) -> bool {
+        self.named.source.as_ref().is_none_or(|source| *source == self.named.path)
+    }
+}
+
+/// The end of a commit.
+pub(crate) enum CommitOutcome {
+    /// Nothing is written: the command for another file has changed this one meanwhile.
+    Stale(PathBuf),
+    /// `problem` makes the file count as failed. With `has_unfetched`, the cluster has the only copy of a result.
+    Ended { notices: Vec<PendingNotice>, problem: Option<String>, has_unfetched: bool },
+}
+
+/// The results of one command on their way into their places.
+pub(crate) struct ResultCommit<'a> {
+    work: &'a MapContext,
+    number: u64,
+    name: &'a str,
+    pub(crate) task: &'a str,
+    layout: &'a JobLayout,
+    /// In the order of the layout.
+    given: &'a [GivenFile],
+    inputs: &'a JobInputs,
+    /// The changed and removed files that went along in a directory.
+    in_trees: Option<&'a HashMap<PathBuf, GivenFile>>,
+    has_succeeded: bool,
+    /// The command has printed something that may be its result.
+    pub(crate) has_stdout: bool,
+    /// For each pattern of `--out`, whether it has matched.
+    matched: Vec<bool>,
+    has_unfetched: bool,
+    notices: Vec<PendingNotice>,
+    problem: Option<String>,
+    entry: JournalEntry,
+    /// The files that the command has run for, or the stand-in for its values or its block.
+    pub(crate) members: Vec<GroupMember>,
+}
+
+impl MapContext {
+    pub(crate) fn snapshot(&self, path: &Path) -> FileSnapshot {
+        let stamp = ShortHash::stamp_at(path);
+        (stamp, stamp.and_then(|_| self.journal.borrow().owner(ShortHash::of_path(path))).map(|owner| owner.number))
+    }
+}
+
+impl<'a> ResultCommit<'a> {
+    pub(crate) fn new(
+        work: &'a MapContext,
+        (number, name): (u64, &'a str),
+        layout: &'a JobLayout,
+        (given, inputs): (&'a [GivenFile], &'a JobInputs),
+        has_succeeded: bool,
+    ) -> Self {
+        let version = |given: &GivenFile| {
+            let source = given.named.source.as_ref().unwrap_or(&given.named.path);
+            Some(FileVersion::new(&work.command.here, source, given.before.0?, &given.sent.as_ref()?.blob))
+        };
+        let is_option = |given: &GivenFile| {
+            given.named.path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"-"))
+        };
+        let is_absent =
+            |given: &&GivenFile| given.before.0.is_none() && given.named.access == FileAccess::Any && !is_option(given);
+        let entry = JournalEntry {
+            settings: work.command.settings(),
+            absent: given
+                .iter()
+                .filter(is_absent)
+                .map(|given| journal_path(&work.command.here, &given.named.path))
+                .collect(),
+            read: given.iter().skip(layout.files().len()).filter_map(version).collect(),
+            // A command without files has no members.
+            file: ShortHash::of_number(number),
+            ..JournalEntry::default()
+        };
+        let member = |(path, given): (&Path, &GivenFile)| GroupMember {
+            file: ShortHash::of_path(path),
+            stamp: given.before.0,
+            ..GroupMember::default()
+        };
+        let (matched, notices) = (vec![false; layout.outs.len()], Vec::new());
+        Self {
+            work,
+            number,
+            name,
+            task: "",
+            layout,
+            given,
+            inputs,
+            in_trees: None,
+            has_succeeded,
+            has_stdout: false,
+            matched,
+            has_unfetched: false,
+            notices,
+            problem: None,
+            entry,
+            members: layout.files().zip(given).map(member).collect(),
+        }
+    }
+
+    /// Notes that an earlier process has sent the command. `is_adopted`: these are the results of that run.
+    pub(crate) fn mark_as_sent(&mut self, is_adopted: bool) {
+        self.entry.sent_as = Some(self.work.sent_as(self.number));
+        if let Some(settings) = self.work.command.sent_settings.as_ref().filter(|_| is_adopted) {
+            self.entry.settings.clone_from(settings);
+        }
+    }
+
+    /// The place here of what the command has written to a path, if that may be changed.
+    fn target(&self, path: &Path) -> Result<PathBuf, FilesError> {
+        let target = self.work.command.target(self.layout, path);
+        let refusal =
+            |why| FilesError::file("write", self.layout.shown(&target).display(), &std::io::Error::other(why));
+        if self.is_in_repository(path) {
+            return Err(not_requested(path));
+        }
+        self.work.command.check_write(&target).map_err(refusal)?;
+        self.work
+            .check_disks(target.parent())
+            .map_err(|error| FilesError::Usage { what: error.what, hint: error.hint })?;
+        Ok(target)
+    }
+
+    /// How the command line uses the file that a result was on the device.
+    fn access_to(&self, arrival: &FetchedFile) -> Option<FileAccess> {
+        let given = self.given_at(&self.layout.back(&device_path(&arrival.name).ok()?)?)?;
+        given.is_in_place().then_some(given.named.access)
+    }
+
+    /// The entry for the journal once the output is printed.
+    pub(crate) fn printed_entry(&self) -> JournalEntry {
+        let members = self.members.iter().map(|member| GroupMember { file: member.file, ..GroupMember::default() });
+        let entry = JournalEntry { file: self.entry.file, state: FileState::Printed, ..JournalEntry::default() };
+        entry.with_members(&members.collect::<Vec<_>>())
+    }
+
+    /// The last writer of a result.
+    fn owner(&self, path: &Path) -> Option<ResultOwner> {
+        self.work.journal.borrow().owner(ShortHash::of_path(path))
+    }
+
+    /// Whether a result is that of other files than those of this command.
+    fn is_foreign(&self, owner: ResultOwner) -> bool {
+        let journal = self.work.journal.borrow();
+        owner.file != self.entry.file && !self.members.iter().any(|member| journal.is_result_of(owner, member.file))
+    }
+
+    /// Whether `watch` has written this result for an earlier file, as when a scanner uses a name again.
+    fn is_earlier_result(&self, path: &Path) -> bool {
+        let is_shared = self.given_at(path).is_some_and(|given| given.named.is_common);
+        self.work.command.watches && !is_shared && self.layout.own_index(path).is_none() && self.owner(path).is_some()
+    }
+
+    fn local(&self, path: &BytePath) -> PathBuf {
+        self.work.command.here.join(crate::system::file_name(path.0.clone()))
+    }
+
+    /// The files, links and directories that were written so far.
+    fn written(&self) -> impl Iterator<Item = PathBuf> {
+        self.entry.wrote.iter().map(|file| &file.path).chain(&self.entry.made).map(|path| self.local(path))
+    }
+
+    fn named_at(&self, path: &Path) -> Option<&'a GivenFile> {
+        self.given.get(self.layout.index_of(path)?)
+    }
+
+    /// Adds the files of directories that the command has changed or removed.
+    pub(crate) fn seeing(self, in_trees: &'a HashMap<PathBuf, GivenFile>) -> Self {
+        Self { in_trees: Some(in_trees), ..self }
+    }
+
+    fn has_directory(&self, path: &Path) -> bool {
+        self.layout.has_directory(path) || self.inputs.has_directory(path)
+    }
+
+    fn tell(&mut self, kind: NoticeKind, text: &str) {
+        self.notices.push((kind, format!("{}: {text}", self.name)));
+    }
+
+    fn given_at(&self, path: &Path) -> Option<&'a GivenFile> {
+        self.named_at(path).or_else(|| self.in_trees?.get(path))
+    }
+
+    fn note_matches(&mut self, path: &Path) {
+        for (matches, matched) in self.layout.matches(path).zip(&mut self.matched) {
+            *matched |= matches;
+        }
+    }
+
+    /// Whether a new or changed file or directory comes back; says so if not.
+    fn wants(&mut self, path: &Path) -> bool {
+        let is_chosen = !self.layout.outs.is_empty();
+        let is_wanted = self.layout.is_wanted(path) || (!is_chosen && self.inputs.has_file(path));
+        if is_wanted && (self.has_succeeded || is_chosen || self.layout.has_folder()) {
+            return true;
+        }
+        self.has_unfetched |= self.has_succeeded && !is_chosen;
+        if self.has_succeeded && !is_chosen && !path.ancestors().any(|above| self.has_directory(above)) {
+            self.lacks(&format!(
+                "{} lies outside of the directories that the command names",
+                self.layout.shown(path).display()
+            ));
+        }
+        let why = if is_chosen {
+            "no --out matches it"
+        } else if is_wanted {
+            &format!("`rc-node workdir get {}` fetches it", self.task)
+        } else {
+            "--out fetches it when the command runs again"
+        };
+        self.tell(NoticeKind::NotFetched, &format!("not fetched: {} ({why})", self.layout.shown(path).display()));
+        false
+    }
+
+    /// Writes the results. `unprinted` is the task, if it has output. An error concerns all files.
+    pub(crate) fn write(
+        mut self,
+        mut arrivals: Vec<FetchedFile>,
+        left: &OutputFiles,
+        unprinted: Option<String>,
+    ) -> Result<CommitOutcome, CliError> {
+        let has_folder = self.layout.has_folder();
+        let removed = self.removed_from_folder(left, &mut arrivals);
+        let cleared = removed.iter().try_for_each(|removed| self.keep_aside(removed, true));
+        let mut decided: Vec<_> = arrivals.into_iter().map(|arrival| (self.place_of(&arrival), arrival)).collect();
+        if has_folder {
+            let mut repeated = Vec::new();
+            decided.retain_mut(|(place, arrival)| here_rules::merge(place, arrival, &mut repeated));
+            self.tell_repeated(&repeated);
+        }
+        let stale = decided.iter().find(|(place, _)| place.content == LocalContent::Stale);
+        if let Some((_, arrival)) =
+            stale.filter(|_| !has_folder && self.work.command.may_rerun_anywhere(rc_scheduler::RerunCause::Conflict))
+        {
+            return Ok(CommitOutcome::Stale(arrival.path.clone()));
+        }
+        let is_in_conflict =
+            |(place, _): &(ResultPlace<'_>, _)| matches!(place.content, LocalContent::Stale | LocalContent::Edited);
+        let has_conflict = !has_folder && decided.iter().any(is_in_conflict);
+        if has_conflict {
+            // The next run has to find the files as this one did.
+            decided.retain(is_in_conflict);
+        }
+
+        let is_unseen = |(place, arrival): &&(ResultPlace<'_>, FetchedFile)| {
+            matches!((place.content, place.basis), (LocalContent::Unsent, OverwriteBasis::Unseen))
+                && !has_folder
+                && arrival.path.is_file()
+        };
+        let unseen = decided.iter().find(is_unseen).map(|(_, arrival)| self.layout.shown(&arrival.path));
+        let has_more =
+            decided.len() > 1 || left.details.as_ref().is_some_and(|details| !details.directories.is_empty());
+        if let Some(unseen) = unseen.filter(|_| has_more) {
+            self.tell(NoticeKind::Differs, &format!("the command has not seen that {} exists", unseen.display()));
+        }
+        self.entry.unprinted = unprinted;
+        // For `watch`, a directory differs with each file.
+        for input in self.inputs.all().filter(|input| !self.work.command.watches || input.listed.is_empty()) {
+            self.work.journal.borrow_mut().add_input(&input.version)?;
+            self.entry.inputs.push(input.version.input.clone());
+        }
+        let mut directories = Vec::new();
+        let written = cleared.and_then(|()| self.directories(left, has_conflict, &mut directories));
+        let written = written.and_then(|()| {
+            // A log that is empty or shared says no more than the output does.
+            let is_log = |(place, arrival): &(ResultPlace<'_>, FetchedFile)| {
+                matches!(place.basis, OverwriteBasis::Appended) || arrival.content.bytes() == Some(0)
+            };
+            self.has_stdout |= !decided.is_empty();
+            self.note_missing(left, has_folder || !decided.iter().all(is_log));
+            let (mut own, others): (Vec<_>, Vec<_>) =
+                decided.into_iter().partition(|(_, arrival)| self.layout.own_index(&arrival.path).is_some());
+            self.announce_new(&others)?;
+            let mut done = others.into_iter().map(|(place, arrival)| self.carry_out(place, arrival));
+            let failure = done.find_map(Result::err);
+            // In a folder, a name that this disk refuses costs only its own file.
+            if has_folder && failure.as_ref().is_some_and(|error| !error.is_disk_full()) {
+                done.for_each(drop);
+            }
+            failure.map_or(Ok(()), Err)?;
+            self.announce(&mut own)?;
+            own.into_iter().try_for_each(|(place, arrival)| self.carry_out(place, arrival))
+        });
+        let written = written.and_then(|()| self.write_links(left, has_conflict));
+        let written = written
+            .and_then(|()| Ok(directories.iter().try_for_each(|dir| dir.make(&mut self.work.writer.journal()))?));
+        let written = written.and_then(|()| match &removed {
+            Some(removed) => self.keep_aside(removed, false),
+            None => self.remove(left),
+        });
+        self.problem = written.as_ref().err().map(|error| self.work.unwritten(error)).or(self.problem);
+        let Self { work, number, .. } = self;
+        let entry = self.final_entry();
+        work.unsynced.add(self.written().chain(entry.removed.iter().map(|path| self.local(path))), []);
+        if written.is_err() && entry.wrote.is_empty() {
+            // Such as a full disk: the command is not to blame, so the next start of `watch` tries again.
+            work.journal.borrow_mut().remember(entry, number);
+        } else {
+            work.journal.borrow_mut().add(entry, number)?;
+        }
+        self.note_changed()?;
+        Ok(CommitOutcome::Ended {
+            notices: self.notices,
+            problem: self.problem,
+            has_unfetched: self.has_unfetched || written.is_err(),
+        })
+    }
+
+    /// Notes the new files that would go along if the command ran again.
+    fn announce_new(&self, results: &[(ResultPlace<'_>, FetchedFile)]) -> Result<(), CliError> {
+        let Some(first) = self.members.first().filter(|_| self.has_succeeded) else { return Ok(()) };
+        let is_new =
+            |it: &GivenFile| it.before.0.is_none() && it.named.access == FileAccess::Any && !it.named.is_common;
+        let new = results.iter().filter(|(_, file)| self.named_at(&file.path).is_some_and(is_new));
+        let new = new.map(|(_, file)| (ShortHash::of_path(&file.path), ShortHash::of_blob(&file.content.blob)));
+        Ok(self.work.journal.borrow_mut().announce_files(first.file, new.collect())?)
+    }
+
+    /// Notes the changes of the command's own files ahead of them, so that no crash can hide one. If a change does not
+    /// follow, the stamp does not fit.
+    fn announce(&self, own: &mut [(ResultPlace<'_>, FetchedFile)]) -> Result<(), CliError> {
+        let (mut members, mut has_any) = (self.members.clone(), false);
+        for (_, arrival) in own.iter_mut().filter(|(place, arrival)| {
+            matches!(self.verdict_at(*place, arrival).1, FileVerdict::Write | FileVerdict::BackUp)
+        }) {
+            let modified = *arrival.attributes.modified.get_or_insert_with(SystemTime::now);
+            if let Some((at, bytes)) = self.layout.own_index(&arrival.path).zip(arrival.content.bytes()) {
+                (members[at].stamp, members[at].is_changed) = (Some(ShortHash::future_stamp(bytes, modified)), true);
+                has_any = true;
+            }
+        }
+        if has_any {
+            durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
+            self.work.journal.borrow_mut().add(self.final_entry().with_members(&members), self.number)?;
+            durable::sync(self.work.journal.borrow().path()).map_err(|error| not_synced(&error))?;
+        }
+        Ok(())
+    }
+
+    /// Notes the results that have taken the place of the command's own files, so that no new name hides them.
+    fn note_changed(&self) -> Result<(), CliError> {
+        if self.work.command.mirror.is_some() || !self.members.iter().any(|member| member.is_changed) {
+            return Ok(());
+        }
+
+        let sent_at =
+            self.given.iter().filter_map(|it| Some((&it.named.path, ShortHash::of_blob(&it.sent.as_ref()?.blob))));
+        let sent_at: HashMap<_, _> = sent_at.collect();
+        let sent: HashSet<_> = sent_at.values().collect();
+        for file in self.entry.wrote.iter().filter(|file| !sent.contains(&file.content)) {
+            let path = self.local(&file.path);
+            if !self.entry.removed.is_empty() || path.ancestors().any(|above| self.layout.own_index(above).is_some()) {
+                self.work.changed.borrow_mut().add(&path, sent_at.get(&path).copied(), file.content)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn final_entry(&self) -> JournalEntry {
+        // A run with other patterns is another run, but a user who has mistyped all of them must see that again.
+        let is_unmatched = !self.matched.is_empty() && !self.matched.contains(&true);
+        let is_done = self.has_succeeded && self.problem.is_none() && !is_unmatched;
+        let mut entry = self.entry.clone().with_members(&self.members);
+        if self.layout.files().len() == 1 && !entry.wrote.is_empty() && !self.work.command.watches {
+            entry.source = self.layout.files().next().map(|file| journal_path(&self.work.command.here, file));
+        }
+        entry.absent.retain(|path| !entry.made.contains(path) && entry.wrote.iter().all(|file| file.path != *path));
+        JournalEntry { state: if is_done { FileState::Done } else { FileState::Failed }, ..entry }
+    }
+
+    fn directories(
+        &mut self,
+        left: &OutputFiles,
+        skips: bool,
+        all: &mut Vec<ArrivedDirectory>,
+    ) -> Result<(), CliError> {
+        for (name, attributes) in left.directories()? {
+            let path = self.layout.back(&name).ok_or_else(|| not_requested(&name))?;
+            self.note_matches(&path);
+            if !skips && self.wants(&path) {
+                let (is_seen, path) = (self.has_directory(&path), self.target(&path)?);
+                self.entry.made.push(journal_path(&self.work.command.here, &path));
+                all.push(ArrivedDirectory::new(path, attributes, is_seen));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether an interrupted run has made this command's addition to a result. Fails if it has made only a part of it.
+    fn has_added_before(&self, path: &Path) -> Result<bool, CliError> {
+        let added = self.work.journal.borrow().added_before(&self.members, path);
+        if (1..self.members.len()).contains(&added) {
+            let what = format!(
+                "an interrupted run has added to {} for some of these files",
+                self.layout.shown(path).display()
+            );
+            return Err(CliError::usage(what, "resume with -N 1"));
+        }
+        Ok(added > 0)
+    }
+
+    fn carry_out(&mut self, place: ResultPlace<'_>, arrival: FetchedFile) -> Result<(), CliError> {
+        match self.verdict_at(place, &arrival) {
+            (_, FileVerdict::Leave) => Ok(()),
+            (content, FileVerdict::SetAside) => self.set_aside(content, arrival),
+            (_, verdict) => self.put(place.basis, arrival, verdict),
+        }
+    }
+
+    fn put(&mut self, basis: OverwriteBasis<'_>, arrival: FetchedFile, verdict: FileVerdict) -> Result<(), CliError> {
+        let (path, blob) = (arrival.path.clone(), arrival.content.blob.clone());
+        let shown = self.layout.shown(&path);
+        // A script that adds to a new file of a directory would have found the first result here.
+        if self.given_at(&path).is_none()
+            && self.inputs.trees.iter().any(|(place, _)| path.starts_with(place))
+            && self.owner(&path).is_some_and(|writer| self.is_foreign(writer))
+        {
+            let text = format!("several commands have created {}, each without seeing the others", shown.display());
+            self.notices.push((NoticeKind::Differs, text));
+        }
+
+        let is_shared = self.named_at(&path).is_some_and(|given| given.named.is_common);
+        let appends = matches!(basis, OverwriteBasis::Appended);
+        let adds = appends || (is_shared && matches!(basis, OverwriteBasis::Seen(_)));
+        let added = if appends {
+            arrival.content.bytes().map(|bytes| (blob.clone(), bytes))
+        } else {
+            self.first_added_lines(basis, &arrival)
+        };
+        let has_added = (adds || added.is_some()) && self.has_added_before(&path)?;
+        if let Some((hash, bytes)) = added.filter(|_| !has_added && self.has_succeeded) {
+            self.work.journal.borrow_mut().announce_append(&self.members, &path, &hash, bytes)?;
+        }
+        if !has_added && let Some(backup) = self.work.writer.put(arrival, basis, verdict)? {
+            self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
+        }
+
+        // The command runs for a directory, and has changed a file in it.
+        for at in path.ancestors().filter_map(|above| self.layout.own_index(above)) {
+            self.members[at].is_changed |= matches!(basis, OverwriteBasis::Seen(_));
+        }
+        if adds {
+            self.entry.added_to = Some(journal_path(&self.work.command.here, &path));
+        }
+        let stamp = ShortHash::stamp_at(&path);
+        let version = stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob));
+        if let Some(to) = version.clone().filter(|_| adds && !appends && self.has_succeeded) {
+            self.work.journal.borrow_mut().note_addition(&self.members, to)?;
+        }
+        self.entry.wrote.extend(version);
+        if let Some(at) = self.layout.own_index(&path) {
+            let content = Some(ShortHash::of_blob(&blob));
+            self.members[at] = GroupMember { stamp, is_changed: true, content, ..self.members[at] };
+        }
+        Ok(())
+    }
+
+    fn set_aside(&mut self, content: LocalContent, arrival: FetchedFile) -> Result<(), CliError> {
+        let shown = self.layout.shown(&arrival.path);
+        let why = match content {
+            LocalContent::OtherResult if self.layout.has_folder() && self.work.command.mirror.is_none() => {
+                "was also created by another command (if they add lines to it, create it first)"
+            }
+            LocalContent::Stale if self.layout.has_folder() => {
+                "was also changed by another command (to change it in turn, run a loop with exec --here)"
+            }
+            LocalContent::OtherResult => "is already the result of another file",
+            LocalContent::NewerResult => "is the result of a newer file",
+            LocalContent::Stale => "was changed by the command for another file meanwhile (--jobs 1 prevents that)",
+            _ => content.objection().unwrap_or("was changed here while the command ran"),
+        };
+        let kept = self.work.writer.put(arrival, OverwriteBasis::Unseen, FileVerdict::SetAside)?;
+        let kept = kept.map(|kept| format!("; this result is in {}", self.layout.shown(&kept).display()));
+        let text = format!("{} {why}{}", shown.display(), kept.unwrap_or_default());
+        if !content.is_conflict() || self.problem.is_some() || !self.has_succeeded {
+            self.tell(NoticeKind::BackedUp, &text);
+        }
+        if content.is_conflict() {
+            self.problem.get_or_insert(text);
+        }
+        Ok(())
+    }
+}

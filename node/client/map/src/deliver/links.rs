@@ -1,0 +1,44 @@
+//! Makes the links among the results of a command.
+
+use super::ResultCommit;
+use crate::error::CliError;
+use crate::journal::journal_path;
+use crate::notices::NoticeKind;
+use rc_node_client::deliver::{OutputFiles, OverwriteBasis, backup_notice, device_path, not_requested, write_link};
+use std::collections::HashSet;
+use std::path::Path;
+
+impl ResultCommit<'_> {
+    /// Call it after the files are written. `has_conflict`: the next run has to find the files as this one did.
+    pub(super) fn write_links(&mut self, left: &OutputFiles, has_conflict: bool) -> Result<(), CliError> {
+        if has_conflict || left.links().is_empty() {
+            return Ok(());
+        }
+
+        let layout = self.layout;
+        let files: HashSet<_> = self.written().collect();
+        let command = &self.work.command;
+        let top = command.mirror.as_ref().map_or(layout.base(), |mirror| &mirror.to);
+        let written = |name: &Path| {
+            layout.back(name).map(|path| command.target(layout, &path)).filter(|path| files.contains(path))
+        };
+        for link in left.links() {
+            let name = device_path(&link.path)?;
+            let path = layout.back(&name).ok_or_else(|| not_requested(&name))?;
+            if !link.hard && !self.wants(&path) {
+                continue;
+            }
+            let path = self.target(&path)?;
+            match write_link(&self.work.writer, link, &path, top, written) {
+                Err(error) => self.lacks(&error.to_string()),
+                Ok(Some(backup)) => {
+                    let text = backup_notice(&layout.shown(&path), &layout.shown(&backup), OverwriteBasis::Truncated);
+                    self.tell(NoticeKind::BackedUp, &text);
+                }
+                Ok(None) => {}
+            }
+            self.entry.made.extend((!link.hard).then(|| journal_path(&self.work.command.here, &path)));
+        }
+        Ok(())
+    }
+}

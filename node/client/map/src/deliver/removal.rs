@@ -1,0 +1,108 @@
+//! Removes here what the command has removed on its device.
+
+use super::ResultCommit;
+use crate::error::CliError;
+use crate::journal::journal_path;
+use crate::notices::NoticeKind;
+use crate::sync::not_synced;
+use crate::work::delete_setting;
+use rc_node_base::durable;
+use rc_node_client::ShortHash;
+use rc_node_client::deliver::PathAliases;
+use rc_node_client::deliver::{LocalContent, OutputFiles, device_path, is_database_part, move_rights};
+use std::path::{Path, PathBuf};
+
+impl ResultCommit<'_> {
+    /// Removes what the command has removed, or says that it stays.
+    pub(super) fn remove(&mut self, left: &OutputFiles) -> Result<(), CliError> {
+        let deletes = self.work.command.deletes && self.has_succeeded && self.problem.is_none();
+        let mut removed = Vec::new();
+        for name in left.details.iter().flat_map(|details| &details.removed) {
+            removed.extend(self.layout.back(&device_path(name)?));
+        }
+        if removed.is_empty() {
+            return Ok(());
+        }
+        if deletes {
+            durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
+            self.announce_removal(&removed)?;
+        }
+
+        // The command has seen a directory in place of a link. Here `rm -r` would have left its files alone.
+        let links: Vec<_> = removed.iter().filter(|path| path.is_symlink() && path.is_dir()).cloned().collect();
+        let results = PathAliases::new(self.written());
+        for path in removed {
+            let is_behind_link = links.iter().any(|link| path.starts_with(link) && path != *link);
+            if self.inputs.hidden.contains(&path) || is_behind_link || is_database_part(&path) {
+                continue;
+            }
+            let shown = self.layout.shown(&path);
+            let given = self.given_at(&path).filter(|given| given.is_in_place());
+            let why = match given.and_then(|given| Some((given, given.sent.as_ref()?))) {
+                _ if !self.work.command.deletes => {
+                    self.entry.settings.extend([delete_setting(false)]);
+                    // The user of `--to` expects the files to stay.
+                    if self.work.command.mirror.is_some() {
+                        continue;
+                    }
+                    "--delete removes it"
+                }
+                _ if !deletes => "the command has failed",
+                _ if self.work.command.check_write(&path).is_err() => "the device's owner does not allow that",
+                // On a disk that ignores case, `a.JPG` is `a.jpg`.
+                Some(_) if results.contains(&path) => continue,
+                Some((given, sent)) if self.content_of(given, &path) == LocalContent::Sent => {
+                    self.remove_file(&path, &sent.blob)?;
+                    continue;
+                }
+                Some(_) => "it has changed since",
+                None if self.has_directory(&path)
+                    && path.is_dir()
+                    && self.work.writer.journal().remove(&path).is_ok() =>
+                {
+                    continue;
+                }
+                None => "the command has not seen all of it",
+            };
+            if path.exists() {
+                self.tell(
+                    NoticeKind::NotRemoved,
+                    &format!("the command has removed or moved {}, which stays here: {why}", shown.display()),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes the command as done before its own files go, so that a later run does not miss them. If a file stays, its
+    /// stamp does not fit.
+    pub(super) fn announce_removal(&self, removed: &[PathBuf]) -> Result<(), CliError> {
+        let mut members = self.members.clone();
+        for at in removed.iter().filter(|path| path.is_file()).filter_map(|path| self.layout.own_index(path)) {
+            (members[at].stamp, members[at].is_changed) = (None, true);
+        }
+        if members != self.members {
+            self.work.journal.borrow_mut().add(self.final_entry().with_members(&members), self.number)?;
+        }
+        Ok(())
+    }
+
+    /// Removes a file that went along as this blob.
+    fn remove_file(&mut self, path: &Path, blob: &str) -> Result<(), CliError> {
+        if let Some(moved) = self.entry.wrote.iter().find(|file| file.content == ShortHash::of_blob(blob)) {
+            // Another disk may have no such lists.
+            drop(move_rights(path, &self.local(&moved.path)));
+        }
+        let removed = self.work.writer.journal().remove(path);
+        removed.map_err(|error| CliError::file("remove", self.layout.shown(path).display(), &error))?;
+        self.note_removed(path);
+        Ok(())
+    }
+
+    pub(super) fn note_removed(&mut self, path: &Path) {
+        if let Some(at) = self.layout.own_index(path) {
+            (self.members[at].stamp, self.members[at].is_changed) = (None, true);
+        }
+        self.entry.removed.push(journal_path(&self.work.command.here, path));
+    }
+}

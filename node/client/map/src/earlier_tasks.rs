@@ -1,0 +1,63 @@
+//! Lets an agent that is started again take over the tasks of its earlier attempt, so that no long command runs twice.
+
+use crate::client::ApiClient;
+use rc_node_client::ShortHash;
+use rc_node_model::routes::{NOT_LIVE, TASK};
+use rc_scheduler::Status;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Write};
+
+/// The tasks of a job, in a file with the hash of a payload and an id on each line. Only an agent has one.
+#[derive(Debug, Default)]
+pub struct EarlierTasks {
+    file: RefCell<Option<File>>,
+    by_payload: RefCell<HashMap<ShortHash, String>>,
+}
+
+#[derive(Deserialize)]
+struct RequestPayload<'a> {
+    #[serde(borrow)]
+    payload: &'a RawValue,
+}
+
+/// Stands for the command with all its files.
+fn payload_hash(request: &[u8]) -> Option<ShortHash> {
+    Some(ShortHash::of(serde_json::from_slice::<RequestPayload<'_>>(request).ok()?.payload.get().as_bytes()))
+}
+
+impl EarlierTasks {
+    pub fn load(&self, file: File) -> io::Result<()> {
+        let entry = |line: &str| {
+            line.split_once(' ').and_then(|(hash, task)| Some((hash.to_owned().try_into().ok()?, task.to_owned())))
+        };
+        // A power cut may have damaged the end.
+        self.by_payload
+            .replace(BufReader::new(&file).lines().map_while(Result::ok).filter_map(|line| entry(&line)).collect());
+        (&file).write_all(b"\n")?;
+        self.file.replace(Some(file));
+        Ok(())
+    }
+
+    /// The task with the same payload, unless that has failed. A second call for it finds none.
+    pub(crate) async fn take(&self, client: &mut ApiClient, request: &[u8]) -> Option<String> {
+        if self.by_payload.borrow().is_empty() {
+            return None;
+        }
+        let task = self.by_payload.borrow_mut().remove(&payload_hash(request)?)?;
+        let status = client.call(TASK.of(&task).query(&NOT_LIVE)).await.ok()?.status()?;
+        (status == Status::Completed || !(status.is_terminal() || status == Status::Cancelling)).then_some(task)
+    }
+
+    pub(crate) fn add(&self, request: &[u8], task: &str) {
+        if let Some(file) = &mut *self.file.borrow_mut()
+            && let Some(hash) = payload_hash(request)
+        {
+            // Without the line, the command only runs again.
+            drop(file.write_all(format!("{} {task}\n", String::from(hash)).as_bytes()));
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Notices that the user has edited the folder of `--here` since its job has read it.
+
+use crate::trees::JobInputs;
+use crate::work::MapContext;
+use rc_node_client::ShortHash;
+use rc_node_client::deliver::InputState;
+use rc_node_tree::EntryKind;
+use std::path::Path;
+use std::time::{Duration, Instant, SystemTime};
+
+/// After a search, the next one waits this many times as long as it took, so that a large folder does not slow its job.
+const PAUSE_FACTOR: u32 = 50;
+
+/// The outcome of the latest search of the folder.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EditSearch {
+    found: InputState,
+    valid_until: Instant,
+}
+
+impl MapContext {
+    /// The state of the folder that a command has got.
+    pub(crate) fn input_state(&self, inputs: &JobInputs) -> InputState {
+        // `watch` has no job, and its folder changes all the time.
+        let Some((job, (_, folder))) = self.command.job.zip(inputs.trees.first()) else { return InputState::AsSent };
+        // The id of an agent's job may have no time.
+        if self.command.grant.is_some() {
+            return InputState::AsSent;
+        }
+
+        let began = Instant::now();
+        if let Some(last) = self.edit_search.get()
+            && (last.found != InputState::AsSent || began < last.valid_until)
+        {
+            return last.found;
+        }
+
+        // An id begins with 48 bits of time.
+        let read_at = SystemTime::UNIX_EPOCH + Duration::from_millis((u128::from_be_bytes(job.0) >> 80) as u64);
+        // A file that was empty is more likely the log of this job than a source.
+        let mut files =
+            folder.listed.iter().filter(|(_, entry)| matches!(&entry.kind, EntryKind::File(it) if it.blob.bytes > 0));
+        let has_edit = files.any(|(path, _)| self.is_edited(&folder.source.join(path), read_at));
+
+        let found = if has_edit { InputState::EditedSince(read_at) } else { InputState::AsSent };
+        self.edit_search.set(Some(EditSearch { found, valid_until: began + began.elapsed() * PAUSE_FACTOR }));
+        found
+    }
+
+    /// Whether anything but a result has written a file since this time.
+    fn is_edited(&self, path: &Path, since: SystemTime) -> bool {
+        let written = path.metadata().and_then(|metadata| metadata.modified());
+        written.is_ok_and(|date| (since..=SystemTime::now()).contains(&date))
+            && self.journal.borrow().owner(ShortHash::of_path(path)).map(|owner| owner.stamp)
+                != ShortHash::stamp_at(path)
+    }
+}

@@ -1,0 +1,266 @@
+//! Stores the directories of `--in` and the files and directories of `--data`: once, and not for each command.
+
+use crate::client::ApiClient;
+use crate::error::CliError;
+use crate::journal::journal_path;
+use crate::layout::PlacedInput;
+use crate::stored::{LocalSource, NodeBlobs, SendOptions};
+use crate::system::{file_name, path_bytes};
+use rc_node_base::file_details::{BytePath, FolderHints};
+use rc_node_client::LocalNode;
+use rc_node_client::prepare::{folder_links, folder_origin, folder_summary, preferred_platform};
+use rc_node_model::command_payload::CommandFile;
+use rc_node_model::task_types::folder::FolderOrigin;
+use rc_node_tree::{BlobSink, CACHE_MARKS, InputVersion, TreeEntry, TreeSelection, find_entries};
+use rc_scheduler::BlobHash;
+use serde::{Deserialize, Serialize};
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fs::Metadata;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use tokio::sync::Mutex;
+
+/// Most inputs that are remembered although no command uses them now.
+const IDLE_MAX: usize = 64;
+
+/// A file or directory as it was stored.
+#[derive(Debug)]
+pub(crate) struct StoredInput {
+    /// Its path here.
+    pub(crate) source: PathBuf,
+    selection: TreeSelection,
+    /// Without a name.
+    pub(crate) entry: CommandFile,
+    /// The content of a directory, by its paths below it.
+    pub(crate) listed: BTreeMap<PathBuf, TreeEntry>,
+    /// For the journal: as it was at first, before any command changed it.
+    pub(crate) version: Rc<InputVersion>,
+    /// For the folder of `--here`, its field in the payload.
+    pub(crate) origin: FolderOrigin,
+    pub(crate) hints: FolderHints,
+    /// The paths that a directory of `--in` has left out.
+    pub(crate) ignored: Vec<PathBuf>,
+    /// The round in which it was read.
+    round: u64,
+}
+
+/// A stored input in the file of a job.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SentInput {
+    /// For `--in`, the path that its copy stands for.
+    place: Option<BytePath>,
+    source: BytePath,
+    entry: CommandFile,
+    /// For a directory, the paths that were left out; its blobs have the rest. For a file, its state.
+    left_out: Option<Vec<BytePath>>,
+    version: Option<serde_json::Value>,
+    #[serde(default)]
+    is_folder: bool,
+}
+
+impl StoredInput {
+    pub(crate) fn as_sent(&self, here: &Path, place: Option<&PathBuf>) -> SentInput {
+        let left_out = match &self.selection {
+            TreeSelection::Sources(paths) => Some(paths.iter().map(|path| BytePath(path_bytes(path))).collect()),
+            TreeSelection::Data | TreeSelection::Folder(_) => None,
+        };
+        SentInput {
+            place: place.map(|place| journal_path(here, place)),
+            source: journal_path(here, &self.source),
+            entry: self.entry.clone(),
+            left_out,
+            is_folder: self.selection.is_folder(),
+            version: self.entry.directory.is_none().then(|| serde_json::json!(&*self.version)),
+        }
+    }
+}
+
+/// The stored inputs of a run.
+#[derive(Debug)]
+pub struct InputCache {
+    options: SendOptions,
+    inputs_in_folder: BTreeSet<PathBuf>,
+    /// The most recently used one is last. The lock lets one command store what all of them need.
+    known: Mutex<VecDeque<Rc<StoredInput>>>,
+    round: Cell<u64>,
+    /// The inputs of an earlier process, the newest last.
+    restored: Mutex<VecDeque<Rc<StoredInput>>>,
+}
+
+fn open(input: &PlacedInput, place: &LocalNode, options: SendOptions) -> Result<LocalSource, CliError> {
+    Ok(LocalSource::open(place, &input.source, options, input.selection.clone())?)
+}
+
+impl InputCache {
+    pub(crate) fn new(options: SendOptions, inputs_in_folder: BTreeSet<PathBuf>) -> Self {
+        Self { options, inputs_in_folder, known: Mutex::default(), round: Cell::new(0), restored: Mutex::default() }
+    }
+
+    /// The state of a directory for `--resume`. In a folder, a changed cache or input outdates no other command.
+    fn version_of(&self, source: &Path, selection: &TreeSelection, entries: &[TreeEntry]) -> InputVersion {
+        let path_of = |entry: &TreeEntry| PathBuf::from(file_name(entry.path.clone()));
+        let marks = entries.iter().map(path_of).filter(|path| CACHE_MARKS.iter().any(|mark| path.ends_with(mark)));
+        let caches: BTreeSet<_> =
+            marks.map(|mark| mark.with_file_name("")).filter(|dir| dir.file_name().is_some()).collect();
+        let is_apart = |path: &Path| {
+            self.inputs_in_folder.contains(path) || caches.contains(path) || path.ends_with("__pycache__")
+        };
+        let counted =
+            entries.iter().filter(|entry| !selection.is_folder() || !path_of(entry).ancestors().any(is_apart));
+        InputVersion::of_directory(source, selection, &Vec::from_iter(counted.cloned()))
+    }
+
+    /// The length of the inputs that are stored.
+    pub async fn bytes(&self) -> u64 {
+        self.known.lock().await.iter().filter_map(|stored| stored.entry.bytes).sum()
+    }
+
+    /// An input as an earlier process has stored it, and its place if it is one of `--in`.
+    pub(crate) async fn restore(
+        &self,
+        node: &LocalNode,
+        here: &Path,
+        sent: SentInput,
+    ) -> Result<(Option<PathBuf>, Rc<StoredInput>), CliError> {
+        let full = |path: BytePath| PathBuf::from_iter(here.join(file_name(path.0)).components());
+        let (place, source) = (sent.place.map(full), full(sent.source));
+        let mut restored = self.restored.lock().await;
+        if let Some(known) = restored.iter().find(|known| known.source == source && known.entry.blob == sent.entry.blob)
+        {
+            return Ok((place, Rc::clone(known)));
+        }
+
+        let paths = |paths: Vec<BytePath>| paths.into_iter().map(|path| file_name(path.0).into()).collect();
+        let selection = sent.left_out.map(paths).map_or(TreeSelection::Data, TreeSelection::Sources);
+        let selection = if sent.is_folder { selection.into_folder() } else { selection };
+        let (entries, version) = match sent.version.and_then(|version| serde_json::from_value(version).ok()) {
+            Some(version) => (Vec::new(), version),
+            None => {
+                let entries = find_entries(&NodeBlobs(node), hash_of(&sent.entry)?, |_| true).await?;
+                let version = self.version_of(&source, &selection, &entries);
+                (entries, version)
+            }
+        };
+
+        let (listed, version) = (by_path(entries), Rc::new(version));
+        let stored = Rc::new(StoredInput {
+            source,
+            selection,
+            entry: sent.entry,
+            listed,
+            version,
+            origin: FolderOrigin::default(),
+            hints: FolderHints::default(),
+            ignored: Vec::new(),
+            round: 0,
+        });
+        restored.push_back(Rc::clone(&stored));
+        if restored.len() > IDLE_MAX {
+            restored.pop_front();
+        }
+        Ok((place, stored))
+    }
+
+    /// Has each input read again before its next use.
+    pub fn outdate(&self) {
+        self.round.set(self.round.get() + 1);
+    }
+
+    /// Stores the inputs of all commands. Any question about a directory comes first.
+    pub(crate) async fn prepare(&self, place: &LocalNode, inputs: &[&PlacedInput]) -> Result<(), CliError> {
+        let opened = inputs.iter().map(|input| open(input, place, self.options));
+        for (input, opened) in inputs.iter().zip(opened.collect::<Result<Vec<_>, _>>()?) {
+            if let (true, LocalSource::Directory(tree)) = (input.selection.is_folder(), &opened) {
+                place.user.notice(&folder_summary(&input.source, tree));
+            }
+            let stored = self.store(place, input, &opened, None).await?;
+            self.known.lock().await.push_back(stored);
+        }
+        Ok(())
+    }
+
+    /// An input that the node has. `is_changing`: commands change it, so each needs it as it is now.
+    pub(crate) async fn get(
+        &self,
+        place: &LocalNode,
+        input: &PlacedInput,
+        is_changing: bool,
+    ) -> Result<Rc<StoredInput>, CliError> {
+        let mut known = self.known.lock().await;
+        let is_it = |known: &Rc<StoredInput>| known.source == input.source && known.selection == input.selection;
+        let older = known.iter().find(|known| is_it(known)).cloned();
+        let stored = match older {
+            // The node drops what no open task needs, if it lacks room.
+            Some(older) if !is_changing && older.round == self.round.get() && is_stored(place, &older).await? => older,
+            older => {
+                let is_confirmed = self.options.is_confirmed || older.is_some();
+                let opened = open(input, place, SendOptions { is_confirmed, ..self.options })?;
+                self.store(place, input, &opened, older.as_deref()).await?
+            }
+        };
+        known.retain(|known| !is_it(known));
+        known.push_back(Rc::clone(&stored));
+        if known.len() > IDLE_MAX
+            && let Some(idle) = known.iter().position(|known| Rc::strong_count(known) == 1)
+        {
+            known.remove(idle);
+        }
+        Ok(stored)
+    }
+
+    async fn store(
+        &self,
+        place: &LocalNode,
+        PlacedInput { source, selection, .. }: &PlacedInput,
+        opened: &LocalSource,
+        older: Option<&StoredInput>,
+    ) -> Result<Rc<StoredInput>, CliError> {
+        let round = self.round.get();
+        let entry = opened.store(place, String::new()).await?;
+        let (entries, about): (_, Option<&Metadata>) = match opened {
+            LocalSource::File(_, _, about) => (Vec::new(), Some(about)),
+            LocalSource::Directory(_) => (find_entries(&NodeBlobs(place), hash_of(&entry)?, |_| true).await?, None),
+        };
+        let first = || match about {
+            Some(about) => InputVersion::of_file(source, about, &entry.blob),
+            None => self.version_of(source, selection, &entries),
+        };
+        let version = older
+            .filter(|older| older.round == round)
+            .map_or_else(|| Rc::new(first()), |older| Rc::clone(&older.version));
+        let listed = by_path(entries);
+        let (mut origin, mut hints, mut ignored) = (FolderOrigin::default(), FolderHints::default(), Vec::new());
+        match opened {
+            LocalSource::Directory(tree) if selection.is_folder() => {
+                (origin, hints.links) = (folder_origin(source, Some(tree)), folder_links(tree));
+                hints.prefers = preferred_platform(&mut ApiClient::new(&place.socket), source, tree, None).await;
+            }
+            LocalSource::Directory(tree) => ignored.clone_from(&tree.ignored),
+            LocalSource::File(..) => {}
+        }
+        Ok(Rc::new(StoredInput {
+            source: source.clone(),
+            selection: selection.clone(),
+            entry,
+            listed,
+            version,
+            origin,
+            hints,
+            ignored,
+            round,
+        }))
+    }
+}
+
+fn by_path(entries: Vec<TreeEntry>) -> BTreeMap<PathBuf, TreeEntry> {
+    entries.into_iter().map(|entry| (file_name(entry.path.clone()).into(), entry)).collect()
+}
+
+fn hash_of(entry: &CommandFile) -> Result<BlobHash, CliError> {
+    entry.blob.parse().map_err(|_| CliError::usage(format!("{:?} is not the hash of a blob", entry.blob), ""))
+}
+
+async fn is_stored(place: &LocalNode, input: &StoredInput) -> Result<bool, CliError> {
+    Ok(NodeBlobs(place).missing(&[hash_of(&input.entry)?]).await?.is_empty())
+}

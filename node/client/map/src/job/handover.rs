@@ -1,0 +1,111 @@
+//! Passes a command from one process to a later one: notes what went with it, and takes it up again from those notes.
+
+use super::{JobOutcome, MapJob, RunEnd};
+use crate::client::ApiClient;
+use crate::deliver::GivenFile;
+use crate::error::{CliError, ExitKind};
+use crate::journal::journal_path;
+use crate::sent::SentCommand;
+use crate::system::file_name;
+use crate::trees::JobInputs;
+use crate::work::MapContext;
+use rc_node_client::ShortHash;
+use rc_node_model::request::TaskRequest;
+use rc_node_model::routes::{CANCEL, NOT_LIVE, PEERS, RESULT, TASK};
+use rc_scheduler::{RerunCause, Status};
+
+impl MapJob<'_> {
+    /// The command as it was sent.
+    pub(super) fn as_sent(&self, task: Option<&str>) -> Box<SentCommand> {
+        let here = &self.work.command.here;
+        let trees = self.inputs.trees.iter().map(|(place, stored)| stored.as_sent(here, Some(place)));
+        Box::new(SentCommand {
+            number: self.number,
+            names: self.names.to_vec(),
+            subject: self.subject.clone(),
+            task: task.map(str::to_owned),
+            place: None,
+            is_cancelled: false,
+            layout: self.layout.stored(),
+            given: self.given.iter().map(|given| (given.before.0, given.sent.clone(), given.is_packed)).collect(),
+            inputs: trees.chain(self.inputs.data.iter().map(|stored| stored.as_sent(here, None))).collect(),
+            hidden: self.inputs.hidden.iter().map(|path| journal_path(here, path)).collect(),
+        })
+    }
+
+    /// Leaves the command to the cluster: with its task, or as a request for the batch.
+    pub(super) fn detached(&mut self, task: Option<&str>, request: Option<TaskRequest>) -> RunEnd {
+        // Its blobs have to stay.
+        self.held.clear();
+        let (sent, task) = (Some(self.as_sent(task)), task.unwrap_or_default().to_owned());
+        RunEnd::Finished(Box::new(JobOutcome { task, sent, request, is_detached: true, ..JobOutcome::default() }))
+    }
+
+    /// Decides about a task under way when the job is detached: it stays if another device runs it. `None` if it has
+    /// ended, or has to end first.
+    pub(super) async fn hand_over(&mut self, id: &str) -> Result<Option<RunEnd>, CliError> {
+        let task = self.client.call(TASK.of(id).query(&NOT_LIVE)).await?;
+        let peers = self.client.call(PEERS.call()).await?;
+        let is_elsewhere = peers.iter().any(|peer| !peer.me && Some(&peer.id) == task.device_id.as_ref());
+
+        Ok(match task.status() {
+            Some(status) if status.is_terminal() => None,
+            Some(Status::Running) if is_elsewhere && self.work.hand_over.admits_running() => {
+                Some(self.detached(Some(id), None))
+            }
+            // It may start at any moment.
+            Some(status)
+                if status != Status::Pending && !self.work.command.may_rerun_anywhere(RerunCause::Detached) =>
+            {
+                None
+            }
+            // It may end meanwhile.
+            _ => self.client.call(CANCEL.of(id)).await.ok().map(|_| RunEnd::AgainDetached),
+        })
+    }
+
+    /// Waits for the task of a command that an earlier process has sent, and writes its results.
+    pub(super) async fn adopt(&mut self, sent: SentCommand) -> Result<RunEnd, CliError> {
+        let (work, here) = (self.work, &self.work.command.here);
+        let Some(task) = sent.task else {
+            return Ok(RunEnd::Again(RerunCause::LostDevice, "its task is gone".to_owned()));
+        };
+
+        self.inputs = JobInputs::default();
+        self.inputs.hidden = sent.hidden.into_iter().map(|path| here.join(file_name(path.0))).collect();
+        for input in sent.inputs {
+            match work.inputs.restore(&work.place, here, input).await {
+                Ok((Some(place), stored)) => self.inputs.trees.push((place, stored)),
+                Ok((None, stored)) => self.inputs.data.push(stored),
+                Err(error) if error.exit == ExitKind::NotFound => {
+                    return Ok(without_files(work, self.client, &task, &error).await);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+
+        // For this process, all results of the earlier one have the number 0.
+        let writer = |path: &std::path::PathBuf| work.journal.borrow().owner(ShortHash::of_path(path)).map(|_| 0);
+        for (named, (stamp, sent, is_packed)) in self.layout.named.iter().zip(sent.given) {
+            let before = (stamp, stamp.and_then(|_| writer(named.source.as_ref().unwrap_or(&named.path))));
+            self.given.push(GivenFile { named: named.clone(), before, sent, is_packed });
+        }
+
+        self.is_adopted = true;
+        let end = self.follow_to_end(&task, None).await;
+        self.is_adopted = false;
+        end
+    }
+}
+
+/// Ends a run whose files the cluster no longer has. If the user has removed them, no device was lost, and so no effect may
+/// be repeated.
+pub(super) async fn without_files(work: &MapContext, client: &mut ApiClient, task: &str, error: &CliError) -> RunEnd {
+    if !work.command.may_rerun_anywhere(RerunCause::Detached)
+        && client.call(RESULT.of(task)).await.is_ok_and(|view| view.are_files_removed())
+    {
+        let why = "its results were deleted with `rc-node rm`, and another run would repeat its effects";
+        return RunEnd::Finished(Box::new(JobOutcome::failed(why.to_owned())));
+    }
+    RunEnd::Again(RerunCause::LostDevice, error.in_one_line())
+}

@@ -1,0 +1,36 @@
+//! Tells the user about results that take long to fetch. A command that may be repeated brings its results home before
+//! it ends, so these are mostly results that no other device may make again.
+
+use crate::work::MapContext;
+use rc_node_base::units::show_duration;
+use rc_node_client::follow::DELAY_AFTER;
+use rc_node_model::api::ResultView;
+use rc_node_model::routes::PEERS;
+use std::convert::Infallible;
+use tokio::time::{Instant, sleep};
+
+impl MapContext {
+    /// Prints a notice, once for each device, if the job has nothing to wait for but results such as these.
+    pub(super) async fn notice_slow_results(&self, name: &str, view: &ResultView) -> Infallible {
+        let began = Instant::now();
+        loop {
+            let open = Vec::from_iter(self.tasks.borrow().keys().copied());
+            sleep(DELAY_AFTER).await;
+            if self.tasks.borrow().keys().eq(&open) {
+                break;
+            }
+        }
+
+        let peers = self.client().call(PEERS.call()).await.unwrap_or_default();
+        if let Some(peer) = peers.iter().find(|peer| !peer.me && view.device_id.as_ref() == Some(&peer.id))
+            && self.slow_senders.borrow_mut().insert(peer.id.clone())
+        {
+            let (device, time) = (peer.name.escape_debug(), show_duration(began.elapsed()));
+            self.place.user.notice(&format!(
+                "rc-node: {name} waits for {device}, which has been sending the results for {time}. Check that \
+                 device's connection, or stop the node on {device} to run the command again elsewhere"
+            ));
+        }
+        std::future::pending().await
+    }
+}

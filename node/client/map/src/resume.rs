@@ -1,0 +1,319 @@
+//! Decides for which files of a group the command of `map` has to run.
+
+use crate::client::ApiClient;
+use crate::job::{JobOutcome, regular_file};
+use crate::journal::{FileState, JournalEntry, JournalVerdict, KnownFile};
+use crate::layout::real_file;
+use crate::notices::{NoticeKind, PendingNotice};
+use crate::sent::SentCommand;
+use crate::stored::SendOptions;
+use crate::subject::{CommandSubject, InputBlock, ValueRule};
+use crate::system::file_name;
+use crate::work::MapContext;
+use rc_node_client::ShortHash;
+use rc_node_model::routes::RESULT;
+use rc_node_outcome::command_output::command_output;
+use rc_node_tree::LocalTree;
+use std::collections::HashSet;
+use std::ffi::{OsStr, OsString};
+use std::path::Path;
+
+/// The advice for a file that the command would change a second time.
+const AGAIN: &str = "to run the command on it once more, leave out --resume";
+
+/// The next step for a file.
+enum FilePlan {
+    Run,
+    /// An earlier run has done it.
+    Skip,
+    Fail(String),
+}
+
+/// A file of a group.
+struct PlannedFile {
+    name: OsString,
+    /// Its key in the journal, and what that has, if earlier runs count.
+    known: Option<(ShortHash, KnownFile)>,
+    /// The command has changed it in place under another path.
+    is_moved: bool,
+    plan: FilePlan,
+    bytes: u64,
+}
+
+/// The next steps for a group.
+#[derive(Default)]
+pub struct GroupPlan {
+    /// The files that an earlier run has done, each with its output, if that was not printed.
+    pub skipped: Vec<JobOutcome>,
+    /// The files for which the command cannot run.
+    pub failed: Vec<(OsString, JobOutcome)>,
+    /// The files that the command gets, and their length.
+    pub names: Vec<OsString>,
+    /// See `names`.
+    pub bytes: u64,
+    /// The meaning of `names`.
+    pub subject: CommandSubject,
+    /// The reasons for which files run again, or do not.
+    pub notices: Vec<PendingNotice>,
+}
+
+impl GroupPlan {
+    /// The plan for a name that cannot be read.
+    pub fn failure(name: OsString, why: String) -> Self {
+        Self { failed: vec![(name, JobOutcome::failed(why))], ..Self::default() }
+    }
+
+    /// Adds a file that is done, with its output if that was not printed.
+    async fn skip(
+        &mut self,
+        work: &MapContext,
+        client: &mut ApiClient,
+        name: OsString,
+        known: Option<(ShortHash, KnownFile)>,
+    ) {
+        match known.and_then(|(file, known)| Some((file, known.unprinted?))) {
+            None => self.skipped.push(JobOutcome::default()),
+            Some((file, task)) => match with_output(work, client, file, task).await {
+                Ok(outcome) => self.skipped.push(outcome),
+                Err(why) => self.failed.push((name, JobOutcome::failed(why))),
+            },
+        }
+    }
+}
+
+fn key_of(work: &MapContext, name: &OsStr) -> ShortHash {
+    ShortHash::of_path(&real_file(&work.command.here, name.as_ref()).unwrap_or_default())
+}
+
+/// Whether a file that a walk has found is a result of this command.
+pub fn is_result(work: &MapContext, name: &OsStr) -> bool {
+    work.journal.borrow().is_result(key_of(work, name))
+}
+
+/// Decides about a command that an earlier process has sent. The present state of its files does not count.
+pub async fn plan_sent(work: &MapContext, client: &mut ApiClient, sent: &SentCommand) -> GroupPlan {
+    let mut group = GroupPlan { subject: sent.subject.clone(), ..GroupPlan::default() };
+    for name in &sent.names {
+        let key = match sent.subject.member(sent.number) {
+            Some(member) => member.file,
+            None if work.command.template.group_size() > 0 => key_of(work, name),
+            None => ShortHash::of_number(sent.number),
+        };
+        let known = work.journal.borrow().collected(key, work.sent_as(sent.number)).cloned();
+        let is_written =
+            |known: &KnownFile| !matches!(known.verdict, JournalVerdict::Failed | JournalVerdict::Unfinished);
+        match known.filter(is_written) {
+            Some(known) => group.skip(work, client, name.clone(), Some((key, known))).await,
+            None if sent.is_cancelled => {
+                group.failed.push((name.clone(), JobOutcome { is_cancelled: true, ..JobOutcome::default() }))
+            }
+            None => return GroupPlan { names: sent.names.clone(), subject: group.subject, ..GroupPlan::default() },
+        }
+    }
+    group
+}
+
+/// The outcome of a detached command that must not run again, because another run has changed its files in place since
+/// they were `sent` with these stamps.
+pub(crate) fn done_since(
+    work: &MapContext,
+    names: &[OsString],
+    sent: &HashSet<Option<ShortHash>>,
+) -> Option<JobOutcome> {
+    let changed = names.iter().map(Path::new).filter(|path| !sent.contains(&ShortHash::stamp_at(path)));
+    let notices: Vec<_> =
+        changed.filter_map(|path| Some((NoticeKind::Resumed, why_done_elsewhere(work, path)?))).collect();
+    match notices.len() {
+        0 => None,
+        done if done == names.len() => Some(JobOutcome { notices, ..JobOutcome::default() }),
+        _ => Some(JobOutcome::failed("another run has changed some of them; --resume does the others".to_owned())),
+    }
+}
+
+/// Decides about the group with this number. Earlier runs count if this one `resumes` them.
+pub async fn plan(
+    work: &MapContext,
+    client: &mut ApiClient,
+    (number, names): (u64, Vec<OsString>),
+    block: Option<InputBlock>,
+    resumes: bool,
+) -> GroupPlan {
+    let values = &work.command.values;
+    let was_undecided = values.rule.get() == ValueRule::ByFirst;
+    let sort = || values.sort(&names, |key| work.journal.borrow().known(key, None).is_some());
+    let subject = block.map_or_else(sort, CommandSubject::Block);
+    let member = subject.member(number);
+    let mut group = GroupPlan { bytes: subject.bytes(), subject, ..GroupPlan::default() };
+    if was_undecided && member.is_some() {
+        let text = format!("{} is no file here, so the lines are taken as values", crate::shown(&names[..1]));
+        group.notices.push((NoticeKind::Differs, text));
+    }
+
+    let plan_name = |name: OsString| {
+        let Some(member) = member else { return plan_file(work, &mut group.notices, (number, name), resumes) };
+        let known = work.journal.borrow().known(member.file, member.stamp).filter(|_| resumes).cloned();
+        let plan = known.as_ref().map_or(FilePlan::Run, |known| plan_known(&mut group.notices, &name, known));
+        PlannedFile { name, known: known.map(|known| (member.file, known)), is_moved: false, plan, bytes: 0 }
+    };
+    let mut files: Vec<_> = names.into_iter().map(plan_name).collect();
+    if work.command.counts_places() {
+        keep_together(&mut files);
+    }
+    for PlannedFile { name, known, plan, bytes, .. } in files {
+        match plan {
+            FilePlan::Run => {
+                group.names.push(name);
+                group.bytes += bytes;
+            }
+            FilePlan::Fail(why) => group.failed.push((name, JobOutcome::failed(why))),
+            FilePlan::Skip => group.skip(work, client, name, known).await,
+        }
+    }
+    group
+}
+
+/// Makes the command run for all files of a group or for none: with fewer, `{2}` would be another file, and
+/// `tar cf {#}.tar {}` would replace its result with a part of it.
+fn keep_together(files: &mut [PlannedFile]) {
+    let group = ShortHash::of_group(files.iter().filter_map(|file| Some(file.known.as_ref()?.0)));
+    let is_done = |file: &PlannedFile| {
+        matches!(file.plan, FilePlan::Skip) && file.known.as_ref().is_none_or(|(_, known)| known.group == group)
+    };
+    if files.iter().all(is_done) {
+        return;
+    }
+    for file in files.iter_mut().filter(|file| matches!(file.plan, FilePlan::Skip)) {
+        file.plan = match &file.known {
+            known if file.is_moved || known.as_ref().is_some_and(|(_, known)| known.is_changed) => {
+                refusal(", and its group has to run again")
+            }
+            _ => FilePlan::Run,
+        };
+    }
+    let Some(failed) = files.iter().find(|file| matches!(file.plan, FilePlan::Fail(_))) else { return };
+    let why = format!("the command cannot run without {}", failed.name.display());
+    for file in files.iter_mut().filter(|file| matches!(file.plan, FilePlan::Run)) {
+        file.plan = FilePlan::Fail(why.clone());
+    }
+}
+
+fn refusal(more: &str) -> FilePlan {
+    FilePlan::Fail(format!("an earlier run has changed it in place{more}; {AGAIN}"))
+}
+
+fn plan_file(
+    work: &MapContext,
+    notices: &mut Vec<PendingNotice>,
+    (number, name): (u64, OsString),
+    resumes: bool,
+) -> PlannedFile {
+    let (journal, typed) = (work.journal.borrow(), Path::new(&name));
+    let about = (work.command.template.group_size() > 0).then(|| regular_file(typed));
+    let known = resumes.then(|| {
+        let Some(about) = &about else {
+            let key = ShortHash::of_number(number);
+            return Some((key, journal.known(key, None)?.clone()));
+        };
+        let path = real_file(&work.command.here, typed).unwrap_or_default();
+        let (key, stamp) = (ShortHash::of_path(&path), about.as_ref().ok().map(ShortHash::stamp));
+        Some((key, journal.known(key, stamp).or_else(|| journal.still_changed(&path))?.clone()))
+    });
+    let (known, mut bytes) = (known.flatten(), 0);
+    let mut plan = known.as_ref().map_or(FilePlan::Run, |(_, known)| plan_known(notices, &name, known));
+    if resumes
+        && known.is_none()
+        && about.is_some()
+        && let Some(text) = why_done_elsewhere(work, typed)
+    {
+        notices.push((NoticeKind::Resumed, text));
+        plan = FilePlan::Skip;
+    }
+    let is_moved = known.is_none() && matches!(plan, FilePlan::Skip);
+    match about {
+        Some(Ok(about)) if resumes && matches!(plan, FilePlan::Run) && journal.was_done_by_older(&name, &about) => {
+            plan = FilePlan::Skip;
+        }
+        Some(Ok(about)) => bytes = about.len(),
+        _ if !matches!(plan, FilePlan::Run) => {}
+        Some(Err(_)) if typed.is_dir() => {
+            let walked = LocalTree::walk(typed, &SendOptions::default().walk(&work.place.data_dir));
+            bytes = walked.map_or(0, |tree| tree.file_bytes());
+        }
+        Some(Err(why)) => plan = FilePlan::Fail(why),
+        None => {}
+    }
+    PlannedFile { name, known, is_moved, plan, bytes }
+}
+
+/// The notice for a file or directory that the command has changed in place under another path, or from another directory.
+pub fn why_done_elsewhere(work: &MapContext, typed: &Path) -> Option<String> {
+    let changed = work.changed.borrow();
+    if changed.is_empty() || work.command.mirror.is_some() {
+        return None;
+    }
+
+    let path = real_file(&work.command.here, typed).ok()?;
+    let former = match path.is_dir() {
+        true => {
+            let tree = LocalTree::walk(&path, &SendOptions::default().walk(&work.place.data_dir)).ok()?;
+            tree.entries().iter().find_map(|entry| changed.former_path(&path.join(file_name(entry.path.clone()))))
+        }
+        false => changed.former_path(&path),
+    };
+    // `touch` has `watch` do a file again.
+    let former = former.filter(|former| !work.command.watches || *former != path);
+    Some(format!(
+        "{} is skipped, because the command has changed it in place as {}",
+        typed.display(),
+        former?.display()
+    ))
+}
+
+/// The plan for a file that is as an earlier run has left it.
+fn plan_known(notices: &mut Vec<PendingNotice>, name: &OsStr, known: &KnownFile) -> FilePlan {
+    let mut tell = |text: String| notices.push((NoticeKind::Resumed, text));
+    match &known.verdict {
+        JournalVerdict::Done { altered } => {
+            altered
+                .iter()
+                .for_each(|path| tell(format!("{path} stays, although it was changed after the command wrote it")));
+            FilePlan::Skip
+        }
+        JournalVerdict::Superseded => {
+            let name = name.display();
+            tell(format!("{name} is skipped, because a run before the last one has changed it in place; {AGAIN}"));
+            FilePlan::Skip
+        }
+        JournalVerdict::Outdated { why, .. } if known.is_changed => refusal(&format!(", and {why}")),
+        _ if known.is_changed => refusal(" and failed"),
+        JournalVerdict::Outdated { why, added_to } => {
+            let twice = added_to.as_ref().map(|path| format!(", and adds to {path} a second time")).unwrap_or_default();
+            tell(format!("{why}, so the command runs again{twice}"));
+            FilePlan::Run
+        }
+        _ => FilePlan::Run,
+    }
+}
+
+/// The outcome for a file whose results are here, while its output is still with its task.
+async fn with_output(
+    work: &MapContext,
+    client: &mut ApiClient,
+    file: ShortHash,
+    task: String,
+) -> Result<JobOutcome, String> {
+    let when_printed = Some(JournalEntry { file, state: FileState::Printed, ..JournalEntry::default() });
+    // The files of a group share their task.
+    if work.recovered.borrow().contains(&task) {
+        return Ok(JobOutcome { when_printed, ..JobOutcome::default() });
+    }
+    let Some(output) = client.call(RESULT.of(&task)).await.ok().as_ref().and_then(command_output) else {
+        return Err(format!("its results are here, but its output is gone; {AGAIN}"));
+    };
+    let output = output.complete(client).await;
+    if let Some(missing) = output.missing(&task) {
+        return Err(missing.in_one_line());
+    }
+    work.recovered.borrow_mut().insert(task.clone());
+    Ok(JobOutcome { task, output: Some(output), when_printed, ..JobOutcome::default() })
+}

@@ -1,0 +1,129 @@
+//! Stores the files of the commands under way as blobs, and releases each blob when no command needs it any more.
+
+use crate::client::{ApiClient, TransferError};
+use crate::stored::{NodeBlobs, store, store_bytes, store_transient};
+use crate::subject::InputBlock;
+use crate::window::JOBS_MIN;
+use rc_node_base::blocking::COMMAND_START_TIME;
+use rc_node_client::LocalNode;
+use rc_node_client::ShortHash;
+use rc_node_model::routes::RELEASE_BLOB;
+use rc_node_tree::BlobSink;
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::fs::{File, Metadata};
+use std::path::{Path, PathBuf};
+use tokio::sync::Mutex;
+
+/// From this length on, storing a file takes longer than the requests around it.
+const LARGE_BYTES: u64 = 1 << 20;
+/// From this length on, it takes longer than the start of a command.
+const HEAVY_BYTES: u64 = 16 << 20;
+
+/// The state of a file: its stamp if it exists, and the number of the last command that wrote it. Dates alone move too
+/// slowly to tell two writers apart.
+pub(crate) type FileSnapshot = (Option<ShortHash>, Option<u64>);
+
+/// The blobs in use.
+#[derive(Debug, Default)]
+pub struct UploadTracker {
+    /// The number of users of each. Two files may have the same content.
+    users: RefCell<HashMap<String, usize>>,
+    /// The files that all commands name. Each counts as a user of its blob.
+    common: Mutex<HashMap<PathBuf, (FileSnapshot, String)>>,
+    turn: Mutex<()>,
+}
+
+impl UploadTracker {
+    /// Keeps a blob from being released until it is put back.
+    pub(crate) fn hold(&self, blob: &str) -> String {
+        *self.users.borrow_mut().entry(blob.to_owned()).or_default() += 1;
+        blob.to_owned()
+    }
+
+    /// Stores a file for one command, and returns its blob.
+    pub(crate) async fn store(
+        &self,
+        place: &LocalNode,
+        path: &Path,
+        file: &File,
+        about: &Metadata,
+    ) -> Result<String, TransferError> {
+        Ok(self.hold(&store(place, path, file, about).await?.blob))
+    }
+
+    /// The same for a task that ends with this program. Large files take turns, so that the first commands start early.
+    pub(crate) async fn store_transient(
+        &self,
+        place: &LocalNode,
+        path: &Path,
+        file: &File,
+        about: &Metadata,
+    ) -> Result<String, TransferError> {
+        // This file follows the end of a command, and many others are ready to run.
+        if about.len() >= HEAVY_BYTES && self.users.borrow().len() > JOBS_MIN {
+            tokio::time::sleep(COMMAND_START_TIME).await;
+        }
+        let _turn = if about.len() >= LARGE_BYTES { Some(self.turn.lock().await) } else { None };
+        Ok(self.hold(&store_transient(place, path, file, about).await?.blob))
+    }
+
+    /// The same for a file that all commands name: it is stored once for each of its states.
+    pub(crate) async fn store_common(
+        &self,
+        (place, client): (&LocalNode, &mut ApiClient),
+        (path, snapshot): (&Path, FileSnapshot),
+        file: &File,
+        about: &Metadata,
+    ) -> Result<String, TransferError> {
+        let mut common = self.common.lock().await;
+        // The node may drop it whenever no command is open.
+        if let Some((_, blob)) = common.get(path).filter(|(was, _)| *was == snapshot)
+            && let Ok(hash) = blob.parse()
+            && NodeBlobs(place).missing(&[hash]).await.is_ok_and(|missing| missing.is_empty())
+        {
+            return Ok(self.hold(blob));
+        }
+        let blob = self.store(place, path, file, about).await?;
+        if let Some((_, older)) = common.insert(path.to_owned(), (snapshot, self.hold(&blob))) {
+            self.put_back(client, [older]).await;
+        }
+        Ok(blob)
+    }
+
+    /// Stores a block for one command. Blocks take turns, so that only one is in memory.
+    pub(crate) async fn store_block(
+        &self,
+        place: &LocalNode,
+        block: &InputBlock,
+        is_transient: bool,
+    ) -> Result<String, TransferError> {
+        let _turn = self.turn.lock().await;
+        Ok(self.hold(&store_bytes(place, block.read().map_err(TransferError::Local)?, is_transient).await?.blob))
+    }
+
+    /// Ends the use of the files that all commands name.
+    pub async fn release_common(&self, client: &mut ApiClient) {
+        let common = std::mem::take(&mut *self.common.lock().await);
+        self.put_back(client, common.into_values().map(|(_, blob)| blob)).await;
+    }
+
+    /// Ends one use of each blob.
+    pub(crate) async fn put_back(&self, client: &mut ApiClient, blobs: impl IntoIterator<Item = String>) {
+        for blob in blobs {
+            let count = self.users.borrow_mut().remove(&blob);
+            match count {
+                Some(count @ 2..) => drop(self.users.borrow_mut().insert(blob, count - 1)),
+                _ => self.release(client, &blob).await,
+            }
+        }
+    }
+
+    /// Tells the node that a blob is not needed, unless it is in use. It goes by itself, only later, if that fails.
+    pub(crate) async fn release(&self, client: &mut ApiClient, blob: &str) {
+        if !self.users.borrow().contains_key(blob) {
+            let call = RELEASE_BLOB.of(blob);
+            drop(client.request(call.method, &call.uri, None).await);
+        }
+    }
+}
