@@ -10,13 +10,13 @@ mod explain;
 mod fetch;
 mod filter;
 mod names;
+mod occupant;
 mod pick;
 mod remedy;
 mod score;
 mod speed;
 mod tie_break;
 mod unmet;
-mod unmet_volume;
 mod view;
 
 pub use candidate::PlacementCandidate;

@@ -2,13 +2,13 @@
 
 use crate::device::{Blocked, Capacity, WhyNot};
 use crate::task::{Reason, Role};
+use crate::volume::VOLUME_PREFIX;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt::{self, Display};
 
 /// The unit `gb` in `min_memory_gb` and `min_storage_gb`: 2^30 bytes, as in system monitors.
 pub const GB_BYTES: u64 = 1 << 30;
-const HELD_BY_SERVICES: &str = "no room beside its services: ";
 
 /// An unmet requirement of the task or rule of the device's owner. An `actual` of `None` is unknown.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -133,19 +133,12 @@ impl UnmetRequirement {
         (left_out, lacks, unmet.contains(&Self::Unreachable), unmet.len())
     }
 
-    /// The services on a device hold what the task needs (rule 26b). Released programs match all variants of this type,
-    /// so this cannot have its own.
-    pub(super) fn held_by_services(has: &Capacity) -> Self {
-        let mut names: Vec<_> = crate::service::listed_replicas(has).map(|(replica, _)| replica.service).collect();
-        names.dedup();
-        Self::Blocked { by: Blocked::Policy, why: HELD_BY_SERVICES.to_string() + &names.join(", ") }
-    }
-
-    /// The names of the services that hold what the task needs.
-    #[must_use]
+    /// The name of the task's volume, if the device has every other permission.
     #[doc(hidden)]
-    pub fn services_in_the_way(&self) -> Option<&str> {
-        if let Self::Blocked { why, .. } = self { why.strip_prefix(HELD_BY_SERVICES) } else { None }
+    #[must_use]
+    pub fn missing_volume(&self) -> Option<&str> {
+        let Self::Permissions { missing } = self else { return None };
+        if let [only] = &missing[..] { only.strip_prefix(VOLUME_PREFIX) } else { None }
     }
 
     /// Whether the device may fit later without any change to what it offers.
@@ -202,8 +195,10 @@ impl Display for UnmetRequirement {
             Self::Unreachable => f.write_str("not reachable"),
             Self::Refused => f.write_str("gave this task back"),
             Self::MayNotRun => f.write_str("its role lets it submit tasks, not run them"),
-            Self::Blocked { why, .. } if self.services_in_the_way().is_some() => f.write_str(why),
-            Self::Blocked { by, why } => blocked(f, *by, why),
+            Self::Blocked { by, why } => match self.occupant() {
+                Some(occupant) => occupant.fmt(f),
+                None => blocked(f, *by, why),
+            },
             Self::QueueFull { limit, queued } => write!(f, "queue full: {queued} of {limit} wait"),
             Self::TaskType { needed, why } => {
                 let why = match why {

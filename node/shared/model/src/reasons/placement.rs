@@ -144,7 +144,7 @@ fn by_field(unmet: &UnmetRequirement) -> ReasonKind {
 impl From<&UnmetRequirement> for CodedReason {
     fn from(unmet: &UnmetRequirement) -> Self {
         if let Some(user) = unmet.volume_user() {
-            return ReasonKind::VolumeInUse { user: user.to_owned() }.into();
+            return ReasonKind::VolumeInUse { user }.into();
         } else if let Some(volume) = unmet.missing_volume() {
             return ReasonKind::LacksVolume { volume: volume.to_owned() }.into();
         }

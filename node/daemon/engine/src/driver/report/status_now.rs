@@ -238,7 +238,7 @@ pub(super) fn waits(status: Status, rows: &[ExplanationRow]) -> StatusNow {
 fn volume_wait(rows: &[ExplanationRow]) -> Option<ReasonKind> {
     if let Some(home) = rows.iter().find(|row| may_wait_there(row)) {
         let user = home.unmet.iter().find_map(UnmetRequirement::volume_user)?;
-        return Some(ReasonKind::VolumeInUse { user: user.to_owned() });
+        return Some(ReasonKind::VolumeInUse { user });
     }
 
     let fits_otherwise =
