@@ -53,11 +53,13 @@ def all_take_data(devices: Iterable[Json]) -> bool:
     return not any((device.get("version") or "0.1.0").startswith("0.1.0") for device in devices)
 
 
-def is_skipped_link(entry: str) -> bool:
-    """An entry of ``files_skipped`` is a string with a fixed ending, because clients up to 0.2.0 read it."""
-    return entry.endswith("is a symbolic link")
+def skipped_files(result: Json) -> list[tuple[str, str]]:
+    """The entries of ``files_skipped``, each with its kind. Devices before 0.6.0 say that only in words."""
 
+    def kind(entry: str) -> str:
+        if entry.endswith("is a symbolic link"):
+            return "link"
+        return "special" if entry.endswith("is not a regular file") else "lost"
 
-def is_skipped_special(entry: str) -> bool:
-    """The same for a pipe or a socket."""
-    return entry.endswith("is not a regular file")
+    entries = result.get("files_skipped", [])
+    return list(zip(entries, result.get("files_skipped_kinds") or map(kind, entries)))

@@ -418,10 +418,10 @@ class FileSaver:
         sync_names([*self._written, *(path for path, _ in self._new_directories)])
 
     def _tell_differences(self, result: TaskOutcome) -> None:
-        for skipped in self._value.get("files_skipped", []):
-            if _compat.is_skipped_special(skipped):
+        for skipped, kind in _compat.skipped_files(self._value):
+            if kind == "special":
                 log.warning("not fetched: %s", skipped)
-            elif not (_compat.is_skipped_link(skipped) and self._details.get("links")):
+            elif not (kind == "link" and self._details.get("links")):
                 self._missing.append(skipped)
         for pattern in self._details.get("unmatched", []):
             log.warning("no file of the command matches %r", pattern)

@@ -12,10 +12,20 @@ pub const KEPT_FIELD: &str = "workdir_kept";
 /// The field in the result of a failed command that names a likely cause which its own output does not.
 #[doc(hidden)]
 pub const HINT_FIELD: &str = "hint";
-/// Ends the entry of a symbolic link in `files_skipped`. Clients up to 0.2.0 do not read the links in `files_details`.
-pub const SKIPPED_LINK: &str = "is a symbolic link";
-/// Ends the entry of a pipe or a socket there, which has no content to lose.
-pub const SKIPPED_SPECIAL: &str = "is not a regular file";
+
+/// The reason for which an entry of `files_skipped` has stayed on its device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum SkipKind {
+    /// It is a symbolic link. Clients up to 0.2.0 do not read the links in `files_details`.
+    Link,
+    /// It has no content to lose, like a pipe or a socket.
+    Special,
+    /// Its content is missing from the results.
+    #[serde(other)]
+    Lost,
+}
 
 /// The result of a `command` task.
 #[derive(Debug, Serialize)]
@@ -85,6 +95,9 @@ pub struct ResultFiles {
     /// Files that stayed on the device, with the reason.
     #[serde(rename = "files_skipped", skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<String>,
+    /// The kind of each of those; empty from a version before 0.6.0.
+    #[serde(rename = "files_skipped_kinds", skip_serializing_if = "Vec::is_empty")]
+    pub skipped_kinds: Vec<SkipKind>,
     /// The limit because of which files are missing.
     #[serde(rename = "files_limit", skip_serializing_if = "Option::is_none")]
     pub limit: Option<String>,
@@ -143,7 +156,19 @@ impl ResultFiles {
 
     /// The first results that stayed on the device, each with the reason.
     pub fn stayed(&self) -> impl Iterator<Item = &String> {
-        self.skipped.iter().filter(|why| self.links().is_empty() || !why.ends_with(SKIPPED_LINK))
+        self.stayed_with_kinds().map(|(entry, _)| entry)
+    }
+
+    /// The same without those that have no content.
+    pub fn lost(&self) -> impl Iterator<Item = &String> {
+        self.stayed_with_kinds().filter(|(_, kind)| *kind != SkipKind::Special).map(|(entry, _)| entry)
+    }
+
+    fn stayed_with_kinds(&self) -> impl Iterator<Item = (&String, SkipKind)> {
+        let entries = self.skipped.iter().enumerate().map(|(at, entry)| {
+            (entry, self.skipped_kinds.get(at).copied().unwrap_or_else(|| crate::compat::skip_kind(entry)))
+        });
+        entries.filter(|(_, kind)| *kind != SkipKind::Link || self.links().is_empty())
     }
 
     /// The hashes of the files and of their archive.
@@ -167,6 +192,15 @@ impl ResultFiles {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn the_kind_of_a_skipped_file_decides_whether_it_is_lost() {
+        let lost = |result: Value| Vec::from_iter(ResultFiles::decode(&result.to_string()).lost().cloned());
+        let entries = ["a is not a regular file", "b has other words"];
+        let kinds = ["of_a_later_version", "special"];
+        assert_eq!(lost(json!({ "files_skipped": entries, "files_skipped_kinds": kinds })), entries[..1]);
+        assert_eq!(lost(json!({ "files_skipped": entries })), entries[1..], "an older device has only words");
+    }
 
     #[test]
     fn a_result_has_only_the_fields_that_are_set() {

@@ -7,11 +7,11 @@
 //! |---|---|
 //! | `RCNODE_FILES`, `RCNODE_WARM` and `RCNODE_SERVE` in a command's `env` | 0.1.0 refuses unknown fields; 0.2.0 reads these |
 //! | [a mark](NodeRelease::schedule_mark) after the zone of a schedule | each release that cannot read its work |
-//! | the endings of the entries of `files_skipped` | clients up to 0.2.0 read a list of strings |
+//! | the endings of the entries of `files_skipped` | clients up to 0.5.0 do not read `files_skipped_kinds` |
 
 use crate::api::{ExplainRowView, ResultView};
 use crate::command_payload::CommandPayload;
-use crate::command_result::MissingSoftware;
+use crate::command_result::{MissingSoftware, SkipKind};
 use crate::interpolate::has_result_in_script;
 use crate::problem::{ApiProblem, ErrorCode};
 use crate::reasons::ReasonKind;
@@ -20,6 +20,22 @@ use crate::routes::{FIRST_RELEASE, SOFTWARE};
 use crate::task_types::data::{LINK_AWARE, names_any};
 use rc_scheduler::reservation::Reservation;
 use rc_scheduler::{AttemptOutcome, Capacity, DROPPED_FROM_JOB, FAILING_IN_JOB, TaskSpec};
+
+/// Ends the entry of a symbolic link in `files_skipped`.
+pub const SKIPPED_LINK: &str = "is a symbolic link";
+/// Ends the entry of a pipe or a socket there.
+pub const SKIPPED_SPECIAL: &str = "is not a regular file";
+
+/// The kind of an entry of `files_skipped`. Devices before 0.6.0 say it only in words.
+pub(crate) fn skip_kind(entry: &str) -> SkipKind {
+    if entry.ends_with(SKIPPED_LINK) {
+        SkipKind::Link
+    } else if entry.ends_with(SKIPPED_SPECIAL) {
+        SkipKind::Special
+    } else {
+        SkipKind::Lost
+    }
+}
 
 /// Whether a task has failed because no device had enough memory for it. Nodes before 0.5.0 say so only in words.
 #[must_use]

@@ -17,7 +17,7 @@ use rc_node_base::text::strip_os_error_code;
 use rc_node_base::windows_names::check_name;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandFile;
-use rc_node_model::command_result::{ResultArchive, ResultFiles, SKIPPED_SPECIAL};
+use rc_node_model::command_result::{ResultArchive, ResultFiles};
 use rc_node_model::routes::{FREE_DISK, FreeDiskQuery};
 use rc_node_model::task_types::folder::repository_of;
 use rc_node_undo::{RunJournal, UndoStore};
@@ -146,8 +146,7 @@ impl OutputFiles {
 
     /// The reasons for which results that were asked for are missing.
     pub fn gaps(&self) -> impl Iterator<Item = String> {
-        let stayed = self.stayed().map(String::as_str).filter(|why| !why.ends_with(SKIPPED_SPECIAL));
-        stayed.chain(self.limit()).map(str::to_owned).chain(locked(&self.1).clone())
+        self.lost().map(String::as_str).chain(self.limit()).map(str::to_owned).chain(locked(&self.1).clone())
     }
 
     /// The length of the files.

@@ -114,7 +114,7 @@ pub(super) async fn store_outputs(
     if !packed.is_empty() {
         result.archive = Some(store_archive(ctx, &root, &inputs, &packed).await?);
     }
-    result.skipped = search.skipped;
+    (result.skipped, result.skipped_kinds) = search.skipped.into_iter().unzip();
     result.limit = search.limit;
     result.withheld = inputs.folder.as_ref().map(|_| search.withheld);
     Ok(())

@@ -15,7 +15,8 @@ use super::home::{TaskDirs, move_edits_in};
 use super::warm::TASK_FILE;
 use rc_node_base::file_details::{BytePath, FileDetails, FileLink, OutputDetails, out_matches, to_nanoseconds};
 use rc_node_base::windows_names::path_bytes;
-use rc_node_model::command_result::{SKIPPED_LINK, SKIPPED_SPECIAL};
+use rc_node_model::command_result::SkipKind;
+use rc_node_model::compat::{SKIPPED_LINK, SKIPPED_SPECIAL};
 use rc_node_model::task_types::folder::{ALL_CHANGES, is_git_reference};
 use rc_node_sandbox::NESTED_WORK;
 use rc_node_sandbox::directory::{FileKind, FileStatus, OpenDirectory};
@@ -33,7 +34,7 @@ pub(super) struct FoundOutputs {
     /// Relative paths of the regular files that match, in order.
     pub(super) files: Vec<PathBuf>,
     /// Matches that are not stored, with the reason.
-    pub(super) skipped: Vec<String>,
+    pub(super) skipped: Vec<(String, SkipKind)>,
     /// The directories of the folder of `--here` whose changes are no results.
     pub(super) withheld: Vec<String>,
     /// The limit that ended the search early.
@@ -73,8 +74,8 @@ pub(super) fn search(inputs: &WorkDirSnapshot, globs: &[String]) -> io::Result<(
 
     found.details.left_outside = dirs.is_nested().then(|| dirs.left_outside());
     let links = found.details.links.iter().filter(|link| !link.hard).take(NAMED_MAX - found.skipped.len());
-    found.skipped.extend(links.map(|link| format!("{} {SKIPPED_LINK}", link.path)));
-    found.skipped.extend(inputs.stranded.iter().take(NAMED_MAX).cloned());
+    found.skipped.extend(links.map(|link| (format!("{} {SKIPPED_LINK}", link.path), SkipKind::Link)));
+    found.skipped.extend(inputs.stranded.iter().take(NAMED_MAX).map(|entry| (entry.clone(), SkipKind::Lost)));
     Ok((root, found))
 }
 
@@ -287,7 +288,7 @@ impl OutputSearch<'_> {
                     }
                     Err(error) => {
                         self.unmet.retain(|input| !input.starts_with(&path));
-                        self.skip(&path, &format!("cannot be read: {error}"));
+                        self.skip(&path, &format!("cannot be read: {error}"), SkipKind::Lost);
                     }
                 }
             }
@@ -352,17 +353,22 @@ impl OutputSearch<'_> {
         if about.kind == FileKind::Link {
             return match link_target(self.inputs, &path) {
                 Ok(target) if is_in_scratch(&self.inputs.dirs, &target) => {
-                    self.skip(&path, &format!("leads to the command's HOME or TMPDIR, and {SKIPPED_SPECIAL}"));
+                    self.skip(
+                        &path,
+                        &format!("leads to the command's HOME or TMPDIR, and {SKIPPED_SPECIAL}"),
+                        SkipKind::Special,
+                    );
                 }
                 Ok(target) => self.found.details.links.push(FileLink { path: bytes_of(&path), target, hard: false }),
-                Err(error) => self.skip(&path, &format!("cannot be read: {error}")),
+                Err(error) => self.skip(&path, &format!("cannot be read: {error}"), SkipKind::Lost),
             };
         }
         if let Some(why) = self.root.why_not(&self.inputs.dirs, about) {
-            return self.skip(&path, why);
+            let kind = if about.kind == FileKind::Regular { SkipKind::Lost } else { SkipKind::Special };
+            return self.skip(&path, why, kind);
         }
         if let Err(error) = dir.file(name) {
-            return self.skip(&path, &format!("cannot be read: {error}"));
+            return self.skip(&path, &format!("cannot be read: {error}"), SkipKind::Lost);
         }
         if about.names > 1 {
             let target = self.first_names.entry(about.inode).or_insert_with(|| bytes_of(&path)).clone();
@@ -414,9 +420,9 @@ impl OutputSearch<'_> {
         }
     }
 
-    fn skip(&mut self, path: &Path, why: &str) {
+    fn skip(&mut self, path: &Path, why: &str, kind: SkipKind) {
         if self.found.skipped.len() < NAMED_MAX {
-            self.found.skipped.push(format!("{} {why}", path.display()));
+            self.found.skipped.push((format!("{} {why}", path.display()), kind));
         }
     }
 }
@@ -456,8 +462,8 @@ mod tests {
         assert_eq!(found(&["a/*/*", "one.*"]), ["a/b/four.png", "a/b/three.txt", "one.txt"]);
         assert_eq!(found(&["../outside/*", "/etc/passwd", "dir/*", "nothing"]), Vec::<String>::new());
         let (root, all) = search(&inputs, &["*.txt".to_owned()]).unwrap();
-        assert!(all.skipped.iter().any(|why| why == "link.txt is a symbolic link"), "{all:?}");
-        assert!(all.skipped.iter().any(|why| why.starts_with("hard.txt has a second name")), "{all:?}");
+        assert!(all.skipped.iter().any(|(why, _)| why == "link.txt is a symbolic link"), "{all:?}");
+        assert!(all.skipped.iter().any(|(why, _)| why.starts_with("hard.txt has a second name")), "{all:?}");
         for outside in ["link.txt", "hard.txt", "dir/secret.txt", "a/up/one.txt"] {
             assert!(root.open(&inputs, Path::new(outside)).is_err(), "{outside}");
         }
