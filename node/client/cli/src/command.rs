@@ -17,6 +17,7 @@ mod embedded;
 mod events;
 mod exec;
 mod explain;
+mod failed_start;
 mod flag_expansion;
 mod flow;
 mod forward;

@@ -3,6 +3,7 @@
 mod terminal;
 
 use super::boot_unit::{LOG_FILE, serving};
+use super::failed_start::StartFailure;
 use super::last_run::{LastRun, LogPlace};
 use super::node_control::IN_BACKGROUND;
 use crate::args::RunArgs;
@@ -18,7 +19,11 @@ use terminal::NodeTerminal;
 
 const TRY_DEMO: &str = "for a cluster on one machine, run: rc-node demo";
 
-pub(super) fn run(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Result<u8, CliError> {
+pub(super) fn run(place: &NodePaths, args: RunArgs) -> Result<u8, CliError> {
+    run_until_stopped(place, args).map_err(|failure| failure.recorded_in(&place.data_dir))
+}
+
+fn run_until_stopped(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Result<u8, StartFailure> {
     let mut settings = place.settings(layer)?;
     let log = match std::env::var_os(IN_BACKGROUND) {
         Some(_) => LogPlace::File,
@@ -71,8 +76,10 @@ pub(super) fn run(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Resul
                     fallback = Some(std::mem::replace(&mut settings, next));
                 }
             }
-            (Err(error), Some(earlier)) => (record.refusal, settings) = (Some(error.in_one_line()), earlier),
-            (Err(error), None) => return Err(error),
+            (Err(failure), Some(earlier)) => {
+                (record.refusal, settings) = (Some(failure.error().in_one_line()), earlier)
+            }
+            (Err(failure), None) => return Err(failure),
         }
         record.refusal.iter().for_each(|why| tracing::error!("keeping the earlier settings: {why}"));
         // The client that has asked reads this as soon as the node answers.
@@ -112,9 +119,9 @@ async fn serve(
     settings: &mut DaemonConfig,
     record: &mut LastRun,
     terminal: &mut NodeTerminal,
-) -> Result<ControlFlow<ExitKind>, CliError> {
+) -> Result<ControlFlow<ExitKind>, StartFailure> {
     if NodeSession::daemon(place).await.is_ok() {
-        return Err(CliError::new(
+        return Err(StartFailure::DirectoryInUse(CliError::new(
             ExitKind::Failed,
             "a node is already running on this device",
             format!("it answers at {}", place.socket.display()),
@@ -122,7 +129,7 @@ async fn serve(
                 "" => format!("{TRY_DEMO}\nfor a second node, choose another --data-dir"),
                 lines => format!("{lines}\nor start a second node with another --data-dir\n{TRY_DEMO}"),
             },
-        ));
+        )));
     }
     // Handle signals before anything starts, so that none can interrupt the start half-way.
     let mut interrupt = InterruptListener::arm()?;

@@ -1,10 +1,12 @@
 //! Remembers each change of `config set` until the node has started with it. The node takes back a change that keeps it
 //! from starting, because the command may have ended long before.
 
+use super::failed_start::StartFailure;
 use super::last_run::{LastRun, invalid};
 use super::unusable_settings::{UnusableSetting, of_http_server};
 use crate::error::CliError;
 use crate::launcher::RunningNode;
+use crate::launcher::{EngineError, NodeLaunchError};
 use crate::session::NodePaths;
 use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_details::BytePath;
@@ -109,7 +111,7 @@ pub(super) async fn start_node(
     place: &NodePaths,
     settings: &mut DaemonConfig,
     run: &mut LastRun,
-) -> Result<Box<dyn RunningNode>, CliError> {
+) -> Result<Box<dyn RunningNode>, StartFailure> {
     let mut changes = tried_by(run, &place.data_dir);
     if let Some(why) = run.refusal.clone() {
         // These are the earlier settings, after a failed restart. Unless the cause is known, any change may be at fault.
@@ -136,12 +138,13 @@ pub(super) async fn start_node(
             Err(error) => error,
         };
         let key = error.setting();
+        let is_in_use = matches!(error, NodeLaunchError::Engine(EngineError::InUse(_)));
         let error = error.explain(&place.data_dir);
 
         let at_fault = key.and_then(|key| take(&mut changes, key));
         if !at_fault.is_some_and(|change| refuse(place, run, &change, &error.why)) {
             run.refused_key = key.map(str::to_owned);
-            return Err(error);
+            return Err(if is_in_use { StartFailure::DirectoryInUse(error) } else { error.into() });
         }
         reload(place, settings, run)?;
     };

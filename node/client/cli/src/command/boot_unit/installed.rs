@@ -2,6 +2,7 @@
 
 use super::{DEFAULT_DATA_DIR, LOG_FILE, denied, run_all, tell_to_stop};
 use crate::client::ApiClient;
+use crate::command::failed_start::has_failed_within;
 use crate::error::{CliError, ExitKind};
 use crate::progress::ProgressReporter;
 use rc_node_autostart::file::{self, UnitFileState};
@@ -52,7 +53,8 @@ impl InstalledUnit {
         let (began, mut progress) = (Instant::now(), ProgressReporter::terminal_only());
         progress.tell("waiting for the node", "");
         let is_stopped = || self.unit.is_running.as_ref().is_some_and(|command| run(command).is_err());
-        let has_ended = || is_stopped() || self.has_failed_within(began.elapsed());
+        let has_ended =
+            || is_stopped() || (self.log_file().is_some() && has_failed_within(&self.data_dir, began.elapsed()));
         while began.elapsed() < WAIT_TIME_MAX && !has_ended() {
             if self.answering().await.is_some_and(|made| Some(made) != before) {
                 progress.clear();
@@ -62,19 +64,13 @@ impl InstalledUnit {
             sleep(LOOK_EVERY).await;
         }
         progress.clear();
+
+        // The node prints its error last.
+        sleep(LOOK_EVERY).await;
         let why = self.log_end(8).filter(|log| !log.is_empty()).map(|log| format!("its log ends with:\n{log}"));
         let hint = "see `rc-node service logs`, mend the cause, and run `rc-node service restart`";
         let what = "the service is installed, but its node does not answer";
         Err(CliError::new(ExitKind::Failed, what, why.unwrap_or_default(), hint))
-    }
-
-    /// Whether the log has ended with an error so recently. Managers that start the node again call it running meanwhile.
-    fn has_failed_within(&self, time: Duration) -> bool {
-        let age = self.log_file().and_then(|file| file.metadata().ok()?.modified().ok()?.elapsed().ok());
-        let end = age.filter(|age| *age < time).and_then(|_| self.log_end(8)).unwrap_or_default();
-        // The node before it may still be closing its files.
-        let is_lasting = |line: &str| line.starts_with("error: ") && !line.contains("already running");
-        end.lines().rfind(|line| !line.starts_with(' ')).is_some_and(is_lasting)
     }
 
     fn log_end(&self, lines: u32) -> Option<String> {
