@@ -13,10 +13,10 @@ use rc_node_model::compat;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::removal::files_removed;
 use rc_node_model::reports::{AttemptReport, DriverError, PeerReport, TaskReport};
-use rc_node_model::routes::{ProgramSearch, WorkDirQuery};
+use rc_node_model::routes::{ProgramFindings, ProgramSearch, WorkDirQuery};
 use rc_node_terminal::{TaskLocator, TaskPlace, TerminalHub};
 use rc_node_workdirs::{KeptDirs, WorkDirContent, WorkDirPart, WorkDirRefusal, WorkDirRequest};
-use rc_scheduler::{DeviceId, ErrorClass, Status, TaskId};
+use rc_scheduler::{Capacity, DeviceId, ErrorClass, Status, TaskId};
 use std::io;
 use std::sync::Arc;
 
@@ -72,6 +72,15 @@ fn kept_on(report: &TaskReport) -> Result<DeviceId, ApiProblem> {
     Err(ApiProblem::work_dir_not_found(NOT_KEPT, why))
 }
 
+/// A device whose record has not arrived may do so.
+fn may_run_commands(peer: &PeerReport) -> bool {
+    peer.record.as_ref().is_none_or(|record| record.capacity.task_types.contains(CommandPayload::TASK_TYPE))
+}
+
+fn allows_software(peer: &PeerReport) -> bool {
+    peer.record.as_ref().is_some_and(|record| record.capacity.permissions.contains(Capacity::SOFTWARE_PERMISSION))
+}
+
 fn refused(refusal: WorkDirRefusal, device: &str, path: &str) -> ApiProblem {
     match refusal {
         WorkDirRefusal::NotKept => {
@@ -106,21 +115,27 @@ impl<N: NodeApi> ClusterOperations<N> {
         Ok(self.real_node()?.commands().programs.set_shell_programs(programs.version, programs.names))
     }
 
-    /// The programs among these that no online device can start.
+    /// Compares these programs with those of the devices that run commands.
     #[doc(hidden)]
-    pub async fn missing_programs(&self, search: ProgramSearch) -> Result<Vec<String>, ApiProblem> {
+    pub async fn survey_programs(&self, search: ProgramSearch) -> Result<ProgramFindings, ApiProblem> {
         let node = self.real_node()?;
-        let runs_commands = |peer: &PeerReport| {
-            let has = peer.record.as_ref().map(|record| &record.capacity.task_types);
-            (peer.me || DeviceState::answers(peer.state)) && has.is_none_or(|it| it.contains(CommandPayload::TASK_TYPE))
-        };
-        let peers = node.peers().await?;
+        let mut peers = node.peers().await?;
         let all = Vec::from_iter(peers.iter().map(|peer| (peer.id, peer.name())));
         let has = |list: &[String], id: &DeviceId| list.iter().any(|text| matching(&all, text).contains(id));
-        let mut devices = Vec::from_iter(peers.iter().filter(|peer| runs_commands(peer)).map(|peer| peer.id));
-        devices.retain(|id| search.only_devices.is_empty() || has(&search.only_devices, id));
-        devices.retain(|id| !has(&search.exclude_devices, id));
-        Ok(node.commands().programs.missing_on(&devices, search.names).await)
+        let chosen = Vec::from_iter(all.iter().map(|(id, _)| *id).filter(|id| {
+            (search.only_devices.is_empty() || has(&search.only_devices, id)) && !has(&search.exclude_devices, id)
+        }));
+        peers.retain(|peer| chosen.contains(&peer.id) && may_run_commands(peer));
+        let (online, offline): (Vec<_>, Vec<_>) =
+            peers.iter().partition(|peer| peer.me || DeviceState::answers(peer.state));
+
+        let devices = Vec::from_iter(online.iter().map(|peer| peer.id));
+        let mut findings = node.commands().programs.survey(&devices, search.names).await;
+        findings.other_devices = online.iter().filter(|peer| !peer.me).count();
+        findings.has_offline_device = !offline.is_empty();
+        findings.installs_here = online.iter().any(|peer| peer.me && allows_software(peer));
+        findings.installs_elsewhere = online.iter().any(|peer| !peer.me && allows_software(peer));
+        Ok(findings)
     }
 
     /// Lets kept work directories give way to new data of so many bytes.

@@ -3,6 +3,8 @@
 //! There are two questions: which of some names a device has, and its whole list together with that of its user's shell.
 //! Older versions close the stream.
 
+mod modules;
+
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use rc_node_base::locks::locked;
@@ -10,6 +12,7 @@ use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::shell::needs::{SHARED_TMP, is_program_name};
 use rc_node_base::shell::programs::{PROGRAMS_MAX, is_listed_name, programs_in, version_of};
 use rc_node_base::side_protocol::{FrameFormat, JsonProtocol, StreamKind};
+use rc_node_model::routes::{MODULE_PREFIX, ProgramFindings};
 use rc_scheduler::DeviceId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -202,15 +205,19 @@ impl ProgramSurvey {
             && let Ok(Ok(found)) =
                 tokio::time::timeout(patience, PROTOCOL.ask::<_, Vec<String>>(network, device, &names)).await
         {
-            let mut answers = locked(&self.answers);
-            if answers.len() > ANSWERS_MAX {
-                answers.clear();
-            }
-            for name in names {
-                answers.insert((device, (*name).to_owned()), (found.iter().any(|it| it == name), Instant::now()));
-            }
+            self.note_answer(device, names, &found);
         }
         names.iter().copied().filter(|name| known(name).is_some_and(|(has, _)| has)).collect()
+    }
+
+    fn note_answer(&self, device: DeviceId, asked: &[impl AsRef<str>], found: &[String]) {
+        let mut answers = locked(&self.answers);
+        if answers.len() > ANSWERS_MAX {
+            answers.clear();
+        }
+        for name in asked.iter().map(AsRef::as_ref) {
+            answers.insert((device, name.to_owned()), (found.iter().any(|it| it == name), Instant::now()));
+        }
     }
 
     pub(crate) fn note_use(&self, used: JobPrograms) {
@@ -228,30 +235,69 @@ impl ProgramSurvey {
         !found.is_empty() && found.iter().all(|theirs| theirs.len() < names.len())
     }
 
-    /// The names that each of these devices is known to lack; none without devices.
-    pub async fn missing_on(&self, devices: &[DeviceId], mut names: Vec<String>) -> Vec<String> {
-        let is_own = |device: &DeviceId| self.device() == Some(*device);
-        names.truncate(if devices.is_empty() { 0 } else { NAMES_MAX });
-        names.retain(|name| !(devices.iter().any(is_own) && self.has(name)));
-        let asked = &names.clone();
+    /// Finds the names that all of these devices lack, and those that only this device has; none without devices.
+    pub async fn survey(self: &Arc<Self>, devices: &[DeviceId], mut names: Vec<String>) -> ProgramFindings {
+        let (own, others): (Vec<DeviceId>, Vec<DeviceId>) =
+            devices.iter().partition(|device| self.device() == Some(**device));
+        names.truncate(if devices.is_empty() { 0 } else { NAMES_MAX - 1 });
+        let asked_here = if own.is_empty() { Vec::new() } else { names.clone() };
+        let Ok(here) = self.found_here(asked_here).await else { return ProgramFindings::default() };
+
+        // Most commands name only common programs, and must not wait for the network. An old answer costs only a notice.
+        names.retain(|name| !here.contains(name) || !(others.is_empty() || self.was_found_on_any(&others, name)));
+        let patience =
+            if names.iter().all(|name| here.contains(name)) { FURTHER_ANSWERS_TIME } else { RECHECK_TIME_MAX };
+
+        let lacking = self.missing_on(&others, names, patience).await;
+        let mut findings = ProgramFindings::default();
+        (findings.only_here, findings.missing) = lacking.into_iter().partition(|name| here.contains(name));
+        findings
+    }
+
+    fn was_found_on_any(&self, devices: &[DeviceId], name: &str) -> bool {
+        let answers = locked(&self.answers);
+        devices.iter().any(|device| answers.get(&(*device, name.to_owned())).is_some_and(|(has, _)| *has))
+    }
+
+    /// The names that each of these other devices says that it lacks.
+    async fn missing_on(&self, others: &[DeviceId], mut names: Vec<String>, patience: Duration) -> Vec<String> {
+        // A device before 0.6.0 denies every module, and the bare prefix, too.
+        let asked = &[&names[..], &[MODULE_PREFIX.to_owned()]].concat();
         let ask = |device: DeviceId| async move {
             let answer = PROTOCOL.ask::<_, Vec<String>>(self.network_to(device)?, device, asked);
-            tokio::time::timeout(RECHECK_TIME_MAX, answer).await.ok()?.ok()
+            let found = tokio::time::timeout(patience, answer).await.ok()?.ok()?;
+            self.note_answer(device, asked, &found);
+            Some(found)
         };
-        let mut open = FuturesUnordered::from_iter(devices.iter().copied().filter(|it| !is_own(it)).map(ask));
+
+        let mut open = FuturesUnordered::from_iter(others.iter().copied().map(ask));
         while !names.is_empty()
-            && let Some(found) = open.next().await
+            && let Some(answer) = open.next().await
         {
-            names.retain(|name| found.as_ref().is_some_and(|found| !found.contains(name)));
+            let Some(found) = answer else { return Vec::new() };
+            let knows_modules = found.iter().any(|name| name == MODULE_PREFIX);
+            names.retain(|name| !found.contains(name) && (knows_modules || !name.starts_with(MODULE_PREFIX)));
         }
         names
     }
 
+    /// The programs and the modules of Python that this device has among these names.
+    async fn found_here(self: &Arc<Self>, names: Vec<String>) -> io::Result<Vec<String>> {
+        let survey = Arc::clone(self);
+        let look = move || {
+            let dirs = survey.places.get().map_or(&[][..], |places| &places.dirs);
+            let mut found = modules::found(dirs, &names);
+            found.extend(names.into_iter().filter(|name| name == MODULE_PREFIX || survey.has(name)));
+            found
+        };
+        tokio::task::spawn_blocking(look).await.map_err(io::Error::other)
+    }
+
     /// Answers which of some names this device has. The kind of the request was already read.
     pub async fn serve(self: Arc<Self>, peer: DeviceId, stream: Box<dyn PeerStream>) {
-        let answer = |names: Vec<String>| async move {
-            let look = move || Vec::from_iter(names.into_iter().take(NAMES_MAX).filter(|name| self.has(name)));
-            tokio::task::spawn_blocking(look).await.map_err(io::Error::other)
+        let answer = |mut names: Vec<String>| async move {
+            names.truncate(NAMES_MAX);
+            self.found_here(names).await
         };
         PROTOCOL.serve(peer, stream, answer).await;
     }

@@ -27,6 +27,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::TERMINAL, terminal::<N>);
     table.add(routes::SHELL_PROGRAMS, shell_programs::<N>);
     table.add(routes::MISSING_PROGRAMS, missing_programs::<N>);
+    table.add(routes::SURVEY_PROGRAMS, survey_programs::<N>);
 }
 
 async fn shell_programs<N: NodeApi>(
@@ -38,11 +39,19 @@ async fn shell_programs<N: NodeApi>(
 }
 
 async fn missing_programs<N: NodeApi>(
-    State(app): State<AppState<N>>,
+    app: State<AppState<N>>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Vec<String>>, ApiProblem> {
-    Ok(Json(app.missing_programs(parse_json(&crate::body::read(&headers, body, REQUEST_BYTES_MAX).await?)?).await?))
+    Ok(Json(survey_programs(app, headers, body).await?.0.missing))
+}
+
+async fn survey_programs<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<routes::ProgramFindings>, ApiProblem> {
+    Ok(Json(app.survey_programs(parse_json(&crate::body::read(&headers, body, REQUEST_BYTES_MAX).await?)?).await?))
 }
 
 async fn list<N: NodeApi>(

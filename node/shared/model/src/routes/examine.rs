@@ -18,6 +18,8 @@ routes! {
     SHELL_PROGRAMS: Owner = PUT "/v1/shell-programs" (; ShellPrograms) -> bool;
     /// The programs among these that no online device can start without `with`. A device that does not answer may have any.
     MISSING_PROGRAMS: Owner = POST "/v1/missing-programs" (; ProgramSearch) -> Vec<String>;
+    /// Tells which of these programs no online device has, and which only this one has. `module:NAME` is a module of Python.
+    SURVEY_PROGRAMS: Owner = POST "/v1/program-survey" (; ProgramSearch) -> ProgramFindings;
 }
 
 /// The programs on the `PATH` of the user's shell.
@@ -43,6 +45,29 @@ pub struct ProgramSearch {
     pub only_devices: Vec<String>,
     /// As in the requirements of a task.
     pub exclude_devices: Vec<String>,
+}
+
+/// Begins a name in a [`ProgramSearch`] that stands for a module of `python3`.
+pub const MODULE_PREFIX: &str = "module:";
+
+/// The answer to a [`ProgramSearch`], about the devices that run commands.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ProgramFindings {
+    /// The names that each online device is known to lack.
+    pub missing: Vec<String>,
+    /// The names that this device has, and each of the other online ones is known to lack.
+    pub only_here: Vec<String>,
+    /// The number of those other devices.
+    pub other_devices: usize,
+    /// A device is offline, and may have any program.
+    pub has_offline_device: bool,
+    /// The owner of this device allows software.
+    pub installs_here: bool,
+    /// The owner of another online device does.
+    pub installs_elsewhere: bool,
 }
 
 /// The query of the routes for a work directory.
