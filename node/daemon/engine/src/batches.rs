@@ -21,7 +21,7 @@ mod unfit;
 
 pub(crate) use accept::accept_batch;
 pub(crate) use jobs::job_of;
-pub(crate) use maps::MapJob;
+pub(crate) use maps::{MapJob, first_run_of};
 pub(crate) use parts::never_run;
 pub use parts::unpack as unpack_part;
 pub(crate) use state::{BatchState, TaskFilter};
@@ -102,7 +102,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// Cancels the tasks that have not ended, of the batch that `id` means.
     #[doc(hidden)]
     pub async fn cancel_batch(&self, id: &str) -> Result<BatchDone, ApiProblem> {
-        let batch = self.resolve_own_batch(id).await?;
+        let batch = self.last_run_of(id).await?;
         match as_map_job(self, batch).await? {
             (Some(job), view) => Ok(job.cancel(self, view).await),
             _ => cancel_all(self, batch).await,
@@ -112,7 +112,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// Retries failed and timed-out tasks; cancelled ones only on request, because cancelling was intended.
     #[doc(hidden)]
     pub async fn retry_batch(&self, id: &str, query: RetryQuery) -> Result<BatchDone, ApiProblem> {
-        let batch = self.resolve_own_batch(id).await?;
+        let batch = self.last_run_of(id).await?;
         match as_map_job(self, batch).await? {
             (Some(job), view) => job.retry(self, view, query.cancelled).await,
             _ => Ok(retry_all(self, batch, query.cancelled).await?.0),
@@ -233,11 +233,13 @@ pub(crate) async fn views<N: NodeApi>(
     let batches = cluster.newest_batches().await?;
     // The id of a batch that was submitted with a key does not contain its time, so all of those are loaded, and of the
     // others the newest.
-    let (keyed, timed): (Vec<_>, Vec<_>) = batches.into_iter().partition(|batch| batch_wall_ms(*batch) == 0);
-    // A batch that was deleted in the meantime is left out.
-    let view = |batch| {
-        let cluster = cluster.clone();
-        async move { batch_status(&cluster, batch).await.ok() }
+    let (keyed, timed): (Vec<_>, Vec<_>) = batches.iter().copied().partition(|batch| batch_wall_ms(*batch) == 0);
+    let batches = &batches;
+    let view = |batch| async move {
+        // A batch that was deleted in the meantime is left out, and so is a run of `retry --fresh` beside its job.
+        let (map, view) = as_map_job(cluster, batch).await.ok()?;
+        let is_retry = map.and_then(|map| map.first_run).is_some_and(|job| batches.contains(&job));
+        (!is_retry).then_some(view)
     };
     let mut views: Vec<_> = each(keyed.into_iter(), view).await.into_iter().flatten().filter(&which).collect();
     let enough = views.len() + limit as usize;

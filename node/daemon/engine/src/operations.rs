@@ -15,6 +15,7 @@ mod private_inputs;
 pub(crate) mod registered;
 mod resolve;
 pub(crate) mod submit;
+mod target;
 pub(crate) mod task_list;
 
 pub use submit::SubmitOptions;

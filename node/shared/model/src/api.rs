@@ -65,7 +65,7 @@ pub use event::EventView;
 pub use flow::{FlowTaskView, FlowView, flow_tasks, parse_flow, parse_stored_flow};
 pub use forecast::{ExtraRequest, ForecastView, SimulateRequest, SimulateView, TaskForecastView};
 pub use health::{BreakageView, TroubleKind, TroubleSeverity, TroubleTopic, TroubleView};
-pub use job::{JobView, TimelineAttempt, TimelineLane, TimelineState, TimelineSuspension, TimelineView};
+pub use job::{JobOverview, JobView, TimelineAttempt, TimelineLane, TimelineState, TimelineSuspension, TimelineView};
 pub use job_limit::JobLimit;
 pub use log::{LogLines, LogView};
 pub use log_place::LogPlace;

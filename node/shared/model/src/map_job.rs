@@ -6,6 +6,8 @@
 //!
 //! If results wait for `attach`, the last report stays open as a [hold](rc_scheduler::retention). It is then the `task_id`
 //! of the [job](MapJobView), and cancelling it lets the retention begin.
+//!
+//! Each `retry --fresh` is stored as a further job, to which the last report of the run before it points.
 
 use crate::api::{BatchView, InvalidRequest};
 use rc_node_base::units::show_duration;
@@ -89,6 +91,9 @@ pub struct MapJobRequest {
     pub description: Option<String>,
     /// The id of the agent's task, if the job has one.
     pub agent: Option<String>,
+    /// For `retry --fresh`, the id of the run whose failed files this one does again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mends: Option<String>,
 }
 
 /// The payload of the first task of a job.
@@ -97,6 +102,9 @@ pub struct MapJobRequest {
 pub struct MapHead {
     /// The task of the agent.
     pub agent: Option<TaskId>,
+    /// For `retry --fresh`, the id of the job with which the user has begun.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_run: Option<String>,
 }
 
 /// A report of the process that has the files. All numbers count files.
@@ -142,6 +150,9 @@ pub struct MapProgress {
     pub resumes: bool,
     /// `--jobs`.
     pub jobs: Option<u16>,
+    /// The id of the run of `retry --fresh` that has taken over the failed files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mended_by: Option<String>,
 }
 
 /// A command in a report.

@@ -49,7 +49,7 @@ pub(crate) fn typed_line(words: impl Iterator<Item = String>) -> String {
 }
 
 pub(super) fn request(args: &MapArgs, typed: String) -> MapJobRequest {
-    MapJobRequest { name: args.each.task.name.clone(), description: Some(typed), agent: None }
+    MapJobRequest { name: args.each.task.name.clone(), description: Some(typed), agent: None, mends: None }
 }
 
 fn locked_file(place: &NodePaths, job: BatchId) -> std::io::Result<(File, PathBuf)> {
@@ -153,7 +153,7 @@ impl JobReporter {
         mut updates: watch::Receiver<MapProgress>,
         mut end: oneshot::Receiver<MapProgress>,
     ) -> Result<usize, CliError> {
-        let head = self.client.call(BEGIN_MAP_JOB.of(&self.job).body(json(&request))).await.map_err(CliError::from);
+        let head = self.store_head(&request).await;
         state.send_replace(
             head.as_ref().map_or_else(|error| RecordState::Refused(error.clone()), |_| RecordState::Open),
         );
@@ -199,6 +199,16 @@ impl JobReporter {
         }
         drop(self.client.call(CANCEL.of(&head)).await);
         disks
+    }
+
+    async fn store_head(&mut self, request: &MapJobRequest) -> Result<String, CliError> {
+        let mut head = self.client.call(BEGIN_MAP_JOB.of(&self.job).body(json(request))).await;
+        // A node before 0.6.0 refuses that field. The run then is a job of its own.
+        if head.is_err() && request.mends.is_some() {
+            let alone = MapJobRequest { mends: None, ..request.clone() };
+            head = self.client.call(BEGIN_MAP_JOB.of(&self.job).body(json(&alone))).await;
+        }
+        Ok(head?)
     }
 
     async fn send(&mut self, mut progress: MapProgress) -> Result<usize, CliError> {

@@ -9,7 +9,7 @@ use crate::operations::known_devices::KnownDevices;
 use crate::operations::task_list::open_statuses;
 use rc_node_base::clock;
 use rc_node_base::text::mentions;
-use rc_node_model::api::{DeviceNames, JobView, TaskView};
+use rc_node_model::api::{DeviceNames, JobOverview, JobView, TaskView};
 use rc_node_model::catalog::{MAP_JOB_KEPT_AS, only_stores};
 use rc_node_model::map_job::job_of_batch;
 use rc_node_model::problem::ApiProblem;
@@ -68,21 +68,41 @@ fn single_row(task: &TaskReport, names: &KnownDevices) -> JobView {
 }
 
 impl<N: NodeApi> ClusterOperations<N> {
-    /// The open jobs or the last ended ones, the newest first.
+    /// The open jobs, or the last ended ones with all maps whose results wait; the newest first.
     #[doc(hidden)]
     pub async fn list_jobs(&self, JobListQuery { ended, .. }: JobListQuery) -> Result<Vec<JobView>, ApiProblem> {
+        Ok(self.find_jobs(ended, NEWEST_MAX).await?.jobs)
+    }
+
+    /// Both lists. It searches further than a page that asks again and again should.
+    #[doc(hidden)]
+    pub async fn job_overview(&self) -> Result<JobOverview, ApiProblem> {
+        let mut overview = self.find_jobs(false, LEASED_MAX).await?;
+        let ended = self.find_jobs(true, LEASED_MAX).await?;
+
+        overview.jobs.retain(|row| ended.jobs.iter().all(|other| other.id != row.id));
+        overview.jobs.extend(ended.jobs);
+        overview.is_cut |= ended.is_cut;
+        Ok(overview)
+    }
+
+    /// Finds the open or the `ended` jobs through so many of the newest tasks.
+    async fn find_jobs(&self, ended: bool, tasks_max: u32) -> Result<JobOverview, ApiProblem> {
         let (node, names) = (self.node(), self.names().await);
         let ends = Status::ALL.iter().copied().filter(|status| status.is_terminal());
         let (which, most) = if ended { (ends.collect(), ENDED_MAX) } else { (open_statuses(), OPEN_MAX) };
-        let (mut tasks, _) = node.list(NEWEST_MAX, which).await?;
+        let (mut tasks, _) = node.list(tasks_max, which).await?;
+        // A `map` has such a task while it runs, and while its results wait.
+        let (maps, _) = node.open_of(MAP_JOB_KEPT_AS.to_owned()).await?;
+        let open_maps = BTreeSet::from_iter(maps.iter().filter_map(job_of));
 
         // The tasks of one large job would hide all others.
+        let mut is_cut = tasks.len() >= tasks_max as usize;
         let mut hidden = Vec::new();
-        if tasks.len() >= NEWEST_MAX as usize {
+        if is_cut {
             hidden.extend(self.newest_batches().await?.into_iter().take(2 * ENDED_MAX));
             if !ended {
                 let (leased, _) = node.list(LEASED_MAX, vec![Status::Assigned, Status::Running]).await?;
-                let (maps, _) = node.open_of(MAP_JOB_KEPT_AS.to_owned()).await?;
                 tasks = leased.into_iter().chain(maps).chain(tasks).collect();
             }
         }
@@ -92,19 +112,18 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         let jobs: Vec<_> = tasks.iter().map(job_of).collect();
         let mut seen = BTreeSet::new();
-        let batches: Vec<_> = jobs
-            .iter()
-            .flatten()
-            .copied()
-            .chain(hidden)
-            .filter(|id| seen.insert(*id))
-            .take(most.max(3 * ENDED_MAX))
-            .collect();
+        let mut batches = Vec::from_iter(jobs.iter().flatten().copied().chain(hidden).filter(|id| seen.insert(*id)));
+        is_cut |= batches.len() > most.max(3 * ENDED_MAX);
+        batches.truncate(most.max(3 * ENDED_MAX));
+        if ended {
+            batches.extend(&open_maps - &BTreeSet::from_iter(batches.iter().copied()));
+        }
         let found = each(batches.clone().into_iter(), |batch| self.batch_row(batch, ended)).await;
 
         let tasks_of = |job| tasks.iter().zip(&jobs).filter(move |(_, of)| **of == job).map(|(task, _)| task);
-        let singles = tasks_of(None).filter(|task| !only_stores(task)).take(most);
-        let mut rows: Vec<_> = singles.map(|task| single_row(task, &names)).collect();
+        let mut singles = tasks_of(None).filter(|task| !only_stores(task));
+        let mut rows: Vec<_> = singles.by_ref().take(most).map(|task| single_row(task, &names)).collect();
+        is_cut |= singles.next().is_some();
         for (batch, row) in batches.into_iter().zip(found) {
             let Some(mut row) = row else {
                 // The commands of a `map` that was killed outlast their job.
@@ -116,22 +135,45 @@ impl<N: NodeApi> ClusterOperations<N> {
                 tasks_of(Some(batch)).filter(|task| matches!(task.status, Status::Assigned | Status::Running));
             row.devices.extend(working.filter_map(|task| Some(names.name(task.device?))));
             row.suspended = tasks_of(Some(batch)).filter(|task| is_suspended(task)).count();
-            rows.push(row);
+            // The runs of `retry --fresh` share a row.
+            if rows.iter().all(|known| known.id != row.id) {
+                rows.push(row);
+            }
         }
 
         rows.sort_by(|a, b| b.submitted_at.cmp(&a.submitted_at));
-        rows.truncate(if ended { ENDED_MAX } else { usize::MAX });
-        Ok(rows)
+        if ended && rows.len() > ENDED_MAX {
+            let older = rows.split_off(ENDED_MAX);
+            is_cut |= older.iter().any(|row| row.fetch_line.is_none());
+            rows.extend(older.into_iter().filter(|row| row.fetch_line.is_some()));
+        }
+
+        let mut overview = JobOverview::default();
+        overview.jobs = rows;
+        overview.is_cut = is_cut;
+        Ok(overview)
     }
 
-    /// The row of a batch, if it is a job of its own and `is_over` applies.
-    async fn batch_row(&self, batch: BatchId, is_over: bool) -> Option<JobView> {
-        let (map, view) = as_map_job(self, batch).await.ok()?;
+    /// The row of a batch or of the job that it mends, if it is a job of its own and `is_over` applies.
+    async fn batch_row(&self, mut batch: BatchId, is_over: bool) -> Option<JobView> {
+        let (mut map, mut view) = as_map_job(self, batch).await.ok()?;
+        if let Some(job) = map.as_ref().and_then(|run| run.first_run)
+            && let Ok(whole) = as_map_job(self, job).await
+        {
+            batch = job;
+            (map, view) = whole;
+        }
         if view.is_over() != is_over || view.name.as_deref().and_then(job_of_batch).is_some() {
             return None;
         }
 
         let mut row = JobView::default();
+        if is_over && let Some(map) = &map {
+            row.fetch_line = map.attach_line(self, &view).await;
+            if row.fetch_line.is_some() {
+                row.fetch_device.clone_from(&map.device);
+            }
+        }
         (row.id, row.kind, row.name, row.command) = (view.batch_id, view.kind, view.name, view.description);
         (row.by_status, row.progress, row.eta_seconds) = (view.by_status, Some(view.progress), view.eta_seconds);
         row.submitted_at = view.submitted_at;
@@ -155,9 +197,12 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// The ids of the tasks of the job that `id` means.
     #[doc(hidden)]
     pub async fn job_tasks(&self, id: &str) -> Result<Vec<String>, ApiProblem> {
-        let job = self.resolve_batch(id).await?;
-        let map = MapJob::with_batch(self, job).await?;
-        Ok(self.tasks_of_job(job, map.as_ref()).await?.iter().map(|(task, _)| task.to_string()).collect())
+        let mut ids = Vec::new();
+        for run in self.runs_of(self.resolve_batch(id).await?).await {
+            let map = MapJob::with_batch(self, run).await?;
+            ids.extend(self.tasks_of_job(run, map.as_ref()).await?.iter().map(|(task, _)| task.to_string()));
+        }
+        Ok(ids)
     }
 
     /// The remarks about the first tasks of a batch. Tasks that cannot be read are left out.

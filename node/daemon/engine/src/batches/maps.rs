@@ -1,5 +1,9 @@
 //! Stores, shows, cancels and retries the [jobs of `map`](rc_node_model::map_job).
 
+mod retries;
+
+pub(crate) use retries::first_run_of;
+
 use super::parts::never_run;
 use super::state::{BatchState, TaskFilter, is_open};
 use super::{cancel_all, done_to, job_of, retry_all, rows_of};
@@ -30,6 +34,8 @@ pub(crate) struct MapJob {
     /// The task that is open while a process works on the job: the agent's, or else the head.
     life: Option<TaskReport>,
     has_agent: bool,
+    /// For a run of `retry --fresh`, the job with which the user has begun.
+    pub(super) first_run: Option<BatchId>,
     /// The open reports, which retain the job and its commands until their results are fetched.
     holds: Vec<TaskId>,
     /// The newest report, and the name of the device that stored it.
@@ -65,7 +71,12 @@ impl<N: NodeApi> ClusterOperations<N> {
         let agent = request.agent.map(|task| task.parse()).transpose();
         let agent = agent.map_err(|_| InvalidRequest::new("agent", "is not the id of a task"))?;
         let job = job_id(id)?;
-        let mut head = note(job, 0, &MapHead { agent });
+        let mended = match &request.mends {
+            Some(earlier) => MapJob::with_batch(self, job_id(earlier)?).await?,
+            None => None,
+        };
+        let first_run = mended.as_ref().map(|earlier| earlier.whole().to_string());
+        let mut head = note(job, 0, &MapHead { agent, first_run });
         head.spec.extra = BatchHead::new(request.name, request.description, false)?.encode_sorted();
         head.spec.idempotency_key = agent.map(|agent| format!("map/{agent}"));
 
@@ -75,6 +86,10 @@ impl<N: NodeApi> ClusterOperations<N> {
             drop(self.node().cancel(head).await);
         } else if let Some(node) = self.node().driver_handle() {
             rc_node_base::boxed::spawn(ClusterOperations::new(node.detached()).watch_map_process(job));
+        }
+
+        if let Some(earlier) = mended {
+            earlier.hand_failures_to(self, job).await?;
         }
         Ok(head)
     }
@@ -90,7 +105,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         // A job that goes on without this device must be known elsewhere.
         let goes_on = progress.detached.is_some() || progress.commands.iter().any(|listed| listed.error.is_none());
-        let is_hold = goes_on && progress.is_last;
+        let is_hold = goes_on && progress.is_last && progress.mended_by.is_none();
         if is_hold {
             retained_by(job, &progress).for_each(|target| target.add_to(&mut report.spec));
         }
@@ -111,12 +126,14 @@ impl<N: NodeApi> ClusterOperations<N> {
             return Err(ApiProblem::new(ErrorCode::NoBatch, format!("batch {batch} is not a map")));
         };
 
+        let next = job.next_run(self, TaskFilter::first(0, &[])).await;
+        let no_retry = next.as_ref().map_or(&job, |(next, _)| next).why_no_retry();
         let hold = job.holds.last().copied().filter(|_| !job.has_agent);
         Ok(MapJobView {
             batch_id: batch.to_string(),
             devices: job.devices(self).await,
             attach_line: job.attach_line(self, &state.view).await,
-            no_retry: job.why_no_retry(),
+            no_retry,
             device: job.device,
             task_id: hold.or(job.life.map(|task| task.id)).map(|task| task.to_string()).unwrap_or_default(),
             has_agent: job.has_agent,
@@ -151,7 +168,8 @@ impl MapJob {
         if head.is_some_and(|head| !is_note(head)) || (head.is_none() && state.view.completed > 0) {
             return Ok(None);
         }
-        let MapHead { agent } = head.and_then(|head| serde_json::from_slice(&head.payload).ok()).unwrap_or_default();
+        let MapHead { agent, .. } =
+            head.and_then(|head| serde_json::from_slice(&head.payload).ok()).unwrap_or_default();
         let life = match agent {
             Some(agent) => cluster.node().task(agent).await.ok(),
             None => head.cloned(),
@@ -177,6 +195,7 @@ impl MapJob {
             id,
             life,
             has_agent: agent.is_some(),
+            first_run: head.and_then(first_run_of),
             holds,
             progress,
             device: device.map(|id| names.name(id)),
@@ -206,10 +225,17 @@ impl MapJob {
         cluster: &ClusterOperations<N>,
         view: &BatchView,
     ) -> Option<String> {
-        self.held_commands().filter(|_| !self.has_agent)?;
+        if let Some((next, _)) = self.next_run(cluster, TaskFilter::first(0, &[])).await {
+            return Box::pin(next.attach_line(cluster, view)).await;
+        }
+        if self.has_agent || self.held_commands().is_none() {
+            return None;
+        }
+
         let word = match &view.name {
             Some(name)
-                if !name.starts_with('-') && cluster.resolve_own_batch(name).await.is_ok_and(|id| id == self.id) =>
+                if !name.starts_with('-')
+                    && cluster.resolve_own_batch(name).await.is_ok_and(|id| id == self.whole()) =>
             {
                 shell_word(name)
             }
@@ -299,6 +325,8 @@ impl MapJob {
         } else {
             count(&mut view, Status::Cancelled.word(), rest.max(usize::from(progress.number == 0)));
         }
+
+        self.add_next_run(cluster, &mut view, &mut rows, filter).await;
 
         rows.retain(|row| row.index >= filter.from);
         rows.sort_by_key(|row| row.index);
@@ -402,6 +430,11 @@ impl MapJob {
             if let Some(device) = task.ok().filter(|task| task.status == Status::Completed).and_then(|task| task.device)
             {
                 *sums.entry(names.name(device)).or_default() += weight;
+            }
+        }
+        if let Some((next, _)) = self.next_run(cluster, TaskFilter::first(0, &[])).await {
+            for (name, files) in Box::pin(next.devices(cluster)).await {
+                *sums.entry(name).or_default() += f64::from(files);
             }
         }
         sums.into_iter().map(|(name, files)| (name, files.round() as u32)).collect()

@@ -4,6 +4,7 @@
 use super::ClusterOperations;
 use super::task_list::open_statuses;
 use crate::aliases::{AliasMatch, AliasQuery, keep_best};
+use crate::batches::first_run_of;
 use crate::node::api::NodeApi;
 use rc_node_model::catalog::only_stores;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
@@ -162,12 +163,22 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     async fn batches(&self, text: &str) -> Result<NameMatches<BatchId>, ApiProblem> {
-        let mut named = Vec::new();
+        let mut runs = Vec::new();
         for first in self.named(text, true).await? {
-            named.extend(
-                self.node().task(first).await?.spec.and_then(|spec| spec.batch).map(|place| place.batch.whole()),
-            );
+            let first = self.node().task(first).await?;
+            let batch = first.spec.as_ref().and_then(|spec| spec.batch).map(|place| place.batch.whole());
+            runs.extend(batch.map(|batch| (batch, first_run_of(&first))));
         }
+
+        // A run of `retry --fresh` stands for its job, as long as the cluster knows that.
+        let mut named = Vec::new();
+        for (batch, first_run) in &runs {
+            let job = first_run.filter(|job| runs.iter().any(|(known, _)| known == job)).unwrap_or(*batch);
+            if !named.contains(&job) {
+                named.push(job);
+            }
+        }
+
         let (lower, all) = (text.to_ascii_lowercase(), self.newest_batches().await?);
         let begins = |batch: &BatchId| !lower.is_empty() && batch.to_string().starts_with(&lower);
         Ok(NameMatches { named, begun: all.into_iter().filter(begins).collect() })

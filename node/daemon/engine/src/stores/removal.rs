@@ -6,7 +6,7 @@ use super::{BLOBS_PER_REQUEST, OpenNeeds, StoreRequest, TASKS_PER_REQUEST, used_
 use crate::batches::{BatchState, MapJob, TaskFilter};
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
-use rc_node_model::api::{InvalidRequest, RemovedView, StoreView, extra_name};
+use rc_node_model::api::{InvalidRequest, RemovedView, StoreView};
 use rc_node_model::catalog::entry_of;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::removal::files_removed;
@@ -106,12 +106,14 @@ impl<N: NodeApi> ClusterOperations<N> {
                     task.to_string()
                 }
                 RemovalTarget::Batch(batch) => {
-                    let job = MapJob::with_batch(self, batch).await?;
-                    view.unknown_tasks += match job.as_ref().and_then(MapJob::held_commands) {
-                        Some(commands) => self.add_ended_job(batch, commands, &mut tasks, &mut internal).await?,
-                        None => self.add_ended_batch(batch, &mut tasks, &mut internal).await?,
-                    };
-                    jobs.extend(job);
+                    for run in self.runs_of(batch).await {
+                        let job = MapJob::with_batch(self, run).await?;
+                        view.unknown_tasks += match job.as_ref().and_then(MapJob::held_commands) {
+                            Some(commands) => self.add_ended_job(run, commands, &mut tasks, &mut internal).await?,
+                            None => self.add_ended_batch(run, &mut tasks, &mut internal).await?,
+                        };
+                        jobs.extend(job);
+                    }
                     batch.to_string()
                 }
             });
@@ -149,8 +151,10 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// Finds the only task or batch that a text means. `last` is the last submission on this device, which may be a batch.
     async fn removal_target(&self, text: &str) -> Result<RemovalTarget, ApiProblem> {
-        if let Some(job) = self.map_named(text).await {
-            return Ok(RemovalTarget::Batch(job));
+        // A name that a `map` shares with its commands is not ambiguous.
+        let target = self.resolve_target(text).await;
+        if target.is_ok_and(|target| target.job.is_some() && target.task_id.is_some()) {
+            return Ok(RemovalTarget::Batch(self.resolve_own_batch(text).await?));
         }
 
         let found = async { Ok::<_, ApiProblem>(self.node().task(self.resolve_own(text).await?).await?) }.await;
@@ -186,16 +190,6 @@ impl<N: NodeApi> ClusterOperations<N> {
             (task, Err(problem)) if has_code(&problem, &[ErrorCode::NoBatch]) => task.map(RemovalTarget::Task),
             (_, Err(problem)) => Err(problem),
         }
-    }
-
-    /// The only job with this name, if it is a `map` whose commands carry the name, too.
-    async fn map_named(&self, text: &str) -> Option<BatchId> {
-        let task = self.node().task(self.resolve(text).await.ok()?).await.ok()?;
-        if task.spec.as_ref()?.batch.is_some() || extra_name(&task)? != text {
-            return None;
-        }
-        let job = crate::batches::job_of(&task)?;
-        (self.resolve_own_batch(text).await.ok()? == job).then_some(job)
     }
 
     /// Adds the commands of a detached `map`, as [`Self::add_ended_batch`] does for a batch.

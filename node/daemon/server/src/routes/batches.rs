@@ -12,15 +12,20 @@ use axum::http::{HeaderMap, StatusCode, header};
 use futures_util::StreamExt;
 use rc_node_base::blocking::compute;
 use rc_node_engine::node::api::NodeApi;
-use rc_node_model::api::{BatchAccepted, BatchDone, BatchView, JSON_LINES, JobView, TimelineView, parse_batch};
+use rc_node_model::api::{
+    BatchAccepted, BatchDone, BatchView, JSON_LINES, JobOverview, JobView, TimelineView, parse_batch,
+};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reasons::JobRemarks;
 use rc_node_model::routes::{self, BatchListQuery, BatchQuery, JobListQuery, RetryQuery, SubmitQuery};
+use rc_node_model::target::TargetView;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::BATCHES, list::<N>);
     table.add(routes::BATCH, show::<N>);
     table.add(routes::JOBS, list_jobs::<N>);
+    table.add(routes::JOB_OVERVIEW, overview::<N>);
+    table.add(routes::TARGET, target::<N>);
     table.add(routes::BATCH_REMARKS, remarks::<N>);
     table.add(routes::JOB_TASKS, job_tasks::<N>);
     table.add(routes::JOB_TIMELINE, timeline::<N>);
@@ -95,6 +100,17 @@ async fn list_jobs<N: NodeApi>(
     query: Result<Query<JobListQuery>, QueryRejection>,
 ) -> Result<Json<Vec<JobView>>, ApiProblem> {
     Ok(Json(app.list_jobs(query?.0).await?))
+}
+
+async fn overview<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<JobOverview>, ApiProblem> {
+    Ok(Json(app.job_overview().await?))
+}
+
+async fn target<N: NodeApi>(
+    State(app): State<AppState<N>>,
+    Path(id): Path<String>,
+) -> Result<Json<TargetView>, ApiProblem> {
+    Ok(Json(app.resolve_target(&id).await?))
 }
 
 async fn job_tasks<N: NodeApi>(

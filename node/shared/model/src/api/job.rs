@@ -29,6 +29,24 @@ pub struct JobView {
     pub devices: BTreeSet<String>,
     /// The time of its submission.
     pub submitted_at: Option<String>,
+    /// For an ended job whose results are not written yet: the line that writes them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fetch_line: Option<String>,
+    /// The device on which that line has to run, if it is a `map`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fetch_device: Option<String>,
+}
+
+/// Some of the cluster's jobs.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+#[non_exhaustive]
+pub struct JobOverview {
+    /// The open ones first, and the newest first among them.
+    pub jobs: Vec<JobView>,
+    /// The list stops before the oldest job.
+    pub is_cut: bool,
 }
 
 /// The work of each device on a job. Times are milliseconds since 1970, by the clock of that device.

@@ -3,7 +3,7 @@
 use super::tasks::SubmitQuery;
 #[cfg(test)]
 use crate::api::BatchRequest;
-use crate::api::{BatchAccepted, BatchDone, BatchView, FlowView, JobView, TimelineView};
+use crate::api::{BatchAccepted, BatchDone, BatchView, FlowView, JobOverview, JobView, TimelineView};
 use crate::endpoint::routes;
 #[cfg(test)]
 use crate::openapi::FlowRequest;
@@ -16,6 +16,10 @@ routes! {
     BATCH: Quick = GET "/v1/batches/{id}" (BatchQuery) -> BatchView;
     /// The jobs that have not ended, or the newest ended ones: maps, batches, flows and single tasks.
     JOBS: Waiting = GET "/v1/jobs" (JobListQuery) -> Vec<JobView>;
+    /// The open jobs, the newest ended ones, and all maps whose results wait.
+    JOB_OVERVIEW: Waiting = GET "/v1/job-overview" () -> JobOverview;
+    /// Tells whether an id, a name or `last` means a job or a task.
+    TARGET: Waiting = GET "/v1/targets/{id}" () -> crate::target::TargetView;
     /// The ids of the tasks that a map, a batch or a flow has submitted so far.
     JOB_TASKS: Waiting = GET "/v1/jobs/{id}/tasks" () -> Vec<String>;
     /// The attempts of a map, a batch or a flow on each device.

@@ -14,6 +14,7 @@ import {
   lines,
   link,
   part,
+  place,
   quoted,
   size,
   state,
@@ -245,6 +246,10 @@ export function task(body, query, signal) {
   }
   let shown
   const update = async () => {
+    if (!/^[0-9a-z]{26}$/.test(id)) {
+      const { job } = await get(`/v1/targets/${id}`, signal)
+      if (job) return location.replace(place({ view: "batch", id: job.batch_id }))
+    }
     const now = await get(`/v1/tasks/${id}`, signal)
     if (!payload.firstChild) begin(now)
     const isOver = ENDED.includes(now.status)

@@ -1,0 +1,35 @@
+//! Gives the [resolver](rc_node_model::target) the tasks and the jobs of this node.
+
+use super::ClusterOperations;
+use crate::batches::batch_status;
+use crate::node::api::NodeApi;
+use rc_node_model::api::{BatchView, TaskDetail};
+use rc_node_model::problem::ApiProblem;
+use rc_node_model::target::{self, TargetLookup, TargetScope, TargetView};
+
+struct NodeLookup<N: NodeApi>(ClusterOperations<N>);
+
+impl<N: NodeApi> TargetLookup for NodeLookup<N> {
+    type Error = ApiProblem;
+
+    async fn task(&mut self, text: &str) -> Result<TaskDetail, ApiProblem> {
+        let report = self.0.node().task(self.0.resolve(text).await?).await?;
+        Ok(TaskDetail::new(&report, &self.0.names().await))
+    }
+
+    async fn batch(&mut self, text: &str) -> Result<BatchView, ApiProblem> {
+        batch_status(&self.0, self.0.resolve_batch(text).await?).await
+    }
+
+    fn problem(error: &ApiProblem) -> Option<&ApiProblem> {
+        Some(error)
+    }
+}
+
+impl<N: NodeApi> ClusterOperations<N> {
+    /// Finds the job or the task that a text means.
+    #[doc(hidden)]
+    pub async fn resolve_target(&self, text: &str) -> Result<TargetView, ApiProblem> {
+        target::resolve(&mut NodeLookup(self.clone()), text, TargetScope::Task).await
+    }
+}
