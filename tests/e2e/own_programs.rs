@@ -1,10 +1,11 @@
 //! `local:`, and the lines that get it by themselves. The user's own shell is the oracle.
 
 use crate::shared_software::assign_part;
-use crate::trio::Trio;
+use crate::trio::{PATIENCE, Trio};
 use crate::with::SoftwareDesk;
 use rc_rig::channel::TestChannel;
 use rc_rig::shell::Workplace;
+use rc_rig::wait::until;
 
 /// `tool PATH LINE` makes a script. `same FLAGS LINE` compares a line here and in the cluster, and prints the notices.
 const SHELL: &str = r#"top=$(cd ..; pwd); PATH=$top/bin:$PATH; unset VIRTUAL_ENV CONDA_PREFIX
@@ -48,26 +49,107 @@ fn a_line_finds_its_program_without_a_node() {
     says(&Workplace::new(&desk.node), "tool bin/sitegen 'echo 1'; same --here sitegen", "");
 }
 
+/// Makes the files that the lines of [`STORING_VERBS`] and [`WAITING_VERBS`] need.
+const FILES: &str = r#"touch a; mkdir -p inbox; printf '[tasks.a]\ntask_type = "command"\npayload.argv = ["sitegen"]\n' >f.toml
+    echo '{"task_type": "command", "payload": {"command": "sitegen"}}' >b.jsonl"#;
+const STORING_VERBS: [&str; 9] = [
+    "rc-node exec --detach -- sitegen",
+    "rc-node submit command -p command=sitegen",
+    "rc-node map --detach 'sitegen {}' a",
+    "rc-node schedule add s 'every day at 3:00' -- sitegen",
+    "rc-node serve add s --detach -- sitegen",
+    "rc-node flow run f.toml",
+    "rc-node template add t f.toml",
+    "rc-node batch submit b.jsonl",
+    "rc-node watch inbox -- sitegen {} 2>log & until [ -s log ]; do sleep 0.1; done; kill $!; cat log",
+];
+const WAITING_VERBS: [&str; 7] = [
+    "rc-node exec -- sitegen",
+    "rc-node submit --wait -- sitegen",
+    "rc-node submit command -p command=sitegen --wait",
+    "rc-node map 'sitegen {}' a",
+    "rc-node flow run f.toml --wait",
+    "rc-node batch submit b.jsonl --wait",
+    "rc-node batch submit --array 1-1 --wait -- sitegen",
+];
+
+fn dry_run(line: &str) -> String {
+    match line.split_once(" -- ") {
+        Some((verb, command)) => format!("{verb} --dry-run -- {command}"),
+        None => format!("{line} --dry-run"),
+    }
+}
+
 #[test]
-fn each_verb_that_stores_work_warns_of_a_program_that_no_device_has() {
+fn each_verb_that_stores_work_warns_of_a_program_that_no_device_can_get() {
+    crate::here::in_folder(|place| {
+        says(place, &format!("tool bin/sitegen true; {FILES}"), "");
+        for line in STORING_VERBS {
+            says(place, line, "no device that is online can start `sitegen`; add --with local:sitegen");
+        }
+        assert!(!says(place, "rc-node exec --detach -- cat", "").contains("can start"));
+    });
+}
+
+#[test]
+fn each_verb_gives_a_line_the_program_that_only_the_shell_has() {
+    const ADDED: &str = "--with local:sitegen is added";
     let desk = SoftwareDesk::started(None);
     let place = &Workplace::new(&desk.node);
-    let flow = r#"printf '[tasks.a]\ntask_type = "command"\npayload.argv = ["sitegen"]\n' >f.toml"#;
-    says(place, &format!("tool bin/sitegen true; touch a; mkdir inbox; {flow}"), "");
-    for line in [
-        "rc-node exec --detach -- sitegen",
-        "rc-node submit command -p command=sitegen",
-        "rc-node map --detach 'sitegen {}' a",
-        "rc-node schedule add s 'every day at 3:00' -- sitegen",
-        "rc-node serve add s --detach -- sitegen",
-        "rc-node flow run f.toml",
-        "rc-node template add t f.toml",
-        r#"echo '{"task_type": "command", "payload": {"command": "sitegen"}}' >b.jsonl; rc-node batch submit b.jsonl"#,
-        "rc-node watch inbox -- sitegen {} 2>log & until [ -s log ]; do sleep 0.1; done; kill $!; cat log",
-    ] {
-        says(place, line, "no device that is online can start `sitegen`; add --with local:sitegen");
+    says(place, &format!("tool bin/sitegen 'echo made'; {FILES}"), "");
+
+    for line in WAITING_VERBS {
+        says(place, &dry_run(line), ADDED);
     }
-    assert!(!says(place, "rc-node exec --detach -- cat", "").contains("can start"));
+    assert_eq!(place.ok("rc-node ps -o id"), "");
+    for line in WAITING_VERBS {
+        says(place, &format!("{line}; rc-node logs last | grep -q made"), ADDED);
+    }
+    for line in STORING_VERBS {
+        says(place, line, ADDED);
+    }
+    says(place, "rc-node wait $(rc-node schedule run s); rc-node template run t --wait", "made");
+
+    // The request of an earlier release with this key had no software.
+    let said = says(place, "! rc-node exec --idempotency-key k -- sitegen", "add --with local:sitegen");
+    assert!(!said.contains(ADDED), "{said}");
+}
+
+#[test]
+fn stored_work_keeps_its_line_while_a_device_that_may_have_its_program_is_offline() {
+    let mut trio = Trio::start_with(&["--allow", "command,software"], |_| {});
+    trio.nodes[2].kill();
+    let place = &Workplace::new(&trio.nodes[0]);
+    until("it is offline", PATIENCE, || (trio.nodes[0].sees().len() == 2).then_some(()).ok_or_else(String::new));
+
+    says(place, "tool bin/sitegen 'echo made'; rc-node schedule add s @daily -- sitegen", "can start `sitegen`; add");
+    says(place, "rc-node exec -- sitegen", "made");
+}
+
+#[test]
+fn each_verb_says_that_only_this_device_has_a_program() {
+    const ADVICE: &str = "only this device has `sitegen`; to let the others help, add --with local:sitegen\n";
+    let programs = tempfile::tempdir().expect("a temporary directory");
+    rc_rig::executable::write(&programs.path().join("sitegen"), "#!/bin/sh\necho made\n");
+    // The commands of root run as another user.
+    assert!(rc_rig::succeeds(&format!("chmod -R 755 '{}'", programs.path().display())));
+    let trio = Trio::start_with(&["--allow", "command,software"], |node| {
+        node.flags.extend((node.name == "attic").then(|| format!("--software={}", programs.path().display())));
+    });
+    let place = &Workplace::new(&trio.nodes[0]);
+    says(place, &format!("tool bin/sitegen 'echo made'; {FILES}"), "");
+
+    for line in WAITING_VERBS {
+        says(place, &dry_run(line), ADVICE);
+    }
+    for line in WAITING_VERBS.iter().chain(&STORING_VERBS) {
+        assert!(!says(place, line, ADVICE).contains("is added"), "{line}");
+    }
+    for line in
+        ["--with local:sitegen --exclude-device attic -- sitegen", "--only-device attic -- sitegen", "-- echo made"]
+    {
+        assert!(!says(place, &format!("rc-node exec {line}"), "made").contains("only this device"), "{line}");
+    }
 }
 
 #[test]
@@ -100,7 +182,12 @@ fn a_program_brings_the_package_that_owns_it() {
         uv tool install pure==1.0; uv venv $top/env; uv pip install --python $top/env science arrays==1.0 extra";
     says(place, &format!("({sources}{uv}); same --here pure"), "local:pure is pip:pure==1.0");
     let active = ". ../env/bin/activate; echo 'import science, arrays; print(arrays.VERSION)' >a.py";
-    says(place, &format!("{active}; ! rc-node exec --here -- python3 a.py"), "env is not used; for its packages, add");
+    says(place, &format!("{active}; same --here 'python3 a.py'"), "--with local:python3 is added");
+    let own_module = "echo 'import a' >b.py; rc-node map --here 'python3 b.py {}' ::: 1 | grep -x 1.0";
+    says(place, &format!("{active}; {own_module}"), "--with local:python3 is added");
+    // This line works without the environment, so it keeps its software.
+    let optional = r"printf 'import json\ntry: import science\nexcept ImportError: pass\n' >c.py";
+    says(place, &format!("{active}; {optional}; same --here 'python3 c.py'"), "env is not used; for its packages, add");
     // The index has a project of this name, which is not the user's.
     let from_git = r#"echo '{"url": "git+x"}' >$(echo ../env/lib/*/*/extra-*)/direct_url.json"#;
     let line = "same '--here --with local:python' 'python a.py'; ! rc-node exec --with local:python -- python -m extra";

@@ -261,6 +261,12 @@ async def run(
     """Runs a command. If it is interrupted, it cancels the command."""
     keeps_files = fields.get("keep_files", False) is not False
     began_ns = time.time_ns()
+    if inputs.here and inputs.options.node and not inputs.project:
+        # Starts the node, if none runs.
+        await api.node()
+        draft = _calls.task("command", payload, **fields)
+        if added := await api._wire.work(_inputs.programs_of_shell, draft, inputs.options.node):
+            payload["with"] = added
     sent = await _send(api, payload, inputs, bool(fields.get("idempotency_key")), keeps_files, out_dir)
     fields = awaited(payload, fields)
     accepted = await api._submit(_calls.task("command", payload, **fields), prefer="follow")

@@ -22,6 +22,9 @@ from ._results import Json
 if TYPE_CHECKING:
     from ._aio import AsyncClient
 
+# Windows allows 32 KiB for a whole command line.
+_ARGUMENT_BYTES_MAX = 16 * 1024
+
 
 @dataclass(frozen=True)
 class StoreOptions:
@@ -69,6 +72,25 @@ def with_files(software: list[str], options: StoreOptions) -> list[str]:
         else:
             listed.append(entry)
     return listed
+
+
+def programs_of_shell(task: Json, node: Path) -> list[str]:
+    """The software for the programs of a task with ``here`` that only this shell has."""
+    payload = task["payload"]
+    brief = {name: payload[name] for name in ("argv", "command", "with") if name in payload}
+    if "PATH" in payload.get("env", {}):
+        brief["env"] = {"PATH": ""}
+    text = json.dumps({"payload": brief, "requirements": task.get("requirements")})
+    if len(text) > _ARGUMENT_BYTES_MAX:
+        return []
+
+    keyed = ["--keyed"] if task.get("idempotency_key") else []
+    answer, said = run_program(["store-input", f"--data-dir={node}", f"--for-task={text}", *keyed, "."])
+    # A program before 0.6.0 lacks the flag.
+    if answer is None:
+        return []
+    log_notices(said)
+    return list(answer["with"])
 
 
 def run_program(words: list[str]) -> tuple[Json | None, str]:

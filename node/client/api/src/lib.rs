@@ -9,6 +9,7 @@ pub mod describe;
 mod error;
 pub mod follow;
 pub mod notices;
+mod policy;
 pub mod prepare;
 pub mod resolve;
 mod short_hash;
@@ -16,6 +17,7 @@ pub mod stored;
 pub mod system;
 
 pub use error::FilesError;
+pub use policy::{ClientPolicy, InlineScope};
 pub use short_hash::ShortHash;
 
 use std::path::PathBuf;

@@ -1,5 +1,5 @@
-//! The second stage of a command: an [`InputStager`] lists and stores its inputs. Small ones travel inside the task, all
-//! others as blobs.
+//! The second stage of a command, once for each job: lists and stores its inputs, chooses the device that its folder
+//! prefers, and tells the node the programs of the user's shell. Small inputs travel inside the task, all others as blobs.
 
 mod here_summary;
 mod inline;
@@ -17,11 +17,115 @@ pub(crate) use stager::InputKey;
 pub use stager::{InlineShare, InputStager, STDIN};
 
 use crate::client::ApiClient;
+use crate::deliver::{JobReceipt, WaitingResults};
+use crate::describe::CommandSpec;
+use crate::{ClientPolicy, FilesError, InlineScope, LocalNode};
+use rc_node_base::shell::programs::{programs_in, version_of};
 use rc_node_model::inline_files::InlineRoom;
-use rc_node_model::routes::INLINE_ROOM;
+use rc_node_model::routes::{INLINE_ROOM, SHELL_PROGRAMS, ShellPrograms};
+
+/// The facts about the commands of a job that its preparation depends on.
+#[derive(Clone, Copy, Debug)]
+pub struct JobOutline {
+    /// It has an idempotency key, so its request must be the same in every version.
+    pub is_keyed: bool,
+    /// It has `--here`.
+    pub has_folder: bool,
+    /// It asks for files.
+    pub has_results: bool,
+    /// The users of the room inside a task.
+    pub share: InlineShare,
+    /// The part of that room that standard input takes.
+    pub text_bytes: u64,
+}
+
+impl JobOutline {
+    /// For commands that all have this spec.
+    pub const fn of(spec: &CommandSpec, is_keyed: bool) -> Self {
+        Self {
+            is_keyed,
+            has_folder: spec.folder.is_some(),
+            has_results: !spec.outs.is_empty(),
+            share: InlineShare::OneCommand,
+            text_bytes: spec.text_bytes(),
+        }
+    }
+}
+
+/// A job whose inputs are with the node.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct PreparedJob {
+    /// Small files come back inside the result.
+    pub has_inline_results: bool,
+    outline: JobOutline,
+    leaves_results: bool,
+}
+
+impl PreparedJob {
+    /// Begins the receipt of a job or a single task that the node has accepted.
+    pub fn note_submission(&self, node: &LocalNode, id: &str) {
+        if !self.leaves_results {
+            return;
+        }
+        // A job with a key may not be new.
+        if self.outline.has_folder && !self.outline.is_keyed {
+            JobReceipt::note_submission(node, id);
+        }
+        if self.outline.has_results {
+            WaitingResults::add(node, id, self.outline.has_folder);
+        }
+    }
+}
+
+/// Sends all that the commands of a job need before they are submitted. `client` is the one that submits them.
+pub async fn prepare(
+    node: &LocalNode,
+    client: &mut ApiClient,
+    policy: ClientPolicy,
+    outline: JobOutline,
+    stager: &mut InputStager,
+) -> Result<PreparedJob, FilesError> {
+    stager.list(node)?;
+
+    let takes_results = policy.inline == InlineScope::InputsAndResults;
+    let wants_results = takes_results && outline.has_results;
+    let mut has_inline_results = false;
+    if policy.inline != InlineScope::Nothing && !outline.is_keyed && (wants_results || !stager.is_empty()) {
+        let mut room = inline_room(client).await;
+        has_inline_results = wants_results && room.bytes > 0;
+        client.set_takes_inline(takes_results);
+        room.bytes = room.bytes.saturating_sub(outline.text_bytes);
+        stager.read_small(room, outline.share)?;
+    }
+
+    if policy.returns_to_device {
+        stager.return_folder(node, client).await;
+    }
+    if !policy.is_confined {
+        send_shell_programs(node).await;
+    }
+    stager.upload(node).await?;
+    Ok(PreparedJob { has_inline_results, outline, leaves_results: policy.leaves_results })
+}
 
 /// Asks the node how much of a command's files may travel inside its task. An older node lacks the route, and any
 /// other problem shows at the next request.
 pub async fn inline_room(client: &mut ApiClient) -> InlineRoom {
     client.call(INLINE_ROOM.call()).await.unwrap_or_default()
+}
+
+/// Tells the node which programs this shell has, so that a device notices when a command starts one that it lacks.
+async fn send_shell_programs(node: &LocalNode) {
+    let dirs = Vec::from_iter(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+    let call = |names| {
+        let programs = ShellPrograms { version: version_of(&dirs), names };
+        SHELL_PROGRAMS.call().body(serde_json::to_vec(&programs).unwrap_or_default())
+    };
+
+    // An older node does not know the route.
+    let mut client = ApiClient::new(&node.socket);
+    if client.call(call(None)).await.is_ok_and(|is_known| !is_known) {
+        drop(client.call(call(Some(programs_in(&dirs)))).await);
+    }
 }

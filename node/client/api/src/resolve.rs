@@ -1,16 +1,12 @@
-//! Decides whether an id, a name or `last` means a job or a task. A text that means both is the task, so that scripts
-//! keep their meaning, and the user is told of the job.
+//! Asks the node what the [resolver](rc_node_model::target) needs, and tells the user of a job that a text finds, too.
 
 use crate::UserDialog;
 use crate::client::{ApiClient, ClientError};
 use crate::follow::job_view;
-use rc_node_base::names::is_same;
 use rc_node_model::api::{BatchView, TaskDetail};
-use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::map_job::{JOB_LABEL, MAP_KIND, job_of_agent, job_of_batch};
-use rc_node_model::problem::ErrorCode;
+use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{NOT_LIVE, TASK};
-use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::target::{self, TargetLookup, TargetScope, is_last};
 use rc_scheduler::TaskId;
 
 /// The verb for which a text is resolved.
@@ -51,6 +47,24 @@ pub struct JobTarget {
     pub id: String,
     /// `None` for a task, and for a text that means nothing; the routes of tasks then say why.
     pub job: Option<BatchView>,
+    /// For a task: the job that has its name, if the task is a part of that job or older.
+    pub namesake: Option<BatchView>,
+}
+
+impl TargetLookup for ApiClient {
+    type Error = ClientError;
+
+    async fn task(&mut self, text: &str) -> Result<TaskDetail, ClientError> {
+        self.call(TASK.of(text).query(&NOT_LIVE)).await
+    }
+
+    async fn batch(&mut self, text: &str) -> Result<BatchView, ClientError> {
+        job_view(self, text).await
+    }
+
+    fn problem(error: &ClientError) -> Option<&ApiProblem> {
+        if let ClientError::Problem(problem) = error { Some(problem) } else { None }
+    }
 }
 
 /// Finds what a text means.
@@ -60,91 +74,42 @@ pub async fn resolve(
     intent: JobIntent,
     user: &dyn UserDialog,
 ) -> Result<JobTarget, ClientError> {
-    let (task, job) = match client.call(TASK.of(text).query(&NOT_LIVE)).await {
-        Ok(task) => {
-            let job = job_instead(client, text, &task, intent, user).await;
-            (Some(task.task_id), job)
-        }
-        Err(ClientError::Problem(problem)) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::Ambiguous) => {
-            (None, None)
-        }
-        Err(ClientError::Problem(_)) => (None, whole_job(client, text).await?),
-        Err(error) => return Err(error),
-    };
+    let scope = if intent == JobIntent::Attach { TargetScope::WholeMap } else { TargetScope::Task };
+    let mut view = target::resolve(client, text, scope).await?;
 
-    let is_confirmed = text.eq_ignore_ascii_case("last") && task.is_some() && job.is_some();
-    let found = job.as_ref().map(|job| job.batch_id.clone()).or(task);
-    let may_guess =
-        !matches!(intent, JobIntent::Cancel | JobIntent::Retry) || text.parse::<TaskId>().is_ok() || is_confirmed;
-    Ok(JobTarget { id: found.filter(|_| may_guess).unwrap_or_else(|| text.to_owned()), job })
+    if let Some(job) = view.other_job.take_if(|job| wants_whole_job(text, job, intent, user)) {
+        return Ok(JobTarget { id: job.batch_id.clone(), job: Some(job), namesake: None });
+    }
+    if let Some(job) = &view.other_job
+        && intent != JobIntent::Inspect
+    {
+        user.notice(&other_job_notice(text, job, intent));
+    }
+
+    let is_change = matches!(intent, JobIntent::Cancel | JobIntent::Retry);
+    let id = match view.job.as_ref().map(|job| job.batch_id.clone()).or(view.task_id) {
+        Some(found) if !is_change || text.parse::<TaskId>().is_ok() => found,
+        _ => text.to_owned(),
+    };
+    let namesake = if view.is_other_job_newest { view.other_job } else { None };
+    Ok(JobTarget { id, job: view.job, namesake })
 }
 
-/// The job that a text means. The batch of the detached commands of a `map` stands for that `map`.
-async fn whole_job(client: &mut ApiClient, text: &str) -> Result<Option<BatchView>, ClientError> {
-    let is_missing = |code: &str| matches!(ErrorCode::from_word(code), Some(ErrorCode::NoBatch | ErrorCode::Unknown));
-    let view = match job_view(client, text).await {
-        Err(ClientError::Problem(problem)) if is_missing(&problem.code) => return Ok(None),
-        view => view?,
-    };
-    Ok(Some(match view.name.as_deref().and_then(job_of_batch) {
-        Some(map) => job_view(client, &map.to_string()).await.unwrap_or(view),
-        None => view,
-    }))
+fn one_task_of(job: &BatchView) -> String {
+    format!("`last` is one task of the {} {}", job.kind, job.name.as_ref().unwrap_or(&job.batch_id))
 }
 
-/// The job that a text means although it also finds this task.
-async fn job_instead(
-    client: &mut ApiClient,
-    text: &str,
-    task: &TaskDetail,
-    intent: JobIntent,
-    user: &dyn UserDialog,
-) -> Option<BatchView> {
-    let [extra, payload] =
-        [&task.extra, &task.payload].map(|json| json.as_ref().map_or("", |json| json.get()).as_bytes());
-    let is_agent = !CommandPayload::decode(payload).map.is_unset();
-    let (is_last, attaches) = (text.eq_ignore_ascii_case("last"), intent == JobIntent::Attach);
-    if text.parse::<TaskId>().is_ok() && !(is_agent && attaches) {
-        return None;
-    }
+/// Asks a user who has typed `cancel last` during a job.
+fn wants_whole_job(text: &str, job: &BatchView, intent: JobIntent, user: &dyn UserDialog) -> bool {
+    let is_open = intent == JobIntent::Cancel && is_last(text) && !job.is_over();
+    is_open && user.confirm(&format!("{}. Cancel the whole job?", one_task_of(job))) == Some(true)
+}
 
-    let map = match is_agent {
-        true => Some(job_of_agent(task.task_id.parse().ok()?).to_string()),
-        false => TaskMetadata::decode(extra).labels.read().and_then(|mut labels| labels.remove(JOB_LABEL)),
-    };
-    let named = if is_last && !attaches { None } else { whole_job(client, text).await.ok().flatten() };
-    let has_name = |job: &BatchView| job.name.as_ref().is_some_and(|name| is_same(name, text));
-    let is_newer_map = |job: &BatchView| job.kind == MAP_KIND && job.submitted_at > task.submitted_at;
-    // The commands of a `map` carry the name of their job.
-    if named.as_ref().is_some_and(|job| (map.is_some() && has_name(job)) || (attaches && is_newer_map(job))) {
-        return named;
+fn other_job_notice(text: &str, job: &BatchView, intent: JobIntent) -> String {
+    let line = format!("rc-node {} {}", intent.verb(), job.batch_id);
+    if is_last(text) {
+        format!("rc-node: {} ({} of {} done); for the whole job: {line}", one_task_of(job), job.completed, job.total)
+    } else {
+        format!("rc-node: this is the task {text}; for the {} of that name: {line}", job.kind)
     }
-    if let Some(map) = map.as_ref().filter(|_| attaches) {
-        return job_view(client, map).await.ok();
-    }
-
-    if intent == JobIntent::Inspect {
-        return None;
-    }
-    let verb = intent.verb();
-    if is_last {
-        let job = job_view(client, map.as_ref().or(task.batch.as_ref().map(|place| &place.batch_id))?).await.ok()?;
-        let BatchView { kind, batch_id, name, completed, total, .. } = &job;
-        let name = name.as_ref().unwrap_or(batch_id);
-        if intent == JobIntent::Cancel
-            && !job.is_over()
-            && user.confirm(&format!("`last` is one task of the {kind} {name}. Cancel the whole job?")) == Some(true)
-        {
-            return Some(job);
-        }
-        user.notice(&format!(
-            "rc-node: `last` is one task of the {kind} {name} ({completed} of {total} done); \
-             for the whole job: rc-node {verb} {batch_id}"
-        ));
-    } else if let Some(BatchView { kind, batch_id, .. }) = named.filter(has_name) {
-        user.notice(&format!(
-            "rc-node: this is the task {text}; for the {kind} of that name: rc-node {verb} {batch_id}"
-        ));
-    }
-    None
 }

@@ -224,7 +224,7 @@ it starts when a device becomes available.")]
     Policy(PolicyArgs),
     /// List and register task types
     Task(TaskArgs),
-    /// List the jobs that are open, and the last ones that have ended
+    /// List the open jobs, the last ended ones, and all whose results wait
     Jobs(jobs::JobsArgs),
     /// List the cluster's tasks, newest first
     Ps(PsArgs),
@@ -446,11 +446,14 @@ pub(super) fn dispatch(
     }
 }
 
+fn is_map_line(argv: &[String]) -> bool {
+    matches!(argv, [program, verb, ..] if verb == "map" && Path::new(program).file_stem() == Some("rc-node".as_ref()))
+}
+
 /// Parses the command of `schedule add` like a line of its own, if it is `rc-node map`.
 async fn read_scheduled_map(place: &NodePaths, args: &mut ScheduleArgs) -> Result<(), CliError> {
     let ScheduleVerb::Add(args) = &mut args.verb else { return Ok(()) };
-    let [program, verb, ..] = &args.argv[..] else { return Ok(()) };
-    if verb != "map" || Path::new(program).file_stem().is_none_or(|name| name != "rc-node") {
+    if !is_map_line(&args.argv) {
         return Ok(());
     }
     if args.all || args.files.is_given() {

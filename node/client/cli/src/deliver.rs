@@ -4,3 +4,4 @@ pub(crate) mod aftermath;
 pub(crate) mod hints;
 pub(crate) mod kept_work_dir;
 pub(crate) mod task_result;
+pub(crate) mod waiting;

@@ -9,22 +9,23 @@ pub(crate) mod pipes;
 mod terminal;
 
 use crate::args::ExecArgs;
-use crate::describe::command_files::{CommandFiles, InlineScope, print_preview, unsent_notice, warn_ahead};
+use crate::describe::command_files::{CommandFiles, print_preview, unsent_notice, warn_ahead};
 use crate::describe::request::{self, RequestBody};
 use crate::error::{CliError, ExitKind};
 use crate::follow::logs::CommandRuns;
 use crate::follow::task::{NoFitReason, fits_nowhere};
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
-use crate::progress::{ProgressReporter, transfers};
+use crate::progress::ProgressReporter;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
 use crate::submit::{awaited_command, send, warn_no_fit};
 use crate::system;
 use follow::{WatchedCommand, follow_to_end};
 use granted::GrantedInputs;
-use rc_node_client::deliver::{FileSaver, JobReceipt};
+use rc_node_client::ClientPolicy;
+use rc_node_client::deliver::{FileSaver, KnownDisks};
 use rc_node_client::describe::CommandSpec;
-use rc_node_client::prepare::{InputStager, STDIN};
+use rc_node_client::prepare::{InputStager, PreparedJob, STDIN};
 use rc_node_model::api::AcceptedView;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::request::TaskRequest;
@@ -73,17 +74,12 @@ pub(crate) async fn with_task(
     let mut session = connect(paths, &args).await.map_err(with_exit_code)?;
     let done = async {
         crate::prepare::kept_folder::confirm_choice(&mut session, args.files.volume.as_deref(), None).await?;
-        let scope = if is_attended(&args) { InlineScope::InputsAndResults } else { InlineScope::Inputs };
-        files.allow_inline(&mut session.client, scope).await?;
-        if !args.all {
-            files.stager.return_folder(paths, &mut session.client).await;
-        }
-        transfers::storing(&progress_bars(), files.stager.bytes(), files.upload(paths)).await?;
+        let prepared = files.prepare(paths, &mut session.client, policy(&args), true).await?;
         granted.store(&mut session).await?;
 
         let mut task = task(&args, &files, &granted)?;
         note_disks(paths, &files.spec.outs);
-        let own = OwnCommand { args: &args, spec: &files.spec, stager: &files.stager, began };
+        let own = OwnCommand { args: &args, spec: &files.spec, stager: &files.stager, prepared, began };
         if args.all {
             // It covers the command on all devices.
             task.idempotency_key = None;
@@ -149,7 +145,7 @@ fn unsent_files(args: &ExecArgs, files: &CommandFiles) -> BTreeSet<PathBuf> {
 /// Notes the disks for the results while they are mounted. A missing one is an error only when a result needs it.
 fn note_disks(paths: &NodePaths, outs: &[String]) {
     if !outs.is_empty() {
-        let disks = rc_node_client::deliver::KnownDisks::new(&paths.data_dir);
+        let disks = KnownDisks::new(&paths.data_dir);
         outs.iter().for_each(|out| drop(disks.check(out.as_ref())));
     }
 }
@@ -180,6 +176,12 @@ fn command(args: &ExecArgs) -> CommandPayload<'static> {
 /// `--later`, the user may ask for the results again.
 const fn is_attended(args: &ExecArgs) -> bool {
     !args.detach && !args.is_queued && args.later.is_none() && args.task.idempotency_key.is_none()
+}
+
+const fn policy(args: &ExecArgs) -> ClientPolicy {
+    let mut policy = if is_attended(args) { ClientPolicy::COMMAND } else { ClientPolicy::QUEUED_COMMAND };
+    policy.returns_to_device = !args.all;
+    policy
 }
 
 fn task(args: &ExecArgs, files: &CommandFiles, granted: &GrantedInputs) -> Result<TaskRequest, CliError> {
@@ -229,10 +231,8 @@ async fn run(
     let Some(accepted) = submit(session, task).await?.pop() else {
         return Ok(ExitKind::ExecOurs.code());
     };
+    own.prepared.note_submission(paths, &accepted.task_id);
     if args.detach {
-        if args.files.here && args.task.idempotency_key.is_none() {
-            JobReceipt::note_submission(paths, &accepted.task_id);
-        }
         return detached(&accepted);
     }
 
@@ -282,12 +282,13 @@ pub(crate) struct OwnCommand<'a> {
     args: &'a ExecArgs,
     spec: &'a CommandSpec,
     pub(crate) stager: &'a InputStager,
+    pub(crate) prepared: PreparedJob,
     /// Before its files were read.
     began: SystemTime,
 }
 
 impl<'a> OwnCommand<'a> {
     fn saver(self, paths: &'a NodePaths) -> FileSaver<'a> {
-        FileSaver::new(paths, !self.args.backup.no_backup).of_own(self.spec, self.began)
+        FileSaver::new(paths, policy(self.args), !self.args.backup.no_backup).of_own(self.spec, self.began)
     }
 }

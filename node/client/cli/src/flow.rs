@@ -1,10 +1,13 @@
 //! Reads, checks, submits and shows flows, from files and from templates.
 
 mod checks;
+mod commands;
 mod files;
 mod here;
 
-use crate::args::{RunFlags, SetFlags};
+pub(crate) use commands::supply_programs;
+
+use crate::args::{BackupFlag, RunFlags, SetFlags};
 use crate::batch::ending::JobEnding;
 use crate::catalog::register;
 use crate::describe::input::{FLOW_BYTES_MAX, InputText};
@@ -14,8 +17,10 @@ use crate::follow::job::{BatchWaitOutcome, JobDetails, over_code, wait_over, wai
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
+use crate::stored::SendOptions;
 use crate::submit::{accepted_code, report_accepted, send_batch};
 use files::FlowFiles;
+use rc_node_client::ClientPolicy;
 use rc_node_client::prepare::InputStager;
 use rc_node_model::api as model;
 use rc_node_model::api::{BUILT_IN_TYPES, FlowView, flow_tasks};
@@ -170,36 +175,38 @@ fn with_label(flow: DocumentNode, (name, value): (String, String)) -> DocumentNo
     DocumentNode { place, kind: DocumentValue::Map(fields.collect()) }
 }
 
-/// Submits a flow.
+/// A flow that is ready to run.
+pub(crate) struct FlowRun {
+    pub(crate) flow: DocumentNode,
+    pub(crate) files: FlowFiles,
+    /// It has `--here`.
+    pub(crate) has_folder: bool,
+    /// `--yes`.
+    pub(crate) is_confirmed: bool,
+}
+
+/// Prepares and submits a flow, waits for it on request, and returns the exit code.
 pub(crate) async fn run(
+    place: &NodePaths,
     session: &mut NodeSession,
-    flow: DocumentNode,
+    FlowRun { mut flow, files, has_folder, is_confirmed }: FlowRun,
     set: &SetFlags,
     flags: &RunFlags,
 ) -> Result<u8, CliError> {
-    Ok(match submit(session, flow, set, flags).await? {
-        (_, Some(ending)) => ending.leave_files(session).await,
-        (code, None) => code,
-    })
-}
+    let options = SendOptions { is_confirmed, is_keyed: flags.idempotency_key.is_some(), keeps_links: false };
+    let prepared = files.prepare(place, &mut flow, ClientPolicy::TASK_LIST, options).await?;
 
-/// Returns the exit code, and the rest to do if it has waited for the flow.
-pub(crate) async fn submit(
-    session: &mut NodeSession,
-    flow: DocumentNode,
-    set: &SetFlags,
-    flags: &RunFlags,
-) -> Result<(u8, Option<JobEnding>), CliError> {
     let began = Some(Instant::now());
     let key = flags.idempotency_key.as_deref();
     let label = crate::submit::watched::label().filter(|_| flags.submission.wait.wait.is_some() && key.is_none());
     let body = body(label.into_iter().fold(flow, with_label), set, flags.submitter.as_ref())?;
-    crate::prepare::programs::warn_of_missing(&session.client, &body).await;
     let call = RUN_FLOW.call().query(&flags.submission.query()).body(body);
     let accepted = send_batch(session, call, key, flags.traceparent, flags.submission.wait.wait).await?;
+    prepared.note_submission(place, &accepted.batch_id);
+
     let mut output = FormatPrinter::stdout(flags.submission.output.output);
     let Some(timeout) = report_accepted(&accepted, &flags.submission, "flow", &mut output)? else {
-        return Ok((accepted_code(&accepted), None));
+        return Ok(accepted_code(&accepted));
     };
     let id = &accepted.batch_id;
     let ended = match output.format() {
@@ -207,7 +214,13 @@ pub(crate) async fn submit(
         _ => shown_when_over(session, id, timeout, JobDetails::AfterFailure, &mut output).await,
     };
     let code = ended.map_err(|error| error.while_waiting(&format!("flow {id}"), &format!("rc-node wait {id}")))?;
-    Ok((code, Some(JobEnding { id: accepted.batch_id, code, began })))
+
+    let ending = JobEnding { id: accepted.batch_id, code, began };
+    if has_folder {
+        ending.fetch_files(place, session, BackupFlag::default()).await
+    } else {
+        Ok(ending.leave_files(session).await)
+    }
 }
 
 pub(crate) async fn shown_when_over<W: std::io::Write>(

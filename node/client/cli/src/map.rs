@@ -24,13 +24,13 @@ use crate::args::MapArgs;
 use crate::error::{CliError, ExitKind};
 use crate::notices::NoticeKind;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
-pub(crate) use attach::attach;
+pub(crate) use attach::{attach, last_run};
 use names::NameSource;
 use rc_node_map::journal::MapJournal;
 use rc_node_map::sent::JobFile;
 use rc_node_map::work::{FileCommand, MapContext, delete_setting};
 use rc_node_model::api::new_batch_id;
-use rc_node_model::map_job::MapProgress;
+use rc_node_model::map_job::{MapJobRequest, MapProgress};
 use rc_scheduler::BatchId;
 use record::JobRecord;
 pub(crate) use record::typed_line;
@@ -127,7 +127,8 @@ async fn map_names(
         }
         let job = new_batch_id(None, rc_node_base::clock::now().wall_ms);
         let (work, report) = prepare(place, command, args, job).await?;
-        let request = record::request(args, typed);
+        let mends = work.command.previous_run.map(|run| run.to_string());
+        let request = MapJobRequest { mends, ..record::request(args, typed) };
         let record = JobRecord::begin(place, job, request, MapProgress::default());
 
         let file = JobFile::new(place, job, flags::for_attach(args, &work.command), &work.command);

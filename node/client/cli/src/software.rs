@@ -14,14 +14,13 @@ use crate::session::NodePaths;
 use rc_node_base::further_packages::LOCAL;
 use rc_node_base::image_name::archive_path;
 use rc_node_base::pip_files::PROJECT_VERSION_VARIABLE;
-use rc_node_base::shell::programs::{programs_in, version_of};
 use rc_node_base::text::mentions;
 use rc_node_client::describe::input::is_below;
 use rc_node_client::describe::input_name;
 use rc_node_client::describe::software_lists::{ListedSoftware, ProjectChoice, version_by_git};
 use rc_node_model::api::{SoftwareResolveRequest, SoftwareView};
 use rc_node_model::conventions::NOTICE_HEADER;
-use rc_node_model::routes::{RESOLVE_SOFTWARE, ResolveQuery, SHELL_PROGRAMS, ShellPrograms};
+use rc_node_model::routes::{RESOLVE_SOFTWARE, ResolveQuery};
 use rc_node_model::software_request::{InvalidSoftware, SoftwareRequest};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -33,20 +32,6 @@ const REQUEST_BYTES_MAX: usize = 1 << 20;
 
 fn invalid(flag: &str, error: &InvalidSoftware) -> CliError {
     CliError::new(ExitKind::Usage, format!("{flag} is not valid"), error.to_string(), SOFTWARE_HELP)
-}
-
-/// Tells the node which programs this shell has, so that a device notices when a command starts one that it lacks.
-pub(super) async fn send_shell_programs(node: &rc_node_client::LocalNode) {
-    let dirs = Vec::from_iter(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
-    let mut client = ApiClient::new(&node.socket);
-    let mut send = async |names| {
-        let body = serde_json::to_vec(&ShellPrograms { version: version_of(&dirs), names }).unwrap_or_default();
-        // An older node does not know the route.
-        client.call(SHELL_PROGRAMS.call().body(body)).await.unwrap_or(true)
-    };
-    if !send(None).await {
-        send(Some(programs_in(&dirs))).await;
-    }
 }
 
 /// Whether this process has yet to speak of a subject. It counts as told afterwards.

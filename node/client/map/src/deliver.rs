@@ -3,7 +3,6 @@
 
 mod facts;
 mod fetch;
-mod here_rules;
 mod links;
 mod removal;
 
@@ -23,9 +22,10 @@ use rc_node_client::ShortHash;
 use rc_node_client::deliver::{
     ArrivedDirectory, FetchedFile, OutputFiles, OverwriteBasis, backup_notice, device_path, not_requested,
 };
-use rc_node_client::deliver::{FileVerdict, LocalContent};
+use rc_node_client::deliver::{FilePlan, LocalContent};
 use rc_node_client::describe::SentFile;
 use rc_node_client::describe::template::FileAccess;
+use rc_node_model::task_types::folder::repository_of;
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -165,6 +165,10 @@ impl<'a> ResultCommit<'a> {
         Ok(target)
     }
 
+    fn is_in_repository(&self, path: &Path) -> bool {
+        self.layout.has_folder() && repository_of(&self.layout.shown(path)).is_some()
+    }
+
     /// How the command line uses the file that a result was on the device.
     fn access_to(&self, arrival: &FetchedFile) -> Option<FileAccess> {
         let given = self.given_at(&self.layout.back(&device_path(&arrival.name).ok()?)?)?;
@@ -265,13 +269,8 @@ impl<'a> ResultCommit<'a> {
     ) -> Result<CommitOutcome, CliError> {
         let has_folder = self.layout.has_folder();
         let removed = self.removed_from_folder(left, &mut arrivals);
-        let cleared = removed.iter().try_for_each(|removed| self.keep_aside(removed, true));
+        let cleared = removed.iter().try_for_each(|removed| self.remove_from_folder(removed, true));
         let mut decided: Vec<_> = arrivals.into_iter().map(|arrival| (self.place_of(&arrival), arrival)).collect();
-        if has_folder {
-            let mut repeated = Vec::new();
-            decided.retain_mut(|(place, arrival)| here_rules::merge(place, arrival, &mut repeated));
-            self.tell_repeated(&repeated);
-        }
         let stale = decided.iter().find(|(place, _)| place.content == LocalContent::Stale);
         if let Some((_, arrival)) =
             stale.filter(|_| !has_folder && self.work.command.may_rerun_anywhere(rc_scheduler::RerunCause::Conflict))
@@ -312,24 +311,30 @@ impl<'a> ResultCommit<'a> {
             };
             self.has_stdout |= !decided.is_empty();
             self.note_missing(left, has_folder || !decided.iter().all(is_log));
-            let (mut own, others): (Vec<_>, Vec<_>) =
+            let (own, others): (Vec<_>, Vec<_>) =
                 decided.into_iter().partition(|(_, arrival)| self.layout.own_index(&arrival.path).is_some());
             self.announce_new(&others)?;
-            let mut done = others.into_iter().map(|(place, arrival)| self.carry_out(place, arrival));
+            let mut done = others.into_iter().map(|(place, mut arrival)| {
+                let plan = self.plan(place, &mut arrival);
+                self.carry_out(plan, arrival)
+            });
             let failure = done.find_map(Result::err);
             // In a folder, a name that this disk refuses costs only its own file.
             if has_folder && failure.as_ref().is_some_and(|error| !error.is_disk_full()) {
                 done.for_each(drop);
             }
             failure.map_or(Ok(()), Err)?;
+
+            let mut own =
+                Vec::from_iter(own.into_iter().map(|(place, mut arrival)| (self.plan(place, &mut arrival), arrival)));
             self.announce(&mut own)?;
-            own.into_iter().try_for_each(|(place, arrival)| self.carry_out(place, arrival))
+            own.into_iter().try_for_each(|(plan, arrival)| self.carry_out(plan, arrival))
         });
         let written = written.and_then(|()| self.write_links(left, has_conflict));
         let written = written
             .and_then(|()| Ok(directories.iter().try_for_each(|dir| dir.make(&mut self.work.writer.journal()))?));
         let written = written.and_then(|()| match &removed {
-            Some(removed) => self.keep_aside(removed, false),
+            Some(removed) => self.remove_from_folder(removed, false),
             None => self.remove(left),
         });
         self.problem = written.as_ref().err().map(|error| self.work.unwritten(error)).or(self.problem);
@@ -362,11 +367,9 @@ impl<'a> ResultCommit<'a> {
 
     /// Notes the changes of the command's own files ahead of them, so that no crash can hide one. If a change does not
     /// follow, the stamp does not fit.
-    fn announce(&self, own: &mut [(ResultPlace<'_>, FetchedFile)]) -> Result<(), CliError> {
+    fn announce(&self, own: &mut [(FilePlan<'_>, FetchedFile)]) -> Result<(), CliError> {
         let (mut members, mut has_any) = (self.members.clone(), false);
-        for (_, arrival) in own.iter_mut().filter(|(place, arrival)| {
-            matches!(self.verdict_at(*place, arrival).1, FileVerdict::Write | FileVerdict::BackUp)
-        }) {
+        for (_, arrival) in own.iter_mut().filter(|(plan, _)| plan.basis().is_some()) {
             let modified = *arrival.attributes.modified.get_or_insert_with(SystemTime::now);
             if let Some((at, bytes)) = self.layout.own_index(&arrival.path).zip(arrival.content.bytes()) {
                 (members[at].stamp, members[at].is_changed) = (Some(ShortHash::future_stamp(bytes, modified)), true);
@@ -443,15 +446,34 @@ impl<'a> ResultCommit<'a> {
         Ok(added > 0)
     }
 
-    fn carry_out(&mut self, place: ResultPlace<'_>, arrival: FetchedFile) -> Result<(), CliError> {
-        match self.verdict_at(place, &arrival) {
-            (_, FileVerdict::Leave) => Ok(()),
-            (content, FileVerdict::SetAside) => self.set_aside(content, arrival),
-            (_, verdict) => self.put(place.basis, arrival, verdict),
+    fn carry_out(&mut self, plan: FilePlan<'_>, arrival: FetchedFile) -> Result<(), CliError> {
+        if let Some(basis) = plan.basis() {
+            return self.put(basis, arrival, plan);
         }
+
+        let shown = self.layout.shown(&arrival.path);
+        let kept = self.work.writer.carry_out(arrival, plan)?;
+        if let FilePlan::SetAside(content) = plan {
+            self.note_set_aside(content, &shown, kept);
+        } else if let FilePlan::Leave(reason) = plan
+            && let Some((kind, text)) = reason.notice(&shown)
+        {
+            self.tell(kind, &text);
+        }
+        Ok(())
     }
 
-    fn put(&mut self, basis: OverwriteBasis<'_>, arrival: FetchedFile, verdict: FileVerdict) -> Result<(), CliError> {
+    /// The hash and the length of the lines that a command adds to a file of the folder, before any other command has.
+    fn first_added_lines(&self, basis: OverwriteBasis<'_>, arrival: &FetchedFile) -> Option<(String, u64)> {
+        let OverwriteBasis::Seen(sent) = basis else { return None };
+        if !self.layout.has_folder() || self.layout.own_index(&arrival.path).is_some() {
+            return None;
+        }
+        arrival.describe_added_lines(sent)
+    }
+
+    /// Changes a file, between the entries of the journal that let an interrupted run go on.
+    fn put(&mut self, basis: OverwriteBasis<'_>, arrival: FetchedFile, plan: FilePlan<'_>) -> Result<(), CliError> {
         let (path, blob) = (arrival.path.clone(), arrival.content.blob.clone());
         let shown = self.layout.shown(&path);
         // A script that adds to a new file of a directory would have found the first result here.
@@ -475,7 +497,7 @@ impl<'a> ResultCommit<'a> {
         if let Some((hash, bytes)) = added.filter(|_| !has_added && self.has_succeeded) {
             self.work.journal.borrow_mut().announce_append(&self.members, &path, &hash, bytes)?;
         }
-        if !has_added && let Some(backup) = self.work.writer.put(arrival, basis, verdict)? {
+        if !has_added && let Some(backup) = self.work.writer.carry_out(arrival, plan)? {
             self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
         }
 
@@ -499,8 +521,7 @@ impl<'a> ResultCommit<'a> {
         Ok(())
     }
 
-    fn set_aside(&mut self, content: LocalContent, arrival: FetchedFile) -> Result<(), CliError> {
-        let shown = self.layout.shown(&arrival.path);
+    fn note_set_aside(&mut self, content: LocalContent, shown: &Path, kept: Option<PathBuf>) {
         let why = match content {
             LocalContent::OtherResult if self.layout.has_folder() && self.work.command.mirror.is_none() => {
                 "was also created by another command (if they add lines to it, create it first)"
@@ -513,7 +534,6 @@ impl<'a> ResultCommit<'a> {
             LocalContent::Stale => "was changed by the command for another file meanwhile (--jobs 1 prevents that)",
             _ => content.objection().unwrap_or("was changed here while the command ran"),
         };
-        let kept = self.work.writer.put(arrival, OverwriteBasis::Unseen, FileVerdict::SetAside)?;
         let kept = kept.map(|kept| format!("; this result is in {}", self.layout.shown(&kept).display()));
         let text = format!("{} {why}{}", shown.display(), kept.unwrap_or_default());
         if !content.is_conflict() || self.problem.is_some() || !self.has_succeeded {
@@ -522,6 +542,5 @@ impl<'a> ResultCommit<'a> {
         if content.is_conflict() {
             self.problem.get_or_insert(text);
         }
-        Ok(())
     }
 }

@@ -38,20 +38,19 @@ impl MapContext {
         // An id begins with 48 bits of time.
         let read_at = SystemTime::UNIX_EPOCH + Duration::from_millis((u128::from_be_bytes(job.0) >> 80) as u64);
         // A file that was empty is more likely the log of this job than a source.
-        let mut files =
+        let files =
             folder.listed.iter().filter(|(_, entry)| matches!(&entry.kind, EntryKind::File(it) if it.blob.bytes > 0));
-        let has_edit = files.any(|(path, _)| self.is_edited(&folder.source.join(path), read_at));
+        let dates = files.filter_map(|(path, _)| self.edited_at(&folder.source.join(path), read_at));
 
-        let found = if has_edit { InputState::EditedSince(read_at) } else { InputState::AsSent };
+        let found = InputState::of_dates(read_at, dates);
         self.edit_search.set(Some(EditSearch { found, valid_until: began + began.elapsed() * PAUSE_FACTOR }));
         found
     }
 
-    /// Whether anything but a result has written a file since this time.
-    fn is_edited(&self, path: &Path, since: SystemTime) -> bool {
-        let written = path.metadata().and_then(|metadata| metadata.modified());
-        written.is_ok_and(|date| (since..=SystemTime::now()).contains(&date))
-            && self.journal.borrow().owner(ShortHash::of_path(path)).map(|owner| owner.stamp)
-                != ShortHash::stamp_at(path)
+    /// The date of a file that anything but a result has written since this time.
+    fn edited_at(&self, path: &Path, since: SystemTime) -> Option<SystemTime> {
+        let date = path.metadata().and_then(|metadata| metadata.modified()).ok().filter(|date| *date >= since)?;
+        let result = self.journal.borrow().owner(ShortHash::of_path(path));
+        (result.map(|owner| owner.stamp) != ShortHash::stamp_at(path)).then_some(date)
     }
 }

@@ -8,6 +8,7 @@ mod slow_results;
 
 pub use outcome::{JobFailure, JobOutcome};
 
+use crate::begun::CommandStep;
 use crate::client::ApiClient;
 use crate::deliver::{CommitOutcome, GivenFile, ResultCommit};
 use crate::error::{CliError, ExitKind};
@@ -201,6 +202,9 @@ impl MapContext {
             again += 1;
             job.repeated.push(Repetition::new(cause, &std::mem::take(&mut job.device), &why));
         };
+        if finished.failure.is_none() && !finished.is_detached {
+            self.begun.note(names, CommandStep::Done);
+        }
         finished.repeated = job.repeated;
         finished.notices.splice(..0, job.notices);
         Ok(finished)
@@ -247,6 +251,7 @@ impl MapJob<'_> {
             Ok(files) => files,
             Err(why) => return failed(why),
         };
+        work.begun.name_earlier_run(self.client, &work.place, self.names).await;
         let body = match work.command.request(&self.layout, &self.name, &files) {
             Ok(task) if is_detached => return Ok(self.detached(None, Some(task))),
             Ok(task) => work.command.tasks.encode(task),
@@ -258,6 +263,7 @@ impl MapJob<'_> {
             work.tasks.borrow_mut().insert(self.number, task.clone());
             return self.follow_to_end(&task, None).await;
         }
+        work.begun.note(self.names, CommandStep::Sent);
         let SubmittedTask { id: task, end } = loop {
             let SubmitFailure { error, may_be_accepted } = match work.submitter.submit(body.clone()).await {
                 Ok(task) => break task,
@@ -285,6 +291,7 @@ impl MapJob<'_> {
         mut streamed: Option<oneshot::Receiver<ResultView>>,
     ) -> Result<RunEnd, CliError> {
         let work = self.work;
+        work.begun.note(self.names, CommandStep::Accepted(task));
         loop {
             let end = async {
                 match OptionFuture::from(streamed.take()).await {
@@ -350,8 +357,7 @@ impl MapJob<'_> {
             Some(output) => Some(output.complete(self.client).await),
             None => None,
         };
-        let failed_output = output.as_ref().filter(|_| view.status() != Some(Status::Completed));
-        let hint = failed_output.and_then(|output| self.hint(output));
+        let hint = output.as_ref().and_then(|output| self.hint(view, output));
         let mut failure = (view.status() != Some(Status::Completed)).then(|| {
             let lines = output.as_mut().map_or_else(String::new, |output| output.take_last_lines(LINES));
             // A program that could not start has written nothing itself.

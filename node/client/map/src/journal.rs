@@ -388,6 +388,11 @@ impl MapJournal {
         self.is_anew = true;
     }
 
+    /// Whether [`Self::begin_anew`] was called, and nothing is written yet.
+    pub(crate) const fn begins_anew(&self) -> bool {
+        self.is_anew
+    }
+
     /// The file with this path, if it still has the stamp that it was left with; `None` is the stamp of a missing one.
     pub fn known(&self, path: ShortHash, stamp: Option<ShortHash>) -> Option<&KnownFile> {
         self.files.get(&path).filter(|known| known.stamp == stamp)

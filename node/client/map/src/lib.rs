@@ -3,6 +3,7 @@
 
 #![forbid(unsafe_code)]
 
+mod begun;
 pub mod blocks;
 mod deliver;
 mod earlier_tasks;

@@ -1,5 +1,6 @@
 //! The parts of `map` and `watch` that all files have in common, and the request for one command.
 
+use crate::begun::BegunCommands;
 use crate::client::ApiClient;
 use crate::earlier_tasks::EarlierTasks;
 use crate::edits::EditSearch;
@@ -113,6 +114,8 @@ pub struct FileCommand {
     pub job: Option<BatchId>,
     /// For `retry --fresh`, the id of the job with which the user has begun.
     pub mends: Option<String>,
+    /// For `retry --fresh`, the run whose failed files this one does again.
+    pub previous_run: Option<BatchId>,
     /// For `attach`, the [settings](Self::settings) with which the commands were sent.
     pub sent_settings: Option<BTreeMap<String, ShortHash>>,
 }
@@ -150,6 +153,7 @@ pub struct MapContext {
     /// The files that are done.
     pub journal: RefCell<MapJournal>,
     pub(crate) writer: ResultWriter,
+    pub(crate) begun: BegunCommands,
     pub(crate) changed: RefCell<ChangedFiles>,
     pub(crate) edit_search: Cell<Option<EditSearch>>,
     /// Orders the commands that share a file.
@@ -200,8 +204,17 @@ impl MapContext {
         writer.journal().header.mends.clone_from(&command.mends);
         let journal_path = std::path::absolute(journal.path()).unwrap_or_default();
         writer.journal().header.resumed_from = Some((BytePath::of(&journal_path), journal.run()));
+
+        // The keys of `watch` find its tasks again.
+        let begun = if command.watches || command.may_rerun_anywhere(RerunCause::Detached) {
+            BegunCommands::default()
+        } else {
+            let opened = BegunCommands::open(place, journal.path(), !journal.begins_anew());
+            opened.map_err(|error| CliError::file("write to", place.data_dir.display(), &error))?
+        };
         Ok(Self {
             writer,
+            begun,
             changed,
             edit_search: Cell::default(),
             place: place.clone(),
@@ -301,8 +314,8 @@ impl FileCommand {
         self.spec.env.iter().map(|(name, value)| format!("{name}={value}")).collect()
     }
 
-    /// Stores what all commands get. Any question about a directory comes first.
-    pub async fn upload(&mut self, place: &LocalNode) -> Result<InputCache, CliError> {
+    /// Stores the directories and the data that all commands get. Any question about a directory comes first.
+    pub async fn store_common_inputs(&self, place: &LocalNode) -> Result<InputCache, CliError> {
         let (inputs, flags) =
             (InputCache::new(self.options, self.file_flags.inputs_in_folder.clone()), &self.file_flags);
         // `attach` needs the folder only if a command has to run again.
@@ -314,7 +327,6 @@ impl FileCommand {
                 "rc-node: the inputs are large or many, so each command gets only its own inputs, and those of --in",
             );
         }
-        self.stager.upload(place).await?;
         Ok(inputs)
     }
 

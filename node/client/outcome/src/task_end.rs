@@ -3,12 +3,9 @@
 use crate::error::{CliError, ExitKind};
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_client::client::ApiClient;
+use rc_node_client::follow::{WaitLimits, follow_task};
 use rc_node_model::api::{ResultView, UsageView};
-use rc_node_model::routes::{RESULT, ResultQuery};
 use rc_scheduler::Status;
-
-/// Length of one waiting request in seconds; it is repeated until the task ends.
-const ASK_SECONDS: f64 = 3_600.0;
 
 /// Whether a status is final.
 pub fn is_end(status: Option<Status>) -> bool {
@@ -17,12 +14,7 @@ pub fn is_end(status: Option<Status>) -> bool {
 
 /// Waits for a task's end, however long that takes, and through restarts of the node.
 pub async fn end_of(client: &mut ApiClient, id: &str) -> Result<ResultView, CliError> {
-    loop {
-        let view = client.call_through_restart(RESULT.of(id).query(&ResultQuery { wait: Some(ASK_SECONDS) })).await?;
-        if is_end(view.status()) {
-            return Ok(view);
-        }
-    }
+    Ok(follow_task(client, id, WaitLimits::default()).await?.view)
 }
 
 /// Returns the error, unless it says that the node has stopped, and the node runs again soon.

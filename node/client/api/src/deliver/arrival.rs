@@ -171,17 +171,14 @@ impl FetchedFile {
         Ok(backup)
     }
 
-    /// Reduces the result to the lines that the command has added to the file that it got, if it has done nothing else,
-    /// and if the file here still begins as that one. Returns whether it has; then write it as
-    /// [`OverwriteBasis::Appended`].
-    pub fn keep_added_lines(&mut self, sent: &SentFile) -> bool {
-        let Some(lines) = self.added_lines(&sent.blob) else { return false };
-        let Ok(draft) = TempDownload::write(&self.path, &lines) else { return false };
-        self.content = FetchedContent { blob: blake3::hash(&lines).to_hex().to_string(), draft: Some(draft) };
-        true
+    /// Gives the result another content.
+    pub(super) fn replace_content(&mut self, content: &[u8]) -> Result<(), FilesError> {
+        let draft = TempDownload::write(&self.path, content)?;
+        self.content = FetchedContent { blob: blake3::hash(content).to_hex().to_string(), draft: Some(draft) };
+        Ok(())
     }
 
-    /// The hash and the length of those lines, for a result that replaces the file as a whole.
+    /// The hash and the length of the lines that the command has added, for a result that replaces the file as a whole.
     pub fn describe_added_lines(&self, sent: &SentFile) -> Option<(String, u64)> {
         if self.content.bytes()? <= self.path.metadata().ok()?.len() {
             return None;
@@ -190,7 +187,9 @@ impl FetchedFile {
         Some((blake3::hash(&lines).to_hex().to_string(), lines.len() as u64))
     }
 
-    fn added_lines(&self, sent: &str) -> Option<Vec<u8>> {
+    /// The lines that the command has added to the file with this hash, if it has done nothing else, and if the file here
+    /// still begins as that one.
+    pub(super) fn added_lines(&self, sent: &str) -> Option<Vec<u8>> {
         const LINES_BYTES_MAX: u64 = 64 << 20;
         let sent: blake3::Hash = sent.parse().ok()?;
         let draft = self.content.draft.as_ref().filter(|_| !self.is_replaced)?;

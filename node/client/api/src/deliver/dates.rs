@@ -20,6 +20,12 @@ pub enum InputState {
 }
 
 impl InputState {
+    /// The state of inputs that were read at this time, and have these dates now. A date in the future is no edit.
+    pub fn of_dates(read_at: SystemTime, mut dates: impl Iterator<Item = SystemTime>) -> Self {
+        let is_edited = dates.any(|date| (read_at..=SystemTime::now()).contains(&date));
+        if is_edited { Self::EditedSince(read_at) } else { Self::AsSent }
+    }
+
     /// Dates new results before an edit, or `make` would take them for current. `date` gives all others their dates.
     pub fn date_results<T>(self, results: &mut [FetchedFile], date: impl FnOnce(&mut [FetchedFile]) -> T) -> T {
         let are_new = Vec::from_iter(results.iter().map(|file| file.attributes.modified.is_none()));

@@ -3,6 +3,7 @@
 //!
 //! A receipt is a file with one event on each line. It is not synced: without it, an edited result still gets a backup.
 
+use super::plan::EarlierDelivery;
 use crate::LocalNode;
 use rc_node_base::file_lock::FileLock;
 use rc_node_model::api::ResultView;
@@ -16,19 +17,9 @@ const DIR: &str = "receipts";
 /// Longer than the cluster usually keeps results.
 const KEPT: Duration = Duration::from_hours(90 * 24);
 
-/// Whether the results of an attempt were written to a directory before.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum EarlierDelivery {
-    Never,
-    /// Some may have been: a delivery has failed, or the job was submitted elsewhere.
-    Unknown,
-    Complete,
-}
-
 /// The deliveries of one job to the current directory. Holds a lock, so that two deliveries do not both add a line.
 #[derive(Debug)]
-#[non_exhaustive]
-pub struct JobReceipt {
+pub(crate) struct JobReceipt {
     path: PathBuf,
     file: File,
     lines: HashSet<String>,
@@ -41,14 +32,14 @@ fn event(word: &str, view: &ResultView) -> String {
 }
 
 impl JobReceipt {
-    /// Begins the receipt of a new job or single task. A job with an idempotency key may not be new.
-    pub fn note_submission(node: &LocalNode, job: &str) {
+    /// Begins the receipt of a new job or single task.
+    pub(crate) fn note_submission(node: &LocalNode, job: &str) {
         // Without a receipt, lines are added only to a file that the same delivery has made.
         drop(Self::open(node, job).and_then(|mut receipt| receipt.add("submitted".to_owned())));
     }
 
     /// Waits while another process delivers the same job.
-    pub(crate) fn open(node: &LocalNode, job: &str) -> io::Result<Self> {
+    pub(super) fn open(node: &LocalNode, job: &str) -> io::Result<Self> {
         let here = Path::new(".").canonicalize().unwrap_or_default();
         let name = blake3::hash(&[job.as_bytes(), here.as_os_str().as_encoded_bytes()].concat());
         let path = node.data_dir.join(DIR).join(&name.to_hex()[..32]);
@@ -61,7 +52,7 @@ impl JobReceipt {
         Ok(Self { path, file, has_history: !lines.is_empty(), lines })
     }
 
-    pub(crate) fn earlier(&self, view: &ResultView) -> EarlierDelivery {
+    pub(super) fn earlier(&self, view: &ResultView) -> EarlierDelivery {
         if self.lines.contains(&event("complete", view)) {
             EarlierDelivery::Complete
         } else if self.has_history && !self.lines.contains(&event("begun", view)) {
@@ -72,14 +63,14 @@ impl JobReceipt {
     }
 
     /// Call it before the first file changes.
-    pub(crate) fn note_beginning(&mut self, view: &ResultView) {
+    pub(super) fn note_beginning(&mut self, view: &ResultView) {
         if self.add(event("begun", view)).is_err() {
             // It would claim that nothing has arrived.
             drop(fs::remove_file(&self.path));
         }
     }
 
-    pub(crate) fn note_completion(&mut self, view: &ResultView) {
+    pub(super) fn note_completion(&mut self, view: &ResultView) {
         // The next delivery then counts this one as unknown.
         drop(self.add(event("complete", view)));
     }

@@ -52,10 +52,11 @@ impl RemovedPaths {
     /// `made` has the links and directories among the results. Call it before anything is removed.
     pub fn new(
         folder: &Path,
-        all: BTreeSet<PathBuf>,
+        mut all: BTreeSet<PathBuf>,
         files: &mut [FetchedFile],
         made: impl Iterator<Item = PathBuf>,
     ) -> Self {
+        all.retain(|path| !is_database_part(path));
         if all.is_empty() {
             return Self::default();
         }
@@ -128,7 +129,7 @@ impl RemovedPaths {
     }
 
     /// Removes a directory that has nothing but earlier backups. Those join the backups of its files.
-    pub fn remove_directory(&self, journal: &mut RunJournal, dir: &Path) -> io::Result<()> {
+    pub(super) fn remove_directory(&self, journal: &mut RunJournal, dir: &Path) -> io::Result<()> {
         let earlier = dir.join(BACKUP_DIR);
         if earlier.is_dir() && dir.read_dir()?.count() == 1 {
             self.among_backups(dir, |place| move_all(&earlier, &place))?;

@@ -6,15 +6,17 @@ mod target;
 use super::KnownDisks;
 use super::arrival::{FetchedFile, OverwriteBasis};
 use super::fetch::{ArrivedDirectory, FileDestination, OutputFiles, not_requested};
-use super::receipt::{EarlierDelivery, JobReceipt};
-use super::{FileVerdict, ForeignBuilder, LocalContent, ResultTerms, ResultWriter};
+use super::plan::{EarlierDelivery, FileHistory};
+use super::receipt::JobReceipt;
+use super::{FilePlan, FileRecord, InputState, WaitingResults};
+use super::{ForeignBuilder, LocalContent, ResultTerms, ResultWriter};
 use super::{RemovedPaths, device_path, write_link};
+use crate::ClientPolicy;
 use crate::LocalNode;
 use crate::client::{ApiClient, ClientError};
 use crate::describe::{CommandSpec, SentFile};
 use crate::error::FilesError;
 use crate::notices::{NoticeKind, NoticeLog};
-use crate::system::hash_of;
 use crate::system::path_bytes;
 use rc_node_base::durable;
 use rc_node_base::file_details::{BytePath, FileLink, is_optional_out, out_matches};
@@ -39,14 +41,14 @@ pub struct FileSaver<'a> {
     node: &'a LocalNode,
     backup: bool,
     writer: ResultWriter,
-    is_confined: bool,
+    policy: ClientPolicy,
     is_dir_implied: bool,
     /// The receipt of the latest job, with that job's id.
     receipt: RefCell<Option<(String, JobReceipt)>>,
     /// If somebody has waited for the tasks: their spec if that is known, and the time before their files were read.
     own: Option<(Option<&'a CommandSpec>, SystemTime)>,
     /// Whether an input was edited after it was sent. It is found out before the first result is written.
-    has_edit: OnceCell<bool>,
+    inputs: OnceCell<InputState>,
     disks: OnceCell<KnownDisks>,
     state: RefCell<SaveReport>,
 }
@@ -72,16 +74,16 @@ struct SaveReport {
 
 impl<'a> FileSaver<'a> {
     /// With `backup`, originals are kept.
-    pub fn new(node: &'a LocalNode, backup: bool) -> Self {
+    pub fn new(node: &'a LocalNode, policy: ClientPolicy, backup: bool) -> Self {
         Self {
             node,
             backup,
             writer: ResultWriter::new(node, ".".as_ref(), backup),
-            is_confined: false,
+            policy,
             is_dir_implied: false,
             receipt: RefCell::default(),
             own: None,
-            has_edit: OnceCell::new(),
+            inputs: OnceCell::new(),
             disks: OnceCell::new(),
             state: RefCell::default(),
         }
@@ -208,6 +210,9 @@ impl<'a> FileSaver<'a> {
         }
         drop(turn);
 
+        if missing.is_empty() && !dir.is_in_batch() {
+            WaitingResults::remove(self.node, &view.task_id);
+        }
         let may_release = is_awaited && missing.is_empty();
         self.state.borrow_mut().missing.append(&mut missing);
         self.tell_differences(&left, view, dir);
@@ -240,29 +245,9 @@ impl<'a> FileSaver<'a> {
         };
         let directories: Vec<_> = directories.into_iter().map(arrived).collect();
 
-        for mut arrival in arrivals {
-            let sent = seen.get(&arrival.name).filter(|_| !removed.contains_key(&arrival.path));
-            let is_from_this_run = self.state.borrow().files.contains_key(&arrival.path);
-            // A log of a batch has the lines of other commands, too.
-            let keeps_changes = self.is_dir_implied || dir.is_in_batch() && dir.is_log(&arrival);
-            if keeps_changes && !is_from_this_run && dir.has_outdated(&arrival, sent) {
-                let text = format!(
-                    "{} stays: it has changed since it was fetched (to fetch it again, move it away)",
-                    arrival.path.display()
-                );
-                self.tell(NoticeKind::NotFetched, text);
-                continue;
-            }
-
-            let is_shared = dir.is_folder && self.is_changed_by_another(&arrival.path, sent);
-            let is_log = dir.adds_to(&arrival, sent) || is_from_this_run && sent.is_none() && dir.is_log(&arrival);
-            let written = match sent {
-                Some(sent) if is_shared && sent.blob == arrival.content.blob => Ok(()),
-                Some(sent) if (is_shared || is_log) && arrival.keep_added_lines(sent) => self.append(arrival),
-                None if is_log => self.append(arrival),
-                _ => self.write(arrival, sent, dir),
-            };
-            missing.extend(written.err());
+        for arrival in arrivals {
+            let sent = if removed.contains_key(&arrival.path) { None } else { seen.get(&arrival.name) };
+            missing.extend(self.deliver(arrival, sent, dir).err());
         }
         for link in left.links() {
             missing.extend(self.link(link, dir).err().map(|error| error.to_string()));
@@ -279,39 +264,59 @@ impl<'a> FileSaver<'a> {
         Ok(missing)
     }
 
-    /// Writes a file, or says why it is missing. `sent` went with the command under the same name.
-    fn write(&self, arrival: FetchedFile, sent: Option<&SentFile>, dir: &SaveTarget<'_>) -> Result<(), String> {
+    /// Plans and carries out one result, or says why it is missing. `sent` went with the command under the same name.
+    fn deliver(&self, mut arrival: FetchedFile, sent: Option<&SentFile>, dir: &SaveTarget<'_>) -> Result<(), String> {
         let path = arrival.path.clone();
         let blob = arrival.content.blob.clone();
-        let first = self.state.borrow().files.get(&path).cloned();
-        if first.as_ref() == Some(&blob) {
-            return Ok(());
-        }
+        let other_result = self.other_result(&path, sent, dir);
 
-        // Writing compares the content of a file that the command has not seen.
-        let here = path.is_file().then(|| sent.and_then(|_| hash_of(&path).ok()).unwrap_or_default());
-        let basis =
-            sent.filter(|sent| here.as_ref() == Some(&sent.blob)).map_or(OverwriteBasis::Unseen, OverwriteBasis::Seen);
-        let content = match first {
-            Some(_) => LocalContent::OtherResult,
-            None => {
-                LocalContent::of_versions(sent.map(|sent| &*sent.blob), here.as_deref(), &blob, dir.is_edited(&path))
-            }
+        let is_log = dir.is_log(&arrival);
+        let record = FileRecord {
+            history: other_result.as_deref().map_or(FileHistory::Unrecorded, FileHistory::OtherResult),
+            basis: sent.map_or(OverwriteBasis::Unseen, OverwriteBasis::Seen),
+            earlier: dir.earlier,
+            is_log,
+            is_edited: dir.is_edited(&path),
+            is_rewritten: dir.is_rewritten(&path),
+            // The log of a batch has the lines of other commands, too.
+            is_asked_again: !self.is_dir_implied && !(is_log && dir.is_in_batch()),
+            is_earlier_result: false,
         };
-        if content == LocalContent::Cached {
-            let why = "it differs from what was sent, which the command has not changed";
-            self.tell(NoticeKind::NotFetched, format!("{} stays: {why}", path.display()));
-        }
+        let plan = self.writer.plan(&mut arrival, &record);
+        let backup = self.writer.carry_out(arrival, plan).map_err(|error| error.to_string())?;
 
-        let content = self.writer.examine(&arrival, content);
-        let verdict = content.verdict(basis);
-        let backup = self.writer.put(arrival, basis, verdict).map_err(|error| error.to_string())?;
-        match verdict {
-            FileVerdict::SetAside => return self.note_set_aside(&path, content, &backup.unwrap_or_default()),
-            FileVerdict::Leave => {}
-            FileVerdict::Write | FileVerdict::BackUp => self.note_written(path, blob, backup, basis),
+        match plan {
+            FilePlan::Write(basis) | FilePlan::BackUp(basis) => self.note_written(path, blob, backup, basis),
+            FilePlan::Append | FilePlan::AppendNewLines => self.note_appended(path),
+            FilePlan::SetAside(content) => return self.note_set_aside(&path, content, &backup.unwrap_or_default()),
+            FilePlan::Leave(reason) => {
+                if let Some((kind, text)) = reason.notice(&path) {
+                    self.tell(kind, text);
+                }
+            }
         }
         Ok(())
+    }
+
+    /// The hash of another command's result at this path. In a folder, one that this command has got does not count.
+    fn other_result(&self, path: &Path, sent: Option<&SentFile>, dir: &SaveTarget<'_>) -> Option<String> {
+        let files = &mut self.state.borrow_mut().files;
+        if dir.is_folder && files.get(path) == sent.map(|sent| &sent.blob) {
+            files.remove(path);
+        }
+        files.get(path).cloned()
+    }
+
+    fn note_appended(&self, path: PathBuf) {
+        if self.state.borrow().files.contains_key(&path) {
+            self.tell(
+                NoticeKind::Differs,
+                format!("{} has the lines that several commands have added", path.display()),
+            );
+        }
+        let mut state = self.state.borrow_mut();
+        state.extended.insert(path.clone());
+        state.unsynced.push(path);
     }
 
     fn note_set_aside(&self, path: &Path, content: LocalContent, kept: &Path) -> Result<(), String> {
@@ -464,6 +469,11 @@ fn with_release_hint(mut error: FilesError) -> FilesError {
 pub fn backup_notice(path: &Path, backup: &Path, basis: OverwriteBasis<'_>) -> String {
     let why = if matches!(basis, OverwriteBasis::Unseen) { ", which the command has not seen" } else { "" };
     format!("replaced {}{why}; the old one is {}", path.display(), backup.display())
+}
+
+/// The notice for a removed file that has a backup.
+pub fn removal_notice(path: &Path, backup: &Path) -> String {
+    format!("removed {}, and kept it as {}", path.display(), backup.display())
 }
 
 /// Explains why a command has left no files.

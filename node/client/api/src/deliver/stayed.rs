@@ -67,7 +67,7 @@ impl GivenFlags {
 
     /// The hint for the last file in this output that has stayed here. `is_known` tells the inputs and the results, by
     /// their paths from the current directory.
-    pub fn hint(self, output: &[u8], is_known: impl Fn(&Path) -> bool) -> Option<String> {
+    pub(super) fn hint(self, output: &[u8], is_known: impl Fn(&Path) -> bool) -> Option<String> {
         let current = std::env::current_dir().ok()?;
         let text = String::from_utf8_lossy(&output[output.len().saturating_sub(COMPARED_BYTES)..]);
         let Some(path) = text.lines().rev().flat_map(|line| named_in(line, &current)).find(|path| !is_known(path))
@@ -89,23 +89,23 @@ impl GivenFlags {
 }
 
 /// The hint about these paths that `--in` has left out, for a command that has failed.
-pub fn ignored_hint<'a>(ignored: impl Iterator<Item = &'a PathBuf>) -> Option<String> {
+pub(super) fn ignored_hint<'a>(ignored: impl Iterator<Item = &'a PathBuf>) -> Option<String> {
     let current = std::env::current_dir().ok()?;
     let ignored = ignored.filter(|path| !path.ends_with(".git") && !path.ends_with("__pycache__"));
     let name = |path: &PathBuf| path_bytes(path.strip_prefix(".").or(path.strip_prefix(&current)).unwrap_or(path));
     let list = crate::prepare::first_of("--in has left out ignored files", &Vec::from_iter(ignored.map(name)));
-    Some(format!("rc-node: {}; to send one, name it with another --in", list.strip_prefix("; ")?))
+    Some(format!("{}; to send one, name it with another --in", list.strip_prefix("; ")?))
 }
 
 impl InputStager {
-    /// The hint about the files that the directories of `--in` have left out. Those of `--here` were named at the start.
-    pub fn ignored_hint(&self) -> Option<String> {
+    /// The files that the directories of `--in` have left out. Those of `--here` were named at the start.
+    pub fn ignored(&self) -> Vec<&PathBuf> {
         let dirs = self.inputs.values().filter(|staged| staged.origin.path.as_os_str().is_empty());
         let ignored = dirs.flat_map(|staged| match staged.listed.as_deref() {
             Some(LocalSource::Directory(tree)) => &tree.ignored[..],
             _ => &[],
         });
-        ignored_hint(ignored.filter(|path| !self.sends(path)))
+        ignored.filter(|path| !self.sends(path)).collect()
     }
 
     /// Whether a path here goes along, under any name; a directory does if some file of it does.

@@ -1,19 +1,24 @@
 //! The one way in which results change the user's files. It holds a lock while it writes those of one command, and keeps
 //! all originals for `rc-node undo`.
 
-use super::native::{ForeignBuilder, NativePlatform};
-use super::{FetchedFile, FileVerdict, LocalContent, OutputFiles, OverwriteBasis, RemovedPaths};
+mod facts;
+
+use super::native::ForeignBuilder;
+use super::plan::{CommandFacts, PathKind, RemovalFacts, RemovalPlan, plan_file, plan_removal};
+use super::{
+    FetchedFile, FilePlan, FileRecord, LocalContent, OutputFiles, RemovalRecord, RemovalRefusal, RemovedPaths,
+};
 use crate::LocalNode;
 use crate::error::FilesError;
 use crate::notices::{NoticeKind, NoticeLog};
 use crate::system::hash_of;
+use facts::ResultOnDisk;
 use rc_node_base::disk_names::DiskNames;
 use rc_node_base::file_details::{BytePath, FileLink};
 use rc_node_tree::{ArrivedFiles, CACHE_MARKS, FolderIgnores, is_cache};
 use rc_node_undo::{RunHeader, RunJournal, StoredRun, UndoStore};
 use std::cell::{RefCell, RefMut};
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -42,6 +47,17 @@ struct CurrentCommand {
     has_missed_tmp: bool,
     /// The first result that was built for another platform.
     foreign: Option<PathBuf>,
+}
+
+/// The end of a path that a command has removed.
+#[derive(Debug)]
+pub enum RemovalOutcome {
+    /// No file has gone: there was none, or it was an empty directory.
+    NoFile,
+    /// The file has gone, and may have this backup.
+    Removed(Option<PathBuf>),
+    /// The path stays.
+    Refused(RemovalRefusal),
 }
 
 /// The writer of one run.
@@ -94,6 +110,15 @@ impl Drop for ResultWriter {
 }
 
 impl CurrentCommand {
+    const fn facts(&self) -> CommandFacts {
+        CommandFacts {
+            has_folder: self.terms.folder.is_some(),
+            are_named: self.terms.are_named,
+            changes_references: self.changes_references,
+            has_missed_tmp: self.has_missed_tmp,
+        }
+    }
+
     /// The path of a result below the folder.
     fn below<'a>(&self, path: &'a Path) -> Option<&'a Path> {
         let folder = self.terms.folder.as_ref()?;
@@ -201,71 +226,43 @@ impl ResultWriter {
         WriterTurn(self)
     }
 
-    /// Completes what a verb knows about the file at the path of a result with the facts that all verbs share.
-    pub fn examine(&self, result: &FetchedFile, content: LocalContent) -> LocalContent {
-        let (current, path) = (&mut *self.current.borrow_mut(), &result.path);
-        let is_asked = current.terms.are_named;
-        if !matches!(content, LocalContent::Sent | LocalContent::Unsent) {
-            return if !is_asked && current.is_cache(path) { LocalContent::Cached } else { content };
-        } else if !path.is_file() {
-            return content;
-        }
+    /// Decides about a result. Call it right before [`Self::carry_out`]: earlier results change the facts.
+    pub fn plan<'a>(&self, result: &mut FetchedFile, record: &FileRecord<'a>) -> FilePlan<'a> {
+        let command = self.current.borrow().facts();
+        let disk = ResultOnDisk::new(self, result, record.basis);
+        let plan = plan_file(record, command, &disk);
 
-        let is_own_code = |builder: &ForeignBuilder| {
-            !builder.is_named && NativePlatform::of(path).is_some_and(|it| it.suits(&builder.own))
-        };
-        let differs = || hash_of(path).is_ok_and(|hash| hash != result.content.blob);
-        if current.has_missed_tmp && result.empties() {
-            LocalContent::LostInTmp
-        } else if !is_asked && current.foreign_builder(result).is_some_and(is_own_code) {
-            LocalContent::OwnPlatform
-        } else if content == LocalContent::Sent {
-            if current.changes_references { LocalContent::Stashed } else { content }
-        } else if current.is_other_spelling(&mut self.names.borrow_mut(), path) {
-            LocalContent::OtherSpelling
-        } else if let Some((named, file)) = current.left_out(path).filter(|_| !is_asked) {
-            if self.arrived.borrow_mut().has(&named, &file) {
-                content
-            } else if !differs() {
-                LocalContent::Cached
-            } else if (current.is_in_left_out_dir(path) && !is_database(path)) || result.native_platform().is_some() {
-                LocalContent::LeftOutBuild
-            } else {
-                LocalContent::LeftOut
-            }
-        } else {
-            content
+        let (FilePlan::AppendNewLines, Some(lines)) = (plan, disk.into_added_lines()) else { return plan };
+        match result.replace_content(&lines) {
+            Ok(()) => plan,
+            // Setting it aside needs no further room.
+            Err(_) => FilePlan::SetAside(LocalContent::Stale),
         }
     }
 
-    /// Carries out a verdict. Returns the backup that it has made, of the old file or of the result.
-    pub fn put(
-        &self,
-        result: FetchedFile,
-        basis: OverwriteBasis<'_>,
-        verdict: FileVerdict,
-    ) -> Result<Option<PathBuf>, FilesError> {
-        let (current, path) = (&mut *self.current.borrow_mut(), result.path.clone());
+    /// Carries out a plan. Returns the backup that it has made, of the old file or of the result.
+    pub fn carry_out(&self, result: FetchedFile, plan: FilePlan<'_>) -> Result<Option<PathBuf>, FilesError> {
+        let current = &mut *self.current.borrow_mut();
+        let path = result.path.clone();
         if current.foreign.is_none() && current.foreign_builder(&result).is_some() {
             current.foreign = Some(path.clone());
         }
-        match verdict {
-            FileVerdict::Leave => return Ok(None),
-            FileVerdict::SetAside => return result.set_aside(),
-            FileVerdict::Write | FileVerdict::BackUp => {}
-        }
+        let Some(basis) = plan.basis() else {
+            return if matches!(plan, FilePlan::SetAside(_)) { result.set_aside() } else { Ok(None) };
+        };
 
-        let appends = matches!(basis, OverwriteBasis::Appended);
+        let is_unseen = matches!(plan, FilePlan::BackUp(_));
+        let appends = matches!(plan, FilePlan::Append | FilePlan::AppendNewLines);
         let empties = !appends && result.empties() && !current.is_cache(&path);
         let left_out = current.left_out(&path);
         let is_of_commands = !path.exists()
             || match &left_out {
                 Some((named, file)) => self.arrived.borrow_mut().has(named, file),
-                None => verdict == FileVerdict::Write,
+                None => !is_unseen,
             };
         // An ignored directory may have data instead of a build, which `--no-backup` does not mean.
         let backs_up = self.backs_up || (left_out.is_some() && !is_of_commands && !current.terms.are_named);
-        let backup = result.write(&mut self.journal(), basis, backs_up && verdict == FileVerdict::BackUp)?;
+        let backup = result.write(&mut self.journal(), basis, backs_up && is_unseen)?;
         if empties {
             self.advise(&format!("the command has emptied {}", self.shown(&path)));
         }
@@ -278,20 +275,38 @@ impl ResultWriter {
         Ok(backup)
     }
 
-    /// Removes a file with this hash, or a link, from the folder of `--here`. Returns its backup. `is_complete`: all results
-    /// of the command are on the disk.
+    /// Plans and carries out a removal from the folder of `--here`. `is_complete`: all results of the command are on the
+    /// disk.
     pub fn remove(
         &self,
         all: &RemovedPaths,
         path: &Path,
-        hash: &str,
+        record: RemovalRecord<'_>,
         is_complete: bool,
-    ) -> io::Result<Option<PathBuf>> {
-        if (self.backs_up || !is_complete) && !all.is_cache(path) {
-            all.keep_aside(&mut self.journal(), path, hash).map(Some)
-        } else {
-            self.journal().remove(path).map(|()| None)
-        }
+    ) -> io::Result<RemovalOutcome> {
+        let facts = RemovalFacts {
+            here: kind_at(path),
+            is_in_cache: all.is_cache(path),
+            needs_backup: self.backs_up || !is_complete,
+        };
+        let plan = plan_removal(record, facts, |sent| hash_of(path).map(|here| here == sent))?;
+
+        let journal = &mut *self.journal();
+        Ok(match plan {
+            RemovalPlan::Nothing => RemovalOutcome::NoFile,
+            RemovalPlan::Refuse(why) => RemovalOutcome::Refused(why),
+            RemovalPlan::RemoveDirectory => match all.remove_directory(journal, path) {
+                Ok(()) => RemovalOutcome::NoFile,
+                Err(_) => RemovalOutcome::Refused(RemovalRefusal::UnseenFiles),
+            },
+            RemovalPlan::Delete => {
+                journal.remove(path)?;
+                RemovalOutcome::Removed(None)
+            }
+            RemovalPlan::KeepAside => {
+                RemovalOutcome::Removed(Some(all.keep_aside(journal, path, record.sent.unwrap_or_default())?))
+            }
+        })
     }
 
     /// Whether a link leads where one of the folder's own links does or did.
@@ -304,9 +319,14 @@ impl ResultWriter {
     }
 }
 
-fn is_database(path: &Path) -> bool {
-    let mut header = [0; 16];
-    File::open(path).and_then(|mut file| file.read_exact(&mut header)).is_ok() && header == *b"SQLite format 3\0"
+fn kind_at(path: &Path) -> PathKind {
+    match path.symlink_metadata() {
+        Err(_) => PathKind::Nothing,
+        Ok(metadata) if metadata.is_dir() => PathKind::Directory,
+        Ok(metadata) if metadata.is_symlink() => PathKind::Link,
+        Ok(metadata) if metadata.is_file() => PathKind::File,
+        Ok(_) => PathKind::Special,
+    }
 }
 
 fn interruption_notice(killed: &StoredRun) -> String {

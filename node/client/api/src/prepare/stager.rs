@@ -238,7 +238,7 @@ impl InputStager {
     }
 
     /// Lets the [listed](Self::list) folder return to the device that has had it last, and to its caches there.
-    pub async fn return_folder(&mut self, node: &LocalNode, client: &mut ApiClient) {
+    pub(super) async fn return_folder(&mut self, node: &LocalNode, client: &mut ApiClient) {
         let folder = self.inputs.iter_mut().find(|((_, selection), _)| selection.is_folder());
         if let Some((_, StagedInput { listed: Some(listed), origin, hints, .. })) = folder
             && let LocalSource::Directory(tree) = &**listed
@@ -280,7 +280,7 @@ impl InputStager {
     }
 
     /// Reads the small files, so that they need no blobs. Call it before [`Self::upload`].
-    pub fn read_small(&mut self, mut room: InlineRoom, share: InlineShare) -> Result<(), FilesError> {
+    pub(super) fn read_small(&mut self, mut room: InlineRoom, share: InlineShare) -> Result<(), FilesError> {
         if let InlineShare::OwnFiles(count) = share {
             room.bytes /= count.max(1) as u64;
         }
@@ -301,10 +301,8 @@ impl InputStager {
         Ok(())
     }
 
-    /// Stores all others. Any question about a directory comes first.
-    pub async fn upload(&mut self, node: &LocalNode) -> Result<(), FilesError> {
-        self.list(node)?;
-
+    /// Stores all others, once they are [listed](Self::list).
+    pub(super) async fn upload(&mut self, node: &LocalNode) -> Result<(), FilesError> {
         let mut uploads = stream::FuturesUnordered::new();
         for ((source, selection), staged) in &mut self.inputs {
             if let Some(LocalSource::Directory(tree)) = staged.listed.as_deref()

@@ -6,7 +6,8 @@ use crate::follow::job::{look, over_code};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use rc_node_client::deliver::FileSaver;
+use rc_node_client::ClientPolicy;
+use rc_node_client::deliver::{FileSaver, WaitingResults};
 use rc_node_model::api::BatchTaskView;
 use rc_node_model::routes::RESULT;
 use rc_scheduler::Status;
@@ -41,7 +42,7 @@ pub(crate) async fn fetch_and_sum_up(
     let view = look(session, id, TaskSelection::All, u32::MAX).await?;
     let has_files = |status: Status| status.is_terminal() && status != Status::Cancelled;
     let over = view.tasks.iter().filter(|task| task.status().is_some_and(has_files));
-    let saver = FileSaver::new(place, !backup.no_backup);
+    let saver = FileSaver::new(place, ClientPolicy::BATCH, !backup.no_backup);
     let saver = if dir.is_none() { saver.with_implied_dir() } else { saver };
     let dir = dir.unwrap_or(Path::new("."));
     saver.name_job(&view.batch_id);
@@ -59,6 +60,10 @@ pub(crate) async fn fetch_and_sum_up(
         true => CliError { hint: format!("a directory for each task: rc-node batch files {id} 'run-{{#}}'"), ..error },
         false => error,
     })?;
+
+    if view.is_over() {
+        WaitingResults::remove(place, &view.batch_id);
+    }
 
     let summary = summary.map_or_else(String::new, |summary| summary + "; ");
     let what = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };

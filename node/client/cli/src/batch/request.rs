@@ -17,6 +17,7 @@ use crate::describe::command_files::{command_line, print_preview, warn_ahead};
 use crate::describe::input::InputText;
 use crate::describe::request::{RawObject, apply_flags};
 use crate::error::{CliError, ExitKind};
+use crate::prepare::programs::AddedSoftware;
 use crate::progress::ProgressReporter;
 use rc_node_base::parse_error::json_cause;
 use rc_node_base::text::{list_of, place_of};
@@ -78,6 +79,8 @@ pub(crate) struct BatchInput<'a> {
     flags: TaskFlags,
     head: BatchDescription,
     source: TaskSource<'a>,
+    /// The software for the commands that the flags do not have.
+    pub(crate) added: AddedSoftware,
 }
 
 impl<'a> BatchInput<'a> {
@@ -137,7 +140,8 @@ impl<'a> BatchInput<'a> {
         };
         let invalid = |error: InvalidRequest| CliError::usage(error.to_string(), "see `rc-node batch submit --help`");
         BatchHead::new(head.name.clone(), head.description.clone(), false).map_err(invalid)?;
-        let input = Self { args, flags: TaskFlags { name: None, ..args.task.clone() }, head, source };
+        let flags = TaskFlags { name: None, ..args.task.clone() };
+        let input = Self { args, flags, head, source, added: AddedSoftware::default() };
         check_count(input.count())?;
         Ok(input)
     }
@@ -254,13 +258,14 @@ impl<'a> BatchInput<'a> {
             refused(&self.place(index), InvalidRequest::new("task", json_cause(&error, &self.value(index))))
         };
 
-        let task = if let TaskSource::Json(..) = self.source {
+        let mut task = if let TaskSource::Json(..) = self.source {
             let mut task: RawObject = serde_json::from_str(&self.value(index)).map_err(wrong)?;
             task.apply_flags(&self.flags)?;
             task
         } else {
             self.command_task(index, files)?
         };
+        task.add_software(&self.added)?;
         serde_json::to_writer(out, &task).map_err(wrong)
     }
 

@@ -13,17 +13,20 @@ use rc_node_client::follow::job_view;
 use rc_node_client::resolve::{JobIntent, JobTarget};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::map_job::MAP_KIND;
-use rc_node_model::routes::{HISTORY, MAP_JOB, NOT_LIVE, TASK};
+use rc_node_model::routes::{HISTORY, NOT_LIVE, TASK};
 
 pub(super) async fn attach(place: &NodePaths, args: AttachArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await.map_err(as_internal_error)?;
     let JobTarget { id, job, .. } =
         job::resolve(&mut session, &args.id, JobIntent::Attach).await.map_err(as_internal_error)?;
-    let Some(job) = job else { return attach_task(place, session, &id).await };
+    let Some(mut job) = job else { return attach_task(place, session, &id).await };
 
     let code = if job.kind == MAP_KIND {
-        let map = session.client.call(MAP_JOB.of(&id)).await.map_err(|error| as_internal_error(error.into()))?;
-        crate::map::attach(place, &mut session, id.parse().unwrap_or_default(), map).await?
+        let run = crate::map::last_run(&mut session.client, &id).await.map_err(as_internal_error)?;
+        let code =
+            crate::map::attach(place, &mut session, run.batch_id.parse().unwrap_or_default(), run.clone()).await?;
+        job.batch_id = run.batch_id;
+        code
     } else {
         let code = job::output::print(&mut session.client, &id, true, TaskLogFormat::Streams).await?;
         aftermath::name_batch_files(&mut session.client, &id, code).await

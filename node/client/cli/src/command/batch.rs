@@ -7,19 +7,22 @@ use crate::batch::request::{self, BatchInput};
 use crate::batch::results;
 use crate::client::post_pieces;
 use crate::deliver::aftermath::{self, has_ended, name_batch_files};
+use crate::describe::command_files::FlagInputs;
 use crate::error::{CliError, ExitKind};
 use crate::follow::job::{
     BatchWaitOutcome, JobDetails, LISTED, list, look, over_code, print, print_done, wait_for, wait_over, wait_silently,
 };
 use crate::interrupt::fetched;
 use crate::output::{FormatPrinter, OutputFormat};
+use crate::prepare::JobPreparation;
+use crate::prepare::programs::ProgramSupply;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::software;
 use crate::stored::SendOptions;
 use crate::submit::{accepted_code, check_key, report_accepted, send_batch};
-use rc_node_client::deliver::JobReceipt;
-use rc_node_client::prepare::{InlineShare, InputStager, inline_room};
+use rc_node_client::ClientPolicy;
+use rc_node_client::prepare::{InlineShare, InputStager, JobOutline};
 use rc_node_model::api::JSON_LINES;
 use rc_node_model::routes::{BATCHES, CANCEL_BATCH, SUBMIT_BATCH};
 use tokio::time::Instant;
@@ -110,6 +113,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     if args.submission.wait.wait.is_some() && !args.argv.is_empty() {
         crate::submit::watched::mark(&mut args.task);
     }
+    let supply = ProgramSupply::of_flags(place, ClientPolicy::BATCH, &args.files, &args.task);
     // An idempotency key covers the batch as a whole.
     let key = args.task.idempotency_key.take();
     // With a key, the request must equal one that an earlier version may have sent.
@@ -119,8 +123,10 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     }
     let options = SendOptions { is_confirmed: args.files.yes, is_keyed: key.is_some(), keeps_links: false };
     let (text, mut files) = (request::read(&args)?, InputStager::new(options));
-    let input = BatchInput::new(&args, &text)?;
+    let mut input = BatchInput::new(&args, &text)?;
     let mut body = input.json(&mut files)?;
+    // Lines, cells and JSON can name programs, too.
+    input.added = supply.for_request(body.as_deref().unwrap_or_default()).await;
     files.list(place)?;
     input.warn(&files)?;
     if args.files.dry_run {
@@ -128,18 +134,28 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     }
 
     let (mut session, began) = (NodeSession::daemon(place).await?, Instant::now());
-    if !files.is_empty() && key.is_none() {
-        files.read_small(inline_room(&mut session.client).await, InlineShare::OwnFiles(input.own_inputs()))?;
-    }
-    crate::describe::command_files::send_inputs(&mut files, place).await?;
-    if !files.is_empty() {
+    let outline = JobOutline {
+        is_keyed: key.is_some(),
+        has_folder: args.files.here,
+        has_results: args.files.here || !args.files.outs.is_empty(),
+        share: InlineShare::OwnFiles(input.own_inputs()),
+        text_bytes: 0,
+    };
+    let job = JobPreparation {
+        policy: ClientPolicy::BATCH,
+        outline,
+        with: &args.files.with,
+        needs_gpu: args.files.needs_gpu,
+        has_bars: true,
+    };
+    let (prepared, _) = job.run(place, &mut session.client, &mut files).await?;
+    if !files.is_empty() || !input.added.is_empty() {
         body = input.json(&mut files)?;
     }
 
     let (call, key) = (SUBMIT_BATCH.call().query(&args.submission.query()), key.as_deref());
     let accepted = match body {
         Some(body) => {
-            crate::prepare::programs::warn_of_missing(&session.client, &body).await;
             send_batch(&mut session, call.body(body), key, args.task.traceparent, args.submission.wait.wait).await
         }
         None => {
@@ -150,9 +166,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         }
     };
     let accepted = accepted.map_err(|error| input.placed(error))?;
-    if args.files.here && key.is_none() {
-        JobReceipt::note_submission(place, &accepted.batch_id);
-    }
+    prepared.note_submission(place, &accepted.batch_id);
 
     let mut output = FormatPrinter::stdout(args.submission.output.output);
     match report_accepted(&accepted, &args.submission, "batch", &mut output)? {
@@ -176,11 +190,11 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
                 ended.map_err(|error| error.while_waiting(&format!("batch {id}"), &format!("rc-node wait {id}")))?;
             if has_ended(code) && code != 0 && !args.argv.is_empty() {
                 let failed = aftermath::tasks_of(&mut session.client, id, "failed").await;
-                aftermath::hint(&mut session.client, &failed, &args.files, &files).await;
+                aftermath::hint(&mut session.client, &failed, FlagInputs { flags: &args.files, stager: &files }).await;
             }
 
             let ending = JobEnding { id: accepted.batch_id, code, began: Some(began) };
-            if args.files.here || !args.files.outs.is_empty() {
+            if outline.has_results {
                 ending.fetch_files(place, &mut session, args.backup).await
             } else {
                 Ok(ending.leave_files(&mut session).await)

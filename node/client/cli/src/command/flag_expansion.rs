@@ -1,16 +1,17 @@
-//! Expands the flags that name scripts, lists of packages and files of variables, before a verb runs.
+//! Expands the flags that name scripts, lists of packages and files of variables, and has the programs of their command
+//! supplied, before a verb runs.
 
 use super::CliVerb;
 use crate::args::{BatchVerb, CommandFlags, ScheduleVerb};
-use crate::client::ApiClient;
 use crate::error::CliError;
-use crate::prepare::programs::NamedPrograms;
+use crate::prepare::programs::{ProgramSupply, expand_software};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use crate::software::expand_script;
 use rc_node_base::further_packages::APT;
 use rc_node_base::image_name::{ENTRYPOINT, IMAGE};
 use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
+use rc_node_client::ClientPolicy;
 use rc_node_model::data_entry::url_secret;
 use rc_node_model::secrets::looks_secret;
 use rc_scheduler::Capacity;
@@ -25,19 +26,11 @@ pub(super) async fn expand_flags(
     place: Option<&NodePaths>,
     is_scheduled: bool,
 ) -> Result<&'static [&'static str], CliError> {
-    let required = super::name_lists::task_flags(verb).map(|task| &task.requirements);
-    let needs_gpu = required.is_some_and(|it| it.has_gpu_flag());
-    let devices = required.map(|it| (it.only_devices.clone(), it.exclude_devices.clone())).unwrap_or_default();
+    let task = super::name_lists::task_flags(verb).cloned().unwrap_or_default();
+    let policy = program_policy(verb, is_scheduled);
     let has_only_flags = match verb {
         CliVerb::Exec(_) | CliVerb::Map(_) => true,
         CliVerb::Submit(args) => args.is_program(),
-        _ => false,
-    };
-    // The other verbs that store work look at their whole requests.
-    let runs_later = match verb {
-        CliVerb::Exec(args) => args.detach,
-        CliVerb::Map(args) => args.detach || is_scheduled,
-        CliVerb::Watch(_) => true,
         _ => false,
     };
     let (flags, argv) = match verb {
@@ -77,25 +70,41 @@ pub(super) async fn expand_flags(
     let private_names = flags.expand_env_files()?;
     warn_of_variables(&flags.env);
     flags.secrets.extend(flags.data.iter().filter_map(|word| url_secret(word.to_str()?)).map(str::to_owned));
-    flags.needs_gpu = needs_gpu;
+    flags.needs_gpu = task.requirements.has_gpu_flag();
 
-    let mut programs = NamedPrograms::of(&argv, &flags.env);
-    (programs.devices.only_devices, programs.devices.exclude_devices) = devices;
-    programs.expand(flags, place)?;
+    expand_software(&argv, flags, place)?;
     if let Some(place) = place {
         crate::prepare::private_variables::mark(flags, &private_names, place).await;
-        programs.add_missing(flags, place).await;
-        if runs_later && flags.with.is_empty() {
-            programs.warn_of_missing(&ApiClient::new(&place.socket)).await;
-        }
     }
-    programs.mention_environment(flags);
+    if let Some((place, policy)) = place.zip(policy) {
+        let mut supply = ProgramSupply::of_flags(place, policy, flags, &task);
+        // With --here, 0.5.0 has added programs in spite of a key.
+        supply.is_fixed &= !flags.here;
+        supply.for_flags(&argv, flags).await;
+    }
+
     Ok(match &flags.with[..] {
         [] if has_only_flags => &[],
         with if with.iter().any(|entry| entry.starts_with(APT)) => {
             &[Capacity::SOFTWARE_PERMISSION, SYSTEM_PACKAGES_PERMISSION]
         }
         _ => SOFTWARE,
+    })
+}
+
+/// The policy for the programs of a verb's command; `None` if that does not take them from its device.
+fn program_policy(verb: &CliVerb, is_scheduled: bool) -> Option<ClientPolicy> {
+    Some(match verb {
+        CliVerb::Exec(args) => ClientPolicy::COMMAND.running_later(args.detach),
+        CliVerb::Submit(args) | CliVerb::Plan(args) => ClientPolicy::QUEUED_COMMAND.running_later(args.wait.is_none()),
+        CliVerb::Map(args) => ClientPolicy::MAP.running_later(args.detach || is_scheduled),
+        CliVerb::Watch(_) => ClientPolicy::MAP.running_later(true),
+        CliVerb::Batch(_) => ClientPolicy::BATCH,
+        CliVerb::Schedule(args) => match &args.verb {
+            ScheduleVerb::Add(args) if args.service.is_some() || super::is_map_line(&args.argv) => return None,
+            _ => ClientPolicy::STORED_WORK,
+        },
+        _ => ClientPolicy::STORED_WORK,
     })
 }
 

@@ -1,13 +1,14 @@
 //! `flow`: runs tasks that depend on each other; checks and draws flows, and shows the state of each task.
 
-use crate::args::{BackupFlag, FlowArgs, FlowVerb};
+use crate::args::{FlowArgs, FlowVerb};
 use crate::deliver::aftermath::name_batch_files;
 use crate::error::{CliError, ExitKind};
-use crate::flow::{check_types, print, read, read_with, run, shown_when_over, submit};
+use crate::flow::{FlowRun, check_types, print, read, read_with, run, shown_when_over, supply_programs};
 use crate::follow::job::JobDetails;
 use crate::output::{FormatPrinter, OutputFormat};
+use crate::prepare::programs::ProgramSupply;
 use crate::session::{NodePaths, NodeSession};
-use crate::stored::SendOptions;
+use rc_node_client::ClientPolicy;
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{DocumentNode, graph};
 use rc_node_model::routes::{FLOW, FLOWS};
@@ -36,25 +37,22 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
             Ok(ExitKind::Ok.code())
         }
         FlowVerb::Run { file, set, run: flags, here, yes, dry_run } => {
-            let (root, plan, files) = read_with(&file, &set, place().ok().as_ref(), here)?;
+            let (mut root, plan, files) = read_with(&file, &set, place().ok().as_ref(), here)?;
+            let place = place()?;
+            let is_keyed = flags.idempotency_key.is_some();
+            let supply = ProgramSupply::new(&place, ClientPolicy::TASK_LIST);
+            let supply = ProgramSupply { has_folder: here, is_fixed: is_keyed, is_dry_run: dry_run, ..supply };
+            supply_programs(&mut root, supply).await;
             if dry_run {
-                return crate::describe::command_files::print_preview(&files.preview(&place()?, &plan, yes)?);
+                return crate::describe::command_files::print_preview(&files.preview(&place, &plan, yes)?);
             }
-            let mut session = NodeSession::daemon(&place()?).await?;
-            let options =
-                SendOptions { is_confirmed: yes, is_keyed: flags.idempotency_key.is_some(), keeps_links: false };
-            let mut root = files.send(&place()?, root, options).await?;
+
             // With a key, the request must equal one that an earlier version may have sent.
-            if flags.idempotency_key.is_none() {
+            if !is_keyed {
                 describe(&mut root, &file);
             }
-            if !here {
-                return run(&mut session, root, &set, &flags).await;
-            }
-            match submit(&mut session, root, &set, &flags).await? {
-                (_, Some(ending)) => ending.fetch_files(&place()?, &mut session, BackupFlag::default()).await,
-                (code, None) => Ok(code),
-            }
+            let flow = FlowRun { flow: root, files, has_folder: here, is_confirmed: yes };
+            run(&place, &mut NodeSession::daemon(&place).await?, flow, &set, &flags).await
         }
         FlowVerb::Show { id, wait, output } => {
             let mut session = NodeSession::daemon(&place()?).await?;

@@ -1,14 +1,15 @@
-//! `jobs`: lists what the overview of the web page lists.
+//! `jobs`: lists the open jobs, the newest ended ones, and all whose results wait.
 
 use crate::args::OutputArgs;
+use crate::deliver::waiting;
 use crate::error::{CliError, ExitKind};
 use crate::follow::job;
 use crate::output::{FormatPrinter, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::session::{NodePaths, NodeSession};
 use clap::Args;
 use rc_node_base::units::show_duration;
-use rc_node_model::api::JobView;
-use rc_node_model::routes::{BATCHES, JOBS, JobListQuery};
+use rc_node_model::api::{JobOverview, JobView};
+use rc_node_model::routes::{BATCHES, JOB_OVERVIEW, JOBS, JobListQuery};
 use rc_scheduler::Status;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,13 +30,41 @@ pub(super) async fn jobs(place: &NodePaths, args: JobsArgs) -> Result<u8, CliErr
         return job::list(&mut session, BATCHES, job::BATCHES_MAX, args.output.output).await;
     }
 
-    let (mut rows, mut query) = (session.client.call(JOBS.call()).await?, JobListQuery::default());
+    let mut overview = overview(&mut session).await?;
+    for waiting in waiting::rows(place, &mut session.client).await {
+        match overview.jobs.iter_mut().find(|row| row.id == waiting.id) {
+            Some(row) => row.fetch_line = waiting.fetch_line,
+            None => overview.jobs.push(waiting),
+        }
+    }
+    FormatPrinter::stdout(args.output.output).list(&overview.jobs)?;
+
+    for row in &overview.jobs {
+        if let Some(line) = &row.fetch_line {
+            let on = row.fetch_device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
+            place.user.notice(&format!("rc-node: results wait; to write them{on}: {line}"));
+        }
+    }
+    if overview.is_cut {
+        place.user.notice("rc-node: older jobs are left out; see `rc-node jobs --all` and `rc-node ps`");
+    }
+    Ok(ExitKind::Ok.code())
+}
+
+async fn overview(session: &mut NodeSession) -> Result<JobOverview, CliError> {
+    if let Some(overview) = session.call_if_known(JOB_OVERVIEW.call()).await? {
+        return Ok(overview);
+    }
+
+    // A node before 0.6.0 has only the two lists.
+    let mut overview = JobOverview::default();
+    overview.jobs = session.client.call(JOBS.call()).await?;
+    let mut query = JobListQuery::default();
     query.ended = true;
     let ended = session.client.call(JOBS.call().query(&query)).await?;
-    rows.retain(|row| ended.iter().all(|other| other.id != row.id));
-    rows.extend(ended);
-    FormatPrinter::stdout(args.output.output).list(&rows)?;
-    Ok(ExitKind::Ok.code())
+    overview.jobs.retain(|row| ended.iter().all(|other| other.id != row.id));
+    overview.jobs.extend(ended);
+    Ok(overview)
 }
 
 /// The counts of a job, with its suspended tasks apart from the running ones.
@@ -64,6 +93,7 @@ impl TableRow for JobView {
         let by_status = with_suspended(self);
         let counts = Vec::from_iter(by_status.iter().map(|(word, count)| format!("{count} {word}")));
         let status = match by_status.keys().next() {
+            _ if self.fetch_line.is_some() => StyledCell::new(format!("{}, results wait", counts.join(", "))),
             Some(word) if self.kind == "task" => StyledCell::status(word),
             _ => StyledCell::new(counts.join(", ")),
         };

@@ -9,6 +9,7 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::fetch_directory;
+use rc_node_client::ClientPolicy;
 use rc_node_client::deliver::{FileSaver, OutputFiles, why_none};
 use rc_node_client::resolve::JobIntent;
 use rc_node_model::api::{BatchView, TaskDetail};
@@ -23,8 +24,9 @@ pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, Cl
         return checkpoint(place, &session.client.call(TASK.of(&args.task.id)).await?, dir).await;
     }
 
-    let Some(job) = job::resolve(&mut session, &args.task.id, JobIntent::Result).await?.job else {
-        return of_task(place, session, &args).await;
+    let target = job::resolve(&mut session, &args.task.id, JobIntent::Result).await?;
+    let Some(job) = target.job else {
+        return Ok(job::with_namesake(of_task(place, session, &args).await?, target.namesake.as_ref()));
     };
 
     // The commands of a `map` in the foreground carry its name, and scripts read the output of the newest one.
@@ -39,7 +41,8 @@ pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, Cl
         job.batch_id
     ));
     let code = of_task(place, session, &args).await?;
-    Ok(if code == 0 && job.failed > 0 { job::over_code(&job) } else { code })
+    // A map that was stopped has cancelled files, and no failed ones.
+    Ok(if code == 0 && job.is_over() { job::over_code(&job) } else { job::with_namesake(code, Some(&job)) })
 }
 
 async fn of_task(place: &NodePaths, mut session: NodeSession, args: &ResultArgs) -> Result<u8, CliError> {
@@ -48,7 +51,7 @@ async fn of_task(place: &NodePaths, mut session: NodeSession, args: &ResultArgs)
     let code = print(&session.client, &mut output, &view).await?;
 
     if let Some(dir) = &args.out {
-        let saver = FileSaver::new(place, !args.backup.no_backup);
+        let saver = FileSaver::new(place, ClientPolicy::QUEUED_COMMAND, !args.backup.no_backup);
         fetched(saver.save(session.client.another(), &view, dir)).await?;
         let has_only_leftovers = saver.has_only_leftovers();
         let notice = match saver.end()? {

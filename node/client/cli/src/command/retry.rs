@@ -23,11 +23,11 @@ pub(super) async fn retry(place: &NodePaths, args: CancelArgs, is_fresh: bool) -
     let mut ends = Vec::new();
     for target in jobs {
         let done = job::retry(&mut session, &target.id, true).await;
-        target
-            .job
-            .and_then(|job| fresh::advice(place, &job, &target.id))
-            .iter()
-            .for_each(|text| place.user.notice(text));
+        if let Some(job) = &target.job
+            && let Some(advice) = fresh::advice(place, &mut session, job, &target.id).await
+        {
+            place.user.notice(&advice);
+        }
         ends.push(
             done.and_then(|done| job::print_done(&mut FormatPrinter::stdout(args.output.output), &done, "retried")),
         );

@@ -2,10 +2,14 @@
 
 use super::freed_space::{exit_code, print_devices};
 use crate::args::RmArgs;
+use crate::client::ApiClient;
+use crate::deliver::aftermath;
+use crate::deliver::waiting::ResultNames;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::units::show_size;
+use rc_node_client::deliver::WaitingResults;
 use rc_node_client::follow::job_view;
 use rc_node_model::api::{RemoveRequest, StoreView};
 use rc_node_model::routes::{MAP_JOB, REMOVE_FILES};
@@ -16,11 +20,22 @@ pub(super) async fn rm(place: &NodePaths, args: RmArgs) -> Result<u8, CliError> 
     let mut session = NodeSession::daemon(place).await?;
     let unwritten = unwritten_results(&mut session, &args.ids).await;
     let view = session.client.call(REMOVE_FILES.call().body(body)).await?;
-    for notice in view.ids.iter().filter_map(|id| unwritten.get(id)) {
-        place.user.notice(notice);
+    for id in &view.ids {
+        if let Some(notice) = unwritten.get(id) {
+            place.user.notice(notice);
+        } else if WaitingResults::of(place, id).is_some() {
+            // A result still lists its files.
+            let names = ResultNames::of(&mut session.client, id).await;
+            if !names.is_empty() {
+                place
+                    .user
+                    .notice(&format!("rc-node: {id}: deleted results that were never fetched: {}", names.words()));
+            }
+            WaitingResults::remove(place, id);
+        }
     }
 
-    crate::deliver::aftermath::dismiss(&mut session.client, &view.ids).await;
+    aftermath::dismiss(&mut session.client, &view.ids).await;
     let mut out = FormatPrinter::stdout(args.output.output);
     match out.format() {
         OutputFormat::Json | OutputFormat::Jsonl => out.json(&view)?,
@@ -49,19 +64,34 @@ pub(super) async fn rm(place: &NodePaths, args: RmArgs) -> Result<u8, CliError> 
     Ok(exit_code(&view.stores))
 }
 
-/// A notice for each of these jobs whose results wait for `attach`, by the job's id.
+/// A notice for each of these jobs of `map` whose results wait for `attach`, by the job's id.
 async fn unwritten_results(session: &mut NodeSession, texts: &[String]) -> BTreeMap<String, String> {
     let mut notices = BTreeMap::new();
     for text in texts {
         if let Ok(map) = session.client.call(MAP_JOB.of(text)).await
             && map.attach_line.is_some()
-            && let Ok(job) = job_view(&mut session.client, &map.batch_id).await
-            && let files @ 1.. = job.completed.saturating_sub(map.progress.completed as usize)
+            && let Some(files) = unwritten_files(&mut session.client, &map.batch_id).await
         {
             notices.insert(map.batch_id, format!("rc-node: {text}: deleted results that waited for `attach`: {files}"));
         }
     }
     notices
+}
+
+/// The number of a job's files that are done and not written, with the first names of their results.
+async fn unwritten_files(client: &mut ApiClient, job: &str) -> Option<String> {
+    let run = crate::map::last_run(client, job).await.ok()?;
+    let done = job_view(client, &run.batch_id).await.ok()?.completed;
+    let count = done.checked_sub(run.progress.completed as usize).filter(|count| *count > 0)?;
+
+    let followed = run.progress.commands.into_iter().filter(|listed| listed.error.is_none());
+    let mut tasks = Vec::from_iter(followed.filter_map(|listed| listed.task_id));
+    if let Some(detached) = &run.progress.detached {
+        tasks.extend(aftermath::tasks_of(client, &detached.batch_id, "all").await);
+    }
+
+    let names = ResultNames::of_tasks(client, &tasks).await;
+    Some(if names.is_empty() { count.to_string() } else { format!("{count} ({})", names.words()) })
 }
 
 const ON_RETURN: &str = "; it removes the files when it returns";

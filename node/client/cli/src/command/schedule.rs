@@ -11,6 +11,7 @@ use crate::map::remote::RemoteMap;
 use crate::map::typed_line;
 use crate::output::{ColourRole, DetailCard, FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableFit, TableRow};
 use crate::prepare::kept_folder::{self, FolderUser};
+use crate::prepare::programs::ProgramSupply;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::stored::SendOptions;
@@ -18,6 +19,7 @@ use crate::{flow, submit};
 use rc_node_base::clock;
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_base::units::show_duration;
+use rc_node_client::ClientPolicy;
 use rc_node_model::api::{InvalidRequest, NewSchedule, ScheduleRequest, ScheduleRunView, ScheduleView};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::reasons::optional_words;
@@ -124,7 +126,6 @@ async fn add(place: &NodePaths, mut args: ScheduleAddArgs) -> Result<u8, CliErro
         NewSchedule::from(ScheduleRequest { name, when, zone, missed, overlap, task: task.clone(), flow });
     request.late = args.late.map(|late| late.as_secs_f64());
     let body = request::to_json(&request);
-    crate::prepare::programs::warn_of_missing(&session.client, &body).await;
     let stored = session.client.call(ADD_SCHEDULE.call().body(body)).await?;
     ProgressReporter::stderr().notice(&format!("stored {} on {}", stored.name, stored.ack_devices.join(", ")));
     if stored.paused {
@@ -190,10 +191,10 @@ async fn work(
             let hint = "write them into the flow; only --submitter applies to all of its tasks";
             return Err(CliError::usage("--flow and --template take no flags for tasks", hint));
         }
+        flow::supply_programs(&mut flow, ProgramSupply::new(place, ClientPolicy::STORED_WORK)).await;
         if let Some(files) = files {
-            flow = files
-                .send(place, flow, SendOptions { is_confirmed: args.files.yes, is_keyed: false, keeps_links: false })
-                .await?;
+            let options = SendOptions { is_confirmed: args.files.yes, is_keyed: false, keeps_links: false };
+            files.prepare(place, &mut flow, ClientPolicy::STORED_WORK, options).await?;
         }
         return Ok((None, Some(raw(flow::body(flow, &args.set, submitter)?)?)));
     }
@@ -221,7 +222,7 @@ async fn work(
     } else if let Some(service) = &args.service {
         let mut files = listed_command(place, args)?;
         files.spec.secrets.extend(super::service_secrets::secrets_of(&mut session.client.another(), service).await?);
-        store_files(place, session, &mut files).await?;
+        kept_folder::prepare(place, session, &mut files, FolderUser::Schedule).await?;
         command_task(args, &files)?.into()
     } else {
         let mut files = listed_command(place, args)?;
@@ -235,18 +236,13 @@ async fn work(
             ProgressReporter::stderr()
                 .notice("rc-node: each run starts without the files that earlier runs wrote; --here keeps them");
         }
-        store_files(place, session, &mut files).await?;
+        kept_folder::prepare(place, session, &mut files, FolderUser::Schedule).await?;
         command_task(args, &files)?.into()
     };
     if args.all {
         task.set("each_device", true);
     }
     Ok((Some(request::to_raw(&task)), None))
-}
-
-async fn store_files(place: &NodePaths, session: &NodeSession, files: &mut CommandFiles) -> Result<(), CliError> {
-    crate::software::resolve(&session.client, &files.spec.with, files.spec.needs_gpu).await?;
-    kept_folder::upload(place, session, files, FolderUser::Schedule).await
 }
 
 /// Checks the command after `--`, and lists its files.
@@ -281,14 +277,16 @@ async fn written_task(place: &NodePaths, session: &NodeSession, args: &ScheduleA
         files: args.files.clone(),
         ..SubmitArgs::default()
     };
-    let (tasks, mut files) = SubmitTasks::read(&submit, &SubmitInput::read(place, &submit).await?)?;
+    let (mut tasks, mut files) = SubmitTasks::read(&submit, &SubmitInput::read(place, &submit).await?)?;
     let draft = tasks.checked_draft(&files)?;
+    let supply = ProgramSupply::of_flags(place, ClientPolicy::STORED_WORK, &args.files, &args.task);
+    tasks.supply_programs(&draft, supply).await?;
 
     files.list(place)?;
     if let Some(payload) = draft.command() {
         warn_ahead(&files.spec, &files.stager, &payload);
     }
-    store_files(place, session, &mut files).await?;
+    kept_folder::prepare(place, session, &mut files, FolderUser::Schedule).await?;
     let task = tasks.with_files(&files)?.single().cloned();
     task.ok_or_else(|| CliError::usage("the file has several tasks", "put them into a flow: --flow FILE"))
 }

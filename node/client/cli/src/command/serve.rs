@@ -10,7 +10,7 @@ use crate::describe::request;
 use crate::error::{CliError, ExitKind};
 use crate::output::FormatPrinter;
 use crate::prepare::kept_folder::{self, FolderUser};
-use crate::progress::{ProgressReporter, transfers};
+use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
 use rc_node_model::api::{REPLICAS_MAX, ScaleRequest, ServiceRequest, ServiceView};
@@ -221,7 +221,6 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
     let (call, wait) = match args.verb {
         ServeVerb::Add(args) => {
             let body = request_of(place, &session, &args).await?;
-            crate::prepare::programs::warn_of_missing(&session.client, &body).await;
             (ADD_SERVICE.call().body(body), args.wait)
         }
         ServeVerb::Scale { service, replicas, wait } => {
@@ -327,10 +326,7 @@ fn listed(place: &NodePaths, args: &ServeAddArgs) -> Result<(CommandFiles, Strin
 /// Stores the files of a service, and returns the request for it.
 async fn request_of(place: &NodePaths, session: &NodeSession, args: &ServeAddArgs) -> Result<Vec<u8>, CliError> {
     let (mut files, _) = listed(place, args)?;
-    crate::software::resolve(&session.client, &files.spec.with, files.spec.needs_gpu).await?;
-    let bytes = files.stager.bytes();
-    let upload = kept_folder::upload(place, session, &mut files, FolderUser::Service);
-    transfers::storing(&ProgressReporter::stderr().with_bars(true), bytes, upload).await?;
+    kept_folder::prepare(place, session, &mut files, FolderUser::Service).await?;
 
     let mut request = ServiceRequest::default();
     request.name = args.service.clone();

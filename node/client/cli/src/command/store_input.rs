@@ -5,13 +5,18 @@ use crate::args::CommandFlags;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
+use crate::prepare::programs::ProgramSupply;
 use crate::session::NodePaths;
 use crate::stored::{LocalSource, SendOptions, walk, walk_without_targets};
 use clap::Args;
 use rc_node_base::file_details::{BytePath, FolderHints};
-use rc_node_client::prepare::{add_folder_hints, folder_links, folder_origin, folder_summary};
+use rc_node_client::ClientPolicy;
+use rc_node_client::describe::CommandSpec;
+use rc_node_client::prepare::{
+    InputStager, JobOutline, add_folder_hints, folder_links, folder_origin, folder_summary, prepare,
+};
 use rc_node_tree::{EntryKind, TreeEntry, TreeError, TreeSelection};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -44,6 +49,9 @@ pub(crate) struct StoreInputArgs {
     /// Print the packages and the variables of --project, for the current directory
     #[arg(long)]
     as_project: bool,
+    /// Prepare this task with `here`, given as JSON, and print the packages that it needs of this shell
+    #[arg(long)]
+    for_task: Option<String>,
     /// The file or directory
     path: PathBuf,
 }
@@ -58,9 +66,32 @@ fn described(entry: &TreeEntry) -> (BytePath, u64, Option<i64>) {
     (BytePath(entry.path.clone()), bytes, entry.modified_ns)
 }
 
+/// Does for a command what no input tells. Returns the software to add.
+async fn prepare_task(place: &NodePaths, task: &str, is_keyed: bool) -> Result<Vec<String>, CliError> {
+    let fields: Value = serde_json::from_str(task).map_err(|error| CliError::usage(error.to_string(), ""))?;
+    let devices = |list| serde_json::from_value(fields["requirements"][list].clone()).unwrap_or_default();
+    let supply = ProgramSupply {
+        has_folder: true,
+        is_fixed: is_keyed,
+        only_devices: devices("only_devices"),
+        exclude_devices: devices("exclude_devices"),
+        ..ProgramSupply::new(place, ClientPolicy::COMMAND)
+    };
+    let added = supply.for_request(task.as_bytes()).await;
+
+    let outline = JobOutline::of(&CommandSpec::default(), is_keyed);
+    let mut client = ApiClient::new(&place.socket);
+    prepare(place, &mut client, ClientPolicy::COMMAND, outline, &mut InputStager::default()).await?;
+    Ok(added.of(&fields["payload"]).unwrap_or_default().to_vec())
+}
+
 pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Result<u8, CliError> {
     let mut output = FormatPrinter::stdout(OutputFormat::Json);
-    if let Some(value) = args.as_entry.or_else(|| args.as_software.then(|| format!("@{}", args.path.display()))) {
+    if let Some(task) = &args.for_task {
+        let with = prepare_task(place, task, args.keyed).await?;
+        return output.json(&json!({ "with": with })).map(|()| ExitKind::Ok.code());
+    } else if let Some(value) = args.as_entry.or_else(|| args.as_software.then(|| format!("@{}", args.path.display())))
+    {
         let with = crate::software::expanded(&[value], place)?;
         return output.json(&json!({ "with": with })).map(|()| ExitKind::Ok.code());
     } else if args.as_project {

@@ -5,7 +5,7 @@ mod unknown_type;
 
 use crate::args::SubmitArgs;
 use crate::deliver::{aftermath, task_result};
-use crate::describe::command_files::{InlineScope, print_preview, warn_ahead};
+use crate::describe::command_files::{FlagInputs, print_preview, warn_ahead};
 use crate::describe::input::SubmitInput;
 use crate::describe::request::{self, RequestBody, SubmitTasks};
 use crate::error::{CliError, ExitKind};
@@ -13,11 +13,13 @@ use crate::follow::task::{self, NoFitReason, WaitLimits, WaitOutcome};
 use crate::follow::task_list;
 use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle};
-use crate::progress::{ProgressReporter, transfers};
-use crate::session::{NodePaths, NodeSession, next};
+use crate::prepare::programs::ProgramSupply;
+use crate::progress::ProgressReporter;
+use crate::session::{CommandPermission, NodePaths, NodeSession, next};
 use crate::submit::{misspelt, no_fit_now, send, stored, warn_no_fit};
 use rc_node_base::text::mentions;
-use rc_node_client::prepare::InputStager;
+use rc_node_client::ClientPolicy;
+use rc_node_client::prepare::{InputStager, PreparedJob};
 use rc_node_model::api::AcceptedView;
 use rc_node_model::removal::{files_removed, says_removed};
 use rc_node_model::task_types::built_in;
@@ -32,7 +34,7 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
         return program::submit(paths, &args).await;
     }
 
-    let (tasks, mut files) = SubmitTasks::read(&args, &SubmitInput::read(paths, &args).await?)?;
+    let (mut tasks, mut files) = SubmitTasks::read(&args, &SubmitInput::read(paths, &args).await?)?;
     let draft = tasks.checked_draft(&files).map_err(|error| match &args.task_type {
         Some(typed) if typed.contains('/') || rc_scheduler::shell_word(typed) != *typed => {
             CliError { hint: crate::describe::meant_line::instead_of_type(typed), ..error }
@@ -42,6 +44,9 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
         }
         _ => error,
     })?;
+    let policy = if tasks.many { ClientPolicy::TASK_LIST } else { ClientPolicy::QUEUED_COMMAND };
+    let policy = policy.running_later(args.wait.is_none());
+    tasks.supply_programs(&draft, ProgramSupply::of_flags(paths, policy, &args.files, &args.task)).await?;
     files.list(paths)?;
     if args.files.dry_run {
         return print_preview(&draft.preview(&files));
@@ -56,18 +61,14 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
     let mut session = NodeSession::daemon_or_embedded(paths, tasks.command_permission()).await?;
     session.client.set_trace(request::trace_of(args.task.traceparent));
     let done = async {
-        if !files.spec.is_empty() {
-            // Many tasks share a blob.
-            if !tasks.many {
-                files.allow_inline(&mut session.client, InlineScope::Inputs).await?;
-                files.stager.return_folder(paths, &mut session.client).await;
-            }
-            transfers::storing(&reporter(&args), files.stager.bytes(), files.upload(paths)).await?;
+        let mut prepared = None;
+        if tasks.command_permission() == CommandPermission::Needed {
+            prepared = Some(files.prepare(paths, &mut session.client, policy, has_bars(&args)).await?);
         }
 
         let after = task_list::ids(&mut session, &args.after).await?;
         let body = tasks.with_files(&files)?.with_after(&after)?.body();
-        send_and_report(paths, &mut session, &args, body, &files.stager).await
+        send_and_report(paths, &mut session, &args, body, &files.stager, prepared).await
     };
 
     let done = done.await;
@@ -95,6 +96,7 @@ async fn send_and_report(
     args: &SubmitArgs,
     body: RequestBody,
     stager: &InputStager,
+    prepared: Option<PreparedJob>,
 ) -> Result<u8, CliError> {
     let many = body.many;
     let has_commands = mentions(&body.bytes, b"\"command\"");
@@ -102,10 +104,13 @@ async fn send_and_report(
     let mut interrupt = stays.then(InterruptListener::arm).transpose()?;
     let mut progress = reporter(args);
 
-    if !stays {
-        crate::prepare::programs::warn_of_missing(&session.client, &body.bytes).await;
-    }
     let accepted = send(session, body, args.ack, &progress).await?;
+    if let Some(prepared) = prepared {
+        for task in &accepted {
+            prepared.note_submission(paths, &task.task_id);
+        }
+    }
+
     let unknown_type = unknown_type::notice(session, &accepted).await;
     match &unknown_type {
         Some(notice) => progress.notice(notice),
@@ -141,7 +146,7 @@ async fn send_and_report(
     }
 
     if code != 0 {
-        aftermath::hint(&mut session.client, &ids, &args.files, stager).await;
+        aftermath::hint(&mut session.client, &ids, FlagInputs { flags: &args.files, stager }).await;
     }
     if args.files.here {
         task_result::save_here(paths, &session.client, &ids).await?;
@@ -151,10 +156,13 @@ async fn send_and_report(
     Ok(code)
 }
 
-/// A reporter that shows progress bars, unless the output is JSON.
+/// Whether transfers get progress bars, which they do not beside JSON.
+fn has_bars(args: &SubmitArgs) -> bool {
+    !matches!(FormatPrinter::stdout(args.output.output).format(), OutputFormat::Json | OutputFormat::Jsonl)
+}
+
 fn reporter(args: &SubmitArgs) -> ProgressReporter {
-    let format = FormatPrinter::stdout(args.output.output).format();
-    ProgressReporter::stderr().with_bars(!matches!(format, OutputFormat::Json | OutputFormat::Jsonl))
+    ProgressReporter::stderr().with_bars(has_bars(args))
 }
 
 fn print_accepted<W: std::io::Write>(

@@ -6,9 +6,11 @@ use crate::catalog::{self, ListedEntry};
 use crate::error::{CliError, ExitKind};
 use crate::flow;
 use crate::output::{FormatPrinter, OutputFormat, OutputStyle, StyledCell, TableRow};
+use crate::prepare::programs::ProgramSupply;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::names::checked;
+use rc_node_client::ClientPolicy;
 use rc_node_model::catalog::{NewEntry, TemplateKind};
 use rc_node_model::request::quantities::with_numbers;
 use serde::Serialize;
@@ -44,8 +46,12 @@ pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8
             let mut session = NodeSession::daemon(place).await?;
             let task = find(&mut session, &name).await?;
             let flow = to_run(&mut session, &task).await?;
-            let flow = flow::of_template(&name, flow.get(), &set)?;
-            flow::run(&mut session, flow, &set, &run).await
+            let mut flow = flow::of_template(&name, flow.get(), &set)?;
+            let supply = ProgramSupply::new(place, ClientPolicy::TASK_LIST);
+            flow::supply_programs(&mut flow, ProgramSupply { is_fixed: run.idempotency_key.is_some(), ..supply }).await;
+
+            let flow = flow::FlowRun { flow, files: Default::default(), has_folder: false, is_confirmed: false };
+            flow::run(place, &mut session, flow, &set, &run).await
         }
         TemplateVerb::Show { name } => {
             let mut session = NodeSession::daemon(place).await?;
@@ -84,7 +90,8 @@ pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8
 async fn add(place: &NodePaths, name: &str, file: &str) -> Result<u8, CliError> {
     let refused = |why| CliError::usage(format!("{name:?} is not a valid name for a template: it {why}"), "");
     let name = &checked(name, "_-., ").map_err(refused)?;
-    let flow = flow::read_template(place, file).await?;
+    let mut flow = flow::read_template(place, file).await?;
+    flow::supply_programs(&mut flow, ProgramSupply::new(place, ClientPolicy::STORED_WORK)).await;
     let flow = to_raw_value(&flow).map_err(|error| flow::not_valid(&error.to_string()))?;
     // Older devices read the template, too.
     let flow =
@@ -94,7 +101,6 @@ async fn add(place: &NodePaths, name: &str, file: &str) -> Result<u8, CliError> 
         return Err(flow::not_valid(&format!("it has {bytes} bytes; the limit is {TEMPLATE_BYTES_MAX}")));
     }
     let mut session = NodeSession::daemon(place).await?;
-    crate::prepare::programs::warn_of_missing(&session.client, flow.get().as_bytes()).await;
     let entry = NewEntry::<TemplateKind> { name, metadata: &(), payload: &flow, blobs: &[] };
     let kept = catalog::put(&mut session, &entry).await?;
     ProgressReporter::stderr().notice(&format!("stored {name} on {}", kept.ack_devices.join(", ")));

@@ -13,17 +13,29 @@ use crate::interrupt::InterruptListener;
 use crate::output::FormatPrinter;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
+use rc_node_client::follow::job_view;
 use rc_node_client::resolve::JobIntent;
 use std::time::Instant;
 
 pub(super) async fn wait(place: &NodePaths, args: WaitArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(place).await?;
-    let (jobs, ids) = job::resolve_all(&mut session, &args.ids, JobIntent::Wait).await?;
+    let mut jobs = Vec::new();
+    let mut ids = Vec::new();
+    let mut namesakes = Vec::new();
+    for text in &args.ids {
+        let target = job::resolve(&mut session, text, JobIntent::Wait).await?;
+        match target.job {
+            Some(job) => jobs.push(job),
+            None => ids.push(target.id),
+        }
+        namesakes.extend(target.namesake);
+    }
+
     let began = Instant::now();
     let left = || args.timeout.map(|timeout| timeout.saturating_sub(began.elapsed()));
 
     let mut ends = Vec::new();
-    for found in jobs.into_iter().filter_map(|target| target.job) {
+    for found in jobs {
         let (id, mut output) = (&found.batch_id, FormatPrinter::stdout(args.output.output));
         let code = if found.kind == "flow" {
             flow::shown_when_over(&mut session, id, left(), JobDetails::AfterFailure, &mut output).await?
@@ -44,7 +56,13 @@ pub(super) async fn wait(place: &NodePaths, args: WaitArgs) -> Result<u8, CliErr
         ends.push(Ok(JobEnding { id: found.batch_id, code, began: None }.leave_files(&mut session).await));
     }
     if !ids.is_empty() {
-        ends.push(wait_for_tasks(session, WaitArgs { ids, timeout: left(), ..args }).await);
+        let mut client = session.client.another();
+        let mut end = wait_for_tasks(session, WaitArgs { ids, timeout: left(), ..args }).await;
+        for namesake in namesakes {
+            let now = job_view(&mut client, &namesake.batch_id).await.unwrap_or(namesake);
+            end = end.map(|code| job::with_namesake(code, Some(&now)));
+        }
+        ends.push(end);
     }
     Ok(job::joint_code(ends))
 }

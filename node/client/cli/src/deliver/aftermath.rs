@@ -1,13 +1,12 @@
 //! Tells a user who has waited for commands about files: those that stay in the cluster, and those that were not sent.
 
 use super::task_result::command_output;
-use crate::args::CommandFlags;
 use crate::client::ApiClient;
+use crate::describe::command_files::FlagInputs;
 use crate::error::ExitKind;
 use crate::output::short_id;
 use crate::progress::ProgressReporter;
-use rc_node_client::deliver::OutputFiles;
-use rc_node_client::prepare::InputStager;
+use rc_node_client::deliver::{OutputFiles, failure_hint};
 use rc_node_model::api::ResultView;
 use rc_node_model::map_job::MAP_KIND;
 use rc_node_model::routes::{BATCH, BatchQuery, DISMISS_FAILURES, RESULT};
@@ -94,15 +93,14 @@ pub(crate) async fn name_batch_files(client: &mut ApiClient, batch: &str, code: 
     code
 }
 
-/// Names a file here that the first of these tasks has missed, if it has failed.
-pub(crate) async fn hint(client: &mut ApiClient, ids: &[impl AsRef<str>], flags: &CommandFlags, stager: &InputStager) {
+/// Names the likely cause if the first of these tasks has failed.
+pub(crate) async fn hint(client: &mut ApiClient, ids: &[impl AsRef<str>], sent: FlagInputs<'_>) {
     if let Some(id) = ids.first()
         && let Ok(view) = client.call(RESULT.of(id.as_ref())).await
-        && let Some(output) = command_output(&view).filter(|_| view.status() != Some(Status::Completed))
-        && let Some(hint) =
-            flags.hint(stager, &[output.stdout(), output.stderr()].join(&b'\n')).or_else(|| stager.ignored_hint())
+        && let Some(output) = command_output(&view)
+        && let Some(hint) = failure_hint(&view, &[output.stderr(), output.stdout()], &sent)
     {
-        ProgressReporter::stderr().notice(&hint);
+        ProgressReporter::stderr().notice(&hint.to_string());
     }
 }
 

@@ -1,8 +1,6 @@
 //! Hints for a command that failed because it does not run where it was typed: no shell, and none of the user's files.
 
 use crate::args::ExecArgs;
-use rc_node_model::api::ResultView;
-use rc_node_model::command_result::HINT_FIELD;
 use rc_scheduler::shell_word;
 use std::path::{Component, Path};
 
@@ -25,12 +23,6 @@ pub(crate) fn repository(args: &ExecArgs) -> Option<String> {
     let repository = sent().map(|dir| dir.join(".git")).find(|git| git.is_dir() && sent().all(|path| path != git))?;
     (runs_git && !args.files.here)
         .then(|| format!("rc-node: if git misses its repository, add --here or --in {}", repository.display()))
-}
-
-/// The cause that the device has recognised, such as its sandbox.
-pub(crate) fn of_device(view: &ResultView) -> Option<String> {
-    let result: serde_json::Value = serde_json::from_str(view.result.as_ref()?.get()).ok()?;
-    result[HINT_FIELD].as_str().map(|hint| format!("rc-node: {hint}"))
 }
 
 fn plain(path: &Path) -> &Path {

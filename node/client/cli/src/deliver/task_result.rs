@@ -8,6 +8,7 @@ use crate::output::{FormatPrinter, OutputFormat, result_card};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, next};
 use crate::software::error_words;
+use rc_node_client::ClientPolicy;
 use rc_node_client::deliver::FileSaver;
 use rc_node_model::api::ResultView;
 use rc_node_model::reasons::optional_words;
@@ -20,7 +21,7 @@ use std::path::Path;
 
 /// Makes the changes of commands with `--here` in the current directory.
 pub(crate) async fn save_here(place: &NodePaths, client: &ApiClient, ids: &[&str]) -> Result<(), CliError> {
-    let saver = FileSaver::new(place, true).with_implied_dir();
+    let saver = FileSaver::new(place, ClientPolicy::QUEUED_COMMAND, true).with_implied_dir();
     for id in ids {
         let mut client = client.another();
         let view = client.call(RESULT.of(id)).await?;

@@ -1,22 +1,23 @@
-//! Turns the flags that all verbs share into a [`CommandSpec`], and takes one command through its steps: check, list,
-//! upload.
+//! Turns the flags that all verbs share into a [`CommandSpec`], and checks and lists the files of one command.
 
 use super::key_values::texts;
 use crate::args::CommandFlags;
 use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::output::{FormatPrinter, OutputFormat};
+use crate::prepare::JobPreparation;
 use crate::progress::ProgressReporter;
 use crate::stored::SendOptions;
 use crate::width::shown_lines;
 use rc_node_base::file_details::out_matches;
 use rc_node_client::deliver::GivenFlags;
+use rc_node_client::deliver::SentInputs;
 use rc_node_client::describe::env_file::{EnvVariables, read_env_file};
 use rc_node_client::describe::guess::InputNaming;
 use rc_node_client::describe::input::NamedInput;
 use rc_node_client::describe::{CommandSpec, DataSpec, input_name, patterns};
-use rc_node_client::prepare::{InlineShare, InputStager, inline_room};
-use rc_node_client::{FilesError, LocalNode};
+use rc_node_client::prepare::{InputStager, JobOutline, PreparedJob};
+use rc_node_client::{ClientPolicy, FilesError, LocalNode};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::data_entry::DataEntry;
 use rc_scheduler::shell_word;
@@ -24,24 +25,13 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
-/// Before a longer upload, the software is resolved: a mistake in it must show at once.
-const SLOW_UPLOAD_BYTES: u64 = 64 << 20;
-
 /// Everything that goes with one command.
 pub(crate) struct CommandFiles {
     pub(crate) spec: CommandSpec,
     pub(crate) stager: InputStager,
     naming: InputNaming,
-    /// Whether small files come back inside the result.
-    has_inline_outputs: bool,
-}
-
-/// The small files that may travel inside a task or its result.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum InlineScope {
-    Inputs,
-    /// For a process that waits for the results and writes them.
-    InputsAndResults,
+    /// Set once the files are sent.
+    prepared: Option<PreparedJob>,
 }
 
 /// `NAME=VALUE`; for `NAME` alone, with the value that it has here.
@@ -87,20 +77,6 @@ impl CommandFlags {
         GivenFlags { has_folder: self.here, has_software: self.project || !self.with.is_empty() }
     }
 
-    /// Whether a path here is an input, a result, or in a directory that the device provides.
-    pub(crate) fn knows(&self, stager: &InputStager, path: &Path) -> bool {
-        let mut kept =
-            self.caches.iter().chain(&self.volume).chain(&self.snapshot).filter_map(|entry| entry.split_once(':'));
-        stager.sends(path)
-            || kept.any(|(_, dir)| path.starts_with(dir))
-            || patterns(&self.outs).iter().any(|out| out_matches(out.as_bytes(), &crate::system::path_bytes(path)))
-    }
-
-    /// The hint for a file here that a failed command names in its output, and has not got.
-    pub(crate) fn hint(&self, stager: &InputStager, output: &[u8]) -> Option<String> {
-        self.given().hint(output, |path| self.knows(stager, path)).map(|hint| format!("rc-node: {hint}"))
-    }
-
     /// The spec without its standard input. `input` reads a value of `--in` or `--data`, and gets the flag's name.
     pub(crate) fn spec(
         &self,
@@ -136,6 +112,31 @@ impl CommandFlags {
     }
 }
 
+/// The files that flags have sent with a command.
+pub(crate) struct FlagInputs<'a> {
+    pub(crate) flags: &'a CommandFlags,
+    pub(crate) stager: &'a InputStager,
+}
+
+impl SentInputs for FlagInputs<'_> {
+    fn flags(&self) -> GivenFlags {
+        self.flags.given()
+    }
+
+    /// A directory that the device provides counts, too.
+    fn knows(&self, path: &Path) -> bool {
+        let CommandFlags { caches, volume, snapshot, outs, .. } = self.flags;
+        let mut kept = caches.iter().chain(volume).chain(snapshot).filter_map(|entry| entry.split_once(':'));
+        self.stager.sends(path)
+            || kept.any(|(_, dir)| path.starts_with(dir))
+            || patterns(outs).iter().any(|out| out_matches(out.as_bytes(), &crate::system::path_bytes(path)))
+    }
+
+    fn ignored(&self) -> Vec<&PathBuf> {
+        self.stager.ignored()
+    }
+}
+
 /// A payload's command as a user would type it.
 pub(crate) fn command_line(payload: &CommandPayload<'_>) -> String {
     let words = payload.argv.clone().read().unwrap_or_default();
@@ -163,12 +164,6 @@ pub(crate) fn unsent_notice(path: &Path) -> String {
     format!("rc-node: the command names {}, which does not go along without --in", path.display())
 }
 
-/// Sends what commands need before they are submitted: their files, and the list of this shell's programs.
-pub(crate) async fn send_inputs(stager: &mut InputStager, node: &LocalNode) -> Result<(), CliError> {
-    crate::software::send_shell_programs(node).await;
-    Ok(stager.upload(node).await?)
-}
-
 impl CommandFiles {
     /// Checks the files that the flags name; nothing is sent yet.
     pub(crate) fn open(flags: &CommandFlags, naming: InputNaming) -> Result<Self, CliError> {
@@ -183,7 +178,7 @@ impl CommandFiles {
     pub(crate) fn new(spec: CommandSpec, mut stager: InputStager, naming: InputNaming) -> Result<Self, CliError> {
         let spec = spec.placed(&naming)?;
         stager.add(&spec)?;
-        Ok(Self { spec, stager, naming, has_inline_outputs: false })
+        Ok(Self { spec, stager, naming, prepared: None })
     }
 
     /// Lists the directories, for which it may ask the user; nothing is read or sent yet.
@@ -202,34 +197,24 @@ impl CommandFiles {
         format!("{}\n{}", command_line(payload), self.spec.describe(&self.stager, &mut BTreeSet::new()))
     }
 
-    /// Lets small files travel inside the task or its result. Not with a key, whose task must be the same in every
-    /// version. Call it before [`Self::upload`].
-    pub(crate) async fn allow_inline(&mut self, client: &mut ApiClient, scope: InlineScope) -> Result<(), CliError> {
-        let takes_results = scope == InlineScope::InputsAndResults;
-        let wants_results = takes_results && !self.spec.outs.is_empty();
-        if self.naming.is_keyed || (self.stager.is_empty() && !wants_results) {
-            return Ok(());
-        }
-
-        let mut room = inline_room(client).await;
-        self.has_inline_outputs = wants_results && room.bytes > 0;
-        client.set_takes_inline(takes_results);
-        room.bytes = room.bytes.saturating_sub(self.spec.text_bytes());
-        Ok(self.stager.read_small(room, InlineShare::OneCommand)?)
-    }
-
-    /// Uploads the files, directories and input that do not fit into the task.
-    pub(crate) async fn upload(&mut self, node: &LocalNode) -> Result<(), CliError> {
-        if self.stager.bytes() > SLOW_UPLOAD_BYTES {
-            crate::software::resolve(&ApiClient::new(&node.socket), &self.spec.with, self.spec.needs_gpu).await?;
-        }
-        send_inputs(&mut self.stager, node).await
+    /// Sends the files. `client` is the one that submits the command.
+    pub(crate) async fn prepare(
+        &mut self,
+        node: &LocalNode,
+        client: &mut ApiClient,
+        policy: ClientPolicy,
+        has_bars: bool,
+    ) -> Result<PreparedJob, CliError> {
+        let outline = JobOutline::of(&self.spec, self.naming.is_keyed);
+        let job = JobPreparation { policy, outline, with: &self.spec.with, needs_gpu: self.spec.needs_gpu, has_bars };
+        let (prepared, _) = job.run(node, client, &mut self.stager).await?;
+        Ok(*self.prepared.insert(prepared))
     }
 
     /// See [`CommandSpec::fill`].
     pub(crate) fn fill(&self, payload: &mut CommandPayload<'_>, is_keyed: bool) {
         self.spec.fill(&self.stager, payload, is_keyed);
-        if self.has_inline_outputs {
+        if self.prepared.is_some_and(|prepared| prepared.has_inline_results) {
             payload.inline_out.set(true);
         }
     }

@@ -8,6 +8,7 @@ use crate::client::ApiClient;
 use crate::deliver::hints;
 use crate::deliver::kept_work_dir;
 use crate::deliver::task_result::{command_output, failure, print_streams, save_here};
+use crate::describe::command_files::FlagInputs;
 use crate::error::{CliError, ExitKind};
 use crate::follow::explanation::advice;
 use crate::follow::logs::{self, CommandRuns, PrintedLog, TaskLogFormat};
@@ -16,7 +17,7 @@ use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
 use crate::session::{NodePaths, NodeSession, next};
-use rc_node_client::deliver::OutputFiles;
+use rc_node_client::deliver::{OutputFiles, SentInputs, failure_hint, repetitions};
 use rc_node_client::prepare::folder_origin;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandPayload;
@@ -196,12 +197,11 @@ fn print_hints(
     progress: &mut ProgressReporter,
 ) {
     let OwnCommand { args, stager, .. } = own;
+    let sent = FlagInputs { flags: &args.files, stager };
     let hint = hints::shell(&args.argv, code)
         .or_else(|| hints::repository(args))
-        .or_else(|| hints::missing_file(args, code, |path| args.files.knows(stager, path)))
-        .or_else(|| args.files.hint(stager, &seen.tail))
-        .or_else(|| hints::of_device(view))
-        .or_else(|| stager.ignored_hint());
+        .or_else(|| hints::missing_file(args, code, |path| sent.knows(path)))
+        .or_else(|| failure_hint(view, &[&seen.tail], &sent).map(|hint| hint.to_string()));
     for hint in hint.into_iter().chain(crate::software::hint(view, args, stager)) {
         progress.notice(&hint);
     }
@@ -342,8 +342,8 @@ pub(crate) async fn finish(client: &ApiClient, view: &ResultView, seen: &Printed
     if let Some(missing) = &missing {
         missing.print();
     }
-    for repetition in rc_node_model::reasons::Repetition::listed(view.cause.as_ref()) {
-        ProgressReporter::stderr().notice(&format!("rc-node: {}", repetition.words()));
+    for repetition in repetitions(view) {
+        ProgressReporter::stderr().notice(&repetition.to_string());
     }
 
     let failed_with = |class: ErrorClass| view.error.as_ref().is_some_and(|error| error.class() == Some(class));

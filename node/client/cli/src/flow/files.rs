@@ -1,15 +1,19 @@
 //! The local files and directories that the tasks of a flow name.
 
+use super::commands::command_payloads;
 use super::here::{self, FOLDER_NAME};
-use crate::describe::command_files::{command_line, send_inputs};
+use crate::client::ApiClient;
+use crate::describe::command_files::command_line;
 use crate::error::CliError;
+use crate::prepare::JobPreparation;
 use crate::session::NodePaths;
 use crate::software::OwnValue;
 use crate::stored::SendOptions;
+use rc_node_client::ClientPolicy;
 use rc_node_client::describe::input::without_data;
 use rc_node_client::describe::path_and_name;
 use rc_node_client::describe::software_lists::ListedSoftware;
-use rc_node_client::prepare::InputStager;
+use rc_node_client::prepare::{InlineShare, InputStager, JobOutline, PreparedJob};
 use rc_node_client::system::database_log;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::flow::plan::{FILES_FIELD, MOVED_FIELD};
@@ -163,25 +167,36 @@ impl FlowFiles {
     }
 
     /// Stores the files, and adds their entries to the flow.
-    pub(crate) async fn send(
+    pub(crate) async fn prepare(
         &self,
         place: &NodePaths,
-        mut flow: DocumentNode,
+        flow: &mut DocumentNode,
+        policy: ClientPolicy,
         options: SendOptions,
-    ) -> Result<DocumentNode, CliError> {
+    ) -> Result<PreparedJob, CliError> {
+        let has_folder = self.0.contains_key(FOLDER_NAME);
+        let has_results = command_payloads(flow).iter().any(|payload| payload.get("out").is_some());
+        let outline = JobOutline {
+            is_keyed: options.is_keyed,
+            has_folder,
+            has_results,
+            share: InlineShare::OneCommand,
+            text_bytes: 0,
+        };
+
         let mut inputs = InputStager::new(options);
         self.table(&mut inputs)?;
-        send_inputs(&mut inputs, place).await?;
-        if self.0.contains_key(FOLDER_NAME) {
-            here::add(&mut flow, &inputs.folder_origin());
-            if !options.is_keyed {
-                here::add_own_programs(&mut flow, place).await;
-            }
+        // Each command has software of its own, which the node resolves.
+        let job = JobPreparation { policy, outline, with: &[], needs_gpu: false, has_bars: true };
+        let (prepared, _) = job.run(place, &mut ApiClient::new(&place.socket), &mut inputs).await?;
+
+        if has_folder {
+            here::add(flow, &inputs.folder_origin());
         }
         if let (Some(table), DocumentValue::Map(fields)) = (self.table(&mut inputs)?, &mut flow.kind) {
             let value = DocumentNode::at(flow.place, table);
             fields.push(DocumentField { place: flow.place, name: FILES_FIELD.to_owned(), value });
         }
-        Ok(flow)
+        Ok(prepared)
     }
 }

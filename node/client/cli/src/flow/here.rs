@@ -1,70 +1,20 @@
 //! `flow run --here`: gives each command of a flow the current directory.
 
-use crate::args::CommandFlags;
-use crate::prepare::programs::NamedPrograms;
+use super::commands::command_payloads;
 use crate::progress::ProgressReporter;
-use crate::session::NodePaths;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{DocumentNode, FlowPlan};
 use rc_node_model::task_types::folder::{ALL_CHANGES, FolderOrigin};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 
 /// Stands for the folder among the names of a flow's files.
 pub(super) const FOLDER_NAME: &str = "--here";
-
-/// The payloads of all commands below a node.
-fn command_payloads(node: &mut DocumentNode) -> Vec<&mut DocumentNode> {
-    let may_be_command = node.get("task_type").is_none_or(|word| word.to_value() == CommandPayload::TASK_TYPE);
-    let mut payloads = Vec::new();
-    match &mut node.kind {
-        DocumentValue::List(items) => payloads.extend(items.iter_mut().flat_map(command_payloads)),
-        DocumentValue::Map(fields) if may_be_command => {
-            for DocumentField { name, value, .. } in fields {
-                if name == "payload" && value.get("argv").or(value.get("command")).is_some() {
-                    payloads.push(value);
-                } else {
-                    payloads.extend(command_payloads(value));
-                }
-            }
-        }
-        _ => {}
-    }
-    payloads
-}
 
 /// Puts the folder into all commands of a flow. A second call only replaces the origin.
 pub(super) fn add(flow: &mut DocumentNode, origin: &FolderOrigin) {
     for payload in command_payloads(flow) {
         add_to_payload(payload, origin);
-    }
-}
-
-/// Gives the commands of a flow the programs of the user's shell that no device has.
-pub(super) async fn add_own_programs(flow: &mut DocumentNode, paths: &NodePaths) {
-    let defaults = flow.get("defaults").and_then(|defaults| defaults.get("payload"));
-    if defaults.is_some_and(|payload| NamedPrograms::of_payload(&payload.to_value()).is_none()) {
-        return;
-    }
-
-    let mut software_by_programs = BTreeMap::new();
-    for payload in command_payloads(flow) {
-        let Some(programs) = NamedPrograms::of_payload(&payload.to_value()) else { continue };
-        if !software_by_programs.contains_key(&programs.certain) {
-            let mut flags = CommandFlags { here: true, ..CommandFlags::default() };
-            programs.add_missing(&mut flags, paths).await;
-            software_by_programs.insert(programs.certain.clone(), flags.with);
-        }
-
-        let with = &software_by_programs[&programs.certain];
-        if !with.is_empty()
-            && let DocumentValue::Map(fields) = &mut payload.kind
-        {
-            let value = DocumentNode::at(payload.place, json!(with));
-            fields.retain(|field| field.name != "with");
-            fields.push(DocumentField { place: value.place, name: "with".to_owned(), value });
-        }
     }
 }
 

@@ -318,6 +318,14 @@ pub(crate) async fn one_task(
     Ok(text.to_owned())
 }
 
+/// The exit code for a task that has ended with `code`. A newer job with the task's name must not seem to have succeeded.
+pub(crate) fn with_namesake(code: u8, namesake: Option<&BatchView>) -> u8 {
+    match namesake {
+        Some(job) if code == ExitKind::Ok.code() && job.failed > 0 => over_code(job),
+        _ => code,
+    }
+}
+
 /// Sorts texts into jobs and the ids of tasks.
 pub(crate) async fn resolve_all(
     session: &mut NodeSession,

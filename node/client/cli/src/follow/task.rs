@@ -7,7 +7,7 @@ use crate::progress::{ProgressReporter, transfers};
 use crate::software::SoftwareProgress;
 use rc_node_base::units::show_duration;
 use rc_node_client::follow::{InterruptionNotices, NoFitTimer, suspension_words};
-pub(crate) use rc_node_client::follow::{NoFitReason, fits_nowhere};
+pub(crate) use rc_node_client::follow::{NoFitReason, WaitLimits, fits_nowhere};
 use rc_node_model::api::{ArrivalQuery, ResultView, TaskDetail};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reasons::{CodedReason, ReasonKind, failed_attempt, optional_words};
@@ -26,15 +26,6 @@ const FIRST_POLL: Duration = Duration::from_millis(50);
 
 /// How long a task waits before that is reported in the middle of a command's output.
 const SAY_AFTER: Duration = Duration::from_secs(5);
-
-/// Limits on waiting.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct WaitLimits {
-    /// Stop after this long.
-    pub(crate) timeout: Option<Duration>,
-    /// Stop when no device has been suitable for a while.
-    pub(crate) needs_device: bool,
-}
 
 /// How a wait ended.
 #[derive(Debug)]

@@ -37,6 +37,16 @@ fn where_to_attach(name: &str, device: &str) -> String {
     format!("rc-node: `rc-node attach {}` on {device} writes the results", shell_word(name))
 }
 
+/// The run that has the open, failed and unwritten commands of a job: the last `retry --fresh`, or else the job itself.
+pub(crate) async fn last_run(client: &mut ApiClient, job: &str) -> Result<MapJobView, CliError> {
+    let mut run = client.call(MAP_JOB.of(job)).await?;
+    // Ids begin with the time, so this rules out a circle.
+    while let Some(next) = run.progress.mended_by.as_ref().filter(|next| **next > run.batch_id) {
+        run = client.call(MAP_JOB.of(next)).await?;
+    }
+    Ok(run)
+}
+
 /// Shows the job until it has ended, and returns the exit code of its `map`.
 pub(crate) async fn attach(
     place: &NodePaths,

@@ -6,11 +6,13 @@ use crate::describe::command_files::CommandFiles;
 use crate::describe::request;
 use crate::error::CliError;
 use crate::notices::NoticeKind;
+use crate::prepare::JobPreparation;
 use crate::prepare::private_variables;
 use crate::session::NodePaths;
 use crate::software;
 use crate::stored::SendOptions;
 use crate::submit::awaited_command;
+use rc_node_client::ClientPolicy;
 use rc_node_client::ShortHash;
 use rc_node_client::deliver::KnownDisks;
 use rc_node_client::describe::guess::InputNaming;
@@ -18,6 +20,7 @@ use rc_node_client::describe::input::without_data;
 use rc_node_client::describe::replacement::{ReplacementString, is_in, left_for_group};
 use rc_node_client::describe::template::CommandTemplate;
 use rc_node_client::describe::{input_name, patterns};
+use rc_node_client::prepare::JobOutline;
 use rc_node_map::inputs::InputCache;
 use rc_node_map::layout::{FileFlags, PlacedInput};
 use rc_node_map::mirror::ResultMirror;
@@ -212,6 +215,7 @@ pub(super) fn of_line(
         grant: None,
         job: None,
         mends: None,
+        previous_run: None,
         sent_settings: None,
     };
     command.check().map(|()| command)
@@ -227,11 +231,16 @@ pub(super) fn for_attach(args: &MapArgs, command: &FileCommand) -> serde_json::V
 
 /// Has the versions of the software chosen, and stores what all commands get.
 pub(super) async fn upload(command: &mut FileCommand, place: &NodePaths) -> Result<InputCache, CliError> {
-    let software =
-        software::resolve(&ApiClient::new(&place.socket), &command.spec.with, command.spec.needs_gpu).await?;
-    command.versions = software.map(|software| software.id).unwrap_or_default();
-    software::send_shell_programs(place).await;
-    command.upload(place).await
+    let job = JobPreparation {
+        policy: ClientPolicy::MAP,
+        outline: JobOutline::of(&command.spec, false),
+        with: &command.spec.with,
+        needs_gpu: command.spec.needs_gpu,
+        has_bars: false,
+    };
+    let (_, versions) = job.run(place, &mut ApiClient::new(&place.socket), &mut command.stager).await?;
+    command.versions = versions.unwrap_or_default();
+    command.store_common_inputs(place).await
 }
 
 /// Does `work`, and meanwhile shows the software that the first task waits for.

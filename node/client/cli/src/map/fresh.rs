@@ -1,6 +1,7 @@
-//! `retry --fresh`: runs the failed commands of a `map` as a new job, with the files as they are now.
+//! `retry --fresh`: runs the failed commands of a `map` again, with the files as they are now. The new run belongs
+//! to the same job.
 
-use super::attach::{BatchTasks, attach, enter};
+use super::attach::{BatchTasks, attach, enter, last_run};
 use super::names::{ListedWork, NameSource};
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
@@ -9,7 +10,7 @@ use rc_node_map::sent::StoredJob;
 use rc_node_map::subject::{CommandSubject, ValueRule};
 use rc_node_model::api::BatchView;
 use rc_node_model::map_job::MAP_KIND;
-use rc_node_model::routes::{MAP_JOB, RESULT};
+use rc_node_model::routes::RESULT;
 use rc_scheduler::{Status, shell_word};
 
 pub(crate) async fn retry(
@@ -20,7 +21,8 @@ pub(crate) async fn retry(
     let no_map =
         || CliError::usage("--fresh needs a map that `rc-node jobs` lists", "repeat any other command as you typed it");
     let view = job.filter(|job| job.kind == MAP_KIND).ok_or_else(no_map)?;
-    let (id, map) = (view.batch_id.parse().unwrap_or_default(), session.client.call(MAP_JOB.of(&view.batch_id)).await?);
+    let map = last_run(&mut session.client, &view.batch_id).await?;
+    let id = map.batch_id.parse().unwrap_or_default();
     if map.attach_line.is_some() || !view.is_over() {
         place.user.notice("rc-node: first, the results of the earlier run:");
         Box::pin(attach(place, session, id, map.clone())).await?;
@@ -39,6 +41,7 @@ pub(crate) async fn retry(
     let mut stored = StoredJob::open(place, id)?.ok_or_else(gone)?;
     let (args, mut command) = enter(place, &mut stored)?;
     command.mends.get_or_insert_with(|| id.to_string());
+    command.previous_run = Some(id);
 
     let unread = |error| CliError::file("read", "the commands of the job", &error);
     let (mut tasks, mut failed, mut files) = (BatchTasks::new(session.client.another(), id), Vec::new(), 0);
@@ -82,8 +85,15 @@ pub(crate) async fn retry(
 }
 
 /// Says that a plain retry has the old files, and names those of the command that have changed.
-pub(crate) fn advice(place: &NodePaths, job: &BatchView, typed: &str) -> Option<String> {
-    let stored = StoredJob::open(place, job.batch_id.parse().ok()?).ok()??;
+pub(crate) async fn advice(
+    place: &NodePaths,
+    session: &mut NodeSession,
+    job: &BatchView,
+    typed: &str,
+) -> Option<String> {
+    let run = last_run(&mut session.client, &job.batch_id).await.ok()?.batch_id;
+    let job = job_view(&mut session.client, &run).await.ok()?;
+    let stored = StoredJob::open(place, run.parse().ok()?).ok()??;
     let began = std::time::Duration::from_millis(rc_node_base::timestamp::parse_rfc3339(job.submitted_at.as_ref()?)?);
     let is_changed = |word: &&str| {
         let about = stored.header.here.to_path().join(word).metadata().ok().filter(std::fs::Metadata::is_file);

@@ -10,10 +10,10 @@ use crate::session::{NodePaths, NodeSession};
 use crate::stored::NodeBlobs;
 use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::suggest::nearest;
-use rc_node_client::FilesError;
 use rc_node_client::ShortHash;
 use rc_node_client::deliver::move_to_backup;
 use rc_node_client::describe::input::{InputSource, NamedInput};
+use rc_node_client::{ClientPolicy, FilesError};
 use rc_node_model::api::ScheduleView;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::request::TaskRequest;
@@ -94,21 +94,21 @@ pub(crate) fn volume_of_schedule(view: &ScheduleView) -> Option<String> {
     Some(VolumeUse::of(&CommandPayload::decode(task.payload.get().as_bytes()))?.name)
 }
 
-/// Uploads the files of a service or schedule. Fails if it keeps its folder, and that cannot take the user's changes.
-pub(crate) async fn upload(
+/// Prepares a service or a schedule. Fails if it keeps its folder, and that cannot take the user's changes.
+pub(crate) async fn prepare(
     paths: &NodePaths,
     session: &NodeSession,
     files: &mut CommandFiles,
     user: FolderUser,
 ) -> Result<(), CliError> {
+    let mut client = session.client.another();
     let Some(name) = volume_of(files) else {
         if files.spec.folder.is_some() {
             let hint = "give the input a name, as in --data ../model:model, or start in the directory above";
             return Err(CliError::usage("a folder that is kept has nothing above it", hint));
         }
-        return files.upload(paths).await;
+        return files.prepare(paths, &mut client, ClientPolicy::STORED_WORK, true).await.map(drop);
     };
-    let mut client = session.client.another();
     let is_taken = match user {
         FolderUser::Service => {
             client.call(SCHEDULE.of(&name)).await.is_ok_and(|it| volume_of_schedule(&it).as_ref() == Some(&name))
@@ -137,8 +137,7 @@ pub(crate) async fn upload(
     files.spec.drop_inputs_of_folder(&files.stager);
     files.spec.ins.push(NamedInput { source, name: FETCHED_FILE.to_owned(), typed: None });
     files.stager.add(&files.spec)?;
-    files.stager.list(paths)?;
-    files.upload(paths).await?;
+    files.prepare(paths, &mut client, ClientPolicy::STORED_WORK, true).await?;
 
     let goes_on = match snapshots.iter().find(|snapshot| !snapshot.set_aside) {
         Some(snapshot) => check_update(paths, files, &name, &snapshot.blob, &fetched).await?,

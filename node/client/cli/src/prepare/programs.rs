@@ -1,177 +1,294 @@
-//! Compares the programs that a command names with those of the user's shell and of the devices.
+//! Compares the programs that a command needs with those of the devices. A program that only the user's shell has goes
+//! along, as with `--with local:`. If it cannot, or only this device can run the command, the user learns that at the start.
 
+use super::named_programs::NamedPrograms;
 use crate::args::CommandFlags;
 use crate::client::ApiClient;
+use crate::describe::request::to_json;
 use crate::error::CliError;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
-use crate::software::{expand_projects, resolve, tell};
+use crate::software::{commands_in, resolve, tell};
 use rc_node_base::file_details::is_system_path;
-use rc_node_base::further_packages::{APT, LOCAL};
-use rc_node_base::shell::needs::ShellNeeds;
-use rc_node_base::shell::programs::is_listed_name;
-use rc_node_client::describe::software_lists::{find_program, is_in_every_system};
-use rc_node_model::routes::{MISSING_PROGRAMS, ProgramSearch};
-use std::collections::BTreeSet;
-use std::path::Path;
+use rc_node_base::further_packages::LOCAL;
+use rc_node_base::locks::locked;
+use rc_node_base::text::mentions;
+use rc_node_client::ClientPolicy;
+use rc_node_client::describe::software_lists::find_program;
+use rc_node_model::routes::{MISSING_PROGRAMS, MODULE_PREFIX, ProgramFindings, ProgramSearch, SURVEY_PROGRAMS};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 
-/// Longest script that is read, in bytes.
-const SCRIPT_BYTES_MAX: u64 = 256 << 10;
-/// Most scripts that are read.
-const SCRIPTS_MAX: usize = 16;
 /// Most different commands of a request that are read.
 const COMMANDS_MAX: usize = 100;
 
-/// The programs that a command and its scripts in this folder name.
-#[derive(Default)]
-pub(crate) struct NamedPrograms {
-    all: BTreeSet<String>,
-    /// The programs without which it cannot work.
-    pub(crate) certain: BTreeSet<String>,
-    /// The devices that count, without names of programs.
-    pub(crate) devices: ProgramSearch,
+/// The values of `--with` that this process has added in vain. Finding that out may take minutes.
+static FAILED_ADDITIONS: Mutex<BTreeSet<Vec<String>>> = Mutex::new(BTreeSet::new());
+
+/// Supplies the programs for the commands of one job.
+#[derive(Clone)]
+pub(crate) struct ProgramSupply<'a> {
+    pub(crate) paths: &'a NodePaths,
+    pub(crate) policy: ClientPolicy,
+    /// The job has `--here`, and so is meant to run as it does in this shell.
+    pub(crate) has_folder: bool,
+    /// Its request must equal one that an earlier version may have sent with the same key.
+    pub(crate) is_fixed: bool,
+    pub(crate) is_dry_run: bool,
+    pub(crate) needs_gpu: bool,
+    pub(crate) only_devices: Vec<String>,
+    pub(crate) exclude_devices: Vec<String>,
 }
 
-impl NamedPrograms {
-    /// A command that sets its own `PATH` is certain of none.
-    pub(crate) fn of(argv: &[String], variables: &[String]) -> Self {
-        let sets_path = |text: &String| text.contains("PATH=") || text.contains("/activate") || text == "PATH";
-        let (mut needs, mut read) = (ShellNeeds::of(argv), Vec::<String>::new());
-        let mut has_own_path = argv.iter().chain(variables).any(sets_path);
-        let is_small =
-            |path: &str| Path::new(path).metadata().is_ok_and(|it| it.is_file() && it.len() <= SCRIPT_BYTES_MAX);
-        while read.len() < SCRIPTS_MAX {
-            let is_new = |path: &&str| path.contains('/') && !read.iter().any(|known| known == path) && is_small(path);
-            let Some(path) = needs.certain().find(is_new).map(str::to_owned) else { break };
-            let text = std::fs::read_to_string(&path).unwrap_or_default();
-            has_own_path |= sets_path(&text);
-            needs.add_script(&text);
-            needs.add_script(text.lines().next().and_then(|line| line.strip_prefix("#!")).unwrap_or_default());
-            read.push(path);
-        }
-        let plain = |name: &str| is_listed_name(name).then(|| name.to_owned());
-        let certain = needs.certain().filter(|_| !has_own_path).filter_map(plain).collect();
-        Self { all: needs.programs().filter_map(plain).collect(), certain, ..Self::default() }
+/// The software that was added for the commands of a request.
+#[derive(Default)]
+pub(crate) struct AddedSoftware(BTreeMap<NamedPrograms, Vec<String>>);
+
+impl AddedSoftware {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
-    /// `None` for a command that does not take its programs from its device.
-    pub(crate) fn of_payload(payload: &serde_json::Value) -> Option<Self> {
-        let has_software = !payload["with"][0].is_null() || payload["with"].is_string();
-        if has_software || !payload["map"].is_null() || !payload["env"]["PATH"].is_null() {
-            return None;
-        }
+    /// The field `with` for a payload of that request, if it needs one.
+    pub(crate) fn of(&self, payload: &Value) -> Option<&[String]> {
+        self.0.get(&NamedPrograms::of_payload(payload)?).map(Vec::as_slice)
+    }
+}
 
-        let line = payload["command"].as_str().map(|line| ["sh", "-c", line].map(String::from).to_vec());
-        let argv = line.or_else(|| serde_json::from_value(payload["argv"].clone()).ok()).unwrap_or_default();
-        Some(Self::of(&argv, &[]))
+/// The names that the devices are asked for, each with the program of this shell that would bring it.
+type WantedNames = BTreeMap<String, Option<String>>;
+
+fn wanted_names(programs: &NamedPrograms) -> WantedNames {
+    let mut wanted = WantedNames::new();
+    for name in &programs.certain {
+        wanted.insert(name.clone(), find_program(name).map(|_| name.clone()));
+    }
+    if let Some(imports) = programs.imports() {
+        for module in &imports.modules {
+            wanted.insert([MODULE_PREFIX, module].concat(), Some(imports.program.clone()));
+        }
+    }
+    wanted
+}
+
+/// Whether a directory of the system has this program, so that a node on this device can start it.
+fn is_in_system(name: &str) -> bool {
+    let dirs = Vec::from_iter(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+    let mut files = dirs.iter().map(|dir| dir.join([name, std::env::consts::EXE_SUFFIX].concat()));
+    files.any(|file| is_system_path(&file) && file.canonicalize().is_ok_and(|real| is_system_path(&real)))
+}
+
+/// The flag that gives a device a name that it lacks.
+fn advice(name: &str, wanted: &WantedNames) -> String {
+    match wanted.get(name) {
+        Some(Some(program)) => format!("add --with {LOCAL}{program}"),
+        _ => "name its package with --with".to_owned(),
+    }
+}
+
+impl<'a> ProgramSupply<'a> {
+    /// For a job without flags that matter here.
+    pub(crate) const fn new(paths: &'a NodePaths, policy: ClientPolicy) -> Self {
+        Self {
+            paths,
+            policy,
+            has_folder: false,
+            is_fixed: false,
+            is_dry_run: false,
+            needs_gpu: false,
+            only_devices: Vec::new(),
+            exclude_devices: Vec::new(),
+        }
     }
 
-    /// Expands `--with`. Debian's system hides the device's programs, so where `local:` has led to it, the other programs
-    /// of the command come along.
-    pub(crate) fn expand(&self, flags: &mut CommandFlags, place: Option<&NodePaths>) -> Result<(), CliError> {
-        let typed = flags.with.clone();
-        let is_all_local = !flags.project && typed.iter().all(|value| value.starts_with(LOCAL));
-        expand_projects(flags, place)?;
-        if is_all_local && flags.with.iter().any(|entry| entry.starts_with(APT)) {
-            let is_hidden = |name: &&String| find_program(name).is_some_and(|path| !is_in_every_system(&path));
-            let others = self.all.iter().filter(|name| !typed.contains(&[LOCAL, name].concat())).filter(is_hidden);
-            for name in others {
-                let mut more = flags.clone();
-                more.with.push([LOCAL, name].concat());
-                match expand_projects(&mut more, place) {
-                    Ok(()) => *flags = more,
-                    Err(error) => tell(&[format!("the command goes without {}", error.why)]),
-                }
+    /// For a job with these flags.
+    pub(crate) fn of_flags(
+        paths: &'a NodePaths,
+        policy: ClientPolicy,
+        files: &CommandFlags,
+        task: &crate::args::TaskFlags,
+    ) -> Self {
+        Self {
+            has_folder: files.here,
+            is_fixed: task.idempotency_key.is_some(),
+            is_dry_run: files.dry_run,
+            needs_gpu: task.requirements.has_gpu_flag(),
+            only_devices: task.requirements.only_devices.clone(),
+            exclude_devices: task.requirements.exclude_devices.clone(),
+            ..Self::new(paths, policy)
+        }
+    }
+
+    /// Completes the expanded flags of the command with these words.
+    pub(crate) async fn for_flags(&self, argv: &[String], flags: &mut CommandFlags) {
+        let programs = NamedPrograms::of(argv, &flags.env);
+        self.supply(&programs, flags, false).await;
+        programs.mention_environment(&flags.with);
+    }
+
+    /// Finds the software for the commands in a request of any kind.
+    pub(crate) async fn for_request(&self, request: &[u8]) -> AddedSoftware {
+        let mut commands = commands_in(request);
+        // The commands of a batch differ in their last arguments.
+        commands.dedup_by_key(|it| {
+            [&it["argv"][0], &it["argv"][1], &it["argv"][2], &it["command"], &it["with"]].map(Clone::clone)
+        });
+        let different = BTreeSet::from_iter(commands.iter().take(COMMANDS_MAX).filter_map(NamedPrograms::of_payload));
+
+        let supply = Self { is_fixed: self.is_fixed || mentions(request, b"\"idempotency_key\""), ..self.clone() };
+        let may_be_pinned = mentions(request, b"\"only_devices\"");
+        let mut added = AddedSoftware::default();
+        for programs in different {
+            let mut flags = CommandFlags::default();
+            supply.supply(&programs, &mut flags, may_be_pinned).await;
+            if !flags.with.is_empty() {
+                added.0.insert(programs, flags.with);
             }
+        }
+        added
+    }
+
+    /// `may_be_pinned`: the user may have chosen the devices for each task, and then wants no help from others.
+    async fn supply(&self, programs: &NamedPrograms, flags: &mut CommandFlags, may_be_pinned: bool) {
+        // Nobody knows which programs other software brings before it is installed.
+        let wanted = if flags.with.is_empty() { wanted_names(programs) } else { WantedNames::new() };
+        if wanted.is_empty() && flags.with.is_empty() {
+            return;
+        }
+        let Some((findings, session)) = self.survey(&wanted).await else { return };
+
+        let own = BTreeSet::from_iter(findings.missing.iter().filter_map(|name| wanted.get(name)?.as_ref()));
+        let with = Vec::from_iter(own.into_iter().map(|program| [LOCAL, program].concat()));
+        let is_added = self.may_add(&findings) && self.add(programs, with, flags, session.as_ref()).await;
+        if let Some(session) = session {
+            session.close();
+        }
+
+        if !is_added && (self.policy.runs_later || self.is_dry_run) {
+            warn_of_missing(&findings, &wanted);
+        }
+        if !may_be_pinned {
+            tell_if_alone(&findings, &wanted, &flags.with);
+        }
+    }
+
+    /// Without `--here`, a line keeps its meaning unless it is certain to fail, and a device could run it with the addition.
+    const fn may_add(&self, findings: &ProgramFindings) -> bool {
+        let may_work_later = self.policy.runs_later && findings.has_offline_device;
+        let would_help = findings.installs_here || findings.installs_elsewhere;
+        !self.is_fixed && (self.has_folder || (would_help && !may_work_later))
+    }
+
+    /// Asks the node. `None` if there is nothing to learn; the verb reports a node that does not start.
+    async fn survey(&self, wanted: &WantedNames) -> Option<(ProgramFindings, Option<NodeSession>)> {
+        let session = match NodeSession::if_running(self.paths).await.ok()? {
+            Some(session) => session,
+            None => {
+                // A temporary node has the system's programs, and is not worth starting for them.
+                let own = wanted.iter().filter(|(name, program)| program.is_some() && !is_in_system(name));
+                let mut guess = ProgramFindings::default();
+                guess.missing = own.map(|(name, _)| name.clone()).collect();
+                guess.installs_here = true;
+
+                if guess.missing.is_empty() {
+                    return None;
+                } else if self.is_dry_run {
+                    return Some((guess, None));
+                }
+                NodeSession::daemon_or_embedded(self.paths, CommandPermission::Needed).await.ok()?
+            }
+        };
+        Some((self.ask(session.client.another(), wanted).await, Some(session)))
+    }
+
+    async fn ask(&self, mut client: ApiClient, wanted: &WantedNames) -> ProgramFindings {
+        let mut search = ProgramSearch::default();
+        search.names.extend(wanted.keys().cloned());
+        search.only_devices.clone_from(&self.only_devices);
+        search.exclude_devices.clone_from(&self.exclude_devices);
+        if let Ok(findings) = client.call(SURVEY_PROGRAMS.call().body(to_json(&search))).await {
+            return findings;
+        }
+
+        // A node of 0.5.0 knows only missing programs, and an older one nothing.
+        search.names.retain(|name| !name.starts_with(MODULE_PREFIX));
+        let mut findings = ProgramFindings::default();
+        findings.missing = client.call(MISSING_PROGRAMS.call().body(to_json(&search))).await.unwrap_or_default();
+        findings
+    }
+
+    /// Adds these values of `--with`, and returns whether that has worked. Otherwise the command runs as typed.
+    async fn add(
+        &self,
+        programs: &NamedPrograms,
+        with: Vec<String>,
+        flags: &mut CommandFlags,
+        session: Option<&NodeSession>,
+    ) -> bool {
+        if with.is_empty() || locked(&FAILED_ADDITIONS).contains(&with) {
+            return false;
+        }
+        tell(&[format!("the devices lack a program of this shell, so --with {} is added", with.join(" --with "))]);
+
+        let mut added = CommandFlags { with: with.clone(), ..flags.clone() };
+        if let Err(error) = self.resolve(programs, &mut added, session).await {
+            tell(&[format!("that has failed, so the command goes as typed: {}", error.in_one_line())]);
+            locked(&FAILED_ADDITIONS).insert(with);
+            return false;
+        }
+        *flags = added;
+        true
+    }
+
+    async fn resolve(
+        &self,
+        programs: &NamedPrograms,
+        flags: &mut CommandFlags,
+        session: Option<&NodeSession>,
+    ) -> Result<(), CliError> {
+        programs.expand(flags, Some(self.paths))?;
+        if let Some(session) = session
+            && !self.is_dry_run
+        {
+            resolve(&session.client, &flags.with, self.needs_gpu).await?;
         }
         Ok(())
     }
+}
 
-    /// Gives `local:` to the programs of the user's shell that no device can start. If that fails, the command runs as typed.
-    pub(crate) async fn add_missing(&self, flags: &mut CommandFlags, place: &NodePaths) {
-        // Nobody knows which programs other software brings before it is installed.
-        if !flags.here || !flags.with.is_empty() || flags.dry_run {
-            return;
-        }
-        let own = Vec::from_iter(self.certain.iter().filter_map(|name| Some((name, find_program(name)?))));
-        let names = || own.iter().map(|(name, _)| *name);
-        // A temporary node has the system's programs, and is not worth starting for them.
-        let is_usual = own
-            .iter()
-            .all(|(_, path)| path.canonicalize().is_ok_and(|real| is_system_path(path) && is_system_path(&real)));
-        if is_usual && self.missing(&ApiClient::new(&place.socket), names()).await.is_empty() {
-            return;
-        }
-        // The verb reports a node that does not start.
-        let Ok(session) = NodeSession::daemon_or_embedded(place, CommandPermission::Needed).await else { return };
-        let with =
-            Vec::from_iter(self.missing(&session.client, names()).await.iter().map(|name| [LOCAL, name].concat()));
-        if !with.is_empty() {
-            tell(&[format!("the devices lack a program of this shell, so --with {} is added", with.join(" --with "))]);
-            let mut added = CommandFlags { with, ..flags.clone() };
-            let expanded = self.expand(&mut added, Some(place));
-            match async {
-                expanded?;
-                resolve(&session.client, &added.with, added.needs_gpu).await
-            }
-            .await
-            {
-                Ok(_) => *flags = added,
-                Err(error) => {
-                    tell(&[format!("that has failed, so the command goes as typed: {}", error.in_one_line())])
-                }
-            }
-        }
-        session.close();
+/// Replaces the files and the programs in the `--with` of the command with these words by entries.
+pub(crate) fn expand_software(
+    argv: &[String],
+    flags: &mut CommandFlags,
+    paths: Option<&NodePaths>,
+) -> Result<(), CliError> {
+    if flags.with.is_empty() && !flags.project {
+        return Ok(());
     }
+    NamedPrograms::of(argv, &flags.env).expand(flags, paths)
+}
 
-    /// Says so if the shell would take a program from an active environment, and the command does not.
-    pub(crate) fn mention_environment(&self, flags: &CommandFlags) {
-        let active = ["VIRTUAL_ENV", "CONDA_PREFIX"].iter().filter_map(std::env::var_os).find(|dir| !dir.is_empty());
-        let has_python = flags.with.iter().any(|entry| entry.starts_with("pip") || entry.starts_with("python"));
-        let Some(dir) = active.filter(|_| !has_python) else { return };
-        let is_open = |name: &&String| flags.with.is_empty() || name.starts_with("python");
-        if let Some(name) =
-            self.all.iter().filter(is_open).find(|it| find_program(it).is_some_and(|it| it.starts_with(&dir)))
-        {
-            let advice =
-                format!("for its packages, add --with {LOCAL}{name}, or --project for those that this folder lists");
-            tell(&[format!("the active environment {} is not used; {advice}", dir.display())]);
-        }
-    }
-
-    /// Warns of the programs that no device can start, for a command without software that runs later.
-    pub(crate) async fn warn_of_missing(&self, client: &ApiClient) {
-        for name in self.missing(client, self.certain.iter()).await {
-            let advice = match find_program(&name) {
-                Some(_) => format!("add --with {LOCAL}{name}"),
-                None => "name its package with --with".to_owned(),
-            };
-            tell(&[format!("no device that is online can start `{name}`; {advice}")]);
-        }
-    }
-
-    /// An older node does not know the route.
-    async fn missing(&self, client: &ApiClient, names: impl Iterator<Item = &String>) -> Vec<String> {
-        let mut search = self.devices.clone();
-        search.names.extend(names.cloned());
-        if search.names.is_empty() {
-            return Vec::new();
-        }
-        let call = MISSING_PROGRAMS.call().body(serde_json::to_vec(&search).unwrap_or_default());
-        client.another().call(call).await.unwrap_or_default()
+fn warn_of_missing(findings: &ProgramFindings, wanted: &WantedNames) {
+    for name in &findings.missing {
+        let lack = match name.strip_prefix(MODULE_PREFIX) {
+            Some(module) => format!("has Python's module `{module}`"),
+            None => format!("can start `{name}`"),
+        };
+        tell(&[format!("no device that is online {lack}; {}", advice(name, wanted))]);
     }
 }
 
-/// [Warns](NamedPrograms::warn_of_missing) for the commands in any request that stores work.
-pub(crate) async fn warn_of_missing(client: &ApiClient, request: &[u8]) {
-    let mut named = NamedPrograms::default();
-    let mut commands = crate::software::commands_in(request);
-    // The commands of a batch differ in their last arguments.
-    commands.dedup_by_key(|it| {
-        [&it["argv"][0], &it["argv"][1], &it["argv"][2], &it["command"], &it["with"]].map(Clone::clone)
-    });
-    for programs in commands.iter().take(COMMANDS_MAX).filter_map(NamedPrograms::of_payload) {
-        named.certain.extend(programs.certain);
+/// Says so if the other devices cannot run a command that this one can.
+fn tell_if_alone(findings: &ProgramFindings, wanted: &WantedNames, with: &[String]) {
+    const ALLOW: &str = "run `rc-node allow software` on them";
+
+    if let Some(name) = findings.only_here.first() {
+        let shown = name.strip_prefix(MODULE_PREFIX).unwrap_or(name);
+        let steps = BTreeSet::from_iter(findings.only_here.iter().map(|name| advice(name, wanted)));
+        let steps = steps.iter().map(String::as_str).chain((!findings.installs_elsewhere).then_some(ALLOW));
+        let steps = Vec::from_iter(steps).join(", and ");
+        tell(&[format!("only this device has `{shown}`; to let the others help, {steps}")]);
+    } else if !with.is_empty() && findings.installs_here && findings.other_devices > 0 && !findings.installs_elsewhere {
+        tell(&[format!("only this device allows software; to let the others help, {ALLOW}")]);
     }
-    named.warn_of_missing(client).await;
 }

@@ -1,8 +1,8 @@
-//! Looks at the disk and the journal for the facts that the decision about a file needs.
+//! Looks at the disk and the journal for the facts that the plan for a file needs.
 
 use super::{GivenFile, ResultCommit};
 use rc_node_client::ShortHash;
-use rc_node_client::deliver::{FetchedFile, FileVerdict, LocalContent, OverwriteBasis};
+use rc_node_client::deliver::{FetchedFile, FilePlan, FileRecord, LocalContent, OverwriteBasis};
 use rc_node_client::describe::NO_HASH;
 use rc_node_client::describe::template::FileAccess;
 use rc_node_client::system::hash_of;
@@ -78,12 +78,9 @@ impl<'a> ResultCommit<'a> {
         }
     }
 
-    /// The file whose place a result is to take, as it is now, and the verdict on it.
-    pub(super) fn verdict_at(&self, place: ResultPlace<'_>, arrival: &FetchedFile) -> (LocalContent, FileVerdict) {
-        let content = self.work.writer.examine(arrival, place.content);
-        match content.verdict(place.basis) {
-            FileVerdict::Write if self.is_earlier_result(&arrival.path) => (content, FileVerdict::BackUp),
-            verdict => (content, verdict),
-        }
+    /// Has the writer decide about a result, with the disk as it is now.
+    pub(super) fn plan<'p>(&self, place: ResultPlace<'p>, arrival: &mut FetchedFile) -> FilePlan<'p> {
+        let record = FileRecord::compared(place.content, place.basis, self.is_earlier_result(&arrival.path));
+        self.work.writer.plan(arrival, &record)
     }
 }

@@ -7,13 +7,66 @@ use crate::notices::NoticeKind;
 use crate::sync::not_synced;
 use crate::work::delete_setting;
 use rc_node_base::durable;
+use rc_node_base::file_details::BytePath;
+use rc_node_client::ClientPolicy;
 use rc_node_client::ShortHash;
-use rc_node_client::deliver::PathAliases;
+use rc_node_client::deliver::{FetchedFile, PathAliases, RemovalOutcome, RemovalRecord, RemovedPaths, removal_notice};
 use rc_node_client::deliver::{LocalContent, OutputFiles, device_path, is_database_part, move_rights};
 use std::path::{Path, PathBuf};
 
 impl ResultCommit<'_> {
-    /// Removes what the command has removed, or says that it stays.
+    /// The paths that the command has removed. `None` without `--here`, and with `--to`, which leaves the folder alone.
+    pub(super) fn removed_from_folder(&self, left: &OutputFiles, files: &mut [FetchedFile]) -> Option<RemovedPaths> {
+        if !self.layout.has_folder() || self.work.command.mirror.is_some() {
+            return None;
+        }
+
+        let details = left.details.as_ref()?;
+        let local = |name: &BytePath| self.layout.back(&device_path(name).ok()?);
+        let removed = details.removed.iter().filter_map(local).filter(|path| {
+            self.layout.is_wanted(path) && !self.is_in_repository(path) && !self.inputs.hidden.contains(path)
+        });
+        let made = details.directories.iter().filter_map(|dir| dir.path.as_ref());
+        let made = made.chain(left.links().iter().map(|link| &link.path)).filter_map(local);
+        Some(RemovedPaths::new(&self.work.command.here, removed.collect(), files, made))
+    }
+
+    /// Has the writer remove the paths that are in the way of results, or else the others.
+    pub(super) fn remove_from_folder(&mut self, removed: &RemovedPaths, are_in_the_way: bool) -> Result<(), CliError> {
+        let is_complete = !are_in_the_way && self.has_succeeded && self.problem.is_none();
+        if !self.work.command.backs_up && removed.paths(false).next().is_some() {
+            durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
+        }
+        if is_complete {
+            self.announce_removal(&Vec::from_iter(removed.paths(false).cloned()))?;
+        }
+
+        for path in removed.paths(are_in_the_way) {
+            let given = self.given_at(path).filter(|given| given.is_in_place());
+            let record = RemovalRecord {
+                sent: given.and_then(|given| Some(given.sent.as_ref()?.blob.as_str())),
+                is_directory: self.has_directory(path),
+                has_changed: given.is_some_and(|given| self.work.snapshot(path) != given.before),
+            };
+
+            let shown = self.layout.shown(path);
+            let outcome = self.work.writer.remove(removed, path, record, is_complete);
+            match outcome.map_err(|error| CliError::file("remove", shown.display(), &error))? {
+                RemovalOutcome::NoFile => {}
+                RemovalOutcome::Removed(kept) => {
+                    if let Some(kept) = kept {
+                        self.tell(NoticeKind::BackedUp, &removal_notice(&shown, &self.layout.shown(&kept)));
+                    }
+                    self.note_removed(path);
+                }
+                RemovalOutcome::Refused(why) if why.fails(ClientPolicy::MAP) => self.lacks(&why.notice(&shown)),
+                RemovalOutcome::Refused(why) => self.tell(NoticeKind::NotRemoved, &why.notice(&shown)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Without `--here`: removes what the command has removed if `--delete` allows that, or says that it stays.
     pub(super) fn remove(&mut self, left: &OutputFiles) -> Result<(), CliError> {
         let deletes = self.work.command.deletes && self.has_succeeded && self.problem.is_none();
         let mut removed = Vec::new();
@@ -76,7 +129,7 @@ impl ResultCommit<'_> {
 
     /// Notes the command as done before its own files go, so that a later run does not miss them. If a file stays, its
     /// stamp does not fit.
-    pub(super) fn announce_removal(&self, removed: &[PathBuf]) -> Result<(), CliError> {
+    fn announce_removal(&self, removed: &[PathBuf]) -> Result<(), CliError> {
         let mut members = self.members.clone();
         for at in removed.iter().filter(|path| path.is_file()).filter_map(|path| self.layout.own_index(path)) {
             (members[at].stamp, members[at].is_changed) = (None, true);
@@ -99,7 +152,7 @@ impl ResultCommit<'_> {
         Ok(())
     }
 
-    pub(super) fn note_removed(&mut self, path: &Path) {
+    fn note_removed(&mut self, path: &Path) {
         if let Some(at) = self.layout.own_index(path) {
             (self.members[at].stamp, self.members[at].is_changed) = (None, true);
         }

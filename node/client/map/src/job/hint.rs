@@ -1,27 +1,37 @@
-//! Names a file here that a failed command has missed.
+//! Tells the shared remarks which files went with a command.
 
 use super::MapJob;
-use rc_node_client::deliver::{GivenFlags, ignored_hint};
+use rc_node_client::deliver::{GivenFlags, SentInputs, failure_hint};
 use rc_node_client::describe::input::resolved;
+use rc_node_model::api::ResultView;
 use rc_node_outcome::command_output::CommandOutput;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 impl MapJob<'_> {
-    pub(super) fn hint(&self, output: &CommandOutput) -> Option<String> {
+    pub(super) fn hint(&self, view: &ResultView, output: &CommandOutput) -> Option<String> {
         // An agent's current directory is not the user's.
-        let command = Some(&self.work.command).filter(|command| command.grant.is_none())?;
-        let is_known = |path: &Path| {
-            let path = resolved(&command.here, &path.to_string_lossy());
-            self.layout.named.iter().any(|named| named.path == path || named.source.as_ref() == Some(&path))
-                || self.layout.is_data(&path)
-                || self.layout.has_directory(&path)
-                || self.inputs.has_file(&path)
-                || self.inputs.has_directory(&path)
-        };
+        if self.work.command.grant.is_some() {
+            return None;
+        }
+        failure_hint(view, &[output.stderr(), output.stdout()], self).map(|hint| hint.to_string())
+    }
+}
 
-        let flags = GivenFlags { has_folder: self.layout.has_folder(), has_software: !command.spec.with.is_empty() };
-        let hint = [output.stderr(), output.stdout()].into_iter().find_map(|text| flags.hint(text, is_known));
-        let ignored = self.inputs.all().flat_map(|input| &input.ignored).filter(|path| !is_known(path));
-        hint.map(|hint| format!("rc-node: {hint}")).or_else(|| ignored_hint(ignored))
+impl SentInputs for MapJob<'_> {
+    fn flags(&self) -> GivenFlags {
+        GivenFlags { has_folder: self.layout.has_folder(), has_software: !self.work.command.spec.with.is_empty() }
+    }
+
+    fn knows(&self, path: &Path) -> bool {
+        let path = resolved(&self.work.command.here, &path.to_string_lossy());
+        self.layout.named.iter().any(|named| named.path == path || named.source.as_ref() == Some(&path))
+            || self.layout.is_data(&path)
+            || self.layout.has_directory(&path)
+            || self.inputs.has_file(&path)
+            || self.inputs.has_directory(&path)
+    }
+
+    fn ignored(&self) -> Vec<&PathBuf> {
+        self.inputs.all().flat_map(|input| &input.ignored).filter(|path| !self.knows(path)).collect()
     }
 }

@@ -1,14 +1,14 @@
-//! The changes that only a command with `--here` makes on this device: dates, removals, and lines that several have added.
+//! The parts of saving that only a command with `--here` needs: dates, removals, and the limits of an assistant.
 
 use super::{FileSaver, SaveTarget};
 use crate::client::ApiClient;
-use crate::deliver::{FetchedFile, OutputFiles, OverwriteBasis, RemovedPaths, device_path, is_database_part};
-use crate::deliver::{FileVerdict, InputState};
-use crate::describe::SentFile;
+use crate::deliver::{
+    FetchedFile, InputState, OutputFiles, RemovalOutcome, RemovalRecord, RemovedPaths, device_path, removal_notice,
+};
+use crate::describe::{NO_HASH, SentFile};
 use crate::error::FilesError;
 use crate::notices::NoticeKind;
 use crate::prepare::LastVisit;
-use crate::system::hash_of;
 use rc_node_base::file_details::{BytePath, to_nanoseconds};
 use rc_node_model::api::{ResultView, TaskDetail};
 use rc_node_model::command_payload::CommandPayload;
@@ -54,8 +54,11 @@ impl FileSaver<'_> {
     ) {
         let device = view.device_id.clone().unwrap_or_default();
         let mut lag = dir.hints.lag.clone().filter(|lag| lag.device == device);
-        let has_edit = !results.is_empty() && *self.has_edit.get_or_init(|| dir.has_edit(self.node, self.spec()));
-        let inputs = if has_edit { InputState::EditedSince(dir.time.start) } else { InputState::AsSent };
+        let inputs = if results.is_empty() {
+            InputState::AsSent
+        } else {
+            *self.inputs.get_or_init(|| dir.input_state(self.node, self.spec()))
+        };
         let behind = inputs.date_results(results, |results| {
             if dir.is_folder { left.date(results, dir.time.clone(), lag.as_ref()) } else { None }
         });
@@ -74,26 +77,16 @@ impl FileSaver<'_> {
         }
     }
 
-    /// Whether another command has written a version that this one has not got as `sent`. Forgets one that it has got.
-    pub(super) fn is_changed_by_another(&self, path: &Path, sent: Option<&SentFile>) -> bool {
-        let files = &mut self.state.borrow_mut().files;
-        if files.get(path) == sent.map(|sent| &sent.blob) {
-            files.remove(path);
-        }
-        files.contains_key(path)
-    }
-
-    /// Writes nothing to which a link leads out of the directory, and nothing into the node's data. The path of the
-    /// directory must have no links.
+    /// For results that go to a folder other than the current directory. Its path must have no links.
     #[must_use]
-    pub fn confined(mut self, dir: &Path) -> Self {
+    pub fn in_folder(self, dir: &Path) -> Self {
         self.writer.journal().header.folder = BytePath::of(dir);
-        self.is_confined = true;
         self
     }
 
+    /// For a confined client, refuses a path that a link leads out of the directory, or into the node's data.
     pub(super) fn check_inside(&self, dir: &SaveTarget<'_>, name: &Path) -> Result<(), FilesError> {
-        if !self.is_confined {
+        if !self.policy.is_confined {
             return Ok(());
         }
 
@@ -122,7 +115,6 @@ impl FileSaver<'_> {
             let there = device_path(name)?;
             if let Ok(path) = self.destination(dir, &there)
                 && there.starts_with(&dir.results_in)
-                && !is_database_part(&path)
             {
                 all.insert(path, name.clone());
             }
@@ -147,36 +139,22 @@ impl FileSaver<'_> {
         sent: Option<&SentFile>,
         is_complete: bool,
     ) -> Result<(), String> {
-        let Ok(metadata) = path.symlink_metadata() else { return Ok(()) };
-        let stays = |why| format!("the command has removed {}, which stays here: {why}", path.display());
-        let unremoved = |error| FilesError::file("remove", path.display(), &error).to_string();
-        let sent = sent.ok_or_else(|| stays("the version that was sent is not known"))?;
+        let record = RemovalRecord {
+            sent: sent.map(|sent| sent.blob.as_str()),
+            is_directory: sent.is_some_and(|sent| sent.tree_bytes.is_some() || sent.blob == NO_HASH),
+            has_changed: false,
+        };
+        let removed = self.writer.remove(all, path, record, is_complete);
 
-        if metadata.is_dir() {
-            if all.remove_directory(&mut self.writer.journal(), path).is_err() {
-                self.tell(NoticeKind::NotRemoved, stays("it has files that the command has not seen"));
+        match removed.map_err(|error| FilesError::file("remove", path.display(), &error).to_string())? {
+            RemovalOutcome::NoFile | RemovalOutcome::Removed(None) => {}
+            RemovalOutcome::Removed(Some(kept)) => {
+                self.tell(NoticeKind::BackedUp, removal_notice(path, &kept));
+                self.state.borrow_mut().unsynced.push(kept);
             }
-        } else if !(metadata.is_symlink() || metadata.is_file() && hash_of(path).map_err(unremoved)? == sent.blob) {
-            return if all.is_cache(path) { Ok(()) } else { Err(stays("it was changed after it was sent")) };
-        } else if let Some(kept) = self.writer.remove(all, path, &sent.blob, is_complete).map_err(unremoved)? {
-            self.tell(NoticeKind::BackedUp, format!("removed {}, and kept it as {}", path.display(), kept.display()));
-            self.state.borrow_mut().unsynced.push(kept);
+            RemovalOutcome::Refused(why) if why.fails(self.policy) => return Err(why.notice(path)),
+            RemovalOutcome::Refused(why) => self.tell(NoticeKind::NotRemoved, why.notice(path)),
         }
-        Ok(())
-    }
-
-    /// Adds a command's lines to a file that another command has changed already.
-    pub(super) fn append(&self, lines: FetchedFile) -> Result<(), String> {
-        let path = lines.path.clone();
-        self.writer.put(lines, OverwriteBasis::Appended, FileVerdict::Write).map_err(|error| error.to_string())?;
-        if self.state.borrow().files.contains_key(&path) {
-            self.tell(
-                NoticeKind::Differs,
-                format!("{} has the lines that several commands have added", path.display()),
-            );
-        }
-        self.state.borrow_mut().extended.insert(path.clone());
-        self.state.borrow_mut().unsynced.push(path);
         Ok(())
     }
 }

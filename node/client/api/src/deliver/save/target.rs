@@ -3,7 +3,8 @@
 use super::here_changes::passed_files;
 use crate::LocalNode;
 use crate::client::ApiClient;
-use crate::deliver::receipt::EarlierDelivery;
+use crate::deliver::InputState;
+use crate::deliver::plan::EarlierDelivery;
 use crate::deliver::trees::sent_in_trees;
 use crate::deliver::{FetchedFile, OutputFiles};
 use crate::describe::guess::appended_files;
@@ -13,7 +14,6 @@ use crate::describe::{CommandSpec, SentFile};
 use crate::error::FilesError;
 use crate::stored::SendOptions;
 use crate::system;
-use crate::system::hash_of;
 use rc_node_base::file_details::{BytePath, FolderHints, from_nanoseconds};
 use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_model::api::{ResultView, TaskDetail};
@@ -117,6 +117,11 @@ impl<'a> SaveTarget<'a> {
         path.metadata().is_ok_and(|metadata| system::changed_at(&metadata) > self.time.start)
     }
 
+    /// The same for its content.
+    pub(super) fn is_rewritten(&self, path: &Path) -> bool {
+        path.metadata().and_then(|metadata| metadata.modified()).is_ok_and(|date| date >= self.time.start)
+    }
+
     /// The job or single task whose receipt covers these results, if they have one.
     pub(super) fn receipt_id(&self) -> Option<String> {
         let is_here = self.dir.canonicalize().ok()? == Path::new(".").canonicalize().ok()?;
@@ -135,14 +140,6 @@ impl<'a> SaveTarget<'a> {
         (origin.canonicalize().ok()? != self.dir.canonicalize().ok()?).then_some(origin)
     }
 
-    /// Whether the file here has changed since this result arrived. `undo` restores a file's date, and so changes nothing.
-    pub(super) fn has_outdated(&self, result: &FetchedFile, sent: Option<&SentFile>) -> bool {
-        let is_other = |hash: String| hash != result.content.blob && sent.is_none_or(|sent| sent.blob != hash);
-        self.earlier == EarlierDelivery::Complete
-            && result.path.metadata().and_then(|here| here.modified()).is_ok_and(|date| date >= self.time.start)
-            && hash_of(&result.path).is_ok_and(is_other)
-    }
-
     pub(super) fn is_in_batch(&self) -> bool {
         self.task.as_ref().is_some_and(|task| task.batch.is_some())
     }
@@ -151,34 +148,27 @@ impl<'a> SaveTarget<'a> {
         self.logs.contains(&result.name.to_path())
     }
 
-    /// Whether a result has lines for a file that is not as the command got it, as when several `exec` share a log.
-    pub(super) fn adds_to(&self, result: &FetchedFile, sent: Option<&SentFile>) -> bool {
-        self.is_log(result)
-            && self.earlier == EarlierDelivery::Never
-            && (self.is_edited(&result.path) || self.is_folder && sent.is_none() && result.path.is_file())
-    }
-
     /// Whether an input was edited after it was sent.
-    pub(super) fn has_edit(&self, node: &LocalNode, spec: Option<&CommandSpec>) -> bool {
-        let folder = (InputSource::Path(self.dir.to_owned()), TreeSelection::Data.into_folder());
-        match spec {
-            Some(spec) => spec.ins.iter().any(|input| is_edited_since(node, spec.key_of(input), self.time.start)),
-            None => self.is_folder && is_edited_since(node, folder, self.time.start),
-        }
+    pub(super) fn input_state(&self, node: &LocalNode, spec: Option<&CommandSpec>) -> InputState {
+        let inputs = match spec {
+            Some(spec) => Vec::from_iter(spec.ins.iter().map(|input| spec.key_of(input))),
+            None if self.is_folder => vec![(InputSource::Path(self.dir.to_owned()), TreeSelection::Data.into_folder())],
+            None => Vec::new(),
+        };
+        InputState::of_dates(self.time.start, inputs.into_iter().flat_map(|input| dates_of(node, input)))
     }
 }
 
-/// Whether a file, or one that goes along with a directory, has a date between `began` and now.
-fn is_edited_since(node: &LocalNode, (source, selection): (InputSource, TreeSelection), began: SystemTime) -> bool {
-    let Some(path) = source.path() else { return false };
-    let is_new = |date: SystemTime| (began..=SystemTime::now()).contains(&date);
+/// The date of a file, or those of the files that go along with a directory.
+fn dates_of(node: &LocalNode, (source, selection): (InputSource, TreeSelection)) -> Vec<SystemTime> {
+    let Some(path) = source.path() else { return Vec::new() };
     if !path.is_dir() {
-        return path.metadata().and_then(|metadata| metadata.modified()).is_ok_and(is_new);
+        return Vec::from_iter(path.metadata().and_then(|metadata| metadata.modified()));
     }
+
     let mut options = SendOptions { is_confirmed: true, ..SendOptions::default() }.walk(&node.data_dir);
     options.selection = selection;
-    LocalTree::walk(path, &options).is_ok_and(|tree| {
-        let files = tree.entries().iter().filter(|entry| entry.kind != EntryKind::Directory);
-        files.filter_map(|entry| entry.modified_ns).map(from_nanoseconds).any(is_new)
-    })
+    let Ok(tree) = LocalTree::walk(path, &options) else { return Vec::new() };
+    let files = tree.entries().iter().filter(|entry| entry.kind != EntryKind::Directory);
+    files.filter_map(|entry| entry.modified_ns).map(from_nanoseconds).collect()
 }

@@ -5,8 +5,8 @@ use super::cluster::ToolContext;
 use crate::error::CliError;
 use crate::follow::task::is_end;
 use rc_node_base::locks::locked;
-use rc_node_client::LocalNode;
 use rc_node_client::deliver::{FileSaver, OutputFiles};
+use rc_node_client::{ClientPolicy, LocalNode};
 use rc_node_model::api::ResultView;
 
 /// Writes the changes once the task has ended, and adds the outcome to the reply.
@@ -36,7 +36,7 @@ async fn save(cluster: &ToolContext, view: ResultView) -> Result<(), CliError> {
 
     // A saver stays on one thread.
     let saved = tokio::task::spawn_blocking(move || {
-        let saver = FileSaver::new(&node, true).confined(&dir);
+        let saver = FileSaver::new(&node, ClientPolicy::ASSISTANT, true).in_folder(&dir);
         tokio::runtime::Handle::current().block_on(saver.save(client, &view, &dir))?;
         saver.end().map(drop)
     });

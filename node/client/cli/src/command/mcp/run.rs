@@ -6,17 +6,19 @@ use super::read_tools::{self, TaskToolArgs};
 use super::{ToolReply, changes};
 use crate::client::ApiClient;
 use crate::deliver::task_result::command_output;
-use crate::describe::command_files::{CommandFiles, InlineScope};
+use crate::describe::command_files::CommandFiles;
 use crate::error::{CliError, ExitKind};
 use crate::follow::task::is_end;
 use crate::stored::SendOptions;
 use crate::submit::awaited_command;
 use rc_node_base::locks::locked;
+use rc_node_client::ClientPolicy;
+use rc_node_client::deliver::remarks;
 use rc_node_client::describe::guess::InputNaming;
 use rc_node_client::describe::input::{InputSource, NamedInput};
 use rc_node_client::describe::{CommandSpec, DataSpec, StdinSpec, patterns};
-use rc_node_client::follow::NoFitTimer;
-use rc_node_client::prepare::InputStager;
+use rc_node_client::follow::{FollowedTask, WaitLimits, follow_task};
+use rc_node_client::prepare::{InputStager, JobOutline, prepare};
 use rc_node_client::{LocalNode, UserDialog};
 use rc_node_model::api::{AcceptedView, CancelledView, ResultView};
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
@@ -26,20 +28,17 @@ use rc_node_model::data_entry::{DataEntry, url_secret};
 use rc_node_model::reasons::optional_words;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::request::sandbox::SandboxRequest;
-use rc_node_model::routes::{CANCEL, RESULT, ResultQuery, SUBMIT};
+use rc_node_model::routes::{CANCEL, SUBMIT};
 use rc_scheduler::Status;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// How long a call waits for the end, in seconds. Assistants often give up on a call after a minute.
 const WAIT_DEFAULT: f64 = 45.0;
 const WAIT_MAX: f64 = 3_600.0;
-/// How often a task that does not run yet is looked at, because no device may ever be suitable.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 type RequirementsJson = Map<String, Value>;
 
@@ -127,10 +126,9 @@ pub(super) async fn command_task(cluster: &ToolContext, mut args: CommandArgs) -
     // Standard input has the protocol, so nobody can be asked.
     let node = LocalNode { user: &SilentUser, ..LocalNode::clone(&cluster.place) };
     let mut files = files(cluster, &args)?;
-    files.allow_inline(&mut client, InlineScope::Inputs).await?;
-    files.stager.list(&node)?;
-    files.stager.return_folder(&node, &mut client).await;
-    cluster.ended().run_until_cancelled(files.stager.upload(&node)).await.ok_or_else(given_up)??;
+    let outline = JobOutline::of(&files.spec, false);
+    let preparing = prepare(&node, &mut client, ClientPolicy::ASSISTANT, outline, &mut files.stager);
+    cluster.ended().run_until_cancelled(preparing).await.ok_or_else(given_up)??;
     files.fill(&mut payload, false);
 
     let mut task = awaited_command(&payload);
@@ -158,11 +156,12 @@ pub(super) async fn wait_for(
 ) -> Result<ToolReply, CliError> {
     let patience = patience(args.wait_seconds)?;
     let mut client = cluster.client().await?;
-    let (view, _) = match call.run_until_cancelled(settle(&mut client, &args.task_id, patience)).await {
-        Some(settled) => settled?,
+    let followed = match call.run_until_cancelled(follow_task(&mut client, &args.task_id, limits(patience))).await {
+        Some(followed) => followed?,
         // The task was there before the call, and stays.
-        None => settle(&mut client.another(), &args.task_id, Duration::ZERO).await?,
+        None => follow_task(&mut client.another(), &args.task_id, limits(Duration::ZERO)).await?,
     };
+    let view = followed.view;
     let reply = report(&view);
     Ok(changes::write(cluster, view, reply).await)
 }
@@ -238,7 +237,11 @@ fn files(cluster: &ToolContext, args: &CommandArgs) -> Result<CommandFiles, CliE
     };
     let command = format!("{} {}", args.command, args.cwd.as_deref().unwrap_or_default());
     let naming = InputNaming { command, outs: spec.outs.clone(), ..InputNaming::default() };
-    CommandFiles::new(spec, InputStager::new(SendOptions { keeps_links: true, ..SendOptions::default() }), naming)
+    CommandFiles::new(
+        spec,
+        InputStager::new(SendOptions { keeps_links: ClientPolicy::ASSISTANT.is_confined, ..SendOptions::default() }),
+        naming,
+    )
 }
 
 /// Submits a task and waits for it. If the call is cancelled meanwhile, so is the task.
@@ -264,24 +267,24 @@ async fn submit(
     let mut other = client.another();
     cluster.track(&id, true);
     locked(&cluster.unwritten).extend(task["payload"].get("here").map(|_| id.clone()));
-    let settled = call.run_until_cancelled(settle(client, &id, patience)).await;
+    let settled = call.run_until_cancelled(follow_task(client, &id, limits(patience))).await;
     match &settled {
-        Some(Ok((view, _))) if is_end(view.status()) => cluster.forget(&id),
+        Some(Ok(followed)) if is_end(followed.view.status()) => cluster.forget(&id),
         Some(_) => cluster.track(&id, false),
         None => {}
     }
     match settled {
-        Some(Ok((_, true))) => {
+        Some(Ok(FollowedTask { lacks_device: true, .. })) => {
             let why = read_tools::explanation(&mut other, &id).await?;
             stop(&mut other, &id).await?;
             Ok(ToolReply { text: format!("no device can run this now, so it was cancelled\n{why}"), is_error: true })
         }
-        Some(Ok((view, false))) => {
+        Some(Ok(FollowedTask { view, .. })) => {
             let mut reply = report(&view);
             reply.text.extend(crate::software::notices_in(&answer).iter().map(|notice| format!("\nrc-node: {notice}")));
             Ok(changes::write(cluster, view, reply).await)
         }
-        Some(Err(error)) => Err(error.while_waiting(&format!("task {id}"), "call wait_for_task")),
+        Some(Err(error)) => Err(CliError::from(error).while_waiting(&format!("task {id}"), "call wait_for_task")),
         None => {
             stop(&mut other, &id).await?;
             cluster.forget(&id);
@@ -290,24 +293,9 @@ async fn submit(
     }
 }
 
-/// Waits for a task's end, at most for `patience`, and returns its state. Also returns when no device has been suitable
-/// for a while, and says so.
-async fn settle(client: &mut ApiClient, id: &str, patience: Duration) -> Result<(ResultView, bool), CliError> {
-    let until = Instant::now() + patience;
-    let (mut id, mut no_fit) = (id.to_owned(), NoFitTimer::default());
-    loop {
-        let left = until.saturating_duration_since(Instant::now());
-        let wait = Some(left.min(LOOK_EVERY).as_secs_f64());
-        let view = client.call_through_restart(RESULT.of(&id).query(&ResultQuery { wait })).await?;
-        // A name may mean a newer task in the meantime.
-        id.clone_from(&view.task_id);
-        if is_end(view.status()) || left.is_zero() {
-            return Ok((view, false));
-        }
-        if no_fit.is_over(view.reason(), view.attempt.is_some()) {
-            return Ok((view, true));
-        }
-    }
+/// An assistant waits only for a while, and not for a task that no device can run.
+const fn limits(patience: Duration) -> WaitLimits {
+    WaitLimits { timeout: Some(patience), needs_device: true }
 }
 
 /// Describes a task's result as text.
@@ -342,6 +330,7 @@ fn report(view: &ResultView) -> ToolReply {
         text.push_str(&stream(view, name, given.as_deref().unwrap_or_default(), is_binary));
     }
     text.push_str(&left_files(view));
+    text.extend(remarks(view).iter().map(|remark| format!("{remark}\n")));
     ToolReply { text, is_error: view.status() != Some(Status::Completed) }
 }
 

@@ -38,7 +38,7 @@ pub(super) async fn submit(paths: &NodePaths, args: &SubmitArgs) -> Result<u8, C
         if is_followed {
             send_and_follow(paths, session, args, body, own, runs).await
         } else {
-            send_and_report(paths, session, args, body, own.stager).await
+            send_and_report(paths, session, args, body, own.stager, Some(own.prepared)).await
         }
     });
     Box::pin(submitted).await
@@ -79,6 +79,7 @@ async fn send_and_follow(
     let mut progress = reporter(args);
     let accepted = send(session, body, args.ack, &progress).await?;
     let Some(id) = accepted.first().map(|view| &view.task_id) else { return Ok(ExitKind::Failed.code()) };
+    own.prepared.note_submission(paths, id);
     notices(session, args, &accepted, &mut progress);
 
     let watched = WatchedCommand { id, own: Some(own), asks: false, runs };

@@ -49,8 +49,20 @@ fn has_name(header: &RunHeader, name: &str) -> bool {
     flags.contains(&format!("--name={name}")) || flags.windows(2).any(|pair| pair == ["--name", name])
 }
 
-/// The id of the job that the user means. Only the node knows the name of a job that another process has submitted.
+/// The id of the job or the task that the node finds for a text, if one runs.
+async fn known_to_node(paths: &NodePaths, typed: &str) -> Option<String> {
+    let mut session = NodeSession::daemon(paths).await.ok()?;
+    let target = crate::follow::job::resolve(&mut session, typed, JobIntent::Inspect).await.ok()?;
+    Some(target.namesake.map_or(target.id, |job| job.batch_id))
+}
+
+/// The id of the job that the user means, among those that have changed files here. The runs outlast the cluster's record
+/// of their job, and are needed without a node.
 async fn job_id(paths: &NodePaths, runs: &[StoredRun], typed: &str) -> Result<String, CliError> {
+    let has_runs = |id: &String| runs.iter().any(|run| run.header.job == *id || run.header.mends.as_ref() == Some(id));
+    if let Some(id) = known_to_node(paths, typed).await.filter(has_runs) {
+        return Ok(id);
+    }
     if let Some(named) = runs.iter().find(|run| has_name(&run.header, typed)) {
         return Ok(named.header.job.clone());
     }
@@ -61,13 +73,7 @@ async fn job_id(paths: &NodePaths, runs: &[StoredRun], typed: &str) -> Result<St
         let what = format!("{typed:?} does not name one job");
         return Err(CliError::new(ExitKind::Ambiguous, what, "", "rc-node undo --list"));
     }
-    if let Some(id) = begun.into_iter().next() {
-        return Ok(id.clone());
-    }
-
-    let resolved =
-        async { crate::follow::job::resolve(&mut NodeSession::daemon(paths).await?, typed, JobIntent::Show).await };
-    Ok(resolved.await.map_or_else(|_| typed.to_owned(), |target| target.id))
+    Ok(begun.into_iter().next().map_or_else(|| typed.to_owned(), Clone::clone))
 }
 
 /// The ids of a job and of its runs of `retry --fresh`. Only the id of such a run means that run alone.

@@ -3,6 +3,7 @@
 use super::flags::apply_flags;
 use crate::args::TaskFlags;
 use crate::error::CliError;
+use crate::prepare::programs::AddedSoftware;
 use rc_node_base::pairs::OrderedFields;
 use rc_node_base::parse_error::json_fault;
 use rc_node_model::request::TaskRequest;
@@ -59,6 +60,21 @@ impl RawObject {
 
     pub(crate) fn set(&mut self, key: &str, value: impl Serialize) {
         self.0.insert(key.to_owned(), to_raw_value(&value).expect("all keys in a request are strings"));
+    }
+
+    /// Gives a task the software that was added for its command.
+    pub(crate) fn add_software(&mut self, added: &AddedSoftware) -> Result<(), CliError> {
+        if added.is_empty() {
+            return Ok(());
+        }
+
+        let payload = self.0.get("payload").and_then(|raw| serde_json::from_str(raw.get()).ok()).unwrap_or_default();
+        if let Some(with) = added.of(&payload) {
+            let mut fields = self.take("payload")?;
+            fields.set("with", with);
+            self.set("payload", fields);
+        }
+        Ok(())
     }
 
     /// The value at `key`, if it is a string.

@@ -7,6 +7,7 @@ use crate::describe::command_files::CommandFiles;
 use crate::describe::input::SubmitInput;
 use crate::describe::key_values::pair;
 use crate::error::CliError;
+use crate::prepare::programs::ProgramSupply;
 use crate::session::CommandPermission;
 use data_encoding::BASE64;
 use rc_node_base::parse_error::{json_cause, json_fault};
@@ -94,6 +95,12 @@ impl SubmitTasks {
         let draft = self.clone().with_files(files)?;
         check_json(&draft.body().bytes)?;
         Ok(draft)
+    }
+
+    /// Gives the commands the programs that they need. `draft` has them with their files.
+    pub(crate) async fn supply_programs(&mut self, draft: &Self, supply: ProgramSupply<'_>) -> Result<(), CliError> {
+        let added = supply.for_request(&draft.body().bytes).await;
+        self.tasks.iter_mut().try_for_each(|task| task.add_software(&added))
     }
 
     /// Adds the files to the payload of each task.

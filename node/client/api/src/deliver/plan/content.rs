@@ -1,9 +1,8 @@
-//! Decides what becomes of a user's file that a command has written or removed. Reads nothing. The Python package has the
-//! same rules, and `tests/cases/results.json` tests both.
-//!
-//! Every change can be undone for a while. Content that the command has not seen also gets a backup, which stays.
+//! The ways in which the user's file can relate to a result for its path. The Python package has the rules for plain
+//! versions, too, and `tests/cases/results.json` tests both.
 
-use super::OverwriteBasis;
+use super::{FilePlan, LeaveReason};
+use crate::deliver::OverwriteBasis;
 
 /// The content that the path of a result has here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,23 +36,9 @@ pub enum LocalContent {
     LostInTmp,
 }
 
-/// The fate of a file and of the result for its path.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum FileVerdict {
-    /// The result takes the place.
-    Write,
-    /// The same, and the old content becomes a backup.
-    BackUp,
-    /// The file stays, and the result becomes a backup.
-    SetAside,
-    /// The file stays, and the result is dropped.
-    Leave,
-}
-
 impl LocalContent {
     /// Compares hashes. `is_edited`: the file here was written after the command was submitted.
-    pub(crate) fn of_versions(sent: Option<&str>, here: Option<&str>, result: &str, is_edited: bool) -> Self {
+    pub(super) fn of_versions(sent: Option<&str>, here: Option<&str>, result: &str, is_edited: bool) -> Self {
         match sent {
             _ if here.is_none() || here == sent || here == Some(result) => Self::Sent,
             Some(sent) if sent == result => Self::Cached,
@@ -62,15 +47,13 @@ impl LocalContent {
         }
     }
 
-    /// The verdict on a file with this content.
-    pub const fn verdict(self, basis: OverwriteBasis<'_>) -> FileVerdict {
+    /// The plan for a file with this content.
+    pub(super) const fn plan(self, basis: OverwriteBasis<'_>) -> FilePlan<'_> {
         match (self, basis) {
-            (_, OverwriteBasis::Appended) | (Self::Sent, _) | (Self::Unsent, OverwriteBasis::Truncated) => {
-                FileVerdict::Write
-            }
-            (Self::Unsent | Self::Stashed | Self::LeftOutBuild, _) => FileVerdict::BackUp,
-            (Self::Cached, _) => FileVerdict::Leave,
-            _ => FileVerdict::SetAside,
+            (Self::Sent, _) | (Self::Unsent, OverwriteBasis::Truncated) => FilePlan::Write(basis),
+            (Self::Unsent | Self::Stashed | Self::LeftOutBuild, _) => FilePlan::BackUp(basis),
+            (Self::Cached, _) => FilePlan::Leave(LeaveReason::Cached),
+            _ => FilePlan::SetAside(self),
         }
     }
 
@@ -106,12 +89,12 @@ mod tests {
     #[test]
     fn results_are_saved_as_the_shared_table_says() {
         let cases: Vec<serde_json::Value> =
-            serde_json::from_str(include_str!("../../../../../tests/cases/results.json")).unwrap();
+            serde_json::from_str(include_str!("../../../../../../tests/cases/results.json")).unwrap();
         for case in &cases {
             let [sent, here, result, action] = ["sent", "here", "result", "action"].map(|field| case[field].as_str());
             let content = LocalContent::of_versions(sent, here, result.unwrap(), case["is_edited"] == true);
-            let verdict = format!("{:?}", content.verdict(OverwriteBasis::Unseen));
-            assert_eq!(verdict.to_lowercase(), action.unwrap().replace('_', ""), "{case}");
+            let plan = format!("{:?}", content.plan(OverwriteBasis::Unseen)).to_lowercase();
+            assert_eq!(plan.split('(').next().unwrap(), action.unwrap().replace('_', ""), "{case}");
         }
     }
 }

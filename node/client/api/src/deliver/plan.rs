@@ -1,0 +1,312 @@
+//! Decides what becomes of a user's file that a command has written or removed, for every client. Reads nothing: a client
+//! passes what it has recorded, and the disk is asked through [`DiskFacts`], so that a file is hashed only if that matters.
+//!
+//! Every change can be undone for a while. Content that the command has not seen also gets a backup, which stays.
+//! `plan/rows.txt` has a row for each rule.
+
+mod content;
+mod removal;
+#[cfg(test)]
+mod tests;
+
+pub use content::LocalContent;
+pub(super) use removal::{PathKind, RemovalFacts, RemovalPlan, plan_removal};
+pub use removal::{RemovalRecord, RemovalRefusal};
+
+use super::OverwriteBasis;
+use crate::describe::SentFile;
+
+/// Whether the results of an attempt were written to a directory before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum EarlierDelivery {
+    Never,
+    /// Some may have been: a delivery has failed, or the job was submitted elsewhere.
+    Unknown,
+    Complete,
+}
+
+/// A client's record of the file at the path of a result.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum FileHistory<'a> {
+    /// It has none, so only hashes tell.
+    Unrecorded,
+    /// The same delivery has written another command's result with this hash, which this command has not got.
+    OtherResult(&'a str),
+    /// The journal of `map` has compared the file with its state at the command's start.
+    Compared(LocalContent),
+}
+
+/// All that a client knows about the path of a result.
+#[derive(Clone, Copy, Debug)]
+pub struct FileRecord<'a> {
+    pub(super) history: FileHistory<'a>,
+    /// [`OverwriteBasis::Seen`] only says that the file went along.
+    pub(super) basis: OverwriteBasis<'a>,
+    pub(super) earlier: EarlierDelivery,
+    /// The command's line names it only after `>>`.
+    pub(super) is_log: bool,
+    /// The file has changed in any way since the job's files were read.
+    pub(super) is_edited: bool,
+    /// The same for its content. `undo` restores a file's date, and so does not count.
+    pub(super) is_rewritten: bool,
+    /// The user has asked for this very directory, and so for the result in place of an edited copy of it.
+    pub(super) is_asked_again: bool,
+    /// `watch` has written it for an earlier file, as when a scanner uses a name again.
+    pub(super) is_earlier_result: bool,
+}
+
+impl<'a> FileRecord<'a> {
+    /// A record from the journal of `map`, which also keeps a result from arriving twice.
+    pub const fn compared(content: LocalContent, basis: OverwriteBasis<'a>, is_earlier_result: bool) -> Self {
+        Self {
+            history: FileHistory::Compared(content),
+            basis,
+            earlier: EarlierDelivery::Never,
+            is_log: false,
+            is_edited: false,
+            is_rewritten: false,
+            is_asked_again: false,
+            is_earlier_result,
+        }
+    }
+
+    const fn sent(&self) -> Option<&'a SentFile> {
+        if let OverwriteBasis::Seen(sent) = self.basis { Some(sent) } else { None }
+    }
+}
+
+/// The facts about a command that hold for all of its results.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct CommandFacts {
+    /// The results go to the folder of `--here`.
+    pub(super) has_folder: bool,
+    /// The user has named them with `--out`.
+    pub(super) are_named: bool,
+    /// The command has made commits, branches, tags or stashes, which do not come back.
+    pub(super) changes_references: bool,
+    /// It has looked for a file in `/tmp` in vain.
+    pub(super) has_missed_tmp: bool,
+}
+
+/// A question about a result and the file whose place it is to take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DiskFact {
+    /// A regular file is there.
+    Exists,
+    /// The result is the file that was sent with further lines, and the file here still begins as that one.
+    AddsLines,
+    /// The result is empty, and the file is not.
+    Empties,
+    /// The file lies in a cache.
+    InCache,
+    /// The file is machine code for this device, the result is not, and the user has not chosen the other platform.
+    OwnPlatform,
+    /// The disk has the path in another spelling.
+    OtherSpelling,
+    /// `.rcignore` keeps the file from commands.
+    Ignored,
+    /// It would do so with any file in that directory.
+    InIgnoredDirectory,
+    /// An earlier command has written the ignored file.
+    FromCommand,
+    /// The file is an SQLite database.
+    Database,
+    /// The result is machine code.
+    MachineCode,
+}
+
+/// Answers questions about one result.
+pub(super) trait DiskFacts {
+    fn has(&self, fact: DiskFact) -> bool;
+    /// The hash of the result.
+    fn result(&self) -> &str;
+    /// The hash of the file, if it can be read.
+    fn here(&self) -> Option<&str>;
+}
+
+/// The reason for which a result is dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LeaveReason {
+    /// It brings nothing new.
+    Known,
+    /// Any version of a file in a cache will do.
+    Cached,
+    /// It has arrived before, and the user has edited it since.
+    EditedAfterDelivery,
+    /// The command has not changed the file, and somebody here has.
+    ChangedOnlyHere,
+    /// Another command has made the same change, as two do that count up.
+    SameChange,
+}
+
+impl LeaveReason {
+    /// The notice for the user, if the reason deserves one.
+    pub fn notice(self, path: &std::path::Path) -> Option<crate::notices::PendingNotice> {
+        use crate::notices::NoticeKind::{Differs, NotFetched};
+
+        let path = path.display();
+        Some(match self {
+            Self::Known | Self::Cached => return None,
+            Self::EditedAfterDelivery => (
+                NotFetched,
+                format!("{path} stays: it has changed since it was fetched (to fetch it again, move it away)"),
+            ),
+            Self::ChangedOnlyHere => {
+                (NotFetched, format!("{path} stays: it differs from what was sent, which the command has not changed"))
+            }
+            Self::SameChange => (
+                Differs,
+                format!(
+                    "several commands have made the same change to {path}, because each has seen it as it was at the start"
+                ),
+            ),
+        })
+    }
+}
+
+/// The fate of a file and of the result for its path.
+#[derive(Clone, Copy, Debug)]
+pub enum FilePlan<'a> {
+    /// The result takes the place.
+    Write(OverwriteBasis<'a>),
+    /// The same, and the old content becomes a backup.
+    BackUp(OverwriteBasis<'a>),
+    /// The result is added to the file.
+    Append,
+    /// The same for the lines that the result has beyond those of the file that was sent.
+    AppendNewLines,
+    /// The file stays because of this content, and the result becomes a backup.
+    SetAside(LocalContent),
+    /// The file stays, and the result is dropped.
+    Leave(LeaveReason),
+}
+
+impl<'a> FilePlan<'a> {
+    /// The command's knowledge of the file, if the plan changes that file.
+    pub const fn basis(self) -> Option<OverwriteBasis<'a>> {
+        match self {
+            Self::Write(basis) | Self::BackUp(basis) => Some(basis),
+            Self::Append | Self::AppendNewLines => Some(OverwriteBasis::Appended),
+            Self::SetAside(_) | Self::Leave(_) => None,
+        }
+    }
+}
+
+/// Decides about one result.
+pub(super) fn plan_file<'a>(record: &FileRecord<'a>, command: CommandFacts, disk: &impl DiskFacts) -> FilePlan<'a> {
+    if is_edited_after_delivery(record, disk) {
+        return FilePlan::Leave(LeaveReason::EditedAfterDelivery);
+    }
+    if let Some(plan) = plan_log(record, command, disk).or_else(|| plan_shared_file(record, command, disk)) {
+        return plan;
+    }
+
+    let (content, basis) = match record.history {
+        FileHistory::Compared(content) => (content, record.basis),
+        FileHistory::OtherResult(hash) if hash == disk.result() => return FilePlan::Leave(LeaveReason::Known),
+        FileHistory::OtherResult(_) => (LocalContent::OtherResult, record.basis),
+        FileHistory::Unrecorded => compare_versions(record, disk),
+    };
+    if content == LocalContent::Cached {
+        return FilePlan::Leave(LeaveReason::ChangedOnlyHere);
+    }
+
+    match examine(content, command, disk).plan(basis) {
+        FilePlan::Write(basis) if record.is_earlier_result => FilePlan::BackUp(basis),
+        plan => plan,
+    }
+}
+
+fn is_edited_after_delivery(record: &FileRecord<'_>, disk: &impl DiskFacts) -> bool {
+    let is_repeated = record.earlier == EarlierDelivery::Complete && matches!(record.history, FileHistory::Unrecorded);
+    let is_new_version = |here: &str| here != disk.result() && record.sent().is_none_or(|sent| sent.blob != here);
+    is_repeated && !record.is_asked_again && record.is_rewritten && disk.here().is_some_and(is_new_version)
+}
+
+/// The rule for `>>`: a file that has lines which the command has not seen gets the command's lines, once.
+fn plan_log<'a>(record: &FileRecord<'a>, command: CommandFacts, disk: &impl DiskFacts) -> Option<FilePlan<'a>> {
+    if matches!(record.basis, OverwriteBasis::Appended) {
+        return Some(FilePlan::Append);
+    }
+    if !record.is_log {
+        return None;
+    }
+
+    let is_first_time = record.earlier == EarlierDelivery::Never;
+    if record.sent().is_some() {
+        return (is_first_time && record.is_edited && disk.has(DiskFact::AddsLines))
+            .then_some(FilePlan::AppendNewLines);
+    }
+    let has_other_lines = record.is_edited || (command.has_folder && disk.has(DiskFact::Exists));
+    let is_from_other_command = matches!(record.history, FileHistory::OtherResult(_));
+    (is_from_other_command || (is_first_time && has_other_lines)).then_some(FilePlan::Append)
+}
+
+/// The rule for a file of the folder that another command has changed. Each has seen it as it was at the start.
+fn plan_shared_file<'a>(record: &FileRecord<'a>, command: CommandFacts, disk: &impl DiskFacts) -> Option<FilePlan<'a>> {
+    let sent = record.sent()?;
+    let is_shared = matches!(record.history, FileHistory::OtherResult(_) | FileHistory::Compared(LocalContent::Stale));
+    if !is_shared || !command.has_folder {
+        return None;
+    }
+
+    if sent.blob == disk.result() {
+        Some(FilePlan::Leave(LeaveReason::Known))
+    } else if disk.has(DiskFact::AddsLines) {
+        Some(FilePlan::AppendNewLines)
+    } else if disk.here() == Some(disk.result()) {
+        Some(FilePlan::Leave(LeaveReason::SameChange))
+    } else {
+        None
+    }
+}
+
+fn compare_versions<'a>(record: &FileRecord<'a>, disk: &impl DiskFacts) -> (LocalContent, OverwriteBasis<'a>) {
+    let sent = record.sent().map(|sent| sent.blob.as_str());
+    let here = match sent {
+        _ if !disk.has(DiskFact::Exists) => None,
+        Some(_) => Some(disk.here().unwrap_or_default()),
+        // The writer compares the content of a file that the command has not seen.
+        None => Some(""),
+    };
+
+    let basis = if sent.is_some() && here == sent { record.basis } else { OverwriteBasis::Unseen };
+    (LocalContent::of_versions(sent, here, disk.result(), record.is_edited), basis)
+}
+
+/// Looks for the files that deserve less or more care than their versions tell.
+fn examine(content: LocalContent, command: CommandFacts, disk: &impl DiskFacts) -> LocalContent {
+    if !matches!(content, LocalContent::Sent | LocalContent::Unsent) {
+        return if !command.are_named && disk.has(DiskFact::InCache) { LocalContent::Cached } else { content };
+    }
+    if !disk.has(DiskFact::Exists) {
+        return content;
+    }
+
+    if command.has_missed_tmp && disk.has(DiskFact::Empties) {
+        LocalContent::LostInTmp
+    } else if !command.are_named && disk.has(DiskFact::OwnPlatform) {
+        LocalContent::OwnPlatform
+    } else if content == LocalContent::Sent {
+        if command.changes_references { LocalContent::Stashed } else { content }
+    } else if disk.has(DiskFact::OtherSpelling) {
+        LocalContent::OtherSpelling
+    } else if !command.are_named && disk.has(DiskFact::Ignored) && !disk.has(DiskFact::FromCommand) {
+        examine_ignored(disk)
+    } else {
+        content
+    }
+}
+
+fn examine_ignored(disk: &impl DiskFacts) -> LocalContent {
+    if disk.here().is_none_or(|here| here == disk.result()) {
+        LocalContent::Cached
+    } else if (disk.has(DiskFact::InIgnoredDirectory) && !disk.has(DiskFact::Database))
+        || disk.has(DiskFact::MachineCode)
+    {
+        LocalContent::LeftOutBuild
+    } else {
+        LocalContent::LeftOut
+    }
+}

@@ -1,0 +1,102 @@
+//! Decides what becomes of a path that a command has removed from its copy of the folder.
+
+use crate::ClientPolicy;
+use std::path::Path;
+
+/// A client's record of what went along at a removed path.
+#[derive(Clone, Copy, Debug)]
+pub struct RemovalRecord<'a> {
+    /// The hash of the file or the link.
+    pub sent: Option<&'a str>,
+    /// It may have been a directory.
+    pub is_directory: bool,
+    /// The client knows that the file has changed since, whatever its hash is.
+    pub has_changed: bool,
+}
+
+/// The thing that is at the path here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::deliver) enum PathKind {
+    Nothing,
+    Directory,
+    Link,
+    File,
+    /// A pipe, a socket or a device.
+    Special,
+}
+
+/// The facts about a removed path and its command.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::deliver) struct RemovalFacts {
+    pub(in crate::deliver) here: PathKind,
+    pub(in crate::deliver) is_in_cache: bool,
+    /// The user wants backups, or some results of the command are not on the disk.
+    pub(in crate::deliver) needs_backup: bool,
+}
+
+/// The reason for which a removed path stays.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RemovalRefusal {
+    /// The client does not know what went along.
+    Unknown,
+    /// It is no longer what went along.
+    Changed,
+    /// It is a directory that is not empty.
+    UnseenFiles,
+}
+
+impl RemovalRefusal {
+    /// Whether the command fails for it. The user's further files in a directory are no conflict.
+    pub const fn fails(self, policy: ClientPolicy) -> bool {
+        policy.fails_for_refused_removal && !matches!(self, Self::UnseenFiles)
+    }
+
+    /// The words for the user.
+    pub fn notice(self, path: &Path) -> String {
+        let why = match self {
+            Self::Unknown => "the version that was sent is not known",
+            Self::Changed => "it was changed after it was sent",
+            Self::UnseenFiles => "it has files that the command has not seen",
+        };
+        format!("the command has removed {}, which stays here: {why}", path.display())
+    }
+}
+
+/// The fate of a removed path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::deliver) enum RemovalPlan {
+    Nothing,
+    /// Remove it if it is empty.
+    RemoveDirectory,
+    Delete,
+    /// Move it among the backups.
+    KeepAside,
+    Refuse(RemovalRefusal),
+}
+
+/// `has_hash` compares the file here with a hash.
+pub(in crate::deliver) fn plan_removal<E>(
+    record: RemovalRecord<'_>,
+    facts: RemovalFacts,
+    has_hash: impl FnOnce(&str) -> Result<bool, E>,
+) -> Result<RemovalPlan, E> {
+    let is_as_sent = match (facts.here, record.sent) {
+        (PathKind::Nothing, _) => return Ok(RemovalPlan::Nothing),
+        (PathKind::Directory, _) | (PathKind::Link, None) if record.is_directory => {
+            return Ok(RemovalPlan::RemoveDirectory);
+        }
+        (_, None) => return Ok(RemovalPlan::Refuse(RemovalRefusal::Unknown)),
+        // The state of a link is that of its target, which may be gone by now.
+        (PathKind::Link, Some(_)) => true,
+        (PathKind::File, Some(hash)) => !record.has_changed && has_hash(hash)?,
+        (PathKind::Directory | PathKind::Special, Some(_)) => false,
+    };
+
+    Ok(match (is_as_sent, facts.is_in_cache) {
+        (true, false) if facts.needs_backup => RemovalPlan::KeepAside,
+        (true, _) => RemovalPlan::Delete,
+        (false, true) => RemovalPlan::Nothing,
+        (false, false) => RemovalPlan::Refuse(RemovalRefusal::Changed),
+    })
+}

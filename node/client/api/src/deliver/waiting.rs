@@ -1,0 +1,55 @@
+//! Remembers the commands, batches and flows of this device whose files nobody has fetched, for `jobs` and `rm`. The
+//! cluster knows that only of a `map`.
+//!
+//! Each has a small file with its id as the name. It is not synced: its loss costs only a reminder.
+
+use crate::LocalNode;
+use rc_node_base::file_details::BytePath;
+use serde::{Deserialize, Serialize};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+const DIR: &str = "waiting-results";
+
+/// A job or a single task whose files are not fetched.
+#[derive(Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WaitingResults {
+    /// Its id.
+    #[serde(skip)]
+    pub id: String,
+    /// The directory in which it was submitted.
+    pub folder: BytePath,
+    /// It has run with `--here`.
+    pub has_folder: bool,
+}
+
+impl WaitingResults {
+    fn path(node: &LocalNode, id: &str) -> PathBuf {
+        node.data_dir.join(DIR).join(id)
+    }
+
+    pub(crate) fn add(node: &LocalNode, id: &str, has_folder: bool) {
+        let folder = BytePath::of(&Path::new(".").canonicalize().unwrap_or_default());
+        let json = serde_json::to_vec(&Self { id: id.to_owned(), folder, has_folder }).unwrap_or_default();
+        drop(fs::create_dir_all(node.data_dir.join(DIR)).and_then(|()| fs::write(Self::path(node, id), json)));
+    }
+
+    /// Forgets a job whose files are written or gone.
+    pub fn remove(node: &LocalNode, id: &str) {
+        // Most jobs have no such file.
+        drop(fs::remove_file(Self::path(node, id)));
+    }
+
+    /// The entry of the job with this id.
+    pub fn of(node: &LocalNode, id: &str) -> Option<Self> {
+        let stored = serde_json::from_slice(&fs::read(Self::path(node, id)).ok()?).ok()?;
+        Some(Self { id: id.to_owned(), ..stored })
+    }
+
+    /// All entries.
+    pub fn all(node: &LocalNode) -> Vec<Self> {
+        let files = node.data_dir.join(DIR).read_dir().into_iter().flatten().flatten();
+        files.filter_map(|file| Self::of(node, file.file_name().to_str()?)).collect()
+    }
+}

@@ -1,0 +1,114 @@
+//! Remembers the commands with a grant that a `map` has begun and not finished, so that `--resume` can name each one before
+//! it repeats its effects. The journal has only finished commands, and earlier releases read it.
+//!
+//! A line has the hash of a file's name, and then `sent`, the id of its task, or `done`. The file is not synced.
+
+use crate::client::ApiClient;
+use rc_node_client::{LocalNode, ShortHash};
+use rc_node_model::routes::{NOT_LIVE, TASK};
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+use std::time::Duration;
+
+const DIR: &str = "map-begun";
+const SENT: &str = "sent";
+const DONE: &str = "done";
+/// The file of a command that has not run for this long is removed.
+const KEPT: Duration = Duration::from_hours(90 * 24);
+
+/// The progress of one command.
+#[derive(Clone, Copy)]
+pub(crate) enum CommandStep<'a> {
+    /// The node may get it at any moment.
+    Sent,
+    /// It has this task.
+    Accepted(&'a str),
+    Done,
+}
+
+/// The record of one command line in one directory. The default records nothing.
+#[derive(Debug, Default)]
+pub(crate) struct BegunCommands {
+    file: Option<File>,
+    /// The last word of earlier runs for each name that is not done.
+    earlier: RefCell<HashMap<ShortHash, String>>,
+}
+
+fn hash_of(name: &OsString) -> ShortHash {
+    ShortHash::of(name.as_encoded_bytes())
+}
+
+fn remove_expired(dir: &Path) {
+    for file in dir.read_dir().into_iter().flatten().flatten() {
+        let written = file.metadata().and_then(|metadata| metadata.modified());
+        if written.is_ok_and(|at| at.elapsed().is_ok_and(|age| age > KEPT)) {
+            // It is tried again next time.
+            drop(fs::remove_file(file.path()));
+        }
+    }
+}
+
+impl BegunCommands {
+    /// Opens the record beside a journal. A run that does not resume begins it anew.
+    pub(crate) fn open(node: &LocalNode, journal: &Path, resumes: bool) -> io::Result<Self> {
+        let dir = node.data_dir.join(DIR);
+        fs::create_dir_all(&dir)?;
+        remove_expired(&dir);
+
+        let path = dir.join(journal.file_name().unwrap_or_default());
+        if !resumes {
+            File::create(&path)?;
+        }
+        let file = File::options().create(true).read(true).append(true).open(path)?;
+
+        let mut earlier = HashMap::new();
+        for line in io::read_to_string(&file)?.lines() {
+            let Some((hash, word)) = line.split_once(' ') else { continue };
+            let Some(name) = ShortHash::of_hex(hash.as_bytes()) else { continue };
+            if word == DONE {
+                earlier.remove(&name);
+            } else {
+                earlier.insert(name, word.to_owned());
+            }
+        }
+        Ok(Self { file: Some(file), earlier: earlier.into() })
+    }
+
+    pub(crate) fn note(&self, names: &[OsString], step: CommandStep<'_>) {
+        let Some(mut file) = self.file.as_ref() else { return };
+        let word = match step {
+            CommandStep::Sent => SENT,
+            CommandStep::Accepted(task) => task,
+            CommandStep::Done => DONE,
+        };
+
+        let lines = String::from_iter(names.iter().map(|name| format!("{} {word}\n", String::from(hash_of(name)))));
+        // On a full disk, the journal stops the run.
+        drop(file.write_all(lines.as_bytes()));
+    }
+
+    /// Tells the user if an earlier run has begun the command for one of these files, which is about to be sent.
+    pub(crate) async fn name_earlier_run(&self, client: &mut ApiClient, node: &LocalNode, names: &[OsString]) {
+        let mut begun = Vec::new();
+        for name in names {
+            let Some(word) = self.earlier.borrow_mut().remove(&hash_of(name)) else { continue };
+            // A task that the cluster no longer knows may have run.
+            if word == SENT
+                || !client.call(TASK.of(&word).query(&NOT_LIVE)).await.is_ok_and(|it| it.attempts.is_empty())
+            {
+                begun.push(name.clone());
+            }
+        }
+
+        if !begun.is_empty() {
+            node.user.notice(&format!(
+                "rc-node: {}: an earlier run had begun this command, so its effects outside of its files may happen twice",
+                crate::shown(&begun)
+            ));
+        }
+    }
+}
