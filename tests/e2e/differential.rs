@@ -10,6 +10,7 @@ mod deliveries;
 mod folder;
 mod gnu_parallel;
 mod libraries;
+mod table;
 mod tree;
 
 use crate::trio::{PATIENCE, Trio};

@@ -98,14 +98,6 @@ fn a_folder_returns_to_its_device_and_its_caches() {
 }
 
 #[test]
-fn an_edit_before_attach_is_newer_than_the_results() {
-    crate::here::in_folder(|place| {
-        place.ok("touch in; id=$(rc-node exec --here --detach -- sh -c 'sleep 1; cp in out'); sleep 0.1; touch in
-            rc-node attach $id; test -e out; test in -nt out");
-    });
-}
-
-#[test]
 fn only_changes_travel() {
     let trio = Trio::start(&["--allow", "command"]);
     let place = Workplace::new(&trio.nodes[0]);

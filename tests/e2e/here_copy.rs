@@ -23,20 +23,6 @@ fn a_list_of_files_may_begin_with_a_missing_one() {
 }
 
 #[test]
-fn caches_cause_no_conflict() {
-    in_folder(|place| {
-        place.ok(
-            "echo 'mkdir -p c __pycache__; touch c/CACHEDIR.TAG; echo $RC_TASK_ID $1 | tee c/a __pycache__/a' > job",
-        );
-        for line in
-            ["map --here 'sh job {}' ::: 1 2 3", "batch submit --here --array 4-6 --wait -- sh job {}"].repeat(2)
-        {
-            place.ok(&format!("rc-node {line}; test -s c/a; test -z \"$(find . -name '*~')\""));
-        }
-    });
-}
-
-#[test]
 #[ignore = "needs Python"]
 fn a_link_stays_a_link_and_its_target_can_be_used() {
     rc_rig::needs!(Python);

@@ -59,3 +59,38 @@ fn only_the_client_library_judges_that_no_device_fits() {
         |(name, text): &(String, String)| name.starts_with("node/client/cli/") && text.contains("NoEligibleDevice");
     complain("use rc_node_client::follow", sources().into_iter().filter(judges).map(|(name, _)| name).collect());
 }
+
+/// The parts of the shared path that a client could assemble by itself, each with the only files that may name it.
+const SIDE_DOORS: [(&str, &[&str]); 6] = [
+    ("SHELL_PROGRAMS", &["api/src/prepare.rs"]),
+    ("prepare::prepare(", &["cli/src/prepare.rs"]),
+    ("ResultWriter::new", &["api/src/deliver/save.rs", "map/src/work.rs"]),
+    ("ShellNeeds", &["api/src/describe/software_lists/", "cli/src/prepare/named_programs.rs"]),
+    (
+        "guess::",
+        &[
+            "api/src/",
+            "map/src/layout",
+            "cli/src/describe/",
+            "cli/src/batch/request",
+            "cli/src/map/flags.rs",
+            "cli/src/command/mcp/run.rs",
+        ],
+    ),
+    ("call_through_restart(RESULT", &["api/src/follow/task.rs"]),
+];
+
+#[test]
+fn clients_take_the_shared_path() {
+    let files = sources();
+    let mut outside = Vec::new();
+    for (part, allowed) in SIDE_DOORS {
+        let users = files.iter().filter(|(_, text)| text.contains(part));
+        let users = Vec::from_iter(users.filter_map(|(name, _)| name.strip_prefix("node/client/")));
+        assert!(!users.is_empty(), "nothing names {part}");
+
+        let others = users.into_iter().filter(|name| allowed.iter().all(|start| !name.starts_with(start)));
+        outside.extend(others.map(|name| format!("{name}: {part}")));
+    }
+    complain("use `prepare`, `follow` and `deliver` instead", outside);
+}
