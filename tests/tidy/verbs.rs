@@ -50,7 +50,10 @@ fn the_stages_and_clients_need_no_verb() {
         is_below && text.split("#[cfg(test)]").next().is_some_and(|code| code.contains("use crate::command::"))
     };
     let names = sources().into_iter().filter(needs_verb).map(|(name, _)| name);
-    complain("move what these need out of `command`", names.filter(|name| !name.contains("/manual")).collect());
+    complain(
+        "move what these need out of `command`",
+        names.filter(|name| !name.contains("/manual") && !name.ends_with("/tests.rs")).collect(),
+    );
 }
 
 #[test]
