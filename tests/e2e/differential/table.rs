@@ -28,7 +28,7 @@ const CLIENTS: [FolderClient; 10] = [
     },
     FolderClient {
         name: "exec-later",
-        run: r#"rc-node exec -d --here --name $JOB -- sh -c "$LINE" && rc-node wait $JOB"#,
+        run: r#"rc-node exec -d --here --name $JOB -- sh -c "$LINE"; rc-node wait $JOB"#,
         fetch: ATTACH,
         commands: 1,
     },
@@ -149,6 +149,14 @@ const CONFLICTING_EDIT: Case = Case {
     exceptions: &[],
 };
 
+const EDIT_AFTER_CONFLICT: Case = Case {
+    line: "echo row | tee -a source >>log; echo made >report",
+    script: "echo head >log; { during 'echo mine | tee source >>log'; fetch; echo edited >report; fetch; } | uniq
+        cat source report log",
+    prints: "fails\nmine\nedited\nhead\nmine\nROWS",
+    exceptions: &[],
+};
+
 const REMOVAL: Case = Case {
     line: "cat source >packed; rm source",
     script: "run; fetch; ls; cat .rc-node-backup/source.*",
@@ -203,10 +211,9 @@ const HIDDEN_PROGRAM: Case = Case {
     script: "own_program; echo $JOB >name; run >&2; rc-node show last | grep -om1 'no available device has' || true",
     prints: "no available device has\n",
     exceptions: &[Exception {
-        clients: &["mcp", "exec", "python"],
+        clients: &["mcp"],
         prints: "",
-        reason: "an assistant learns nothing about the shell (`is_confined`), and a command whose output is read gets no \
-                 placeholders, because it could not start again unseen",
+        reason: "`is_confined`: an assistant learns nothing about the shell",
     }],
 };
 
@@ -270,6 +277,11 @@ fn fetching_again_leaves_an_edited_result_alone() {
 }
 
 #[test]
+fn a_conflict_does_not_let_the_other_results_arrive_twice() {
+    check(&[EDIT_AFTER_CONFLICT], &CLIENTS);
+}
+
+#[test]
 fn each_command_adds_its_line_to_a_log_once() {
     check(&[NEW_LOG, EMPTY_LOG, EXISTING_LOG], &CLIENTS);
 }
@@ -313,5 +325,5 @@ fn python_ends_each_case_as_exec_does() {
     let edits = [EDITED_RESULT, MISSED_EDIT, CONFLICTING_EDIT, REMOVAL, REMOVAL_OF_EDITED_FILE, ANOTHER_FOLDER, CACHES];
     check(&logs, &[PYTHON]);
     check(&edits, &[PYTHON]);
-    check(&[UNSENT_FILE, NAMED_PROGRAM, HIDDEN_PROGRAM], &[PYTHON]);
+    check(&[EDIT_AFTER_CONFLICT, UNSENT_FILE, NAMED_PROGRAM, HIDDEN_PROGRAM], &[PYTHON]);
 }

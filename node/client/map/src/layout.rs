@@ -90,6 +90,8 @@ pub struct JobLayout {
     listed: Vec<PathBuf>,
     /// Paths in the command that lead to another place on the device than here.
     pub misleading: Vec<PathBuf>,
+    /// The files that the command names only after `>>`, also those that go along in the folder.
+    pub appended: Vec<PathBuf>,
     /// The names of the files for the command.
     pub words: Vec<Vec<u8>>,
     /// The command, with these names.
@@ -212,7 +214,7 @@ impl JobLayout {
         urls.retain(|url| seen.insert(url.clone()));
         let around = trees.iter().map(|tree| &*tree.place).chain(data.iter().filter_map(|data| data.place.parent()));
         let dirs = around.filter(|dir| dir.is_dir()).chain([here]).map(Path::to_owned).collect();
-        let (named, indexes, listed, misleading, outs) = Default::default();
+        let (named, indexes, listed, misleading, appended, outs) = Default::default();
         let (base, command, argv) = (here.to_owned(), template.script(&words, number), template.argv(&words, number));
         let urls = urls.iter().map(|url| DataEntry::of_url_for(&url.to_string_lossy(), &command)).collect();
         let variable = |text: &OsString| {
@@ -231,6 +233,7 @@ impl JobLayout {
             dirs,
             listed,
             misleading,
+            appended,
             words,
             command,
             argv,
@@ -259,6 +262,8 @@ impl JobLayout {
             let own = mention.file.filter(|_| !template.has_values()).map_or(&files[..], |at| &files[at..=at]);
             layout.mention(mention, own);
         }
+        let appended = layout.named.iter().filter(|named| named.access == FileAccess::Appends);
+        layout.appended = appended.map(|named| named.path.clone()).collect();
         let logs = layout.named.iter().filter_map(|named| {
             let source = Some(system::database_log(named.source.as_ref().unwrap_or(&named.path))?);
             Some(NamedFile { path: system::with_suffix(&named.path, "-wal"), source, ..named.clone() })

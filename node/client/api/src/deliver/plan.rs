@@ -70,6 +70,19 @@ impl<'a> FileRecord<'a> {
         }
     }
 
+    /// The same record for a file that went along, and that the command's line names only after `>>`.
+    #[must_use]
+    pub const fn into_log(self) -> Self {
+        Self { is_log: true, is_edited: matches!(self.history, FileHistory::Compared(LocalContent::Edited)), ..self }
+    }
+
+    /// The same record for a result that has arrived before, and whose file has changed since.
+    #[must_use]
+    pub const fn into_edited_after_delivery(self) -> Self {
+        let earlier = EarlierDelivery::Complete;
+        Self { history: FileHistory::Unrecorded, earlier, is_edited: true, is_rewritten: true, ..self }
+    }
+
     const fn sent(&self) -> Option<&'a SentFile> {
         if let OverwriteBasis::Seen(sent) = self.basis { Some(sent) } else { None }
     }
@@ -134,6 +147,8 @@ pub enum LeaveReason {
     Cached,
     /// It has arrived before, and the user has edited it since.
     EditedAfterDelivery,
+    /// The file is a log that has got the command's lines before.
+    LinesAdded,
     /// The command has not changed the file, and somebody here has.
     ChangedOnlyHere,
     /// Another command has made the same change, as two do that count up.
@@ -152,6 +167,7 @@ impl LeaveReason {
                 NotFetched,
                 format!("{path} stays: it has changed since it was fetched (to fetch it again, move it away)"),
             ),
+            Self::LinesAdded => (NotFetched, format!("{path} stays: it has got the command's lines before")),
             Self::ChangedOnlyHere => {
                 (NotFetched, format!("{path} stays: it differs from what was sent, which the command has not changed"))
             }
@@ -196,7 +212,7 @@ impl<'a> FilePlan<'a> {
 /// Decides about one result.
 pub(super) fn plan_file<'a>(record: &FileRecord<'a>, command: CommandFacts, disk: &impl DiskFacts) -> FilePlan<'a> {
     if is_edited_after_delivery(record, disk) {
-        return FilePlan::Leave(LeaveReason::EditedAfterDelivery);
+        return FilePlan::Leave(if record.is_log { LeaveReason::LinesAdded } else { LeaveReason::EditedAfterDelivery });
     }
     if let Some(plan) = plan_log(record, command, disk).or_else(|| plan_shared_file(record, command, disk)) {
         return plan;

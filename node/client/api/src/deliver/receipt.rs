@@ -5,6 +5,7 @@
 
 use super::plan::EarlierDelivery;
 use crate::LocalNode;
+use rc_node_base::file_details::BytePath;
 use rc_node_base::file_lock::FileLock;
 use rc_node_model::api::ResultView;
 use std::collections::HashSet;
@@ -29,6 +30,10 @@ pub(crate) struct JobReceipt {
 
 fn event(word: &str, view: &ResultView) -> String {
     format!("{word} {} {}", view.task_id, view.epoch.unwrap_or(0))
+}
+
+fn file_event(view: &ResultView, name: &BytePath) -> String {
+    format!("{} {}", event("file", view), &blake3::hash(&name.0).to_hex()[..32])
 }
 
 impl JobReceipt {
@@ -73,6 +78,15 @@ impl JobReceipt {
     pub(super) fn note_completion(&mut self, view: &ResultView) {
         // The next delivery then counts this one as unknown.
         drop(self.add(event("complete", view)));
+    }
+
+    /// For a delivery that is not complete: the results that have arrived nevertheless.
+    pub(super) fn note_files(&mut self, view: &ResultView, names: &[BytePath]) {
+        drop(names.iter().try_for_each(|name| self.add(file_event(view, name))));
+    }
+
+    pub(super) fn has_file(&self, view: &ResultView, name: &BytePath) -> bool {
+        self.lines.contains(&file_event(view, name))
     }
 
     fn add(&mut self, line: String) -> io::Result<()> {

@@ -72,6 +72,14 @@ struct SaveReport {
     notices: NoticeLog,
 }
 
+/// The outcome of the changes of one command.
+struct AppliedChanges {
+    /// The names of the results that need no further delivery.
+    arrived: Vec<BytePath>,
+    /// The reasons for the changes that are missing.
+    missing: Vec<String>,
+}
+
 impl<'a> FileSaver<'a> {
     /// With `backup`, originals are kept.
     pub fn new(node: &'a LocalNode, policy: ClientPolicy, backup: bool) -> Self {
@@ -200,13 +208,15 @@ impl<'a> FileSaver<'a> {
             && let Some(mut receipt) = self.receipt(dir)
         {
             dir.earlier = receipt.earlier(view);
+            let names = arrivals.iter().map(|arrival| &arrival.name);
+            dir.arrived_before.extend(names.filter(|name| receipt.has_file(view, name)).cloned());
             receipt.note_beginning(view);
         }
-        let mut missing = self.apply(&left, dir, arrivals, &removed, &seen)?;
-        if missing.is_empty()
-            && let Some(mut receipt) = self.receipt(dir)
-        {
-            receipt.note_completion(view);
+        let AppliedChanges { arrived, mut missing } = self.apply(&left, dir, arrivals, &removed, &seen)?;
+        match self.receipt(dir) {
+            Some(mut receipt) if missing.is_empty() => receipt.note_completion(view),
+            Some(mut receipt) => receipt.note_files(view, &arrived),
+            None => {}
         }
         drop(turn);
 
@@ -223,7 +233,7 @@ impl<'a> FileSaver<'a> {
         Ok(())
     }
 
-    /// Makes the changes of one command. Returns the reasons for those that are missing.
+    /// Makes the changes of one command.
     fn apply(
         &self,
         left: &OutputFiles,
@@ -231,7 +241,7 @@ impl<'a> FileSaver<'a> {
         mut arrivals: Vec<FetchedFile>,
         removed: &BTreeMap<PathBuf, BytePath>,
         seen: &BTreeMap<BytePath, SentFile>,
-    ) -> Result<Vec<String>, FilesError> {
+    ) -> Result<AppliedChanges, FilesError> {
         let directories = left.directories()?;
         let links = left.links().iter().filter_map(|link| device_path(&link.path).ok());
         let made = directories.iter().map(|(name, _)| name.clone()).chain(links).map(|name| dir.path_of(&name));
@@ -245,9 +255,14 @@ impl<'a> FileSaver<'a> {
         };
         let directories: Vec<_> = directories.into_iter().map(arrived).collect();
 
+        let mut arrived = Vec::new();
         for arrival in arrivals {
-            let sent = if removed.contains_key(&arrival.path) { None } else { seen.get(&arrival.name) };
-            missing.extend(self.deliver(arrival, sent, dir).err());
+            let name = arrival.name.clone();
+            let sent = if removed.contains_key(&arrival.path) { None } else { seen.get(&name) };
+            match self.deliver(arrival, sent, dir) {
+                Ok(()) => arrived.push(name),
+                Err(why) => missing.push(why),
+            }
         }
         for link in left.links() {
             missing.extend(self.link(link, dir).err().map(|error| error.to_string()));
@@ -261,7 +276,7 @@ impl<'a> FileSaver<'a> {
         left.directories()?.iter().try_for_each(|(name, _)| self.check_inside(dir, name))?;
         directories.iter().try_for_each(|directory| directory.make(&mut self.writer.journal()))?;
         self.state.borrow_mut().unsynced.extend(directories.into_iter().map(|directory| directory.path));
-        Ok(missing)
+        Ok(AppliedChanges { arrived, missing })
     }
 
     /// Plans and carries out one result, or says why it is missing. `sent` went with the command under the same name.
@@ -274,7 +289,7 @@ impl<'a> FileSaver<'a> {
         let record = FileRecord {
             history: other_result.as_deref().map_or(FileHistory::Unrecorded, FileHistory::OtherResult),
             basis: sent.map_or(OverwriteBasis::Unseen, OverwriteBasis::Seen),
-            earlier: dir.earlier,
+            earlier: dir.earlier_of(&arrival),
             is_log,
             is_edited: dir.is_edited(&path),
             is_rewritten: dir.is_rewritten(&path),

@@ -1,6 +1,7 @@
 //! Looks at the disk and the journal for the facts that the plan for a file needs.
 
 use super::{GivenFile, ResultCommit};
+use crate::journal::ResultOwner;
 use rc_node_client::ShortHash;
 use rc_node_client::deliver::{FetchedFile, FilePlan, FileRecord, LocalContent, OverwriteBasis};
 use rc_node_client::describe::NO_HASH;
@@ -80,7 +81,23 @@ impl<'a> ResultCommit<'a> {
 
     /// Has the writer decide about a result, with the disk as it is now.
     pub(super) fn plan<'p>(&self, place: ResultPlace<'p>, arrival: &mut FetchedFile) -> FilePlan<'p> {
-        let record = FileRecord::compared(place.content, place.basis, self.is_earlier_result(&arrival.path));
+        let mut record = FileRecord::compared(place.content, place.basis, self.is_earlier_result(&arrival.path));
+        if self.is_edited_after_delivery(place, arrival) {
+            record = record.into_edited_after_delivery();
+        } else if matches!(place.basis, OverwriteBasis::Seen(_)) && self.layout.appended.contains(&arrival.path) {
+            record = record.into_log();
+        }
         self.work.writer.plan(arrival, &record)
+    }
+
+    /// Whether an earlier process has written this result, and the file has changed since.
+    fn is_edited_after_delivery(&self, place: ResultPlace<'_>, arrival: &FetchedFile) -> bool {
+        let is_edited = |owner: ResultOwner| {
+            owner.content == ShortHash::of_blob(&arrival.content.blob)
+                && ShortHash::stamp_at(&arrival.path).is_some_and(|now| now != owner.stamp)
+        };
+        self.is_repeated
+            && !matches!(place.basis, OverwriteBasis::Appended)
+            && self.owner(&arrival.path).is_some_and(is_edited)
     }
 }

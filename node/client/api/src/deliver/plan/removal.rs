@@ -44,12 +44,14 @@ pub enum RemovalRefusal {
     Changed,
     /// It is a directory that is not empty.
     UnseenFiles,
+    /// The user has made a directory in the place of the file.
+    NowDirectory,
 }
 
 impl RemovalRefusal {
-    /// Whether the command fails for it. The user's further files in a directory are no conflict.
+    /// Whether the command fails for it. The user's further files and directories are no conflict.
     pub const fn fails(self, policy: ClientPolicy) -> bool {
-        policy.fails_for_refused_removal && !matches!(self, Self::UnseenFiles)
+        policy.fails_for_refused_removal && !matches!(self, Self::UnseenFiles | Self::NowDirectory)
     }
 
     /// The words for the user.
@@ -58,6 +60,7 @@ impl RemovalRefusal {
             Self::Unknown => "the version that was sent is not known",
             Self::Changed => "it was changed after it was sent",
             Self::UnseenFiles => "it has files that the command has not seen",
+            Self::NowDirectory => "it is a directory now",
         };
         format!("the command has removed {}, which stays here: {why}", path.display())
     }
@@ -90,7 +93,8 @@ pub(in crate::deliver) fn plan_removal<E>(
         // The state of a link is that of its target, which may be gone by now.
         (PathKind::Link, Some(_)) => true,
         (PathKind::File, Some(hash)) => !record.has_changed && has_hash(hash)?,
-        (PathKind::Directory | PathKind::Special, Some(_)) => false,
+        (PathKind::Directory, Some(_)) => return Ok(RemovalPlan::Refuse(RemovalRefusal::NowDirectory)),
+        (PathKind::Special, Some(_)) => false,
     };
 
     Ok(match (is_as_sent, facts.is_in_cache) {

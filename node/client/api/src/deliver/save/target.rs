@@ -42,6 +42,8 @@ pub(super) struct SaveTarget<'a> {
     /// The files on the device that its line names only after `>>`.
     logs: BTreeSet<PathBuf>,
     pub(super) earlier: EarlierDelivery,
+    /// The results that an incomplete delivery has written.
+    pub(super) arrived_before: BTreeSet<BytePath>,
     /// The folder of `--here`.
     origin: Option<PathBuf>,
     task: Option<TaskDetail>,
@@ -85,6 +87,7 @@ impl<'a> SaveTarget<'a> {
             time: began..ended,
             logs: appended_files(&payload),
             earlier: if is_first_time { EarlierDelivery::Never } else { EarlierDelivery::Unknown },
+            arrived_before: BTreeSet::new(),
             origin: payload.here.clone().read().map(|origin| origin.path),
             task,
         })
@@ -142,6 +145,10 @@ impl<'a> SaveTarget<'a> {
 
     pub(super) fn is_in_batch(&self) -> bool {
         self.task.as_ref().is_some_and(|task| task.batch.is_some())
+    }
+
+    pub(super) fn earlier_of(&self, result: &FetchedFile) -> EarlierDelivery {
+        if self.arrived_before.contains(&result.name) { EarlierDelivery::Complete } else { self.earlier }
     }
 
     pub(super) fn is_log(&self, result: &FetchedFile) -> bool {

@@ -12,6 +12,13 @@ use std::path::{Path, PathBuf};
 /// Words after which a directory has to exist.
 const BEFORE_DIRECTORY: [&str; 4] = ["cd", "-C", "--outdir", "-path"];
 
+/// The words of a payload's line for a shell, in either of its spellings.
+fn shell_words(payload: &CommandPayload<'_>) -> Vec<ShellWord<()>> {
+    let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
+    let line = payload.command.clone().read().or_else(|| line_of(&argv).map(str::to_owned));
+    line.map(|line| ShellLine::plain(&line).words).unwrap_or_default()
+}
+
 /// The words of a payload's command, and of its line for a shell. None unless it runs in `here`, which
 /// stands for the current directory, and none with `--here`.
 fn words_of(payload: &CommandPayload<'_>, here: &Path) -> Vec<ShellWord<()>> {
@@ -19,8 +26,7 @@ fn words_of(payload: &CommandPayload<'_>, here: &Path) -> Vec<ShellWord<()>> {
         return Vec::new();
     }
     let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
-    let line = payload.command.clone().read().or_else(|| line_of(&argv).map(str::to_owned));
-    let mut words = line.map(|line| ShellLine::plain(&line).words).unwrap_or_default();
+    let mut words = shell_words(payload);
     words.extend(argv.into_iter().enumerate().map(|(at, word)| ShellWord {
         pieces: vec![WordPiece::Text(word)],
         role: if at == 0 { WordRole::Program } else { WordRole::Argument },
@@ -32,8 +38,7 @@ fn words_of(payload: &CommandPayload<'_>, here: &Path) -> Vec<ShellWord<()>> {
 
 /// The files below the work directory that a payload's line for a shell names after `>>`, and nowhere else.
 pub fn appended_files(payload: &CommandPayload<'_>) -> BTreeSet<PathBuf> {
-    let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
-    let words = line_of(&argv).map(|line| ShellLine::plain(line).words).unwrap_or_default();
+    let words = shell_words(payload);
     let cwd = PathBuf::from(payload.cwd.clone().read().unwrap_or_default());
     let paths = |is_appended| -> BTreeSet<_> {
         let words = words.iter().filter(|word| (word.role == WordRole::Appended) == is_appended);

@@ -7,7 +7,7 @@ use crate::error::CliError;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
 use rc_node_base::locks::locked;
 use rc_node_model::routes::CANCEL;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -24,8 +24,8 @@ pub(super) struct ToolContext {
     pub(super) secrets: Vec<String>,
     /// The user lets commands change the first folder.
     pub(super) may_change: bool,
-    /// The tasks with `here` whose changes are not written yet.
-    pub(super) unwritten: Mutex<BTreeSet<String>>,
+    /// The tasks with `here` whose changes are not written yet, with the times of their submission.
+    pub(super) unwritten: Mutex<BTreeMap<String, std::time::SystemTime>>,
     read_only: bool,
     /// The node in this process, once it was needed.
     own: tokio::sync::Mutex<Option<NodeSession>>,

@@ -257,7 +257,7 @@ async fn submit(
     }
     // Resolving software may take minutes. Other requests are answered at once, and then their task is cancelled.
     let has_software = task["payload"].get("with").is_some();
-    let request = SUBMIT.call();
+    let (request, began) = (SUBMIT.call(), std::time::SystemTime::now());
     let answer = tokio::select! {
         biased;
         answer = client.request(request.method, &request.uri, Some(task.to_string().into_bytes())) => answer?,
@@ -266,7 +266,7 @@ async fn submit(
     let id = answer.json::<AcceptedView>()?.task_id;
     let mut other = client.another();
     cluster.track(&id, true);
-    locked(&cluster.unwritten).extend(task["payload"].get("here").map(|_| id.clone()));
+    locked(&cluster.unwritten).extend(task["payload"].get("here").map(|_| (id.clone(), began)));
     let settled = call.run_until_cancelled(follow_task(client, &id, limits(patience))).await;
     match &settled {
         Some(Ok(followed)) if is_end(followed.view.status()) => cluster.forget(&id),
