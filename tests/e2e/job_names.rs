@@ -88,6 +88,21 @@ fn a_task_does_not_hide_the_failure_of_a_job_with_its_name() {
 }
 
 #[test]
+fn a_task_that_has_ended_leaves_cancel_and_retry_to_the_newer_job() {
+    in_folder(|place| {
+        place.ok("for name in slow bad all; do rc-node exec --name $name -- true; done");
+        place.ok("rc-node batch submit --name slow --array 1-2 -- sleep 600; rc-node cancel slow");
+        assert!(place.ok("rc-node batch show slow").contains("2 cancelled"));
+
+        place.run("rc-node batch submit --name bad --array 1-2 --wait -- false");
+        assert_eq!(place.ok("rc-node retry bad -o json | grep -o '\"tasks\": *2' | wc -l"), "1\n");
+
+        place.run("rc-node exec --all --name all -- false");
+        assert_ne!(place.run("rc-node wait all").code, 0);
+    });
+}
+
+#[test]
 #[ignore = "needs script"]
 fn cancel_last_offers_the_whole_job_on_a_terminal() {
     rc_rig::needs!(Program("script"));

@@ -6,8 +6,8 @@ use crate::follow::job_view;
 use rc_node_model::api::{BatchView, TaskDetail};
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{NOT_LIVE, TASK};
-use rc_node_model::target::{self, TargetLookup, TargetScope, is_last};
-use rc_scheduler::TaskId;
+use rc_node_model::target::{self, TargetLookup, TargetScope, TargetView, is_last};
+use rc_scheduler::{Status, TaskId};
 
 /// The verb for which a text is resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +77,8 @@ pub async fn resolve(
     let scope = if intent == JobIntent::Attach { TargetScope::WholeMap } else { TargetScope::Task };
     let mut view = target::resolve(client, text, scope).await?;
 
-    if let Some(job) = view.other_job.take_if(|job| wants_whole_job(text, job, intent, user)) {
+    let is_task_spent = is_task_spent(client, &view, intent).await;
+    if let Some(job) = view.other_job.take_if(|job| is_task_spent || wants_whole_job(text, job, intent, user)) {
         return Ok(JobTarget { id: job.batch_id.clone(), job: Some(job), namesake: None });
     }
     if let Some(job) = &view.other_job
@@ -95,6 +96,20 @@ pub async fn resolve(
     Ok(JobTarget { id, job: view.job, namesake })
 }
 
+/// Whether the verb could do nothing with the task that a name finds, but something with the newer job of that name.
+async fn is_task_spent(client: &mut ApiClient, view: &TargetView, intent: JobIntent) -> bool {
+    let Some((job, task)) = view.other_job.as_ref().zip(view.task_id.as_ref()).filter(|_| view.is_other_job_newest)
+    else {
+        return false;
+    };
+    let is_spent = match intent {
+        JobIntent::Cancel if !job.is_over() => Status::is_terminal,
+        JobIntent::Retry if job.failed > 0 => |status| status == Status::Completed,
+        _ => return false,
+    };
+    client.task(task).await.is_ok_and(|task| Status::from_word(&task.status).is_some_and(is_spent))
+}
+
 fn one_task_of(job: &BatchView) -> String {
     format!("`last` is one task of the {} {}", job.kind, job.name.as_ref().unwrap_or(&job.batch_id))
 }
@@ -110,6 +125,7 @@ fn other_job_notice(text: &str, job: &BatchView, intent: JobIntent) -> String {
     if is_last(text) {
         format!("rc-node: {} ({} of {} done); for the whole job: {line}", one_task_of(job), job.completed, job.total)
     } else {
-        format!("rc-node: this is the task {text}; for the {} of that name: {line}", job.kind)
+        let failure = if job.failed > 0 { ", which has failed" } else { "" };
+        format!("rc-node: this is the task {text}; for the {} of that name{failure}: {line}", job.kind)
     }
 }

@@ -21,6 +21,7 @@ use rc_node_model::reasons::words_or;
 use rc_node_model::request::TaskRequest;
 use rc_node_model::request::each_device::{EachDevice, EachDeviceRequest};
 use rc_node_model::routes::{CANCEL, CANCEL_BATCH, LogsQuery, NOT_LIVE, SUBMIT_BATCH, TASK};
+use rc_node_model::task_metadata::BatchHead;
 use rc_scheduler::{ErrorClass, Status};
 use serde::Serialize;
 use std::cell::RefCell;
@@ -149,12 +150,20 @@ pub(super) async fn run(
 ) -> Result<u8, CliError> {
     let args = own.args;
     #[derive(Serialize)]
-    struct BatchTaskList {
+    struct BatchTaskList<'a> {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        name: Option<&'a str>,
         tasks: [RawObject; 1],
     }
     let mut interrupt = InterruptListener::arm()?;
-    let body = to_json(&BatchTaskList { tasks: [task.into()] });
     let key = args.task.idempotency_key.as_deref();
+    // With a key, the request must equal one that an earlier version may have sent.
+    let name = args
+        .task
+        .name
+        .as_deref()
+        .filter(|name| key.is_none() && BatchHead::new(Some((*name).to_owned()), None, false).is_ok());
+    let body = to_json(&BatchTaskList { name, tasks: [task.into()] });
     let observer = software::observer(&session.client, &body);
     let accepted = send_batch(session, SUBMIT_BATCH.call().body(body), key, args.task.traceparent, None).await?;
     if args.detach {

@@ -2,7 +2,7 @@
 
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
-use rc_node_client::resolve::JobIntent;
+use rc_node_client::resolve::{JobIntent, JobTarget};
 use rc_node_sandbox::work_roots::{as_writer_of, writer_dirs};
 use rc_node_undo::{RunHeader, StoredRun, UndoStore};
 use std::collections::HashSet;
@@ -49,22 +49,24 @@ fn has_name(header: &RunHeader, name: &str) -> bool {
     flags.contains(&format!("--name={name}")) || flags.windows(2).any(|pair| pair == ["--name", name])
 }
 
-/// The id of the job or the task that the node finds for a text, if one runs.
-async fn known_to_node(paths: &NodePaths, typed: &str) -> Option<String> {
+/// The meaning of a text for the node, if one runs.
+async fn known_to_node(paths: &NodePaths, typed: &str) -> Option<JobTarget> {
     let mut session = NodeSession::daemon(paths).await.ok()?;
-    let target = crate::follow::job::resolve(&mut session, typed, JobIntent::Inspect).await.ok()?;
-    Some(target.namesake.map_or(target.id, |job| job.batch_id))
+    crate::follow::job::resolve(&mut session, typed, JobIntent::Inspect).await.ok()
 }
 
 /// The id of the job that the user means, among those that have changed files here. The runs outlast the cluster's record
 /// of their job, and are needed without a node.
 async fn job_id(paths: &NodePaths, runs: &[StoredRun], typed: &str) -> Result<String, CliError> {
     let has_runs = |id: &String| runs.iter().any(|run| run.header.job == *id || run.header.mends.as_ref() == Some(id));
-    if let Some(id) = known_to_node(paths, typed).await.filter(has_runs) {
+    let (job, task) = match known_to_node(paths, typed).await {
+        Some(target) => (target.job.or(target.namesake).map(|job| job.batch_id), Some(target.id)),
+        None => (None, None),
+    };
+    // The node also finds a task by its idempotency key, which must not hide a name.
+    let named = runs.iter().find(|run| has_name(&run.header, typed)).map(|run| run.header.job.clone());
+    if let Some(id) = [job, named, task].into_iter().flatten().find(has_runs) {
         return Ok(id);
-    }
-    if let Some(named) = runs.iter().find(|run| has_name(&run.header, typed)) {
-        return Ok(named.header.job.clone());
     }
 
     let ids = runs.iter().map(|run| &run.header.job);
