@@ -20,11 +20,13 @@ fn jobs_lists_all_results_that_wait_with_a_line_that_writes_them() {
     in_folder(|place| {
         place.ok(LATER);
         assert!(!place.run("rc-node jobs").err.contains("left out"));
+        place.ok("rc-node wait $(rc-node batch submit --here --array 1-2 -- true)");
         place.ok("rc-node exec -d --here -- true; for n in 1 2 3 4 5 6; do rc-node exec -- true; done");
 
-        let said = place.run("cd ..; COLUMNS=500 rc-node jobs");
-        let rows = said.out.lines().filter(|row| row.contains("results wait"));
-        let mut names = Vec::from_iter(rows.filter_map(|row| row.split_whitespace().nth(1)));
+        let said = place.run("cd ..; rc-node jobs -o json");
+        let rows: Vec<serde_json::Value> = serde_json::from_str(&said.out).expect("a list");
+        let waiting = rows.iter().filter(|row| row["fetch_line"].is_string());
+        let mut names = Vec::from_iter(waiting.map(|row| row["name"].as_str().unwrap_or_default()));
         names.sort_unstable();
         assert_eq!(names, NAMES, "{said:?}");
         assert!(said.err.contains("older jobs are left out"), "{said:?}");
@@ -77,7 +79,8 @@ fn resume_names_the_begun_commands_with_a_grant() {
         place.ok(&format!(
             r#"echo 'true #######' >a; echo 'sleep 600' >b; echo true >c
             {map} a; {map} --resume a b c & job=$!
-            until rc-node ps | grep running | grep -q ' b '; do sleep 0.1; done; kill $job; wait $job || true
+            for _ in $(seq 300); do rc-node ps | grep running | grep -q ' b$' && break; sleep 0.1; done
+            kill $job; wait $job || true
             echo true >b"#
         ));
 

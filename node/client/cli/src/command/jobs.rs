@@ -93,7 +93,10 @@ impl TableRow for JobView {
         let by_status = with_suspended(self);
         let counts = Vec::from_iter(by_status.iter().map(|(word, count)| format!("{count} {word}")));
         let status = match by_status.keys().next() {
-            _ if self.fetch_line.is_some() => StyledCell::new(format!("{}, results wait", counts.join(", "))),
+            // A script reads the column as it is, and the notice says the same.
+            _ if self.fetch_line.is_some() && style.columns.is_some() => {
+                StyledCell::new(format!("{}, results wait", counts.join(", ")))
+            }
             Some(word) if self.kind == "task" => StyledCell::status(word),
             _ => StyledCell::new(counts.join(", ")),
         };

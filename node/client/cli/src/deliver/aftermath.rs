@@ -13,7 +13,7 @@ use rc_node_model::routes::{BATCH, BatchQuery, DISMISS_FAILURES, RESULT};
 use rc_scheduler::Status;
 
 /// Each task costs a request, so these first ones stand for all.
-const READ_MAX: usize = 100;
+pub(super) const READ_MAX: usize = 100;
 /// Most commands, and most files of each, that are named.
 const NAMED_MAX: usize = 3;
 

@@ -1,6 +1,6 @@
 //! Finds the results that nobody has fetched, for `jobs` and `rm`.
 
-use super::aftermath::tasks_of;
+use super::aftermath::{READ_MAX, tasks_of};
 use crate::client::{ApiClient, ClientError};
 use crate::session::NodePaths;
 use rc_node_client::deliver::{OutputFiles, WaitingResults};
@@ -19,6 +19,8 @@ const NAMED_MAX: usize = 5;
 pub(crate) struct ResultNames {
     names: Vec<String>,
     has_more: bool,
+    /// A result could not be read.
+    has_gap: bool,
 }
 
 impl ResultNames {
@@ -26,7 +28,10 @@ impl ResultNames {
     pub(crate) async fn of_tasks(client: &mut ApiClient, ids: &[String]) -> Self {
         let mut found = Self::default();
         for id in ids {
-            let Ok(view) = client.call(RESULT.of(id)).await else { continue };
+            let Ok(view) = client.call(RESULT.of(id)).await else {
+                found.has_gap = true;
+                continue;
+            };
             let files = OutputFiles::of(view.result.as_deref());
             // The paths of `map` begin with its layout on the device.
             let names = files.single().iter().filter_map(|file| file.path.rsplit('/').next());
@@ -52,6 +57,10 @@ impl ResultNames {
 
     pub(crate) const fn is_empty(&self) -> bool {
         self.names.is_empty() && !self.has_more
+    }
+
+    const fn are_certainly_none(&self) -> bool {
+        self.is_empty() && !self.has_gap
     }
 
     pub(crate) fn words(&self) -> String {
@@ -86,6 +95,9 @@ async fn state_of(client: &mut ApiClient, waiting: &WaitingResults) -> WaitingSt
     match job_view(client, id).await {
         Ok(job) if !job.is_over() => return WaitingState::Open,
         Ok(job) if job.completed + job.failed == 0 => return WaitingState::Gone,
+        Ok(job) if job.total <= READ_MAX && ResultNames::of(client, id).await.are_certainly_none() => {
+            return WaitingState::Gone;
+        }
         Ok(job) => {
             row.fetch_line = Some(format!("rc-node batch files {id}"));
             row.kind = job.kind;
