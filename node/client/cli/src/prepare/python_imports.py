@@ -54,6 +54,13 @@ def entry_of(arguments: list[str]) -> tuple[Path, list[str]]:
     return Path(), []
 
 
+def is_installed(name: str) -> bool:
+    """Whether a module lies in the environment. One of an editable project or of ``PYTHONPATH`` would not go along."""
+    spec = find_spec(name)
+    places = [] if spec is None else [spec.origin or "", *(spec.submodule_search_locations or [])]
+    return any(Path(sys.prefix) in Path(place).parents for place in places)
+
+
 def installed_imports(directory: Path, names: list[str]) -> set[str]:
     found = set()
     seen: set[str] = set()
@@ -68,7 +75,7 @@ def installed_imports(directory: Path, names: list[str]) -> set[str]:
         if (directory / f"{top}.py").is_file() or (directory / top / "__init__.py").is_file():
             for path in [directory / top / "__init__.py", own / "__init__.py", own.with_suffix(".py")]:
                 names += imports_of_file(path)
-        elif find_spec(top):
+        elif is_installed(top):
             found.add(top)
     return found
 
