@@ -65,7 +65,7 @@ const STORING_VERBS: [&str; 9] = [
 ];
 const WAITING_VERBS: [&str; 7] = [
     "rc-node exec -- sitegen",
-    "rc-node submit --wait -- sitegen",
+    "rc-node submit --wait -- sitegen a",
     "rc-node submit command -p command=sitegen --wait",
     "rc-node map 'sitegen {}' a",
     "rc-node flow run f.toml --wait",
@@ -130,11 +130,13 @@ fn stored_work_keeps_its_line_while_a_device_that_may_have_its_program_is_offlin
 fn each_verb_says_that_only_this_device_has_a_program() {
     const ADVICE: &str = "only this device has `sitegen`; to let the others help, add --with local:sitegen\n";
     let programs = tempfile::tempdir().expect("a temporary directory");
-    rc_rig::executable::write(&programs.path().join("sitegen"), "#!/bin/sh\necho made\n");
+    let bin = programs.path().join("bin");
+    std::fs::create_dir(&bin).expect("it is new");
+    rc_rig::executable::write(&bin.join("sitegen"), "#!/bin/sh\necho made\n");
     // The commands of root run as another user.
     assert!(rc_rig::succeeds(&format!("chmod -R 755 '{}'", programs.path().display())));
     let trio = Trio::start_with(&["--allow", "command,software"], |node| {
-        node.flags.extend((node.name == "attic").then(|| format!("--software={}", programs.path().display())));
+        node.flags.extend((node.name == "attic").then(|| format!("--software={}", bin.display())));
     });
     let place = &Workplace::new(&trio.nodes[0]);
     says(place, &format!("tool bin/sitegen 'echo made'; {FILES}"), "");
@@ -144,6 +146,12 @@ fn each_verb_says_that_only_this_device_has_a_program() {
     }
     for line in WAITING_VERBS.iter().chain(&STORING_VERBS) {
         assert!(!says(place, line, ADVICE).contains("is added"), "{line}");
+    }
+    for line in WAITING_VERBS.iter().chain(&STORING_VERBS[..8]).chain(&["rc-node schedule add f @daily --flow f.toml"])
+    {
+        let (verb, rest) = line.split_at(line.find(" -- ").or(line.find(" '")).unwrap_or(line.len()));
+        let said = says(place, &format!("{verb} --with local:sitegen{rest}"), "local:sitegen is the file");
+        assert!(!said.contains("only this device"), "{line}\n{said}");
     }
     for line in
         ["--with local:sitegen --exclude-device attic -- sitegen", "--only-device attic -- sitegen", "-- echo made"]
@@ -185,6 +193,9 @@ fn a_program_brings_the_package_that_owns_it() {
     says(place, &format!("{active}; same --here 'python3 a.py'"), "--with local:python3 is added");
     let own_module = "echo 'import a' >b.py; rc-node map --here 'python3 b.py {}' ::: 1 | grep -x 1.0";
     says(place, &format!("{active}; {own_module}"), "--with local:python3 is added");
+    let editable = "mkdir src; touch src/mine.py; echo $PWD/src >$(echo ../env/lib/*/site-packages)/mine.pth";
+    let said = says(place, &format!("{active}; {editable}; same --here 'cd src; python3 -Bc \"import mine\"'"), "");
+    assert!(!said.contains("is added"), "{said}");
     // This line works without the environment, so it keeps its software.
     let optional = r"printf 'import json\ntry: import science\nexcept ImportError: pass\n' >c.py";
     says(place, &format!("{active}; {optional}; same --here 'python3 c.py'"), "env is not used; for its packages, add");

@@ -119,6 +119,8 @@ pub(crate) enum TemplateVerb {
         /// The flow in TOML, YAML or JSON; - is standard input
         #[arg(value_name = "FILE")]
         file: String,
+        #[command(flatten)]
+        software: FlowSoftware,
     },
     /// Submit a stored flow and print its id
     #[command(after_help = "Example:\n  rc-node template run count --set dir=/etc --wait")]
@@ -174,6 +176,16 @@ pub(crate) struct RunFlags {
     pub(crate) traceparent: Option<TraceContext>,
     #[command(flatten)]
     pub(crate) submission: SubmissionFlags,
+    #[command(flatten)]
+    pub(crate) software: FlowSoftware,
+}
+
+/// The flag for the software of a flow's commands.
+#[derive(Args, Debug)]
+pub(crate) struct FlowSoftware {
+    /// Install this for each command that has no `with` of its own, as `exec --with` does; may be repeated
+    #[arg(long, value_name = "PACKAGE|local:PROGRAM|@FILE")]
+    pub(crate) with: Vec<String>,
 }
 
 /// Output formats of `flow graph`.

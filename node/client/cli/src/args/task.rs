@@ -126,6 +126,10 @@ pub(crate) struct BackupFlag {
 impl CommandFlags {
     /// Whether any of them is given.
     pub(crate) const fn is_given(&self) -> bool {
+        !self.with.is_empty() || self.has_more_than_software()
+    }
+
+    pub(crate) const fn has_more_than_software(&self) -> bool {
         let has_files =
             !(self.ins.is_empty() && self.outs.is_empty() && self.data.is_empty() && self.checkpoint.is_none());
         has_files
@@ -133,7 +137,6 @@ impl CommandFlags {
             || self.cwd.is_some()
             || self.stdin.is_some()
             || !self.env.is_empty()
-            || !self.with.is_empty()
             || !self.secrets.is_empty()
             || !self.caches.is_empty()
             || self.volume.is_some()

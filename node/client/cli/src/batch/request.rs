@@ -118,10 +118,10 @@ impl<'a> BatchInput<'a> {
                     "put --csv TABLE, --each-line or --array FROM-TO before the --",
                 ));
             }
-            (None, false) if args.files.is_given() => {
+            (None, false) if args.files.has_more_than_software() => {
                 return Err(CliError::usage(
-                    "--in, --data, --out, --stdin, --env and --with need --csv, --each-line or --array",
-                    "for tasks from a file, write `in`, `data`, `out`, `stdin`, `env` and `with` into each payload",
+                    "--here, --in, --data, --out, --stdin and --env need --csv, --each-line or --array",
+                    "for tasks from a file, write `in`, `data`, `out`, `stdin` and `env` into each payload",
                 ));
             }
             (None, false) => {
@@ -141,7 +141,9 @@ impl<'a> BatchInput<'a> {
         let invalid = |error: InvalidRequest| CliError::usage(error.to_string(), "see `rc-node batch submit --help`");
         BatchHead::new(head.name.clone(), head.description.clone(), false).map_err(invalid)?;
         let flags = TaskFlags { name: None, ..args.task.clone() };
-        let input = Self { args, flags, head, source, added: AddedSoftware::default() };
+        // The other sources have the flag in their commands already.
+        let with = if matches!(source, TaskSource::Json(..)) { args.files.with.clone() } else { Vec::new() };
+        let input = Self { args, flags, head, source, added: AddedSoftware::of_flag(with) };
         check_count(input.count())?;
         Ok(input)
     }

@@ -126,7 +126,9 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
     let mut input = BatchInput::new(&args, &text)?;
     let mut body = input.json(&mut files)?;
     // Lines, cells and JSON can name programs, too.
-    input.added = supply.for_request(body.as_deref().unwrap_or_default()).await;
+    if input.added.is_empty() {
+        input.added = supply.for_request(body.as_deref().unwrap_or_default()).await;
+    }
     files.list(place)?;
     input.warn(&files)?;
     if args.files.dry_run {

@@ -42,7 +42,7 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
             let is_keyed = flags.idempotency_key.is_some();
             let supply = ProgramSupply::new(&place, ClientPolicy::TASK_LIST);
             let supply = ProgramSupply { has_folder: here, is_fixed: is_keyed, is_dry_run: dry_run, ..supply };
-            supply_programs(&mut root, supply).await;
+            supply_programs(&mut root, supply, &flags.software.with).await?;
             if dry_run {
                 return crate::describe::command_files::print_preview(&files.preview(&place, &plan, yes)?);
             }

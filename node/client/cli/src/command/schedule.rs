@@ -187,11 +187,12 @@ async fn work(
     if let Some((mut flow, files)) = flow {
         let flags = RawObject::of_flags(&TaskFlags { submitter: None, ..args.task.clone() })?;
         let has_input = args.payload.is_some() || !args.param.is_empty();
-        if has_input || !flags.is_empty() || args.files.is_given() {
-            let hint = "write them into the flow; only --submitter applies to all of its tasks";
+        if has_input || !flags.is_empty() || args.files.has_more_than_software() {
+            let hint = "write them into the flow; only --submitter and --with apply to all of its tasks";
             return Err(CliError::usage("--flow and --template take no flags for tasks", hint));
         }
-        flow::supply_programs(&mut flow, ProgramSupply::new(place, ClientPolicy::STORED_WORK)).await;
+        flow::supply_programs(&mut flow, ProgramSupply::new(place, ClientPolicy::STORED_WORK), &args.files.with)
+            .await?;
         if let Some(files) = files {
             let options = SendOptions { is_confirmed: args.files.yes, is_keyed: false, keeps_links: false };
             files.prepare(place, &mut flow, ClientPolicy::STORED_WORK, options).await?;

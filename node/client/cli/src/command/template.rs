@@ -41,14 +41,15 @@ fn becomes(entries: &[&Value]) -> String {
 
 pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8, CliError> {
     match args.verb {
-        TemplateVerb::Add { name, file } => add(place, &name, &file).await,
+        TemplateVerb::Add { name, file, software } => add(place, &name, &file, &software.with).await,
         TemplateVerb::Run { name, set, run } => {
             let mut session = NodeSession::daemon(place).await?;
             let task = find(&mut session, &name).await?;
             let flow = to_run(&mut session, &task).await?;
             let mut flow = flow::of_template(&name, flow.get(), &set)?;
             let supply = ProgramSupply::new(place, ClientPolicy::TASK_LIST);
-            flow::supply_programs(&mut flow, ProgramSupply { is_fixed: run.idempotency_key.is_some(), ..supply }).await;
+            let supply = ProgramSupply { is_fixed: run.idempotency_key.is_some(), ..supply };
+            flow::supply_programs(&mut flow, supply, &run.software.with).await?;
 
             let flow = flow::FlowRun { flow, files: Default::default(), has_folder: false, is_confirmed: false };
             flow::run(place, &mut session, flow, &set, &run).await
@@ -87,11 +88,11 @@ pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8
     }
 }
 
-async fn add(place: &NodePaths, name: &str, file: &str) -> Result<u8, CliError> {
+async fn add(place: &NodePaths, name: &str, file: &str, with: &[String]) -> Result<u8, CliError> {
     let refused = |why| CliError::usage(format!("{name:?} is not a valid name for a template: it {why}"), "");
     let name = &checked(name, "_-., ").map_err(refused)?;
     let mut flow = flow::read_template(place, file).await?;
-    flow::supply_programs(&mut flow, ProgramSupply::new(place, ClientPolicy::STORED_WORK)).await;
+    flow::supply_programs(&mut flow, ProgramSupply::new(place, ClientPolicy::STORED_WORK), with).await?;
     let flow = to_raw_value(&flow).map_err(|error| flow::not_valid(&error.to_string()))?;
     // Older devices read the template, too.
     let flow =

@@ -1,6 +1,8 @@
 //! Finds the commands in the document of a flow, and gives them the programs that they need.
 
-use crate::prepare::programs::ProgramSupply;
+use crate::args::CommandFlags;
+use crate::error::CliError;
+use crate::prepare::programs::{AddedSoftware, ProgramSupply, expand_software};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::flow::DocumentNode;
 use rc_node_model::flow::tree::{DocumentField, DocumentValue};
@@ -26,15 +28,29 @@ pub(super) fn command_payloads(node: &mut DocumentNode) -> Vec<&mut DocumentNode
     payloads
 }
 
-/// Gives the commands of a flow the programs of the user's shell that no device has.
-pub(crate) async fn supply_programs(flow: &mut DocumentNode, supply: ProgramSupply<'_>) {
+/// Gives the commands of a flow the software of `--with`, or else the programs of the user's shell that no device has.
+pub(crate) async fn supply_programs(
+    flow: &mut DocumentNode,
+    supply: ProgramSupply<'_>,
+    with: &[String],
+) -> Result<(), CliError> {
     let document = flow.to_value();
     let defaults = &document["defaults"]["payload"];
-    if !defaults["with"].is_null() || !defaults["env"]["PATH"].is_null() {
-        return;
+    if !defaults["with"].is_null() && !with.is_empty() {
+        return Err(CliError::usage("the flow has `with` among its defaults", "add the values of --with there"));
     }
 
-    let added = supply.for_request(document.to_string().as_bytes()).await;
+    let added = if !with.is_empty() {
+        let mut flags = CommandFlags { with: with.to_vec(), ..CommandFlags::default() };
+        expand_software(&[], &mut flags, Some(supply.paths))?;
+        supply.for_flags(&[], &mut flags).await;
+        AddedSoftware::of_flag(flags.with)
+    } else if defaults["with"].is_null() && defaults["env"]["PATH"].is_null() {
+        supply.for_request(document.to_string().as_bytes()).await
+    } else {
+        AddedSoftware::default()
+    };
+
     for payload in command_payloads(flow) {
         if let Some(with) = added.of(&payload.to_value())
             && let DocumentValue::Map(fields) = &mut payload.kind
@@ -44,4 +60,5 @@ pub(crate) async fn supply_programs(flow: &mut DocumentNode, supply: ProgramSupp
             fields.push(DocumentField { place: value.place, name: "with".to_owned(), value });
         }
     }
+    Ok(())
 }

@@ -42,16 +42,28 @@ pub(crate) struct ProgramSupply<'a> {
 
 /// The software that was added for the commands of a request.
 #[derive(Default)]
-pub(crate) struct AddedSoftware(BTreeMap<NamedPrograms, Vec<String>>);
+pub(crate) struct AddedSoftware {
+    by_programs: BTreeMap<NamedPrograms, Vec<String>>,
+    /// The entries of `--with`, for each command without software of its own.
+    typed: Vec<String>,
+}
 
 impl AddedSoftware {
+    pub(crate) fn of_flag(entries: Vec<String>) -> Self {
+        Self { typed: entries, ..Self::default() }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.by_programs.is_empty() && self.typed.is_empty()
     }
 
     /// The field `with` for a payload of that request, if it needs one.
     pub(crate) fn of(&self, payload: &Value) -> Option<&[String]> {
-        self.0.get(&NamedPrograms::of_payload(payload)?).map(Vec::as_slice)
+        if self.typed.is_empty() {
+            return self.by_programs.get(&NamedPrograms::of_payload(payload)?).map(Vec::as_slice);
+        }
+        let is_command = !payload["argv"].is_null() || !payload["command"].is_null();
+        (is_command && payload["with"].is_null()).then_some(&self.typed[..])
     }
 }
 
@@ -142,7 +154,7 @@ impl<'a> ProgramSupply<'a> {
             let mut flags = CommandFlags::default();
             supply.supply(&programs, &mut flags, may_be_pinned).await;
             if !flags.with.is_empty() {
-                added.0.insert(programs, flags.with);
+                added.by_programs.insert(programs, flags.with);
             }
         }
         added
