@@ -4,6 +4,7 @@
 //! | path | holds |
 //! |---|---|
 //! | `packages/SHA256` | downloaded files; the least recently used go first |
+//! | `used/SHA256` | an empty file whose date is the last use of that package |
 //! | `tools`, `npm`, `skopeo` | an environment with uv and pip, and one for each other tool |
 //! | `LANE.lock` | the lock of a lane |
 //! | `LANE/work` | the files of the current call; if it exists at a start, a call was interrupted |
@@ -20,6 +21,8 @@ use rc_node_base::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
 
 use crate::SoftwareError;
 
+const PACKAGES_DIR: &str = "packages";
+const MARKS_DIR: &str = "used";
 const PACKAGES_BYTES_MAX: u64 = 1 << 30;
 const LISTS_BYTES_MAX: u64 = 1 << 30;
 /// Unused packages are deleted after this time, and the tools are replaced.
@@ -81,7 +84,7 @@ impl CacheLane {
 
     /// The place of a downloaded file. Only the lane for downloading uses it.
     pub fn package(&self, sha256: &str) -> PathBuf {
-        self.cache_dir.join("packages").join(sha256)
+        self.cache_dir.join(PACKAGES_DIR).join(sha256)
     }
 
     /// Cleans up after a call that was not interrupted.
@@ -100,7 +103,7 @@ impl CacheLane {
                 drop(fs::remove_dir_all(self.lists()));
             }
             if self.dir.ends_with(Self::DOWNLOADING) {
-                trim(&self.cache_dir.join("packages"), PACKAGES_BYTES_MAX);
+                trim(&self.cache_dir, PACKAGES_BYTES_MAX);
             }
             fs::remove_dir_all(self.work())
         });
@@ -111,27 +114,33 @@ impl CacheLane {
     }
 }
 
-/// Deletes the files that are too old, and the oldest beyond `bytes_max`.
-fn trim(dir: &Path, bytes_max: u64) {
-    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let details = |entry: fs::DirEntry| {
-        let metadata = entry.metadata().ok()?;
-        Some((metadata.modified().ok()?.elapsed().unwrap_or_default(), metadata.len(), entry.path()))
-    };
-    let mut files: Vec<_> = entries.filter_map(details).collect();
-    files.sort();
+/// Deletes the packages that are unused for too long, and the least recently used beyond `bytes_max`.
+fn trim(cache_dir: &Path, bytes_max: u64) {
+    let mut packages = Vec::new();
+    visit_files(&cache_dir.join(PACKAGES_DIR), &|_| false, &mut |path, size| {
+        let mark = cache_dir.join(MARKS_DIR).join(path.file_name().unwrap_or_default());
+        // Earlier releases kept the last use as the date of the package.
+        let used = mark.metadata().or_else(|_| path.metadata()).and_then(|about| about.modified());
+        let age = used.map_or(AGE_MAX, |date| date.elapsed().unwrap_or_default());
+        packages.push((age, size, [path, mark]));
+    });
+    packages.sort();
+
     let mut bytes = 0;
-    for (age, size, path) in files {
+    for (age, size, files) in packages {
         if age > AGE_MAX || bytes + size > bytes_max {
-            drop(fs::remove_file(path));
+            files.iter().for_each(|file| drop(fs::remove_file(file)));
         } else {
             bytes += size;
         }
     }
 }
 
-pub(super) fn mark_used(path: &Path) -> io::Result<()> {
-    File::open(path)?.set_modified(SystemTime::now())
+/// Notes the use of a package. Its own date must not change: the pack of another job may be reading a hard link to it.
+pub(super) fn mark_used(cache_dir: &Path, sha256: &str) -> io::Result<()> {
+    let dir = cache_dir.join(MARKS_DIR);
+    fs::create_dir_all(&dir)?;
+    File::create(dir.join(sha256))?.set_modified(SystemTime::now())
 }
 
 /// Calls `visit` with the path and size of each file below `dir`, in the directories whose names `enters` accepts.
@@ -175,14 +184,21 @@ mod tests {
     #[test]
     fn the_least_recently_used_packages_go_first() {
         let dir = tempfile::tempdir().unwrap();
+        let packages = dir.path().join(PACKAGES_DIR);
+        fs::create_dir(&packages).unwrap();
         for (name, days, size) in [("new", 1, 4), ("older", 2, 4), ("used", 3, 4), ("expired", 31, 0)] {
-            let file = File::create(dir.path().join(name)).unwrap();
+            let file = File::create(packages.join(name)).unwrap();
             file.set_len(size).unwrap();
             file.set_modified(SystemTime::now() - Duration::from_hours(24 * days)).unwrap();
         }
-        mark_used(&dir.path().join("used")).unwrap();
+
+        let date = || packages.join("used").metadata().unwrap().modified().unwrap();
+        let before = date();
+        mark_used(dir.path(), "used").unwrap();
+        assert_eq!(date(), before, "a pack with a link to it would count as changed");
+
         trim(dir.path(), 10);
-        let mut left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        let mut left: Vec<_> = fs::read_dir(&packages).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         left.sort();
         assert_eq!(left, ["new", "used"]);
     }

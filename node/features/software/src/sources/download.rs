@@ -40,7 +40,7 @@ pub(super) async fn fetch(
         progress.bytes_total = progress.bytes_total.saturating_add(package.bytes);
         let cached = session.lane.package(package.sum());
         if is_intact(package, &cached).await || missing.contains(&package) {
-            drop(cache::mark_used(&cached));
+            drop(cache::mark_used(&session.lane.cache_dir, package.sum()));
             count(&mut progress, package);
         } else {
             missing.push(package);
@@ -211,9 +211,8 @@ async fn keep_intact<'a>(
     for package in batch {
         match found.get(&package.file) {
             Some((_, path)) if is_intact(package, path).await => {
-                let cached = session.lane.package(package.sum());
-                cache::link_or_copy(path.clone(), cached.clone()).await?;
-                drop(cache::mark_used(&cached));
+                cache::link_or_copy(path.clone(), session.lane.package(package.sum())).await?;
+                drop(cache::mark_used(&session.lane.cache_dir, package.sum()));
                 count(progress, package);
             }
             _ => left.push(package),
