@@ -2,6 +2,7 @@
 //! files that it uses. Mistakes do no harm, because the device that runs a task decides by itself.
 
 use rc_node_base::shell::{ShellLine, line_of};
+use rc_node_model::software_notes::software_of;
 use rc_node_model::task_metadata::TaskMetadata;
 use rc_node_model::task_types::{PayloadNeeds, built_in};
 use rc_scheduler::{TaskNeeds, TaskSpec};
@@ -51,12 +52,28 @@ pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> TaskNeeds {
             None
         }
     };
-    TaskNeeds { program: program.unwrap_or_default(), paths }
+
+    // A device that lacks a program can start it with other software.
+    let mut program = program.unwrap_or_default();
+    program.extend(software_of(spec).map(|lock| format!(" with {lock}")));
+    TaskNeeds { program, paths }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_program_with_other_software_is_another_kind_of_work() {
+        let with = |permission: &str| {
+            let mut spec = TaskSpec { task_type: "command".to_owned(), ..TaskSpec::default() };
+            spec.required_permissions.insert(permission.to_owned());
+            read_needs(&spec, br#"{"command":"flip a"}"#)
+        };
+        assert_ne!(with("software:01"), with("here"));
+        assert_ne!(with("software:01"), with("software:02"));
+        assert_eq!(with("data"), with("here"));
+    }
 
     #[test]
     fn programs_hosts_and_paths_are_found() {
