@@ -37,7 +37,7 @@ use rc_node_software::{PackageSources, SoftwarePlatform};
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::{Capacity, DeviceId};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -72,7 +72,8 @@ struct LocalSoftware {
     sources: Mutex<PackageSources>,
     /// Whether the last try reached the package sources.
     has_reached: Mutex<Option<bool>>,
-    extending: tokio::sync::Mutex<()>,
+    /// By the ids of the locks that are being changed.
+    turns: Mutex<BTreeMap<String, Weak<tokio::sync::Mutex<()>>>>,
     shelf: PackShelf,
     platform: Mutex<SoftwarePlatform>,
     provides: Vec<String>,
@@ -87,6 +88,18 @@ impl LocalSoftware {
 
     fn sources(&self) -> PackageSources {
         locked(&self.sources).clone()
+    }
+
+    /// Waits for the right to change a lock. Two changes at once would each lack the work of the other.
+    async fn turn_for(&self, id: &str) -> tokio::sync::OwnedMutexGuard<()> {
+        let turn = {
+            let mut turns = locked(&self.turns);
+            turns.retain(|_, turn| turn.strong_count() > 0);
+            let turn = turns.get(id).and_then(Weak::upgrade).unwrap_or_default();
+            turns.insert(id.to_owned(), Arc::downgrade(&turn));
+            turn
+        };
+        turn.lock_owned().await
     }
 }
 
@@ -138,7 +151,7 @@ impl SoftwareProvisioner {
             let open = move || LocalSoftware {
                 sources: PackageSources::new(data_dir.join(CACHE_DIR), settings.micromamba).into(),
                 has_reached: Mutex::default(),
-                extending: tokio::sync::Mutex::default(),
+                turns: Mutex::default(),
                 shelf: PackShelf::open(data_dir.join(PACKS_DIR), blobs, settings.bytes_max),
                 platform: SoftwarePlatform::detect().into(),
                 provides: settings.provides,

@@ -157,6 +157,13 @@ impl SoftwareLock {
         (!self.further.apt.is_empty() || self.further.image.is_some()) && platform.debian_arch().is_some()
     }
 
+    /// Whether it names nothing but programs that travel as files.
+    pub(crate) fn has_only_files(&self) -> bool {
+        let FurtherPackages { apt, npm, image, .. } = &self.further;
+        let has_packages = !(self.conda.is_empty() && self.pip.is_empty() && apt.is_empty() && npm.is_empty());
+        !has_packages && self.files.is_none() && image.is_none()
+    }
+
     pub(crate) fn with_new_id(mut self) -> Self {
         self.id.clear();
         Self { id: short_digest(&self), ..self }

@@ -149,6 +149,12 @@ impl PackageSources {
         self.program("apt-get").filter(|_| !rc_node_base::android::is_android()).ok_or_else(lack)
     }
 
+    /// The path of a file among the [attachments](Self::with_attachments).
+    fn attached(&self, file: &str) -> Result<PathBuf, SoftwareError> {
+        let dir = self.attachments.as_ref().ok_or_else(|| SoftwareError::Failed(format!("the lock lacks {file}")))?;
+        Ok(dir.join(file))
+    }
+
     fn program(&self, name: &str) -> Option<PathBuf> {
         let dirs = std::env::split_paths(self.variables.get("PATH").unwrap_or_default());
         // Installers put programs there, and a service's PATH lacks these directories.
@@ -235,6 +241,16 @@ impl PackageSources {
         }
         // The first solution guides the others, so it should be a complete one. x86_64 has the most packages.
         platforms.sort_by_key(|platform| (!platform.has_packages(), platform.arch != "x86_64", platform.clone()));
+        if lock.has_only_files() {
+            // No tool is needed, so it waits for no lane.
+            for platform in &platforms {
+                if lock.section(platform).is_none() {
+                    lock.sections.push(layers::section_of_files(self, &lock, platform)?);
+                }
+            }
+            return Ok(lock);
+        }
+
         progress(SoftwareProgress::new(SoftwareStep::Resolving));
         let session = ToolSession::open(self, CacheLane::RESOLVING, progress).await?;
         let added = async {
@@ -283,6 +299,13 @@ impl PackageSources {
             self.micromamba()?;
         }
         section.check().map_err(SoftwareError::Failed)?;
+        if lock.has_only_files() {
+            for (path, program) in section.files() {
+                cache::link_or_copy(self.attached(&program.file)?, dir.join(path)).await?;
+            }
+            return Ok(());
+        }
+
         if section.pip.is_some() && !python_tools::are_installed(&self.cache_dir) {
             let session = ToolSession::open(self, CacheLane::RESOLVING, progress).await?;
             let installed = python_tools::install(&session).await;
@@ -351,4 +374,28 @@ pub fn fuzz_sources(bytes: &[u8]) {
     drop((debian::read_solution(&text), crate::npm_lock::NpmLock::read(&text).packages(&platform)));
     drop((failure::of_conda_solver(&text, &platform), failure::of_uv(&text), skopeo::layers_in(&text)));
     drop(failure::of_tool("uv", &text, "here", Path::new("")));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_plain_file_waits_for_no_other_call() {
+        let dir = tempfile::tempdir().unwrap();
+        let hash = "0f".repeat(32);
+        std::fs::write(dir.path().join(format!("{hash}.program")), "text").unwrap();
+        let further = vec![format!("program:tool:script:{hash}")].try_into().unwrap();
+        let sources = PackageSources::new(dir.path().into(), None).with_attachments(dir.path()).with_further(further);
+        let _resolving = CacheLane::enter(dir.path(), CacheLane::RESOLVING).await.unwrap();
+        let _downloading = CacheLane::enter(dir.path(), CacheLane::DOWNLOADING).await.unwrap();
+
+        let platforms = ["linux-x86_64 2.36".parse().unwrap()];
+        let packed = async {
+            let lock = sources.resolve(&[], &[], &[], &platforms, &|_| {}).await?;
+            sources.pack(&lock, &platforms[0], &dir.path().join("pack"), &|_| {}).await
+        };
+        assert_eq!(tokio::time::timeout(std::time::Duration::from_secs(60), packed).await, Ok(Ok(())));
+        assert!(dir.path().join(format!("pack/programs/tool/{hash}.program")).is_file());
+    }
 }

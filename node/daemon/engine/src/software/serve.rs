@@ -232,8 +232,7 @@ async fn solve(
 
 async fn extend(node: NodeHandle, id: String, platform: SoftwarePlatform, progress: JobProgress) -> CallOutcome {
     let local = local(&node)?;
-    // Two extensions at once would each lack the platform of the other.
-    let _turn = local.extending.lock().await;
+    let _turn = local.turn_for(&id).await;
     let known = stored(&node, &id).await?;
     let RequestedLock { with, lock, attachments } = RequestedLock::load(node.blobs(), &known.reference()).await?;
     if lock.section(&platform).is_some() {

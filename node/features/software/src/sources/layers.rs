@@ -9,7 +9,7 @@ use super::tool::ToolSession;
 use super::{debian, npm, solver};
 use crate::npm_lock::NpmLock;
 use crate::python_version::admits_release;
-use crate::{LockSection, LockedPackage, SoftwareError, SoftwareLock, SoftwarePlatform};
+use crate::{LockSection, LockedPackage, PackageSources, SoftwareError, SoftwareLock, SoftwarePlatform};
 
 /// The section, with the notices about it.
 pub(super) async fn section(
@@ -17,11 +17,26 @@ pub(super) async fn section(
     lock: &SoftwareLock,
     platform: &SoftwarePlatform,
 ) -> Result<(LockSection, Vec<String>), SoftwareError> {
-    match solve(session, lock, platform).await {
-        Err(SoftwareError::Unsolvable(why)) => {
-            Ok((LockSection { unsolved: Some(why), ..LockSection::new(platform.clone()) }, Vec::new()))
-        }
-        other => other,
+    solve(session, lock, platform).await.or_else(|error| Ok((unsolved(platform, error)?, Vec::new())))
+}
+
+/// The section of a lock that has nothing but programs.
+pub(super) fn section_of_files(
+    sources: &PackageSources,
+    lock: &SoftwareLock,
+    platform: &SoftwarePlatform,
+) -> Result<LockSection, SoftwareError> {
+    match lock.further.programs.iter().map(|file| program(sources, file, platform)).collect() {
+        Ok(programs) => Ok(LockSection { programs, ..LockSection::new(platform.clone()) }),
+        Err(error) => unsolved(platform, error),
+    }
+}
+
+/// A lack of solutions is no error, but a section that says why.
+fn unsolved(platform: &SoftwarePlatform, error: SoftwareError) -> Result<LockSection, SoftwareError> {
+    match error {
+        SoftwareError::Unsolvable(why) => Ok(LockSection { unsolved: Some(why), ..LockSection::new(platform.clone()) }),
+        other => Err(other),
     }
 }
 
@@ -36,7 +51,8 @@ async fn solve(
     }
     let debian = if lock.has_system_for(platform) { system(session, lock, platform).await? } else { Vec::new() };
     let inner = platform.inside(&debian);
-    let programs = lock.further.programs.iter().map(|file| program(session, file, &inner)).collect::<Result<_, _>>()?;
+    let programs =
+        lock.further.programs.iter().map(|file| program(session.sources, file, &inner)).collect::<Result<_, _>>()?;
     let (section, mut notices) = solver::section(session, lock, &inner).await?;
     let mut section = LockSection { platform: platform.clone(), debian, programs, ..section };
 
@@ -76,7 +92,7 @@ async fn system(
 }
 
 fn program(
-    session: &ToolSession<'_>,
+    sources: &PackageSources,
     file: &ProgramFile,
     device: &SoftwarePlatform,
 ) -> Result<LockedPackage, SoftwareError> {
@@ -86,7 +102,7 @@ fn program(
         let built = platform.replace("static", "linux");
         return Err(SoftwareError::Unsolvable(format!("the file {name} is built for {built}, not {}", device.name())));
     }
-    let path = session.attachments.join(file.file());
+    let path = sources.attached(&file.file())?;
     let bytes = path.metadata().map_err(SoftwareError::at(&path))?.len();
     let version = file.hash[..8].to_owned();
     Ok(LockedPackage { name: name.clone(), version, file: file.file(), bytes, ..LockedPackage::default() })
