@@ -4,9 +4,11 @@ use super::wire::{self, CallOutcome, DeviceSoftware, SoftwareAnswer, SoftwareCal
 use super::{PLATFORM_NOTE, serve};
 use crate::driver::NodeHandle;
 use futures_util::future::join_all;
+use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_model::api::{DeviceState, distinct};
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::reports::DriverError;
+use rc_node_model::software_request::SoftwareRequest;
 use rc_node_software::SoftwarePlatform;
 use rc_scheduler::{Blocked, Capacity, DeviceId, UnmetRequirement};
 use std::time::Duration;
@@ -31,6 +33,17 @@ pub(crate) struct SoftwarePeer {
     pub(crate) platform: Option<SoftwarePlatform>,
     /// Why it accepts no work, apart from its load.
     pub(super) blocked: Option<String>,
+    /// Its sandbox can give a command a system of its own.
+    mounts_systems: bool,
+    offers_system_packages: bool,
+}
+
+impl SoftwarePeer {
+    /// Whether its sandbox and its owner's permissions suit a request.
+    pub(super) fn could_use(&self, request: &SoftwareRequest) -> bool {
+        let has_stand_ins = self.offers_system_packages || !request.has_system();
+        self.mounts_systems || has_stand_ins && !request.has_image()
+    }
 }
 
 /// The members, starting with this device.
@@ -51,6 +64,8 @@ pub(crate) async fn members(node: &NodeHandle) -> Result<Vec<SoftwarePeer>, Driv
             is_recent: has.permissions.contains(Capacity::DATA_CAPABILITY),
             platform: has.notes.get(PLATFORM_NOTE).and_then(|text| text.parse().ok()),
             blocked: has.blocked.iter().find(|by| **by != Blocked::Busy).map(blocked),
+            mounts_systems: has.sandbox_level >= 2,
+            offers_system_packages: has.permissions.contains(SYSTEM_PACKAGES_PERMISSION),
         }
     };
     Ok(peers.into_iter().map(member).collect())

@@ -3,7 +3,9 @@
 use super::attachments::{self, AttachedSources};
 use super::jobs::JobProgress;
 use super::locks::{self, LockCatalog, RequestedLock, StoredLock};
-use super::wire::{self, CallOutcome, DeviceSoftware, LockRef, SoftwareAnswer, SoftwareCall, SoftwareFailure};
+use super::wire::{
+    self, CallOutcome, DeviceSoftware, FailureKind, LockRef, SoftwareAnswer, SoftwareCall, SoftwareFailure,
+};
 use super::{LocalSoftware, peers};
 use crate::driver::NodeHandle;
 use futures_util::future::BoxFuture;
@@ -164,7 +166,11 @@ async fn resolve(
     let meant =
         SoftwareRequest::parse(with.entries().into_iter().map(in_debian)).map_err(SoftwareFailure::of_device)?;
     let sources = attached.sources.clone().for_gpu(with.is_for_gpu()).with_further(meant.further().clone());
-    let mut lock = solve(&node, sources, &meant, &progress).await?;
+    let mut lock = tokio::select! {
+        lock = solve(&node, sources, &with, &meant, &progress) => lock?,
+        // Other requests wait for the tools.
+        () = progress.abandoned() => return Err(SoftwareFailure::new(FailureKind::Lost, "nobody has waited for it")),
+    };
     let replaced = with.conda().iter().filter(|name| from_debian.contains(name));
     lock.notices.extend(replaced.map(|name| format!("conda-forge has no {name}, so Debian's {APT}{name} is used")));
     let attachments = attached.store(node.blobs(), &lock).await?;
@@ -189,20 +195,25 @@ async fn resolve(
     Ok(SoftwareAnswer::Lock(LockRef { id, blob }))
 }
 
-/// Chooses versions for the platforms of all members. Software that an owner provides needs none.
+/// Chooses versions for the platforms of the members that could use them. `with` is the `typed` request, after Debian
+/// has stood in for conda-forge. Software that an owner provides needs no versions.
 async fn solve(
     node: &NodeHandle,
     sources: PackageSources,
+    typed: &SoftwareRequest,
     with: &SoftwareRequest,
     progress: &JobProgress,
 ) -> Result<SoftwareLock, SoftwareFailure> {
     let (local, members) = (local(node)?, peers::members(node).await?);
-    let platforms: BTreeSet<_> = members.iter().filter_map(|peer| peer.platform.clone()).collect();
-    let platforms: Vec<_> = platforms.into_iter().take(PLATFORMS_MAX).collect();
-    if platforms.is_empty() {
+    if members.iter().all(|peer| peer.platform.is_none()) {
         let why = format!("no device runs commands with software; {}", peers::how_to_allow(members.iter()));
         return Err(SoftwareFailure::of_device(why));
     }
+
+    // The other members say by themselves what they lack.
+    let able = members.iter().filter(|peer| peer.could_use(typed));
+    let platforms: BTreeSet<_> = able.filter_map(|peer| peer.platform.clone()).collect();
+    let platforms: Vec<_> = platforms.into_iter().take(PLATFORMS_MAX).collect();
     let report = |step| progress.report(step);
     let solved = sources.resolve(with.conda(), with.pip(), with.constraints(), &platforms, &report).await;
     let error = match noted(local, solved) {
