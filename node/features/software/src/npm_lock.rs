@@ -46,7 +46,7 @@ impl NpmLock {
         let cpu = match &*platform.arch {
             "x86_64" => "x64",
             "aarch64" => "arm64",
-            "armv7" => "arm",
+            "armv6" | "armv7" => "arm",
             "i686" => "ia32",
             other => other,
         };

@@ -61,6 +61,8 @@ impl SoftwarePlatform {
             return platform;
         }
         let arch = match std::env::consts::ARCH {
+            #[cfg(unix)]
+            "arm" if rustix::system::uname().machine().to_bytes().starts_with(b"armv6") => "armv6",
             "arm" => "armv7",
             "x86" => "i686",
             other => other,
@@ -156,6 +158,8 @@ impl SoftwarePlatform {
             "x86_64" => "amd64",
             "aarch64" => "arm64",
             "armv7" => "armhf",
+            // Debian builds `armhf` for ARMv7.
+            "armv6" => "armel",
             "i686" => "i386",
             "riscv64" => "riscv64",
             _ => return None,
@@ -191,7 +195,7 @@ impl SoftwarePlatform {
 /// The C library of the Linux below `root`. The one that this program was built with says nothing: it may be static.
 fn c_library(root: &Path, arch: &str) -> (&'static str, Option<MinorVersion>) {
     let (debian, musl) = match arch {
-        "armv7" => ("arm-linux-gnueabihf".to_owned(), "armhf"),
+        "armv6" | "armv7" => ("arm-linux-gnueabihf".to_owned(), "armhf"),
         "i686" => ("i386-linux-gnu".to_owned(), "i386"),
         _ => (format!("{arch}-linux-gnu"), arch),
     };

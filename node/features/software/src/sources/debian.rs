@@ -44,7 +44,9 @@ struct AptLists<'a, 'b> {
 
 impl<'a, 'b> AptLists<'a, 'b> {
     async fn open(session: &'a ToolSession<'b>, platform: &SoftwarePlatform) -> Result<Self, SoftwareError> {
-        let arch = platform.debian_arch().ok_or_else(|| SoftwareError::Failed(format!("{platform} runs no Debian")))?;
+        let system = fs::read_to_string("/etc/os-release").unwrap_or_default();
+        let arch =
+            apt_arch(platform, &system).ok_or_else(|| SoftwareError::Failed(format!("{platform} runs no Debian")))?;
         let lane = CacheLane::enter(&session.lane.cache_dir, CacheLane::APT).await?;
         let dir = lane.lists().join(arch);
         for partial in ["lists/partial", "archives/partial"] {
@@ -140,6 +142,15 @@ impl<'a, 'b> AptLists<'a, 'b> {
             Some(why) => Err(SoftwareError::Failed(format!("{why} any more; run `rc-node software update`"))),
             None => Err(self.failed(&(output.stderr + &complaints))),
         }
+    }
+}
+
+/// The architecture for a platform in the sources of a device with this `/etc/os-release`. The `armhf` of the 32-bit
+/// Raspberry Pi OS is built for ARMv6.
+fn apt_arch(platform: &SoftwarePlatform, system: &str) -> Option<&'static str> {
+    match platform.debian_arch()? {
+        "armel" if system.lines().any(|line| line == "ID=raspbian") => Some("armhf"),
+        arch => Some(arch),
     }
 }
 
@@ -251,4 +262,17 @@ fn tools_among(files: &[PathBuf]) -> Vec<(String, PathBuf)> {
         }
     }
     tools
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_raspbian_has_armhf_for_the_first_boards() {
+        let arch = |device: &str, system| apt_arch(&device.parse().unwrap(), system);
+        assert_eq!(arch("linux-armv6", "ID=debian\n"), Some("armel"));
+        assert_eq!(arch("linux-armv6", "ID=raspbian\nID_LIKE=debian\n"), Some("armhf"));
+        assert_eq!(arch("linux-armv7", "ID=debian\n"), Some("armhf"));
+    }
 }

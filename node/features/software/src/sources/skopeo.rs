@@ -63,6 +63,7 @@ impl ImageConfiguration {
     fn rank(&self, device: &SoftwarePlatform) -> Option<usize> {
         let (arch, variants) = match device.debian_arch()? {
             "armhf" => ("arm", &["v7", "", "v6", "v5"][..]),
+            "armel" => ("arm", &["v6", "v5", ""][..]),
             "i386" => ("386", &[""][..]),
             other => (other, &["", "v1", "v8", "rva20u64"][..]),
         };
@@ -289,4 +290,18 @@ impl ImageFetcher<'_, '_> {
         skopeo.args(["--dest-shared-blob-dir=blobs", &self.at(&image.manifest), "oci:layout"]);
         self.run(skopeo).await.map(drop)
     }
+}
+
+#[test]
+fn a_board_gets_the_newest_variant_that_its_processor_runs() {
+    let best = |device: &str, offered: &[&'static str]| {
+        let rank = |variant: &str| {
+            let json = serde_json::json!({"os": "linux", "architecture": "arm", "variant": variant});
+            read::<ImageConfiguration>(&json.to_string()).unwrap().rank(&device.parse().unwrap())
+        };
+        offered.iter().filter_map(|variant| Some((rank(variant)?, *variant))).min().map(|(_, variant)| variant)
+    };
+    assert_eq!(best("linux-armv7", &["v5", "v6", "v7"]), Some("v7"));
+    assert_eq!(best("linux-armv6", &["v5", "v6", "v7"]), Some("v6"));
+    assert_eq!(best("linux-armv6", &["v7"]), None);
 }
