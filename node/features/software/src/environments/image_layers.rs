@@ -75,6 +75,7 @@ fn remove(path: &Path) -> io::Result<()> {
 struct MeteredReader<'a> {
     inner: Box<dyn Read + 'a>,
     allowed: &'a Cell<u64>,
+    has_ended: &'a Cell<bool>,
     is_stopped: &'a dyn Fn() -> bool,
 }
 
@@ -84,6 +85,7 @@ impl Read for MeteredReader<'_> {
             return Err(io::Error::other("it was stopped"));
         }
         let read = self.inner.read(buffer)?;
+        self.has_ended.set(read == 0 && !buffer.is_empty());
         let too_long = || io::Error::other(format!("a header is longer than {}", show_limit(HEADER_BYTES_MAX)));
         self.allowed.set(self.allowed.get().checked_sub(read as u64).ok_or_else(too_long)?);
         Ok(read)
@@ -108,8 +110,13 @@ impl<'a> LayerUnpacker<'a> {
     pub(super) fn apply(&mut self, layer: impl BufRead) -> io::Result<()> {
         self.own.clear();
         let allowed = &Cell::new(HEADER_BYTES_MAX);
-        let reader = MeteredReader { inner: decompressed(layer)?, allowed, is_stopped: self.is_stopped };
+        let has_ended = &Cell::new(false);
+        let reader = MeteredReader { inner: decompressed(layer)?, allowed, has_ended, is_stopped: self.is_stopped };
         for entry in tar::Archive::new(reader).entries()? {
+            // `umoci insert` ends a layer with the last byte of its last file, without the padding.
+            if entry.is_err() && has_ended.get() && allowed.get() == HEADER_BYTES_MAX {
+                break;
+            }
             let mut entry = entry?;
             self.count(entry.size().saturating_add(HEADER_BYTES_MAX - allowed.replace(entry.size())))?;
             let name = entry.path()?.into_owned();

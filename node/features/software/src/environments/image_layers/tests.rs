@@ -125,3 +125,16 @@ fn damage_and_limits_are_named() {
         assert!(error.to_string().contains(cause), "{error}");
     }
 }
+
+#[test]
+fn a_layer_may_end_with_its_last_file_but_not_inside_it() {
+    let whole = layer("a b", 7);
+    let end = 3 * 512 + "7.1".len();
+    for (length, is_complete) in [(end, true), (end - 1, false), (2 * 512 + 100, false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().join("root");
+        let unpacked = unpack(&root, &[whole[..length].to_vec()], ImageSize::MAX);
+        assert_eq!(unpacked.is_ok(), is_complete, "{length}: {unpacked:?}");
+        assert_eq!(fs::read(root.join("b")).is_ok_and(|text| text == b"7.1"), is_complete);
+    }
+}
