@@ -58,3 +58,22 @@ impl InstallSteps<'_> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    #[ignore = "needs npm"]
+    fn install_scripts_run_although_npm_wants_them_approved() {
+        rc_rig::needs!(Program("npm"));
+        let dir = tempfile::tempdir().unwrap();
+        // With this setting, npm 11 refuses the scripts that npm 12 skips.
+        let script = r#"export HOME=$PWD npm_config_offline=true; mkdir package pack
+            echo '{"name": "a", "version": "1.0.0", "scripts": {"install": "touch built"}}' >package/package.json
+            tar -czf a.tgz package; cd pack; echo "{\"dependencies\": {\"a\": \"file:$HOME/a.tgz\"}}" >package.json
+            npm install --package-lock-only --no-audit; sed -i "s,file:../a.tgz,file:$HOME/a.tgz," package-lock.json
+            npm_config_strict_allow_scripts=true sh -ec "$0" sh install_npm "$HOME/env" "$PWD""#;
+        let mut shell = std::process::Command::new("sh");
+        let output = shell.args(["-ec", script, include_str!("further.sh")]).current_dir(&dir).output().unwrap();
+        assert!(dir.path().join("env/npm/node_modules/a/built").exists(), "{output:?}");
+    }
+}

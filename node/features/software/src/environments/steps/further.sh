@@ -51,6 +51,8 @@ install_npm() {
     cd "$prefix/npm" || exit
     cat "$pack/package.json" >package.json
     cat "$pack/package-lock.json" >package-lock.json
+    # npm 12 skips install scripts without this, and still succeeds.
+    export npm_config_dangerously_allow_all_scripts=true
     # node-gyp would download the headers of Node.
     node=$(command -v node)
     npm_config_nodedir=${node%/bin/node} npm ci --offline --no-audit --no-fund --no-update-notifier --logs-max=0 \
