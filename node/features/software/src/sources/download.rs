@@ -132,7 +132,7 @@ async fn download(
             (PackageKind::Wheel, Some(section)) => wheels::download(session, batch, section.python(), dir).await,
             (PackageKind::Debian, Some(section)) => debian::download(session, &section.platform, batch, dir).await,
             (_, Some(LockSection { image: Some(image), .. })) if let Some(name) = &session.sources.further.image => {
-                ImageFetcher { session, name }.download(image, batch, dir).await
+                ImageFetcher::open(session, name).await?.download(image, batch, dir).await
             }
             (PackageKind::Npm, _) => npm::download(session, batch, dir).await,
             _ => conda::download(session, batch, dir).await,

@@ -46,7 +46,7 @@ async fn solve(
     platform: &SoftwarePlatform,
 ) -> Result<(LockSection, Vec<String>), SoftwareError> {
     if let Some(name) = &lock.further.image {
-        let image = Some(Box::pin(ImageFetcher { session, name }.solve(lock, platform)).await?);
+        let image = Some(Box::pin(ImageFetcher::open(session, name).await?.solve(lock, platform)).await?);
         return Ok((LockSection { image, ..LockSection::new(platform.clone()) }, Vec::new()));
     }
     let debian = if lock.has_system_for(platform) { system(session, lock, platform).await? } else { Vec::new() };

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use tokio::process::Command;
 
+use super::docker_login::config_with_login;
 use super::tool::ToolSession;
 use super::{cache, failure, python_tools};
 use crate::image::{ImageSettings, LockedImage, PublishedSettings};
@@ -131,18 +132,33 @@ fn not_installed() -> SoftwareError {
 
 /// skopeo for one image.
 pub(super) struct ImageFetcher<'a, 'b> {
-    pub(super) session: &'a ToolSession<'b>,
-    pub(super) name: &'a ImageName,
+    session: &'a ToolSession<'b>,
+    name: &'a ImageName,
+    /// Replaces the owner's `DOCKER_CONFIG`.
+    docker_config: Option<PathBuf>,
 }
 
-impl ImageFetcher<'_, '_> {
+fn passed_variables(sources: &PackageSources) -> Vec<(&str, &str)> {
+    PASSED_VARIABLES.into_iter().filter_map(|name| Some((name, sources.variables.get(name)?))).collect()
+}
+
+impl<'a, 'b> ImageFetcher<'a, 'b> {
+    pub(super) async fn open(session: &'a ToolSession<'b>, name: &'a ImageName) -> Result<Self, SoftwareError> {
+        let docker_config = match name.archive() {
+            Some(_) => None,
+            None => config_with_login(session, name.registry(), passed_variables(session.sources)).await?,
+        };
+        Ok(Self { session, name, docker_config })
+    }
+
     /// skopeo cuts paths at a colon, so they are relative to `dir`.
     fn command(&self, dir: &Path, verb: &str) -> Result<Command, SoftwareError> {
         let (variables, work) = (&self.session.sources.variables, self.session.lane.work());
         let mut skopeo = self.session.command(&find(self.session.sources).ok_or_else(not_installed)?);
         // Without this variable, it looks for logins in a directory that may be closed, and fails.
         skopeo.current_dir(dir).env("XDG_RUNTIME_DIR", &work).env("XDG_DATA_HOME", &work).arg("--tmpdir").arg(&work);
-        skopeo.envs(PASSED_VARIABLES.iter().filter_map(|name| Some((name, variables.get(name)?))));
+        skopeo.envs(passed_variables(self.session.sources));
+        skopeo.envs(self.docker_config.iter().map(|dir| ("DOCKER_CONFIG", dir)));
 
         let has_policy =
             ["~/.config", "/etc"].iter().any(|dir| variables.path(dir).join("containers/policy.json").exists());
