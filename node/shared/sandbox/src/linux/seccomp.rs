@@ -393,6 +393,8 @@ impl BpfProgram {
     fn only_routing(&mut self) {
         self.load(argument(2));
         self.if_equal(libc::NETLINK_ROUTE as u32, |out| out.answer(libc::SECCOMP_RET_ALLOW));
+        // `useradd` and its like go on only if the kernel seems to have no audit log.
+        self.if_equal(libc::NETLINK_AUDIT as u32, |out| out.refuse(libc::EPROTONOSUPPORT));
         self.refuse(libc::EACCES);
     }
 
