@@ -270,7 +270,12 @@ impl EnvironmentStore {
     /// This device cannot have the software, so the pack need not be fetched.
     pub async fn prepare(&self, lock: &SoftwareLock, device: &SoftwarePlatform) -> Result<bool, InstallError> {
         self.loaded().await;
-        match self.need(lock, device).await? {
+        let need = self.need(lock, device).await?;
+        if lock.further.image.is_some() {
+            self.check_overlay().await?;
+        }
+
+        match need {
             DeviceNeed::Nothing => {
                 if self.table().provided.insert(lock.id.clone()) {
                     self.changes.send_replace(());

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use rc_node_sandbox::CURRENT_SOFTWARE_SUFFIX;
+use rc_node_sandbox::{CURRENT_SOFTWARE_SUFFIX, LaunchError};
 use tokio::sync::watch;
 
 use super::activation::ActivationVariables;
@@ -99,6 +99,19 @@ impl EnvironmentStore {
             })
         })
         .await
+    }
+
+    /// Refuses images on a device on which none could start.
+    pub(super) async fn check_overlay(&self) -> Result<(), InstallError> {
+        let dirs = self.install_directories().await.map_err(|error| InstallError::Failed(error.to_string()))?;
+        match self.sandbox.test_overlay(dirs.work.path()).await {
+            Ok(()) => Ok(()),
+            Err(LaunchError::Hold(why)) => Err(InstallError::Lacks(format!(
+                "an image needs a data directory that is not on eCryptfs, an overlay or a share; on that device, see \
+                 `--data-dir` ({why})"
+            ))),
+            Err(error) => Err(InstallError::NoRoom(format!("cannot try an overlay for the image: {error}"))),
+        }
     }
 
     async fn try_install(

@@ -13,7 +13,7 @@ use super::{FIRST_TIME_LIMIT, GroupSupport, Sandbox, prepare_retry};
 use crate::sys::is_transient;
 use crate::{
     AccessPolicy, CgroupFactory, GroupLimits, LaunchError, PRIVATE_UMASK, ProcessLimits, ProgramChannels, ProgramSpec,
-    SandboxTier, SandboxedProcess, TaskCgroup,
+    SandboxTier, SandboxedProcess, SystemRoot, TaskCgroup,
 };
 
 /// Checks that the work directory is writable and that the pipes work. Needs no room on the disk.
@@ -70,6 +70,11 @@ impl TrialDir {
             ["/dev/shm".into(), std::env::temp_dir()].iter().find_map(|base| create_in(base).ok()).ok_or(error)
         })
     }
+
+    fn access(&self, groups: Vec<OwnedFd>) -> AccessPolicy {
+        let work = self.0.clone();
+        AccessPolicy { work, network: false, read: Vec::new(), write: Vec::new(), processes_max: 16, groups }
+    }
 }
 
 impl Drop for TrialDir {
@@ -102,6 +107,26 @@ impl Sandbox {
         let supported = self.until_conclusive(|| self.try_group(&group, offered, &dir)).await;
         group.remove().await;
         supported
+    }
+
+    /// Tests whether the work directories can hold the changes to an image. Overlays, network shares and eCryptfs cannot.
+    /// `empty` is a directory on the file system of the images.
+    ///
+    /// # Errors
+    /// The system refuses the overlay.
+    pub async fn test_overlay(&self, empty: &Path) -> Result<(), LaunchError> {
+        let dir = TrialDir::create(self).map_err(LaunchError::Directory)?;
+        let system = Some(SystemRoot::new(empty.to_owned()).with_overlay("trial"));
+        let channels = ProgramChannels { system, ..ProgramChannels::default() };
+        let launched = self.launch_with_channels(shell(""), &dir.access(Vec::new()), PRIVATE_UMASK, channels).await;
+
+        // The next start sweeps the work root.
+        let _ = tokio::task::spawn_blocking(move || crate::removal::remove_path(&dir.0)).await;
+        match launched {
+            // The image has no shell.
+            Ok(_) | Err(LaunchError::Spawn { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     async fn until_conclusive<T, F>(&self, test: impl Fn() -> F) -> Result<T, String>
@@ -174,20 +199,20 @@ impl Sandbox {
         dir: &TrialDir,
         groups: Vec<OwnedFd>,
     ) -> Result<SandboxedProcess, TrialError> {
-        let program = ProgramSpec {
-            program: "/bin/sh".into(),
-            args: vec!["-c".into(), script.into()],
-            env: Vec::new(),
-            cwd: PathBuf::new(),
-            stdin: false,
-            limits: ProcessLimits { file_bytes: Some(4096), open_files: Some(64), ..ProcessLimits::default() },
-        };
-        let work = dir.0.clone();
-        let access =
-            AccessPolicy { work, network: false, read: Vec::new(), write: Vec::new(), processes_max: 16, groups };
-
         let spawner = self.spawner(false).await?;
-        Ok(spawner.launch(program, &access, tier, u64::MAX, PRIVATE_UMASK, ProgramChannels::default()).await?)
+        let access = dir.access(groups);
+        Ok(spawner.launch(shell(script), &access, tier, u64::MAX, PRIVATE_UMASK, ProgramChannels::default()).await?)
+    }
+}
+
+fn shell(script: &str) -> ProgramSpec {
+    ProgramSpec {
+        program: "/bin/sh".into(),
+        args: vec!["-c".into(), script.into()],
+        env: Vec::new(),
+        cwd: PathBuf::new(),
+        stdin: false,
+        limits: ProcessLimits { file_bytes: Some(4096), open_files: Some(64), ..ProcessLimits::default() },
     }
 }
 
