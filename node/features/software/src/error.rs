@@ -15,6 +15,9 @@ pub enum SoftwareError {
     /// This device reaches no package source. Another device may.
     #[error("{0}")]
     Unreachable(String),
+    /// This device's sources of apt answer, but lack an architecture. Those of another device may have it.
+    #[error("{0}")]
+    NoSystem(String),
     /// This device has no micromamba.
     #[error("{0}")]
     NoMicromamba(String),

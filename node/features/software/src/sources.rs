@@ -262,7 +262,9 @@ impl PackageSources {
                 }
                 match layers::section(&session, &lock, platform).await {
                     // apt's sources may serve only some architectures. The other devices then ask for themselves.
-                    Err(error @ SoftwareError::Unreachable(_)) if lock.has_system_for(platform) => {
+                    Err(error @ (SoftwareError::NoSystem(_) | SoftwareError::Unreachable(_)))
+                        if lock.has_system_for(platform) =>
+                    {
                         unserved = Some(error)
                     }
                     solved => {

@@ -87,14 +87,35 @@ impl<'a, 'b> AptLists<'a, 'b> {
         failure::of_tool("apt", said, &format!("apt's sources for {}", self.arch), &self.lane.cache_dir)
     }
 
+    /// dpkg with the packages that it needs. `complaints` are those of [`Self::update`].
+    async fn tools(&self, complaints: &str) -> Result<Vec<LockedPackage>, SoftwareError> {
+        match self.needed(&["dpkg"], &[]).await {
+            Err(SoftwareError::Unsolvable(_)) => {}
+            other => return other,
+        }
+
+        let lack = format!("apt's sources have no system for {}", self.arch);
+        Err(match self.failed(complaints) {
+            full @ SoftwareError::DiskFull(_) => full,
+            // Ubuntu keeps ARM in another archive.
+            _ if self.has_answered() => SoftwareError::NoSystem(lack),
+            SoftwareError::Failed(_) => SoftwareError::Unreachable(lack),
+            cause => cause,
+        })
+    }
+
+    /// Whether any source has sent its `Release` file. It stays among the partial lists if a list that it names is missing.
+    fn has_answered(&self) -> bool {
+        let mut has_release = false;
+        cache::visit_files(&self.lane.lists().join(self.arch), &|_| true, &mut |path, bytes| {
+            has_release |= bytes > 0 && path.to_string_lossy().ends_with("Release");
+        });
+        has_release
+    }
+
     async fn solve(&self, lock: &SoftwareLock, specs: &[String]) -> Result<Vec<LockedPackage>, SoftwareError> {
         let complaints = self.update().await?;
-        let tools = self.needed(&["dpkg"], &[]).await.map_err(|error| match (error, self.failed(&complaints)) {
-            (SoftwareError::Unsolvable(_), SoftwareError::Failed(_)) => {
-                SoftwareError::Unreachable(format!("apt's sources have no system for {}", self.arch))
-            }
-            (SoftwareError::Unsolvable(_), cause) | (cause, _) => cause,
-        })?;
+        let tools = self.tools(&complaints).await?;
         let base = self.needed(&BASE, &[]).await?;
 
         let preferred =
@@ -135,10 +156,16 @@ impl<'a, 'b> AptLists<'a, 'b> {
         if fetch().await?.succeeded {
             return Ok(());
         }
+
         // Another device may have chosen the versions.
-        let (complaints, output) = (self.update().await?, fetch().await?);
+        let complaints = self.update().await?;
+        let output = fetch().await?;
+        if output.succeeded {
+            return Ok(());
+        }
+
+        self.tools(&complaints).await?;
         match unsolvable(&output, self.arch).filter(|_| output.stderr.contains("E: Version")) {
-            _ if output.succeeded => Ok(()),
             Some(why) => Err(SoftwareError::Failed(format!("{why} any more; run `rc-node software update`"))),
             None => Err(self.failed(&(output.stderr + &complaints))),
         }
@@ -157,7 +184,7 @@ fn apt_arch(platform: &SoftwarePlatform, system: &str) -> Option<&'static str> {
 /// A whole system with these packages.
 ///
 /// # Errors
-/// [`SoftwareError::Unreachable`] also if the sources lack the architecture, which those of another device may have.
+/// [`SoftwareError::NoSystem`] if the sources lack the architecture.
 pub(super) async fn solve(
     session: &ToolSession<'_>,
     lock: &SoftwareLock,
