@@ -376,6 +376,7 @@ pub fn fuzz_sources(bytes: &[u8]) {
     drop(crate::ImageSettings::default().home(&text));
     drop((debian::read_solution(&text), crate::npm_lock::NpmLock::read(&text).packages(&platform)));
     drop((failure::of_conda_solver(&text, &platform), failure::of_uv(&text), skopeo::layers_in(&text)));
+    drop(debian::read_offers(&text));
     drop(docker_login::read_login(&text));
     drop(failure::of_tool("uv", &text, "here", Path::new("")));
 }

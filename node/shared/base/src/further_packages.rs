@@ -20,6 +20,32 @@ pub const LOCAL: &str = "local:";
 /// Longest program that travels as a file, in bytes.
 pub const PROGRAM_BYTES_MAX: u64 = 1 << 30;
 
+/// Ends the name of the [`ProgramFile`] that is a tar archive with the shared libraries of another one.
+pub const LIBRARIES_SUFFIX: &str = ".libraries";
+/// The start of a preferred name whose value is a [`PackageFallback`].
+const WITHOUT: &str = "apt:without.";
+
+/// The substitute for a package of Debian that a device cannot have. It is spelled as a preference for a package that
+/// does not exist, which 0.5.0 accepts and ignores: `prefer:apt:without.NAME=nothing`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PackageFallback<'a> {
+    /// The package is only a wish.
+    Nothing,
+    /// The [`ProgramFile`] with this name.
+    File(&'a str),
+}
+
+impl PackageFallback<'_> {
+    /// The entry that makes this the fallback of a package.
+    pub fn entry(self, package: &str) -> String {
+        match self {
+            Self::Nothing => format!("{PREFER}{WITHOUT}{package}=nothing"),
+            Self::File(name) => format!("{PREFER}{WITHOUT}{package}=file:{name}"),
+        }
+    }
+}
+
 /// Checked entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "Vec<String>", into = "Vec<String>")]
@@ -137,6 +163,21 @@ impl FurtherPackages {
         Ok(true)
     }
 
+    /// The fallback of an entry of `apt`; `None` if the request needs that package.
+    pub fn fallback(&self, package: &str) -> Option<PackageFallback<'_>> {
+        match self.preferred.get(&[WITHOUT, package].concat())?.strip_prefix("file:") {
+            Some(name) => Some(PackageFallback::File(name)),
+            // The wish of one program may be the package of another.
+            None => (!self.preferred.contains_key(&[APT, package].concat())).then_some(PackageFallback::Nothing),
+        }
+    }
+
+    /// The package for which a file, or the libraries of that file, are the fallback.
+    pub fn replaced_by(&self, file: &str) -> Option<&str> {
+        let fallback = Some(PackageFallback::File(file.trim_end_matches(LIBRARIES_SUFFIX)));
+        self.apt.iter().map(String::as_str).find(|package| self.fallback(package) == fallback)
+    }
+
     /// Whether it has no entry.
     pub fn is_empty(&self) -> bool {
         self.installs_nothing() && self.preferred.is_empty()
@@ -186,4 +227,17 @@ fn entries_name_only_packages_of_the_registries() {
     let bad = "apt: apt:-o apt:a- apt:./a apt:a.deb apt:?essential apt:a/sid apt:a* apt:a= npm: npm:a/b npm:a@ npm:a@.. \
         npm:a@file:b npm:a@b/c npm:a@b.tgz npm:a.tgz npm:--x npm:@a/.. program:a:b:c prefer:a local:a jq";
     bad.split(' ').for_each(|entry| assert!(read(entry).is_err(), "{entry}"));
+}
+
+#[test]
+fn a_wish_that_another_program_needs_is_no_wish() {
+    let mut entries =
+        Vec::from(["apt:a", "apt:b", "apt:c", "apt:d", "prefer:apt:b=1", "prefer:apt:c=1"].map(String::from));
+    entries.extend(["a", "b"].map(|package| PackageFallback::Nothing.entry(package)));
+    entries.push(PackageFallback::File("tool").entry("c"));
+    let all = FurtherPackages::try_from(entries).unwrap();
+
+    let fallbacks = ["a", "b", "c", "d"].map(|package| all.fallback(package));
+    assert_eq!(fallbacks, [Some(PackageFallback::Nothing), None, Some(PackageFallback::File("tool")), None]);
+    assert_eq!(["tool", "tool.libraries", "a"].map(|file| all.replaced_by(file)), [Some("c"), Some("c"), None]);
 }

@@ -41,7 +41,8 @@ pub(crate) struct SoftwarePeer {
 impl SoftwarePeer {
     /// Whether its sandbox and its owner's permissions suit a request.
     pub(super) fn could_use(&self, request: &SoftwareRequest) -> bool {
-        let has_stand_ins = self.offers_system_packages || !request.has_system();
+        let further = request.further();
+        let has_stand_ins = self.offers_system_packages || further.apt.iter().all(|it| further.fallback(it).is_some());
         self.mounts_systems || has_stand_ins && !request.has_image()
     }
 }

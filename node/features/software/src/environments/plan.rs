@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rc_node_base::further_packages::APT;
+use rc_node_base::further_packages::{APT, PackageFallback};
 use rc_node_base::package_manager::{PackageManager, SYSTEM_PACKAGES_PERMISSION};
 
 use super::system_packages::{SystemPackages, comparable};
@@ -131,9 +131,10 @@ impl OwnSoftware {
             let builds_on_device = has_own_parts && section.debian.is_empty();
             DeviceNeed::Environment(Box::new(InstallPlan { digest, section, is_virtual, builds_on_device }))
         };
-        let unmet = Vec::from_iter(debian.iter().filter(|package| !has(package)).map(String::as_str));
+        let can_mount = self.mounts_systems && lock.has_system_for(device);
+        let is_unmet = |entry: &&String| !has(entry) && (can_mount || !has_fallback(lock, device, &entry[APT.len()..]));
+        let unmet = Vec::from_iter(debian.iter().filter(is_unmet).map(String::as_str));
         if !unmet.is_empty() || lock.further.image.is_some() {
-            let can_mount = self.mounts_systems && lock.has_system_for(device);
             let kernel = MinorVersion::at_start_of(&rustix::system::uname().release().to_string_lossy());
             return match lock.section(device) {
                 _ if let [first, ..] = unmet[..]
@@ -149,7 +150,10 @@ impl OwnSoftware {
                 }
                 None => Ok(DeviceNeed::Section),
                 Some(LockSection { unsolved: Some(why), .. }) => Err(shortened(why, "")),
-                Some(section) => Ok(plan(section.digest(), section.clone())),
+                Some(section) => {
+                    let section = without_spare_files(lock, section);
+                    Ok(plan(section.digest(), section))
+                }
             };
         }
         // The virtual environment adds the name `python`, which many systems lack.
@@ -233,6 +237,24 @@ impl OwnSoftware {
     }
 }
 
+/// Whether a device can do without a package of Debian. Only its section tells whether a file runs on it.
+fn has_fallback(lock: &SoftwareLock, device: &SoftwarePlatform, package: &str) -> bool {
+    match lock.further.fallback(package) {
+        Some(PackageFallback::File(name)) => {
+            lock.section(device).is_none_or(|section| section.programs.iter().any(|program| program.name == name))
+        }
+        other => other.is_some(),
+    }
+}
+
+/// A section without the files that are the fallbacks of packages which it has.
+fn without_spare_files(lock: &SoftwareLock, section: &LockSection) -> LockSection {
+    let has = |name| section.debian.iter().any(|package| package.name == name);
+    let mut needed = section.clone();
+    needed.programs.retain(|program| !lock.further.replaced_by(&program.name).is_some_and(has));
+    needed
+}
+
 /// A requirement without its versions, extras and markers.
 fn name_of(requirement: &str) -> &str {
     requirement.split(|c: char| !c.is_ascii_alphanumeric() && !":._+-".contains(c)).next().unwrap_or_default()
@@ -262,7 +284,7 @@ mod tests {
         let words = |text: &str| text.split_whitespace().map(String::from).collect::<Vec<_>>();
         let device: SoftwarePlatform = device.parse().unwrap();
         let (pip, conda): (Vec<_>, Vec<_>) = words(request).into_iter().partition(|word| word.starts_with("pip:"));
-        let (apt, conda): (Vec<_>, Vec<_>) = conda.into_iter().partition(|word| word.starts_with(APT));
+        let (apt, conda): (Vec<_>, Vec<_>) = conda.into_iter().partition(|word| word.contains(APT));
         let pip: Vec<_> = pip.iter().map(|word| word[4..].to_owned()).collect();
         let mut section = LockSection::new(device.clone());
         if device.has_packages() {
@@ -328,6 +350,7 @@ mod tests {
                 "pyyaml has no wheel; on that device, run: pkg search pyyaml (and install what you find)",
             ),
             (PHONE, "g++@12", "apt:g++", "Nothing"),
+            (PHONE, "g++@12", "apt:g++ apt:gdb prefer:apt:without.gdb=nothing", "Nothing"),
             (
                 PHONE,
                 "sox@1",

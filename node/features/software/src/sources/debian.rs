@@ -1,5 +1,7 @@
 //! The calls of apt. It uses the device's own sources and keys, with private lists and as if nothing were installed.
 
+mod choice;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -7,14 +9,13 @@ use percent_encoding::percent_decode_str;
 use rc_node_base::further_packages::APT;
 use tokio::process::Command;
 
+pub(super) use self::choice::{AptRequest, read_offers};
 use super::cache::{self, CacheLane};
 use super::failure;
 use super::tool::{ToolOutput, ToolSession, write};
 use crate::lock::{DEBIAN_STAGES, PACK_TOOLS, PackageKind};
-use crate::{LockSection, LockedPackage, SoftwareError, SoftwareLock, SoftwarePlatform};
+use crate::{LockSection, LockedPackage, SoftwareError, SoftwarePlatform};
 
-/// The packages of every system. A pattern may match nothing, as the last one does since Debian 13.
-const BASE: [&str; 4] = ["?essential", "mawk", "netbase", "?exact-name(usr-is-merged)"];
 /// The owner's hooks would change the device, and these lists are not needed.
 const CLEARED: [&str; 10] = [
     "APT::Update",
@@ -32,7 +33,7 @@ const SETTINGS: &str = r#"Dir::State::lists "lists"; Dir::Cache::archives "archi
 Dir::Cache::srcpkgcache ""; Dir::State::status "/dev/null"; APT::Install-Recommends false; APT::Install-Suggests false;
 APT::Cmd::Pattern-Only true; APT::Sandbox::User root; Acquire::ForceHash SHA256; Acquire::Languages none;
 Acquire::Retries 0; Acquire::http::Timeout 20; Debug::NoLocking true; APT::Get::AllowUnauthenticated false;
-Acquire::AllowReleaseInfoChange true; pkgCacheGen::ForceEssential ",";
+Acquire::AllowReleaseInfoChange true; pkgCacheGen::ForceEssential ","; APT::Get::Assume-Yes true;
 "#;
 
 /// apt with the lists of one architecture.
@@ -58,24 +59,25 @@ impl<'a, 'b> AptLists<'a, 'b> {
         Ok(Self { session, lane, arch })
     }
 
-    fn command(&self) -> Result<Command, SoftwareError> {
-        let (mut apt, dir) = (self.session.command(&self.session.sources.apt()?), self.lane.lists().join(self.arch));
-        apt.args(["--quiet", "--yes", "-c"]).arg(self.lane.work().join("apt.conf"));
+    fn command(&self, program: &str) -> Result<Command, SoftwareError> {
+        let dir = self.lane.lists().join(self.arch);
+        let mut apt = self.session.command(&self.session.sources.apt()?.with_file_name(program));
+        apt.args(["--quiet", "-c"]).arg(self.lane.work().join("apt.conf"));
         apt.args(["State", "Cache"].map(|name| format!("-oDir::{name}={}", dir.display())));
         Ok(apt)
     }
 
     /// Returns apt's complaints. A source that fails does not keep the others from being used.
     async fn update(&self) -> Result<String, SoftwareError> {
-        let mut apt = self.command()?;
+        let mut apt = self.command("apt-get")?;
         apt.arg("update");
         Ok(self.session.run(apt).await?.stderr)
     }
 
     /// The packages that these need, in the order in which apt would unpack them.
-    async fn needed(&self, base: &[&str], specs: &[String]) -> Result<Vec<LockedPackage>, SoftwareError> {
-        let mut apt = self.command()?;
-        apt.args(["--print-uris", "install"]).args(base).args(specs);
+    async fn needed(&self, specs: &[String]) -> Result<Vec<LockedPackage>, SoftwareError> {
+        let mut apt = self.command("apt-get")?;
+        apt.args(["--print-uris", "install"]).args(specs);
         let output = self.session.run(apt).await?;
         if output.succeeded {
             return read_solution(&output.stdout);
@@ -89,7 +91,7 @@ impl<'a, 'b> AptLists<'a, 'b> {
 
     /// dpkg with the packages that it needs. `complaints` are those of [`Self::update`].
     async fn tools(&self, complaints: &str) -> Result<Vec<LockedPackage>, SoftwareError> {
-        match self.needed(&["dpkg"], &[]).await {
+        match self.needed(&["dpkg".to_owned()]).await {
             Err(SoftwareError::Unsolvable(_)) => {}
             other => return other,
         }
@@ -113,44 +115,10 @@ impl<'a, 'b> AptLists<'a, 'b> {
         has_release
     }
 
-    async fn solve(&self, lock: &SoftwareLock, specs: &[String]) -> Result<Vec<LockedPackage>, SoftwareError> {
-        let complaints = self.update().await?;
-        let tools = self.tools(&complaints).await?;
-        let base = self.needed(&BASE, &[]).await?;
-
-        let preferred =
-            |spec: &String| Some(format!("{spec}={}", lock.further.preferred.get(&format!("{APT}{spec}"))?));
-        let mut chosen = Vec::from_iter(specs.iter().map(|spec| preferred(spec).unwrap_or_else(|| spec.clone())));
-        let solved = match self.needed(&BASE, &chosen).await {
-            Err(SoftwareError::Unsolvable(_)) if chosen != specs => {
-                chosen = specs.to_vec();
-                self.needed(&BASE, &chosen).await
-            }
-            other => other,
-        };
-        let mut all = solved.map_err(|error| match error {
-            SoftwareError::Unsolvable(why) if complaints.contains("Failed to fetch") => {
-                SoftwareError::Unsolvable(format!("{why}, but some of apt's sources have not answered"))
-            }
-            other => other,
-        })?;
-        // gcc only recommends the files without which it compiles no program.
-        let has = |name: &str| all.iter().any(|package| package.name == name);
-        if has("gcc") && !has("libc6-dev") {
-            chosen.push("libc6-dev".to_owned());
-            all = self.needed(&BASE, &chosen).await?;
-        }
-        for package in &mut all {
-            let stage = [&tools, &base].iter().take_while(|list| list.iter().all(|it| it.name != package.name)).count();
-            DEBIAN_STAGES[stage].clone_into(&mut package.subdir);
-        }
-        Ok(all)
-    }
-
     async fn download(&self, packages: &[&LockedPackage], dir: &Path) -> Result<(), SoftwareError> {
         let fetch = async || {
-            let (mut apt, specs) = (self.command()?, packages.iter().map(|it| format!("{}={}", it.name, it.version)));
-            apt.current_dir(dir).arg("download").args(specs);
+            let mut apt = self.command("apt-get")?;
+            apt.current_dir(dir).arg("download").args(packages.iter().map(|it| format!("{}={}", it.name, it.version)));
             self.session.run(apt).await
         };
         if fetch().await?.succeeded {
@@ -187,12 +155,11 @@ fn apt_arch(platform: &SoftwarePlatform, system: &str) -> Option<&'static str> {
 /// [`SoftwareError::NoSystem`] if the sources lack the architecture.
 pub(super) async fn solve(
     session: &ToolSession<'_>,
-    lock: &SoftwareLock,
     platform: &SoftwarePlatform,
-    specs: &[String],
+    request: &AptRequest<'_>,
 ) -> Result<Vec<LockedPackage>, SoftwareError> {
     let apt = AptLists::open(session, platform).await?;
-    let solved = apt.solve(lock, specs).await;
+    let solved = apt.solve(request).await;
     apt.lane.finish(solved).await
 }
 

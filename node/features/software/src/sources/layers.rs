@@ -1,9 +1,10 @@
 //! Finds the section of one platform from all kinds of packages: Debian's system, the conda packages and wheels inside
 //! it, npm's packages, and single programs; or from an image alone.
 
-use rc_node_base::further_packages::{APT, ProgramFile};
+use rc_node_base::further_packages::{APT, PackageFallback, ProgramFile};
 
 use super::conda::name_of;
+use super::debian::AptRequest;
 use super::skopeo::ImageFetcher;
 use super::tool::ToolSession;
 use super::{debian, npm, solver};
@@ -51,8 +52,14 @@ async fn solve(
     }
     let debian = if lock.has_system_for(platform) { system(session, lock, platform).await? } else { Vec::new() };
     let inner = platform.inside(&debian);
-    let programs =
-        lock.further.programs.iter().map(|file| program(session.sources, file, &inner)).collect::<Result<_, _>>()?;
+
+    // A device without a system of its own may have the package installed.
+    let is_spare = |file: &ProgramFile| {
+        let has = |name| !lock.has_system_for(platform) || debian.iter().any(|package| package.name == name);
+        !runs_on(file, &inner) && lock.further.replaced_by(&file.name).is_some_and(has)
+    };
+    let files = lock.further.programs.iter().filter(|file| !is_spare(file));
+    let programs = files.map(|file| program(session.sources, file, &inner)).collect::<Result<_, _>>()?;
     let (section, mut notices) = solver::section(session, lock, &inner).await?;
     let mut section = LockSection { platform: platform.clone(), debian, programs, ..section };
 
@@ -73,15 +80,23 @@ async fn system(
     lock: &SoftwareLock,
     platform: &SoftwarePlatform,
 ) -> Result<Vec<LockedPackage>, SoftwareError> {
-    let mut specs = Vec::from_iter(lock.further.apt.iter().cloned());
+    let (wishes, demands) =
+        lock.further.apt.iter().cloned().partition(|package| match lock.further.fallback(package) {
+            Some(PackageFallback::File(name)) => {
+                lock.further.programs.iter().any(|it| it.name == name && runs_on(it, platform))
+            }
+            other => other.is_some(),
+        });
+    let mut request = AptRequest { demands, wishes, preferred: &lock.further.preferred };
     if platform.has_packages() {
-        return debian::solve(session, lock, platform, &specs).await;
+        return debian::solve(session, platform, &request).await;
     }
+
     let in_debian = |spec: &String| if name_of(spec) == "python" { "python3" } else { name_of(spec) }.to_owned();
-    specs.extend(lock.conda.iter().map(in_debian));
-    specs.extend(lock.pip.first().map(|_| "python3".to_owned()));
-    specs.extend(lock.further.npm.first().map(|_| "npm".to_owned()));
-    let packages = debian::solve(session, lock, platform, &specs).await?;
+    request.demands.extend(lock.conda.iter().map(in_debian));
+    request.demands.extend(lock.pip.first().map(|_| "python3".to_owned()));
+    request.demands.extend(lock.further.npm.first().map(|_| "npm".to_owned()));
+    let packages = debian::solve(session, platform, &request).await?;
     for spec in &lock.conda {
         let own = packages.iter().find(|package| package.name == in_debian(spec)).map(LockedPackage::release);
         if let Some(own) = own.filter(|own| !admits_release(&spec[name_of(spec).len()..], own)) {
@@ -91,17 +106,23 @@ async fn system(
     Ok(packages)
 }
 
+fn runs_on(file: &ProgramFile, device: &SoftwarePlatform) -> bool {
+    let own = if device.system == "macos" { "linux" } else { &device.system };
+    file.platform == "script" || device.name().starts_with(&file.platform.replace("static", own))
+}
+
 fn program(
     sources: &PackageSources,
     file: &ProgramFile,
     device: &SoftwarePlatform,
 ) -> Result<LockedPackage, SoftwareError> {
     let ProgramFile { name, platform, .. } = file;
-    let own = if device.system == "macos" { "linux" } else { &device.system };
-    if platform != "script" && !device.name().starts_with(&platform.replace("static", own)) {
+    if !runs_on(file, device) {
         let built = platform.replace("static", "linux");
-        return Err(SoftwareError::Unsolvable(format!("the file {name} is built for {built}, not {}", device.name())));
+        let why = format!("the file {name} is built for {built}, not {}; name its package with --with", device.name());
+        return Err(SoftwareError::Unsolvable(why));
     }
+
     let path = sources.attached(&file.file())?;
     let bytes = path.metadata().map_err(SoftwareError::at(&path))?.len();
     let version = file.hash[..8].to_owned();
