@@ -18,6 +18,15 @@ pub enum SoftwareError {
     /// This device's sources of apt answer, but lack an architecture. Those of another device may have it.
     #[error("{0}")]
     NoSystem(String),
+    /// apt's sources do not deliver a file of a lock: they have replaced it, or its host wants a login that only root can
+    /// read, as with Ubuntu Pro. [`PackageSources::renew`](crate::PackageSources::renew) may help.
+    #[error("{why}")]
+    Withdrawn {
+        /// The message.
+        why: String,
+        /// The hosts that have refused, each with its port if that is named.
+        refusing_hosts: Vec<String>,
+    },
     /// This device has no micromamba.
     #[error("{0}")]
     NoMicromamba(String),

@@ -281,6 +281,30 @@ impl PackageSources {
         session.lane.finish(added).await.map(|()| lock)
     }
 
+    /// The lock with the current revisions of Debian's packages in the section of a device, after
+    /// [`SoftwareError::Withdrawn`].
+    ///
+    /// # Errors
+    /// [`SoftwareError::Unsolvable`] if that would change the release of a package that the request names.
+    pub async fn renew(
+        &self,
+        lock: &SoftwareLock,
+        platform: &SoftwarePlatform,
+        refusing_hosts: &[String],
+        progress: &ProgressSink<'_>,
+    ) -> Result<SoftwareLock, SoftwareError> {
+        let mut changed = lock.clone();
+        let Some(section) = changed.sections.iter_mut().find(|it| Some(&**it) == lock.section(platform)) else {
+            return Err(SoftwareError::Unsolvable(format!("the software is not resolved for {platform}")));
+        };
+
+        progress(SoftwareProgress::new(SoftwareStep::Resolving));
+        let session = ToolSession::open(self, CacheLane::RESOLVING, progress).await?;
+        let renewed = layers::renewed(&session, lock, section, refusing_hosts).await;
+        *section = session.lane.finish(renewed).await?;
+        Ok(changed)
+    }
+
     /// Fills `dir` with the pack for a device. After an error, `dir` is incomplete. Its files may be hard links to the
     /// cache, and must not be changed.
     ///
@@ -376,7 +400,7 @@ pub fn fuzz_sources(bytes: &[u8]) {
     drop(crate::ImageSettings::default().home(&text));
     drop((debian::read_solution(&text), crate::npm_lock::NpmLock::read(&text).packages(&platform)));
     drop((failure::of_conda_solver(&text, &platform), failure::of_uv(&text), skopeo::layers_in(&text)));
-    drop(debian::read_offers(&text));
+    drop((debian::read_offers(&text), debian::refusing_hosts(&text)));
     drop(docker_login::read_login(&text));
     drop(failure::of_tool("uv", &text, "here", Path::new("")));
 }

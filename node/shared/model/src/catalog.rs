@@ -214,7 +214,7 @@ pub struct LockRecord {
     pub generation: u32,
     /// When the versions were chosen, in milliseconds since 1970.
     pub resolved_ms: u64,
-    /// The number of platforms in the blob.
+    /// The number of platforms in the blob, or more: it grows with each change of the lock, and the highest one counts.
     pub platforms: usize,
     /// Only earlier tasks use it.
     pub is_removed: bool,

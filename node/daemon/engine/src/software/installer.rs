@@ -2,7 +2,7 @@
 //! far it is. Never tries again by itself.
 
 use super::jobs::JobProgress;
-use super::locks::RequestedLock;
+use super::locks::{LockCatalog, RequestedLock};
 use super::sources::ask_sources;
 use super::wire::{CallOutcome, DeviceSoftware, LockRef, SoftwareAnswer, SoftwareCall, SoftwareFailure};
 use super::{LocalSoftware, PLATFORM_NOTE, SoftwareOffer, peers};
@@ -243,8 +243,20 @@ impl Installation<'_> {
         self.installer.set(self.id, Vec::new(), Some(SoftwareNote::Preparing(step)), false);
     }
 
-    /// Prefers the versions that all devices of this kind get. Where those lack a wheel, an installed project may help.
+    /// A source that cannot download the packages of a lock may have chosen others meanwhile.
     async fn install(&self, lock: Option<BlobHash>) -> Result<(), InstallObstacle> {
+        let outcome = self.install_version(lock).await;
+        if outcome.as_ref().is_err_and(|obstacle| !obstacle.is_lasting)
+            && let Ok(catalog) = LockCatalog::list(self.node).await
+            && let Some(newer) = catalog.by_id(self.id).filter(|stored| Some(stored.blob) != lock)
+        {
+            return self.install_version(Some(newer.blob)).await;
+        }
+        outcome
+    }
+
+    /// Prefers the versions that all devices of this kind get. Where those lack a wheel, an installed project may help.
+    async fn install_version(&self, lock: Option<BlobHash>) -> Result<(), InstallObstacle> {
         let platform = self.local.platform();
         match Box::pin(self.install_for(lock, &platform)).await {
             Err(InstallObstacle { note: SoftwareNote::Lacks(_), .. })

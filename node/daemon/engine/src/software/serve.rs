@@ -16,7 +16,7 @@ use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
 use rc_node_model::catalog::LockRecord;
 use rc_node_model::software_request::{GPU_BUILD, SoftwareRequest};
-use rc_node_software::{PackageSources, SoftwareError, SoftwareLock, SoftwarePlatform};
+use rc_node_software::{LockSection, PackageSources, SoftwareError, SoftwareLock, SoftwarePlatform};
 use rc_scheduler::DeviceId;
 use std::collections::BTreeSet;
 
@@ -257,17 +257,53 @@ async fn extend(node: NodeHandle, id: String, platform: SoftwarePlatform, progre
     let attached = AttachedSources::fetch(local, node.blobs(), attachments).await?;
     let lock = noted(local, attached.sources.extend(&lock, &[platform], &report).await)?;
     let attachments = attached.store(node.blobs(), &lock).await?;
-    let record = LockRecord { platforms: lock.sections.len(), ..known.record };
-    let blob = RequestedLock { with, lock, attachments }.put(node.blobs()).await?;
-    locks::add(&node, &known.name, &[(record, blob)]).await?;
-    Ok(SoftwareAnswer::Lock(LockRef { id, blob }))
+    add_version(&node, known, &RequestedLock { with, lock, attachments }).await.map(SoftwareAnswer::Lock)
+}
+
+/// Stores a changed lock in place of the `known` version.
+async fn add_version(
+    node: &NodeHandle,
+    known: StoredLock,
+    changed: &RequestedLock,
+) -> Result<LockRef, SoftwareFailure> {
+    let platforms = changed.lock.sections.len().max(known.record.platforms + 1);
+    let blob = changed.put(node.blobs()).await?;
+    locks::add(node, &known.name, &[(LockRecord { platforms, ..known.record }, blob)]).await?;
+    Ok(LockRef { id: changed.lock.id.clone(), blob })
+}
+
+/// Replaces the packages of a section that nobody can download. The device that has asked finds the new version of the
+/// lock in the catalog.
+async fn renew(
+    node: &NodeHandle,
+    id: &str,
+    section: &LockSection,
+    refusing_hosts: &[String],
+    progress: &JobProgress,
+) -> Result<(), SoftwareFailure> {
+    let local = local(node)?;
+    let _turn = local.turn_for(id).await;
+    let known = stored(node, id).await?;
+    let mut loaded = RequestedLock::load(node.blobs(), &known.reference()).await?;
+    if !loaded.lock.sections.contains(section) {
+        return Ok(());
+    }
+
+    let report = |step| progress.report(step);
+    loaded.lock = local.sources().renew(&loaded.lock, &section.platform, refusing_hosts, &report).await?;
+    if !loaded.lock.sections.contains(section) {
+        add_version(node, known, &loaded).await?;
+        tracing::info!(software = id, platform = %section.platform, "replaced packages that the sources do not deliver");
+    }
+    Ok(())
 }
 
 async fn pack(node: &NodeHandle, from: LockRef, platform: SoftwarePlatform) -> CallOutcome {
     let (shelf, pin) = (&local(node)?.shelf, node.blobs().pin([from.blob]));
     let RequestedLock { with, lock, mut attachments } = RequestedLock::load(node.blobs(), &from).await?;
     let no_section = || SoftwareFailure::of_device(format!("no versions were chosen for {platform}"));
-    let digest = lock.section(&platform).ok_or_else(no_section)?.digest();
+    let section = lock.section(&platform).ok_or_else(no_section)?.clone();
+    let digest = section.digest();
     if let Some(root) = shelf.root_of(&digest) {
         return Ok(SoftwareAnswer::Pack(root));
     }
@@ -282,7 +318,14 @@ async fn pack(node: &NodeHandle, from: LockRef, platform: SoftwarePlatform) -> C
         let attached = AttachedSources::fetch(local, own.blobs(), attachments).await?;
         progress.name(with.entries(), Some(&from.id));
         let (dir, report) = (local.shelf.scratch().await?, |step| progress.report(step));
-        noted(local, attached.sources.pack(&lock, &platform, &dir.pack(), &report).await)?;
+        let packed = noted(local, attached.sources.pack(&lock, &platform, &dir.pack(), &report).await);
+        if let Err(SoftwareError::Withdrawn { refusing_hosts, .. }) = &packed
+            && let Err(failure) = renew(&own, &from.id, &section, refusing_hosts, &progress).await
+        {
+            tracing::info!(software = from.id, why = failure.message, "cannot replace withdrawn packages");
+        }
+        packed?;
+
         let root = local.shelf.store(&dir, from, digest).await?;
         tracing::info!(software = lock.id, %platform, "downloaded software for the cluster");
         Ok(SoftwareAnswer::Pack(root))

@@ -132,12 +132,33 @@ impl<'a, 'b> AptLists<'a, 'b> {
             return Ok(());
         }
 
-        self.tools(&complaints).await?;
-        match unsolvable(&output, self.arch).filter(|_| output.stderr.contains("E: Version")) {
-            Some(why) => Err(SoftwareError::Failed(format!("{why} any more; run `rc-node software update`"))),
-            None => Err(self.failed(&(output.stderr + &complaints))),
+        let refusing_hosts = refusing_hosts(&output.stderr);
+        if !refusing_hosts.is_empty() {
+            return Err(SoftwareError::Withdrawn { why: self.failed(&output.stderr).to_string(), refusing_hosts });
         }
+
+        self.tools(&complaints).await?;
+        let Some(why) = unsolvable(&output, self.arch) else { return Err(self.failed(&(output.stderr + &complaints))) };
+        Err(SoftwareError::Withdrawn { why: format!("{why} any more; run `rc-node software update`"), refusing_hosts })
     }
+
+    /// Deletes the lists of these hosts, so that apt knows none of their packages until the next update.
+    fn forget(&self, hosts: &[String]) {
+        cache::visit_files(&self.lane.lists().join(self.arch).join("lists"), &|_| false, &mut |path, _| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            if hosts.iter().any(|host| name.split('_').next() == Some(host)) {
+                drop(fs::remove_file(&path));
+            }
+        });
+    }
+}
+
+/// The hosts in the lines `E: Failed to fetch URL  401  Unauthorized`.
+pub(super) fn refusing_hosts(stderr: &str) -> Vec<String> {
+    let words = Vec::from_iter(stderr.split_whitespace());
+    let refused = words.windows(2).filter(|pair| ["401", "403"].contains(&pair[1]));
+    let hosts = refused.filter_map(|pair| pair[0].split_once("://")?.1.split('/').next()?.rsplit('@').next());
+    hosts.map(str::to_owned).collect()
 }
 
 /// The architecture for a platform in the sources of a device with this `/etc/os-release`. The `armhf` of the 32-bit

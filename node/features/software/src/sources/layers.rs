@@ -50,7 +50,7 @@ async fn solve(
         let image = Some(Box::pin(ImageFetcher::open(session, name).await?.solve(lock, platform)).await?);
         return Ok((LockSection { image, ..LockSection::new(platform.clone()) }, Vec::new()));
     }
-    let debian = if lock.has_system_for(platform) { system(session, lock, platform).await? } else { Vec::new() };
+    let debian = if lock.has_system_for(platform) { system(session, lock, platform, &[]).await? } else { Vec::new() };
     let inner = platform.inside(&debian);
 
     // A device without a system of its own may have the package installed.
@@ -74,11 +74,34 @@ async fn solve(
     Ok((section, notices))
 }
 
+/// The section with the packages of Debian that the sources have now. Those that the request names must keep their
+/// releases, and so must the C library, which differs in the sources of another distribution.
+pub(super) async fn renewed(
+    session: &ToolSession<'_>,
+    lock: &SoftwareLock,
+    section: &LockSection,
+    refusing_hosts: &[String],
+) -> Result<LockSection, SoftwareError> {
+    let LockSection { platform, debian: before, .. } = section;
+    let debian = system(session, lock, platform, refusing_hosts).await?;
+
+    let demands = lock.further.apt.iter().filter(|it| lock.further.fallback(it) != Some(PackageFallback::Nothing));
+    let named = demands.chain(&lock.conda).filter_map(|spec| spec.split(['=', '<', '>']).next());
+    for name in named.chain(["libc6", "python3"]) {
+        let [old, new] = [before, &debian].map(|all| all.iter().find(|it| it.name == name).map(LockedPackage::release));
+        if old.is_some() && old != new {
+            return Err(SoftwareError::Unsolvable(format!("apt's sources have another release of {name} now")));
+        }
+    }
+    Ok(LockSection { debian, ..section.clone() })
+}
+
 /// The system hides the device's own programs. So where conda has no packages, it also has Python and the plain names.
 async fn system(
     session: &ToolSession<'_>,
     lock: &SoftwareLock,
     platform: &SoftwarePlatform,
+    refusing_hosts: &[String],
 ) -> Result<Vec<LockedPackage>, SoftwareError> {
     let (wishes, demands) =
         lock.further.apt.iter().cloned().partition(|package| match lock.further.fallback(package) {
@@ -87,7 +110,7 @@ async fn system(
             }
             other => other.is_some(),
         });
-    let mut request = AptRequest { demands, wishes, preferred: &lock.further.preferred };
+    let mut request = AptRequest { demands, wishes, preferred: &lock.further.preferred, refusing_hosts };
     if platform.has_packages() {
         return debian::solve(session, platform, &request).await;
     }

@@ -25,6 +25,8 @@ pub(in super::super) struct AptRequest<'a> {
     pub wishes: Vec<String>,
     /// See [`FurtherPackages::preferred`](rc_node_base::further_packages::FurtherPackages::preferred).
     pub preferred: &'a BTreeMap<String, String>,
+    /// The hosts whose packages cannot be downloaded.
+    pub refusing_hosts: &'a [String],
 }
 
 /// The arguments for apt, and the packages to which they lead.
@@ -37,6 +39,7 @@ impl AptLists<'_, '_> {
     /// A whole system; no package at all if the request has only wishes, and none can be had.
     pub(super) async fn solve(&self, request: &AptRequest<'_>) -> Result<Vec<LockedPackage>, SoftwareError> {
         let complaints = self.update().await?;
+        self.forget(request.refusing_hosts);
         let tools = self.tools(&complaints).await?;
         let base = self.choice(base_specs(&self.offers(&["?essential".to_owned()]).await?)).await?;
 
