@@ -96,6 +96,8 @@ struct EnvironmentTable {
     needed: BTreeSet<String>,
     /// The room that installations have turned out to need, by digest, so that none is repeated in vain.
     learned: BTreeMap<String, RoomNeeded>,
+    /// By lock: how this device's versions differ from those of others, and the last job that was told.
+    version_notices: BTreeMap<String, (String, Option<u64>)>,
 }
 
 impl EnvironmentTable {
@@ -237,6 +239,7 @@ impl EnvironmentStore {
         self.loaded().await;
         let unshared = {
             let mut table = self.table();
+            table.version_notices.remove(lock);
             let was_provided = table.provided.remove(lock);
             let Some(environment) = table.of_lock(lock) else {
                 if was_provided {
@@ -275,6 +278,12 @@ impl EnvironmentStore {
             self.check_overlay().await?;
         }
 
+        let notice = locked(&self.own).version_notice(lock, &need);
+        match notice {
+            Some(notice) => drop(self.table().version_notices.insert(lock.id.clone(), (notice, None))),
+            None => drop(self.table().version_notices.remove(&lock.id)),
+        }
+
         match need {
             DeviceNeed::Nothing => {
                 if self.table().provided.insert(lock.id.clone()) {
@@ -289,6 +298,14 @@ impl EnvironmentStore {
                 self.install_plan(&lock.id, &plan, self.root.path(), &|_| ()).await.map(|()| true)
             }
         }
+    }
+
+    /// Says how this device's versions of a lock differ from those of other devices, once for the commands of a `job`.
+    pub fn version_notice(&self, lock: &str, job: Option<u64>) -> Option<String> {
+        let mut table = self.table();
+        let (notice, told) = table.version_notices.get_mut(lock)?;
+        let is_told = job.is_some() && std::mem::replace(told, job) == job;
+        (!is_told).then(|| notice.clone())
     }
 
     /// Lets a lock use the environment of a section, if that is installed.

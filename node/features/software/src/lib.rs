@@ -14,6 +14,7 @@ mod platform;
 mod progress;
 mod python_version;
 mod sources;
+mod versions;
 
 #[cfg(unix)]
 pub use environments::{

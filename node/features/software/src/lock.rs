@@ -336,6 +336,11 @@ fn sum_of<D: Digest>(path: &Path) -> io::Result<String> {
     }
 }
 
+/// A requirement without its versions, extras and markers.
+pub(crate) fn name_of(requirement: &str) -> &str {
+    requirement.split(|c: char| !c.is_ascii_alphanumeric() && !":._+-".contains(c)).next().unwrap_or_default()
+}
+
 /// The maker's part of a version such as `7:5.1.6+dfsg-2`, without a distribution's epoch and revision.
 pub(crate) fn release_of(version: &str) -> &str {
     version.rsplit(':').next().and_then(|rest| rest.split(['-', '+']).next()).unwrap_or(version)

@@ -269,6 +269,8 @@ async fn add_version(
     let platforms = changed.lock.sections.len().max(known.record.platforms + 1);
     let blob = changed.put(node.blobs()).await?;
     locks::add(node, &known.name, &[(LockRecord { platforms, ..known.record }, blob)]).await?;
+    // Later submits must get its notices.
+    peers::announce(node, Vec::new()).await?;
     Ok(LockRef { id: changed.lock.id.clone(), blob })
 }
 

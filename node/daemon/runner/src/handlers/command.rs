@@ -393,6 +393,8 @@ impl TaskHandler for CommandHandler {
         ctx.set_device_fault(Some(DeviceFault::Unable));
         let environment = self.environment(&ctx, &payload)?;
         #[cfg(unix)]
+        self.tell_versions(&ctx);
+        #[cfg(unix)]
         let image_dirs = environment.image().map(|image| image::apply(&ctx, &image, &mut payload)).transpose()?;
         let data = self.data.acquire(&ctx, &payload.data).await?;
         #[cfg(unix)]

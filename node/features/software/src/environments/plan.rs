@@ -7,6 +7,7 @@ use rc_node_base::further_packages::{APT, PackageFallback};
 use rc_node_base::package_manager::{PackageManager, SYSTEM_PACKAGES_PERMISSION};
 
 use super::system_packages::{SystemPackages, comparable};
+use crate::lock::name_of;
 use crate::python_version::{admits, admits_release};
 use crate::{LockSection, MinorVersion, SoftwareLock, SoftwarePlatform};
 
@@ -95,6 +96,17 @@ impl OwnSoftware {
     /// The name and the version of the system's package for a requirement.
     pub(super) fn stand_in(&self, requirement: &str) -> Option<String> {
         Some(format!("{} {}", name_of(requirement), self.version_of(name_of(requirement))?))
+    }
+
+    /// Says how the packages that meet a need differ from those of other devices.
+    pub(super) fn version_notice(&self, lock: &SoftwareLock, need: &DeviceNeed) -> Option<String> {
+        let section = match need {
+            DeviceNeed::Nothing => None,
+            DeviceNeed::Section => return None,
+            DeviceNeed::Environment(plan) => Some(&plan.section),
+        };
+        let installed = |entry: &str| section?.release_of(entry);
+        lock.notice_of_device(&|entry| installed(entry).or_else(|| self.version_of(entry).map(String::as_str)))
     }
 
     /// A Python project stands in for the conda package of its name.
@@ -253,11 +265,6 @@ fn without_spare_files(lock: &SoftwareLock, section: &LockSection) -> LockSectio
     let mut needed = section.clone();
     needed.programs.retain(|program| !lock.further.replaced_by(&program.name).is_some_and(has));
     needed
-}
-
-/// A requirement without its versions, extras and markers.
-fn name_of(requirement: &str) -> &str {
-    requirement.split(|c: char| !c.is_ascii_alphanumeric() && !":._+-".contains(c)).next().unwrap_or_default()
 }
 
 /// Appends a remedy to a reason, and shortens the reason so that both fit into a device record.

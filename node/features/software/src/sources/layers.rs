@@ -1,7 +1,7 @@
 //! Finds the section of one platform from all kinds of packages: Debian's system, the conda packages and wheels inside
 //! it, npm's packages, and single programs; or from an image alone.
 
-use rc_node_base::further_packages::{APT, PackageFallback, ProgramFile};
+use rc_node_base::further_packages::{PackageFallback, ProgramFile};
 
 use super::conda::name_of;
 use super::debian::AptRequest;
@@ -70,7 +70,7 @@ async fn solve(
         };
         section.npm = NpmLock::read(&section.npm_lock).packages(&inner).map_err(SoftwareError::Unsolvable)?;
     }
-    notices.extend(differences(lock, &section));
+    notices.extend(lock.notices_about(&section));
     Ok((section, notices))
 }
 
@@ -86,7 +86,7 @@ pub(super) async fn renewed(
     let debian = system(session, lock, platform, refusing_hosts).await?;
 
     let demands = lock.further.apt.iter().filter(|it| lock.further.fallback(it) != Some(PackageFallback::Nothing));
-    let named = demands.chain(&lock.conda).filter_map(|spec| spec.split(['=', '<', '>']).next());
+    let named = demands.chain(&lock.conda).map(|spec| crate::lock::name_of(spec));
     for name in named.chain(["libc6", "python3"]) {
         let [old, new] = [before, &debian].map(|all| all.iter().find(|it| it.name == name).map(LockedPackage::release));
         if old.is_some() && old != new {
@@ -150,16 +150,4 @@ fn program(
     let bytes = path.metadata().map_err(SoftwareError::at(&path))?.len();
     let version = file.hash[..8].to_owned();
     Ok(LockedPackage { name: name.clone(), version, file: file.file(), bytes, ..LockedPackage::default() })
-}
-
-/// Names the packages that lack their preferred versions. Debian's own revisions do not count.
-fn differences(lock: &SoftwareLock, section: &LockSection) -> Option<String> {
-    let differing = lock.further.preferred.iter().filter_map(|(entry, version)| {
-        let (packages, name) = entry.strip_prefix(APT).map_or((&section.conda, &**entry), |it| (&section.debian, it));
-        let own = packages.iter().find(|package| package.name == name)?.release();
-        let wanted = crate::lock::release_of(version);
-        (own != wanted).then(|| format!("{entry} {own} instead of {wanted}"))
-    });
-    let list = Vec::from_iter(differing).join(", ");
-    (!list.is_empty()).then(|| format!("{} gets {list}", section.platform.name()))
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rc_node_handler::TaskContext;
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::conventions::SOFTWARE_VARIABLE;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
@@ -40,6 +40,19 @@ impl CommandHandler {
                 ctx.set_device_fault(Some(DeviceFault::Killed));
                 software_lost()
             }),
+        }
+    }
+
+    /// The submitter may not know this device's versions: they may be its system's, or have been chosen after the submit.
+    pub(super) fn tell_versions(&self, ctx: &TaskContext) {
+        let variable = |wanted: &str| ctx.env().iter().find(|(name, _)| name == wanted).map(|(_, value)| &**value);
+        let reruns = &ctx.settings().reruns;
+        let job = (!reruns.is_single).then_some(reruns.job);
+        if let Some((environments, lock)) = self.environments.as_ref().zip(variable(SOFTWARE_VARIABLE))
+            && let Some(notice) = environments.version_notice(lock, job)
+        {
+            let device = variable("RC_DEVICE").unwrap_or("this device");
+            ctx.output(OutputStream::Stderr, format!("rc-node: {device} {notice}\n").as_bytes());
         }
     }
 
