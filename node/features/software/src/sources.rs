@@ -358,7 +358,9 @@ impl PackageSources {
 fn micromamba_advice() -> &'static str {
     match SoftwarePlatform::detect().conda_subdir() {
         Some(_) => "unless --micromamba is to name another one, run: rc-node setup --finish",
-        None => "it does not exist for this system, so a PC or a 64-bit board has to download",
+        None => {
+            "it does not exist for this system, so a PC or a 64-bit board has to download; --with apt:NAME needs none"
+        }
     }
 }
 

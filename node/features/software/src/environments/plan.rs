@@ -194,6 +194,10 @@ impl OwnSoftware {
                 Some(own) => {
                     format!("{reason}, which has only its own Python {own}; ask for `python` or `python={own}`")
                 }
+                None if self.mounts_systems && device.debian_arch().is_some() && lock.conda.contains(missing) => {
+                    let advice = format!("; Debian's packages run there, so try --with {APT}{:.32}", name_of(missing));
+                    shortened(&reason, &(advice + &self.remedy(&[missing], device)))
+                }
                 None => shortened(&reason, &self.remedy(&[missing], device)),
             });
         }
@@ -271,7 +275,7 @@ fn without_spare_files(lock: &SoftwareLock, section: &LockSection) -> LockSectio
 fn shortened(reason: &str, remedy: &str) -> String {
     let mut reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
     if reason.len() + remedy.len() > REASON_BYTES_MAX {
-        reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX - remedy.len() - '…'.len_utf8()));
+        reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX.saturating_sub(remedy.len() + '…'.len_utf8())));
         reason.push('…');
     }
     reason + remedy
@@ -316,6 +320,16 @@ mod tests {
             Ok(DeviceNeed::Environment(plan)) => (if plan.has_pack() { "pack" } else { "own Python" }).to_owned(),
             Ok(need) => format!("{need:?}"),
             Err(why) => why,
+        }
+    }
+
+    #[test]
+    fn a_device_without_conda_names_debians_package_if_it_can_run_that() {
+        let lock = SoftwareLock::new(&["jq=1.7".to_owned()], &[], &[], Vec::new());
+        for mounts_systems in [true, false] {
+            let own = OwnSoftware { manager: None, ..OwnSoftware::new(&[], mounts_systems) };
+            let why = own.need(&lock, &"linux-i686 2.36".parse().unwrap()).unwrap_err();
+            assert_eq!(why.contains("try --with apt:jq;"), mounts_systems, "{why}");
         }
     }
 
