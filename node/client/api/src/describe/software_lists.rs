@@ -284,7 +284,7 @@ pub fn fuzz_requirements(bytes: &[u8]) {
         git_version: || None,
     };
     let listed = ListedSoftware::read(Path::new("requirements.txt"), &access).map(|listed| listed.entries);
-    local::fuzz_status(&String::from_utf8_lossy(bytes));
+    local::fuzz_listings(&String::from_utf8_lossy(bytes));
     let lines = String::from_utf8_lossy(bytes).lines().map(str::to_owned).collect();
     for request in [listed.unwrap_or_default(), lines].into_iter().flat_map(SoftwareRequest::parse) {
         let entries = request.entries();

@@ -6,7 +6,7 @@ use crate::client::ApiClient;
 use crate::error::{CliError, ExitKind};
 use crate::interrupt::InterruptListener;
 use crate::progress::{ProgressReporter, TransferBar};
-use rc_node_base::further_packages::{PREFER, PROGRAM};
+use rc_node_base::further_packages::{LIBRARIES_SUFFIX, PREFER, PROGRAM};
 use rc_node_model::api::{SoftwareActivityView, TaskDetail};
 use rc_node_model::reasons::{CodedReason, ReasonKind};
 use rc_node_model::routes::{NOT_LIVE, SOFTWARE, TASK};
@@ -112,7 +112,8 @@ pub(crate) fn unavailable(task: &TaskDetail) -> Option<&str> {
 /// The entries that tell people what a request is for.
 pub(crate) fn shown_entries(with: &[String]) -> Vec<&str> {
     let named = with.iter().filter(|entry| !entry.starts_with(PREFER) && !entry.starts_with(CONSTRAINT));
-    named.map(|entry| entry.rsplitn(3, ':').nth(2).filter(|_| entry.starts_with(PROGRAM)).unwrap_or(entry)).collect()
+    let shown = named.map(|entry| entry.rsplitn(3, ':').nth(2).filter(|_| entry.starts_with(PROGRAM)).unwrap_or(entry));
+    shown.filter(|entry| !entry.ends_with(LIBRARIES_SUFFIX)).collect()
 }
 
 /// The words of a step before its numbers, which change all the time.

@@ -2,6 +2,7 @@
 
 mod conda;
 mod debian;
+mod libraries;
 mod python;
 
 use std::collections::BTreeSet;
@@ -9,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rc_node_base::file_details::is_system_path;
-use rc_node_base::further_packages::{LOCAL, NPM, PREFER, PROGRAM, PROGRAM_BYTES_MAX};
+use rc_node_base::further_packages::{LIBRARIES_SUFFIX, LOCAL, NPM, PREFER, PROGRAM, PROGRAM_BYTES_MAX};
 use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_base::text::{mentions, strip_os_error_code};
 use rc_node_base::units::{show_limit, show_size};
@@ -19,7 +20,6 @@ use serde_json::Value;
 use super::ListedSoftware;
 use crate::deliver::NativePlatform;
 
-pub(super) use debian::fuzz_status;
 pub use debian::is_in_every_system;
 
 /// The start of a program, which names its interpreter or its loader.
@@ -41,6 +41,23 @@ impl ProgramOrigin {
         self.listed.entries.extend(listed.entries);
         self.listed.programs.extend(listed.programs);
         self.listed.files.projects.extend(listed.files.projects);
+    }
+
+    fn add_file(&mut self, name: &str, platform: &str, content: Vec<u8>) {
+        self.listed.entries.push(format!("{PROGRAM}{name}:{platform}:{}", blake3::hash(&content)));
+        self.listed.programs.push(content);
+    }
+
+    /// Without them, the program still runs on the devices that have its libraries.
+    fn add_libraries(&mut self, program: &Path, platform: &str) {
+        match libraries::archive(program) {
+            Ok(None) => {}
+            Ok(Some(archive)) => {
+                self.words += &format!(", with its libraries ({})", show_size(archive.len() as u64));
+                self.add_file(&[file_name(program), LIBRARIES_SUFFIX].concat(), platform, archive);
+            }
+            Err(error) => self.words += &format!(", without its libraries: {}", strip_os_error_code(&error)),
+        }
     }
 
     /// A package of conda-forge, in this version if that can be had.
@@ -186,8 +203,10 @@ fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, S
             all.add(origin(&part, sent)?);
         }
     }
-    all.listed.entries.push(format!("{PROGRAM}{}:{platform}:{}", file_name(path), blake3::hash(&content)));
-    all.listed.programs.push(content);
+    if platform.starts_with("linux") || platform.starts_with("musl") {
+        all.add_libraries(path, &platform);
+    }
+    all.add_file(file_name(path), &platform, content);
     Ok(all)
 }
 
@@ -207,4 +226,10 @@ fn own_parts(script: &Path, text: &str) -> Vec<PathBuf> {
     let beside =
         modules.chain(needs.scripts.clone()).filter(|name| !name.contains('/')).map(|it| real.with_file_name(it));
     programs.chain(beside.filter(|path| path.is_file())).collect()
+}
+
+/// Reads any text as the output of `dpkg-query` and of `ldd`.
+pub(super) fn fuzz_listings(text: &str) {
+    debian::fuzz_status(text);
+    libraries::read_listing(text);
 }

@@ -2,15 +2,19 @@
 
 use std::ffi::OsString;
 
+use rc_node_base::further_packages::LIBRARIES_SUFFIX;
 use rc_node_sandbox::SystemRoot;
 
 use super::super::activation::ActivationVariables;
-use super::super::directory::{SYSTEM, SYSTEM_PATH};
+use super::super::directory::{PREFIX, SYSTEM, SYSTEM_PATH};
 use super::super::error::InstallStop;
 use super::{InstallSteps, VariableList, arguments};
 use crate::LockSection;
 use crate::lock::{DEBIAN_STAGES, PackageKind};
 use crate::npm_lock::NpmLock;
+
+/// The directory below the prefix into which `further.sh` puts the libraries that the device lacks.
+const LIBRARIES_DIR: &str = "lib/rc-node-libraries";
 
 impl InstallSteps<'_> {
     /// `name` is for errors.
@@ -48,12 +52,19 @@ impl InstallSteps<'_> {
             self.step("install_npm", programs, env.clone(), "npm").await?;
             variables.set("NODE_PATH", &self.prefix.join("npm/node_modules"));
         }
-        let mut files = Vec::from_iter(section.files().filter(|(_, package)| package.kind() == PackageKind::Program));
+
+        let files = section.files().filter(|(_, package)| package.kind() == PackageKind::Program);
+        let (archives, mut programs): (Vec<_>, Vec<_>) = files.partition(|(_, it)| it.name.ends_with(LIBRARIES_SUFFIX));
         // An interpreter comes before its scripts.
-        files.sort_by_key(|(_, program)| std::cmp::Reverse(program.bytes));
-        for (path, program) in files {
-            let words = vec![self.pack.join(path).into(), (&program.name).into()];
+        programs.sort_by_key(|(_, program)| std::cmp::Reverse(program.bytes));
+        for (path, program) in programs {
+            let archive = archives.iter().find(|(_, it)| it.name.strip_suffix(LIBRARIES_SUFFIX) == Some(&program.name));
+            let mut words = vec![self.pack.join(path).into(), (&program.name).into()];
+            words.extend(archive.map(|(path, _)| self.pack.join(path).into()));
             self.step("install_program", words, env.clone(), &format!("the check of {}", program.name)).await?;
+        }
+        if self.dirs.target.path().join(PREFIX).join(LIBRARIES_DIR).exists() {
+            variables.set("LD_LIBRARY_PATH", &self.prefix.join(LIBRARIES_DIR));
         }
         Ok(())
     }

@@ -60,7 +60,28 @@ install_npm() {
     for name; do ln -sf "../npm/node_modules/.bin/$name" "$prefix/bin/$name"; done
 }
 
-# Installs the file $1 as the program $2, if the device has its interpreter or its libraries.
+# Prints the libraries of $program that the device lacks, or has in a version that is too old.
+missing_libraries() {
+    ldd "$program" 2>&1 | sed -n 's/^[[:space:]]*\([^ ]*\) => not found.*/\1/p
+        s,^[^ ]*: [^ ]*/\([^/ ]*\): version .* not found.*,\1,p; s/^Error loading shared library \([^:]*\):.*/\1/p'
+}
+
+# Takes the missing libraries out of the archive $1. Each of them may need further ones.
+add_libraries() {
+    libraries=$prefix/lib/rc-node-libraries
+    export LD_LIBRARY_PATH="$libraries${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"
+    mkdir -p "$libraries"
+    has_added=yes
+    while [ "$has_added" ]; do
+        has_added=
+        for name in $(missing_libraries); do
+            if [ ! -e "$libraries/$name" ] && tar -xof "$1" -C "$libraries" -- "$name" 2>/dev/null; then has_added=yes; fi
+        done
+    done
+    rmdir "$libraries" 2>/dev/null || true
+}
+
+# Installs the file $1 as the program $2, if the device has its interpreter or its libraries. $3 may be an archive of those.
 install_program() {
     program=$prefix/bin/$2
     mkdir -p "$prefix/bin"
@@ -70,11 +91,14 @@ install_program() {
     interpreter=$(head -c 256 "$program" | LC_ALL=C sed -n '1s,^#! *\(/[a-z/]*/env  *\(-S *\)*\)*\([^ ]*\).*,\3,p')
     if [ -n "$interpreter" ]; then
         command -v "$interpreter" >/dev/null || command -v "${interpreter##*/}" >/dev/null || lacks=$interpreter
+        advice="add a package that has it"
     elif command -v ldd >/dev/null; then
+        [ -z "$3" ] || add_libraries "$3"
         lacks=$(ldd "$program" 2>&1 | sed -n 's/ => not found//p; s/.*version .\(.*\). not found.*/\1/p; /^Error/p')
+        advice="name the program's package"
     fi
     [ -z "$lacks" ] || {
-        echo "the device lacks $lacks" >&2
+        echo "the device lacks $lacks; $advice with --with" >&2
         exit 1
     }
 }

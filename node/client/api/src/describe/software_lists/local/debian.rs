@@ -111,7 +111,7 @@ pub fn is_in_every_system(program: &Path) -> bool {
     owners.iter().any(|name| name == "mawk" || all.get(&**name).is_some_and(|package| package.is_essential))
 }
 
-pub(in super::super) fn fuzz_status(text: &str) {
+pub(super) fn fuzz_status(text: &str) {
     let all = read_status(text);
     with_additions(&Vec::from_iter(all.keys().take(2).copied()), &all);
 }
