@@ -10,7 +10,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rc_node_base::file_details::is_system_path;
-use rc_node_base::further_packages::{LIBRARIES_SUFFIX, LOCAL, NPM, PREFER, PROGRAM, PROGRAM_BYTES_MAX};
+use rc_node_base::further_packages::{
+    FurtherPackages, LIBRARIES_SUFFIX, LOCAL, NPM, PREFER, PROGRAM, PROGRAM_BYTES_MAX,
+};
 use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_base::text::{mentions, strip_os_error_code};
 use rc_node_base::units::{show_limit, show_size};
@@ -36,8 +38,9 @@ impl ProgramOrigin {
         Self { listed: ListedSoftware { entries: entries.into_iter().collect(), ..ListedSoftware::default() }, words }
     }
 
-    fn add(&mut self, Self { listed, words }: Self) {
-        self.words.extend(["; it uses ", &words]);
+    /// `relation` stands between the words of the two.
+    fn add(&mut self, relation: &str, Self { listed, words }: Self) {
+        self.words.extend([relation, &words]);
         self.listed.entries.extend(listed.entries);
         self.listed.programs.extend(listed.programs);
         self.listed.files.projects.extend(listed.files.projects);
@@ -112,7 +115,7 @@ fn origin(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, St
         return Ok(origin);
     }
     // Other vendors pack npm into their `nodejs`, and Debian's package of that name lacks it.
-    let packaged = conda::origin(real).or_else(|| of_npm(real)).or_else(|| debian::origin(path));
+    let packaged = conda::origin(real).or_else(|| of_npm(real)).or_else(|| debian::origin(path, || of_lone_file(path)));
     packaged.or_else(|| of_homebrew(real)).or_else(|| of_rustup(path)).map_or_else(|| of_file(path, sent), Ok)
 }
 
@@ -159,6 +162,14 @@ fn of_rustup(path: &Path) -> Option<ProgramOrigin> {
     Some(ProgramOrigin::of_package("rust", said.split([' ', '-']).nth(1)?, "rustup; conda-forge's stands in for it"))
 }
 
+/// The file of a packaged program, if that needs no other program and has a name that an entry can hold.
+fn of_lone_file(path: &Path) -> Option<ProgramOrigin> {
+    let mut sent = BTreeSet::new();
+    let file = of_file(path, &mut sent).ok()?;
+    let is_file = |entry: &String| entry.starts_with(PROGRAM) && FurtherPackages::default().add(entry).is_ok();
+    (sent.len() == 1 && file.listed.entries.iter().all(is_file)).then_some(file)
+}
+
 fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, String> {
     sent.insert(path.to_owned());
     if path.metadata().is_ok_and(|about| about.len() > PROGRAM_BYTES_MAX) {
@@ -200,7 +211,7 @@ fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, S
     }
     for part in parts {
         if !sent.contains(&part) {
-            all.add(origin(&part, sent)?);
+            all.add("; it uses ", origin(&part, sent)?);
         }
     }
     if platform.starts_with("linux") || platform.starts_with("musl") {

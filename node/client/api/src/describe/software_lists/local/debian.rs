@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rc_node_base::further_packages::{APT, PREFER};
+use rc_node_base::further_packages::{APT, PREFER, PackageFallback};
 
-use super::{ProgramOrigin, printed};
+use super::{ProgramOrigin, file_name, printed};
 
 /// One line for each package, with the fields of [`InstalledDebianPackage`].
 const FORMAT: &str = "-f${db:Status-Status}\t${Package}\t${Version}\t${source:Package}\t${Section}\t${Essential}\t\
@@ -89,19 +89,38 @@ fn status() -> String {
     printed(Command::new("dpkg-query").args(["--show", FORMAT]))
 }
 
-pub(super) fn origin(program: &Path) -> Option<ProgramOrigin> {
+/// Whether this device's lists of apt have a package. They lack one from a downloaded file, and all before `apt update`.
+fn is_listed(package: &str) -> bool {
+    !printed(Command::new("apt-cache").args(["madison", package])).is_empty()
+}
+
+/// The package of a program, with the additions as wishes. If the package may have no source, the file is its fallback.
+pub(super) fn origin(program: &Path, file: impl FnOnce() -> Option<ProgramOrigin>) -> Option<ProgramOrigin> {
     let owners = Some(owners(program)).filter(|owners| !owners.is_empty())?;
     let status = status();
     let all = read_status(&status);
     let owners = Vec::from_iter(owners.iter().map(String::as_str).filter(|name| all.contains_key(name)));
-    let (first, chosen) = (*owners.first()?, with_additions(&owners, &all));
+    let first = *owners.first()?;
+    let chosen = with_additions(&owners, &all);
 
     let added = Vec::from_iter(chosen.iter().copied().filter(|name| *name != first));
     let mut words = format!("{APT}{first} {}", all[first].version);
     words.extend((!added.is_empty()).then(|| format!(", with {}", added[..added.len().min(NAMED_MAX)].join(", "))));
     words.extend((added.len() > NAMED_MAX).then(|| format!(" and {} more", added.len() - NAMED_MAX)));
+
+    let packages = chosen.iter().map(|name| [APT, name].concat());
     let preferred = owners.iter().map(|name| format!("{PREFER}{APT}{name}={}", all[name].version));
-    Some(ProgramOrigin::new(chosen.iter().map(|name| [APT, name].concat()).chain(preferred), words))
+    let wishes = added.iter().filter(|name| !owners.contains(name)).map(|name| PackageFallback::Nothing.entry(name));
+    let mut origin = ProgramOrigin::new(packages.chain(preferred).chain(wishes), words);
+
+    if !all[first].is_essential
+        && !is_listed(first)
+        && let Some(file) = file()
+    {
+        origin.add("; where the sources lack that package, ", file);
+        origin.listed.entries.push(PackageFallback::File(file_name(program)).entry(first));
+    }
+    Some(origin)
 }
 
 /// Whether commands with Debian's packages have this program without asking for it.

@@ -67,7 +67,7 @@ pub(super) fn of_environment(path: &Path, real: &Path) -> Result<Option<ProgramO
     let of_conda = (!installed.is_virtual).then(|| conda::origin(real)).flatten();
     if !installed.is_virtual
         && installed.requirements.is_empty()
-        && let Some(origin) = super::debian::origin(path)
+        && let Some(origin) = super::debian::origin(path, || None)
     {
         return Ok(Some(origin));
     }
