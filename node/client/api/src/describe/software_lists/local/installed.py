@@ -34,6 +34,10 @@ def has_installed(found: Distribution, program: str) -> bool:
     return any(os.path.realpath(str(file.locate())) == program for file in found.files or [])
 
 
+def is_of_system(found: Distribution) -> bool:
+    return (found.read_text("INSTALLER") or "").strip() != "conda" and str(found.locate_file("")).startswith("/usr/lib")
+
+
 def roots(projects: dict[str, Distribution]) -> list[str]:
     """The projects that bring the others, of which another platform may need different ones."""
     needs = {
@@ -59,6 +63,8 @@ def main(program: str) -> None:
         for name, found in everything.items()
         if (found.read_text("INSTALLER") or "").strip() not in ("", "conda", "debian", "rpm", "brew")
     }
+    # A Python of apt or rpm may have packages from pip, too.
+    of_system = [name for name, found in everything.items() if name not in projects and is_of_system(found)]
     owner = next((name for name, found in projects.items() if has_installed(found, program)), None)
     lines = {name: line for name, found in projects.items() if (line := requirement(name, found))}
     is_alone = owner is not None and not is_virtual
@@ -69,6 +75,7 @@ def main(program: str) -> None:
         "owner": owner and (f"{owner}=={projects[owner].version}" if owner in lines else owner),
         "requirements": sorted({lines[name] for name in [*wanted, owner or ""] if name in lines}),
         "constraints": [line for line in lines.values() if not line.startswith("-")],
+        "of_system": [] if is_alone else sorted(of_system),
         "left_out": sorted(name for name in projects if name not in lines and (name == owner or not is_alone)),
     }
     print(json.dumps(answer))

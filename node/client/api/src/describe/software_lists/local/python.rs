@@ -19,6 +19,8 @@ struct InstalledProjects {
     constraints: Vec<String>,
     /// The projects that have not come from an index.
     left_out: Vec<String>,
+    /// The projects that the system's package manager has installed. Many of them have no wheels.
+    of_system: Vec<String>,
 }
 
 fn is_python(path: &Path) -> bool {
@@ -53,6 +55,10 @@ impl InstalledProjects {
         if !self.left_out.is_empty() {
             words += &format!("; left out, as they are not from an index: {}", self.left_out.join(", "));
         }
+        if !self.of_system.is_empty() {
+            let names = self.of_system.join(", ");
+            words += &format!("; the system's packages are left out, so add --with pip:NAME if you need one: {names}");
+        }
         Ok(ProgramOrigin { listed, words })
     }
 }
@@ -83,4 +89,23 @@ pub(super) fn of_environment(path: &Path, real: &Path) -> Result<Option<ProgramO
 pub(super) fn of_script(interpreter: &Path, program: &Path) -> Result<Option<ProgramOrigin>, String> {
     let installed = is_python(interpreter).then(|| InstalledProjects::of(interpreter, program)).transpose()?;
     installed.filter(|installed| installed.owner.is_some()).map(|installed| installed.origin(interpreter)).transpose()
+}
+
+#[test]
+#[ignore = "needs Debian's Python with python3-psutil"]
+fn the_packages_of_the_system_are_named_when_they_stay_behind() {
+    rc_rig::needs!(Python, Found("python3-psutil", rc_rig::succeeds("/usr/bin/python3 -c 'import psutil'")));
+    let dir = tempfile::tempdir().unwrap();
+    let mut venv = Command::new("/usr/bin/python3");
+    assert!(
+        venv.args(["-m", "venv", "--without-pip", "--system-site-packages"])
+            .arg(dir.path())
+            .status()
+            .unwrap()
+            .success()
+    );
+
+    let python = dir.path().join("bin/python");
+    let words = of_environment(&python, &python).unwrap().unwrap().words;
+    assert!(words.split_once("add --with pip:NAME").is_some_and(|(_, names)| names.contains("psutil")), "{words}");
 }
