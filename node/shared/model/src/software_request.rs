@@ -9,7 +9,7 @@ pub mod pip;
 #[cfg(test)]
 mod tests;
 
-pub use advice::{MissingModule, VIRTUAL_ENVIRONMENT_ADVICE};
+pub use advice::{CALL_BY_NAME_ADVICE, MissingModule, VIRTUAL_ENVIRONMENT_ADVICE};
 
 use rc_node_base::further_packages::FurtherPackages;
 use rc_scheduler::BlobHash;

@@ -7,7 +7,7 @@ use crate::stored::LocalSource;
 use crate::system::path_bytes;
 use rc_node_base::file_details::is_system_path;
 use rc_node_base::shell::programs::is_listed_name;
-use rc_node_model::software_request::VIRTUAL_ENVIRONMENT_ADVICE;
+use rc_node_model::software_request::{CALL_BY_NAME_ADVICE, VIRTUAL_ENVIRONMENT_ADVICE};
 use rc_scheduler::shell_word;
 use std::path::{Path, PathBuf};
 
@@ -60,7 +60,7 @@ impl GivenFlags {
     /// The advice for a program in a virtual environment here.
     pub const fn environment_advice(self) -> &'static str {
         match self.has_software {
-            true => "a virtual environment works only where it was made; call its programs by name",
+            true => CALL_BY_NAME_ADVICE,
             false => VIRTUAL_ENVIRONMENT_ADVICE,
         }
     }

@@ -243,7 +243,7 @@ impl CommandHandler {
         let devices = self.devices_with(program, &reruns.permitted(RerunCause::Placeholder)).await;
         if devices.is_empty() && reruns.permits_here(RerunCause::Fallback) {
             ctx.set_rerun(RerunMark::new(RerunCause::Fallback, Vec::from_iter(self.programs.device())));
-            let hint = missing::hint(program, &self.software_remark(ctx, payload));
+            let hint = missing::hint(program, &payload.software, &self.software_remark(ctx, payload));
             return TaskError::task(format!("no available device has `{program}`, so it runs without it ({hint})"));
         }
         ctx.set_rerun(RerunMark::new(RerunCause::Placeholder, devices));

@@ -113,7 +113,8 @@ pub(super) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
         let Some(program) = program.map(|it| String::from_iter(it.chars().take(64))) else {
             return failure(cause, exited());
         };
-        let message = format!("the shell cannot find `{program}` ({})", missing::hint(&program, facts.software_remark));
+        let message =
+            format!("the shell cannot find `{program}` ({})", missing::hint(&program, software, facts.software_remark));
         return Some(ExitDiagnosis { missing: Some(MissingSoftware::Program(program)), ..failure(cause, message)? });
     }
     // Android also kills programs that need little memory, when an app has too many.
@@ -133,8 +134,7 @@ pub(super) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
         return failure(None, exited());
     };
     let missing = Some(MissingSoftware::Module(module.name().to_owned()));
-    let message = if software.has_image() { module.message_with("the image lacks it") } else { module.message() };
-    Some(ExitDiagnosis { missing, ..failure(cause, message)? })
+    Some(ExitDiagnosis { missing, ..failure(cause, module.message_for(software))? })
 }
 
 #[cfg(test)]

@@ -151,7 +151,7 @@ impl CommandHandler {
             Some(root) if inputs.image.is_some() => {
                 let owner = if joins.is_some() { permitted } else { ctx };
                 let root = super::image::with_changes(owner, inputs, root);
-                Some(root.map_err(|error| not_started(LaunchError::Hold(error.to_string()), ""))?)
+                Some(root.map_err(|error| not_started(LaunchError::Hold(error.to_string()), &payload.software, ""))?)
             }
             other => other,
         };
@@ -184,7 +184,8 @@ impl CommandHandler {
         {
             ctx.set_device_fault(None);
         }
-        let mut process = process.map_err(|error| not_started(error, &self.software_remark(ctx, payload)))?;
+        let mut process =
+            process.map_err(|error| not_started(error, &payload.software, &self.software_remark(ctx, payload)))?;
         #[cfg(unix)]
         if let Some(image) = inputs.image.as_ref().filter(|_| is_replica) {
             process.stop_signal = image.settings.stop_signal();

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use super::missing;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_model::command_result::CommandResult;
+use rc_node_model::software_request::SoftwareRequest;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_sandbox::LaunchError;
 
@@ -13,7 +14,7 @@ pub(super) fn group_failed(error: std::io::Error) -> TaskError {
 }
 
 /// A missing program will be missing next time too; a device that lacks room for one more process may have it later.
-pub(super) fn not_started(error: LaunchError, remark: &str) -> TaskError {
+pub(super) fn not_started(error: LaunchError, software: &SoftwareRequest, remark: &str) -> TaskError {
     let (program, source) = match &error {
         LaunchError::Spawn { program, source } => (program, source),
         LaunchError::Directory(why) => {
@@ -27,7 +28,7 @@ pub(super) fn not_started(error: LaunchError, remark: &str) -> TaskError {
     let failed = |code: i32| {
         let mut why = format!("cannot start `{program}`: {}", strip_os_error_code(source));
         if code == 127 {
-            why.push_str(&format!(" ({})", missing::hint(program, remark)));
+            why.push_str(&format!(" ({})", missing::hint(program, software, remark)));
         }
         // A shell reports this on stderr, and `exec` prints only the output.
         let result = CommandResult::new(code, String::new(), format!("rc-node: {why}\n"));

@@ -5,7 +5,7 @@ use super::files::WorkDirSnapshot;
 use super::search::open_parent;
 use rc_node_base::shell::needs::{ShellNeeds, is_program_name};
 use rc_node_base::shell::{ShellLine, ShellWord, WordRole, line_of};
-use rc_node_model::software_request::VIRTUAL_ENVIRONMENT_ADVICE;
+use rc_node_model::software_request::{CALL_BY_NAME_ADVICE, SoftwareRequest, VIRTUAL_ENVIRONMENT_ADVICE};
 use rc_node_sandbox::directory::OpenDirectory;
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -35,14 +35,17 @@ const ON_WINDOWS: &str = "the device runs Windows: put `cmd /c` before `dir`, `e
 const NOT_FOUND_ON_WINDOWS: i32 = 9009;
 
 /// The advice about a program that a command cannot find, after a remark about its software.
-pub(super) fn hint(program: &str, remark: &str) -> String {
+pub(super) fn hint(program: &str, software: &SoftwareRequest, remark: &str) -> String {
     let (dir, name) = program.rsplit_once('/').unwrap_or(("", program));
     match dir {
         _ if cfg!(windows) => ON_WINDOWS.to_owned(),
+        _ if dir.ends_with("env/bin") && software.has_chosen_python() => CALL_BY_NAME_ADVICE.to_owned(),
         _ if dir.ends_with("env/bin") => VIRTUAL_ENVIRONMENT_ADVICE.to_owned(),
         _ if program.starts_with('.') => MISSING_HERE.to_owned(),
         _ if !is_program_name(name) || !dir.is_empty() && !dir.starts_with('/') => "send it with --in".to_owned(),
         _ if remark == NOT_IN_IMAGE => remark.to_owned(),
+        "" if software.names_program(name) => format!("{remark}name another package that has it with --with"),
+        _ if software.names_program(name) => "call it without its directory".to_owned(),
         "" => format!("{remark}if your shell has it, add --with local:{name}; if not, name its package with --with"),
         _ => format!("{remark}if your device has it, add --with local:{program}, and call it without its directory"),
     }
@@ -179,6 +182,26 @@ mod tests {
             all.extend(interleavings(&rest).iter().map(|rest| format!("{first}{rest}")));
         }
         if all.is_empty() { vec![String::new()] } else { all }
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn no_hint_names_a_flag_that_the_line_has() {
+        let file = format!("program:tool:script:{}", "0f".repeat(32));
+        for (program, entries) in [
+            ("/usr/local/bin/tool", [&*file, "jq"]),
+            ("tool", ["apt:tool", "prefer:apt:tool=1"]),
+            ("/srv/app/.venv/bin/python", ["python=3.11", "pip:six"]),
+        ] {
+            assert!(hint(program, &SoftwareRequest::default(), "").contains("--with local:"), "{program}");
+            assert!(!hint(program, &SoftwareRequest::parse(entries).unwrap(), "").contains("local:"), "{program}");
+        }
+
+        let module = rc_node_model::software_request::MissingModule::new("six");
+        for (entry, is_advised) in [("jq", true), ("python=3.11", false), ("prefer:apt:python3-minimal=3.11", false)] {
+            let message = module.message_for(&SoftwareRequest::parse([entry]).unwrap());
+            assert_eq!(message.contains("local:python3"), is_advised, "{entry}");
+        }
     }
 
     #[test]
