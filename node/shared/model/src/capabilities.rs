@@ -6,8 +6,8 @@ use crate::command_payload::CommandPayload;
 use crate::compat::NodeRelease;
 use crate::request::TaskRequest;
 use crate::software_request::SoftwareRequest;
-use crate::task_types::checkpoint;
 use crate::task_types::volume::VolumeUse;
+use crate::task_types::{checkpoint, places};
 use rc_node_base::shell::is_shell_or_script;
 use rc_node_base::text::mentions;
 use rc_scheduler::service::{SCALING_CAPABILITY, SERVICES_CAPABILITY};
@@ -74,6 +74,9 @@ pub const ENV_BLOB_CAPABILITY: &str = "env_blob";
 /// [`image_defaults`](crate::serve::ServeOptions::image_defaults).
 pub const IMAGE_SERVICES_CAPABILITY: &str = "image_services";
 
+/// The capability of a device that puts data, a secret or a granted directory at an absolute path.
+pub const PLACES_CAPABILITY: &str = "places";
+
 /// The permission that keeps a task away from the devices without a capability.
 #[derive(Clone, Copy)]
 enum CapabilityGuard {
@@ -138,6 +141,7 @@ const CAPABILITIES: &[Capability] = {
         V0_5 All  Rule(SCALING_CAPABILITY)         => ;
         V0_6 All  Field(ENV_BLOB_CAPABILITY)       => "/payload/env_blob";
         V0_6 Unix Rule(IMAGE_SERVICES_CAPABILITY)  => ;
+        V0_6 Unix Rule(PLACES_CAPABILITY)          => ;
         V0_6 All  Rule(SUSPENSION_CAPABILITY)      => ;
     }
 };
@@ -238,6 +242,9 @@ pub fn required(task_type: &str, payload: &[u8]) -> Vec<&'static str> {
         && VolumeUse::of(&CommandPayload::decode(payload)).is_some_and(|it| it.has_parts())
     {
         required.push(PARTS_CAPABILITY);
+    }
+    if (needs_data || required.contains(&SECRETS_CAPABILITY)) && places::are_named(&CommandPayload::decode(payload)) {
+        required.push(PLACES_CAPABILITY);
     }
     required.extend(required.contains(&SERVICE_CAPABILITY).then_some(BESIDE_CAPABILITY));
     if required.contains(&CHECKPOINT_CAPABILITY) && checkpoint::names_file(&CommandPayload::decode(payload)) {
@@ -347,5 +354,13 @@ mod tests {
         assert_eq!(of("command", r#"{"\u0073ecrets":["A"]}"#), "secrets");
         assert_eq!(of("command", r#"{"argv":["secrets"],"env":{"secrets":"a"},"secrets":null}"#), "");
         assert_eq!(of("echo", r#"{"secrets":["A"]}"#), "");
+    }
+
+    #[test]
+    fn only_an_absolute_path_requires_places() {
+        let of = |payload: &str| required("command", payload.as_bytes()).join(" ");
+        assert_eq!(of(r#"{"secrets":["A:a/b"],"data":[{"path":"c/d"}]}"#), "data secrets");
+        assert_eq!(of(r#"{"secrets":["A:/a/b"]}"#), "secrets places");
+        assert_eq!(of(r#"{"data":[{"path":"/c/d"}]}"#), "data places");
     }
 }

@@ -21,7 +21,7 @@ pub struct DataEntry {
     /// Whether the file may be run; by default only a download, whose mode nobody knows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub executable: Option<bool>,
-    /// Its path below the work directory.
+    /// Its path: below the work directory, or absolute.
     pub path: String,
     /// The address from which the cluster downloads the file, in place of `blob`.
     #[serde(skip_serializing_if = "Option::is_none")]

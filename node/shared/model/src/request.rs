@@ -19,6 +19,7 @@ use crate::command_payload::CommandPayload;
 use crate::number_literals::keep_spelling;
 use crate::task_limits::SandboxOptions;
 use crate::task_metadata::TaskMetadata;
+use crate::task_types::places::split_granted;
 use crate::task_types::{TYPE_NAME_BYTES_MAX, built_in, is_type_name};
 use blob::BlobRequest;
 use each_device::EachDeviceRequest;
@@ -283,10 +284,14 @@ impl TaskRequest {
             // Each checkpoint was a directory.
             capabilities.retain(|name| *name != crate::capabilities::VOLUME_CAPABILITY);
         }
-        let mut needs_mounts = false;
+        let mut granted = self.sandbox.iter().flat_map(|sandbox| &sandbox.allowed_paths);
+        if task_type == CommandPayload::TASK_TYPE && granted.any(|entry| split_granted(entry.as_ref()).1.is_some()) {
+            capabilities.push(crate::capabilities::PLACES_CAPABILITY);
+        }
+        let mut needs_mounts = capabilities.contains(&crate::capabilities::PLACES_CAPABILITY);
         if capabilities.contains(&crate::capabilities::VOLUME_CAPABILITY) {
             let volume = crate::task_types::volume::VolumeUse::of(&CommandPayload::decode(payload.get().as_bytes()));
-            needs_mounts = volume.iter().flat_map(|volume| volume.dirs()).any(|dir| dir.has_root());
+            needs_mounts |= volume.iter().flat_map(|volume| volume.dirs()).any(|dir| dir.has_root());
             permissions.extend(volume.map(|volume| volume.permission()));
         }
         if capabilities.contains(&crate::capabilities::SERVICE_CAPABILITY) {

@@ -4,6 +4,7 @@ mod approval;
 
 pub use approval::{ScheduleApprovals, TaskApproval, approve, task_digest, used_tasks};
 
+use crate::task_types::places::absolute_path;
 use rc_scheduler::TaskSpec;
 use std::path::{Component, Path, PathBuf};
 
@@ -23,8 +24,10 @@ const USES_MAX: usize = 32;
 pub struct SecretUse {
     /// The secret's name.
     pub name: String,
-    /// The file below the work directory that gets the value; without one, the variable of that name does.
+    /// The file below the work directory that gets the value.
     pub file: Option<PathBuf>,
+    /// The absolute path of such a file instead. Without either, the variable of that name gets the value.
+    pub place: Option<PathBuf>,
 }
 
 /// Checks the name of a secret. The error does not repeat it: a user may have typed the value in its place.
@@ -49,14 +52,18 @@ impl SecretUse {
     pub fn parse(entry: &str) -> Result<Self, String> {
         let (name, file) = entry.split_once(':').map_or((entry, None), |(name, file)| (name, Some(file)));
         check_name(name)?;
+        if let Some(place) = file.filter(|file| !file.ends_with('/')).and_then(absolute_path) {
+            return Ok(Self { name: name.to_owned(), file: None, place: Some(place) });
+        }
+
         let path = |file: &str| {
             let path = Path::new(file.trim_start_matches("./"));
             let is_below = path.components().all(|part| matches!(part, Component::Normal(_)));
             let is_file = path.file_name().is_some() && !file.ends_with('/') && !file.contains('\0');
             let path = (is_below && is_file).then(|| path.components().collect::<PathBuf>());
-            path.ok_or_else(|| format!("the file of {name} must be a path below the work directory, without `..`"))
+            path.ok_or_else(|| format!("the file of {name} must be absolute or below the work directory, without `..`"))
         };
-        Ok(Self { name: name.to_owned(), file: file.map(path).transpose()? })
+        Ok(Self { name: name.to_owned(), file: file.map(path).transpose()?, place: None })
     }
 
     /// Reads all entries of a payload, and leaves out repeated ones.
@@ -101,7 +108,20 @@ mod tests {
         let all: Vec<_> =
             all.iter().map(|it| (it.name.as_str(), it.file.as_ref().and_then(|it| it.to_str()))).collect();
         assert_eq!(all, [("A_1", None), ("b", Some(".ssh/id"))]);
-        for bad in ["", "1A", "A-B", "A=hunter2", "RC_X", "RCNODE_FILES", "A:", "A:/etc/x", "A:../x", &"A".repeat(65)] {
+        assert_eq!(SecretUse::parse("A:/etc/x").unwrap().place.unwrap(), Path::new("/etc/x"));
+        for bad in [
+            "",
+            "1A",
+            "A-B",
+            "A=hunter2",
+            "RC_X",
+            "RCNODE_FILES",
+            "A:",
+            "A:/",
+            "A:/etc/../x",
+            "A:../x",
+            &"A".repeat(65),
+        ] {
             assert!(!SecretUse::parse(bad).unwrap_err().contains("hunter2"), "{bad}");
         }
     }

@@ -12,6 +12,7 @@ pub mod folder;
 #[cfg(feature = "http")]
 pub mod http;
 #[cfg(feature = "python")]
+pub mod places;
 pub mod python;
 mod secrets;
 pub mod sleep;

@@ -240,6 +240,19 @@ pub fn can_alias(path: &std::path::Path, granted: &[PathBuf]) -> bool {
         && granted.iter().all(suits)
 }
 
+/// Whether a [`PlacedPath`] at `path` would leave a program the sandbox's own directories, and these `taken` ones.
+#[must_use]
+pub fn can_place<'a>(path: &std::path::Path, taken: impl IntoIterator<Item = &'a PathBuf>) -> bool {
+    use std::path::{Component, Path};
+    let is_plain = path.has_root() && path.components().skip(1).all(|part| matches!(part, Component::Normal(_)));
+    let overlaps = |other: &Path| path.starts_with(other) || other.starts_with(path);
+    is_plain
+        && !path.as_os_str().as_encoded_bytes().starts_with(NESTED_WORK.as_bytes())
+        && !["/tmp", "/var/tmp"].iter().any(|dir| Path::new(dir).starts_with(path))
+        && !["/task", "/dev", "/proc", "/sys"].iter().any(|dir| overlaps(dir.as_ref()))
+        && !taken.into_iter().any(|other| overlaps(other))
+}
+
 /// The kind of the process that starts programs, as passed to `worker_main`.
 pub const SPAWNER_KIND: &str = "spawner";
 
@@ -342,6 +355,8 @@ pub struct ProgramChannels {
     pub alias: Option<(PathBuf, PathBuf)>,
     /// Symbolic links to make at further such paths, each with its target.
     pub links: Vec<(PathBuf, PathBuf)>,
+    /// Files and directories that it also finds at other paths, each directory before its content.
+    pub places: Vec<PlacedPath>,
     /// The granted paths that its task has chosen. It does not start if another task has put a link into one meanwhile.
     pub chosen: Vec<PathBuf>,
     /// The node's own paths among those that it sees. The sandbox fills them in.
@@ -350,6 +365,33 @@ pub struct ProgramChannels {
     pub lock: Option<std::sync::Arc<std::fs::File>>,
     /// The system that it sees in place of the device's. Needs [`SandboxTier::Namespaces`].
     pub system: Option<SystemRoot>,
+}
+
+/// A second path of something that a program with its own file system sees anyway. It has the same rights at both.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub struct PlacedPath {
+    /// The path at which the program sees it.
+    pub source: PathBuf,
+    /// An absolute path that [`can_place`].
+    pub path: PathBuf,
+    /// Whether it is a directory.
+    pub is_dir: bool,
+    /// It gives way to whatever the program would find at that path, and then is left out.
+    pub is_optional: bool,
+}
+
+impl PlacedPath {
+    /// One that covers whatever is at `path`.
+    pub const fn new(source: PathBuf, path: PathBuf, is_dir: bool) -> Self {
+        Self { source, path, is_dir, is_optional: false }
+    }
+
+    /// The same, but [optional](Self::is_optional).
+    #[must_use]
+    pub fn optional(self) -> Self {
+        Self { is_optional: true, ..self }
+    }
 }
 
 /// The addresses that stand for free ports, for a program in the device's network.
@@ -512,6 +554,17 @@ pub fn serve_spawner() -> std::process::ExitCode {
 #[cfg(all(test, unix))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_place_leaves_the_sandbox_and_the_grants_as_they_are() {
+        let granted = ["/srv/media".into()];
+        for path in ["/etc/app.conf", "/media", "/srv/other", "/var/tmp/a", "/var/lib/app", "/usr/share/nginx/html"] {
+            assert!(can_place(path.as_ref(), &granted), "{path}");
+        }
+        for path in "/ etc /a/../proc /proc/1 /dev /task/a /rc-node-data/a /tmp /var /srv /srv/media/a".split(' ') {
+            assert!(!can_place(path.as_ref(), &granted), "{path}");
+        }
+    }
 
     #[test]
     fn only_data_and_installed_software_are_seen_at_another_path() {

@@ -18,6 +18,7 @@ mod loopback;
 mod overlay;
 mod own_system;
 mod pipes;
+mod places;
 mod pool;
 mod privilege;
 mod refusals;

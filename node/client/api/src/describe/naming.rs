@@ -5,6 +5,7 @@ use crate::error::FilesError;
 use crate::system::{self, path_bytes};
 use rc_node_base::file_details::BytePath;
 use rc_node_model::data_entry::DataEntry;
+use rc_node_model::task_types::places::absolute_path;
 use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};
 
@@ -16,7 +17,8 @@ pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesEr
         return Err(FilesError::usage(format!("{flag} {url}: this is a URL"), "only --data downloads: --data URL"));
     }
     if super::DevicePath::parse(text).is_some() {
-        let hint = "only `exec`, and a `map` of that device's files, take DEVICE:/path";
+        let hint =
+            "only `exec`, and a `map` of that device's files, take DEVICE:/path; for a file here, write ./FILE:/path";
         return Err(FilesError::usage(format!("{flag} {}: this is a file of another device", text.display()), hint));
     }
     let (path, name) = match system::split_name(text) {
@@ -35,10 +37,13 @@ pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesEr
         ));
     };
     let name = if path.is_dir() { name.trim_end_matches('/') } else { name };
+    if flag == "--data" && absolute_path(name).is_some() {
+        return Ok((path.to_owned(), name.trim_end_matches('/').to_owned()));
+    }
     if !(is_below(Path::new(name)) || name == "." && path.is_dir()) {
         return Err(FilesError::usage(
             format!("{flag} {text:?}: {name:?} is not a path inside the command's directory"),
-            format!("write {flag} FILE or {flag} FILE:NAME"),
+            format!("write {flag} FILE or {flag} FILE:NAME; only --data takes FILE:/path"),
         ));
     }
     Ok((path.to_owned(), if cfg!(windows) { name.replace('\\', "/") } else { name.to_owned() }))
@@ -73,6 +78,16 @@ mod tests {
         outs: Vec<String>,
         is_keyed: bool,
         names: Vec<String>,
+    }
+
+    #[test]
+    fn only_data_goes_to_an_absolute_path() {
+        let name = |text: &str, flag| input_name(text.as_ref(), flag).ok().map(|(_, name)| name);
+        assert_eq!(name("./app.conf:/etc/app.conf", "--data").unwrap(), "/etc/app.conf");
+        assert_eq!(name("./site:/srv/www/", "--data").unwrap(), "/srv/www");
+        for (text, flag) in [("./app.conf:/etc/app.conf", "--in"), ("./a:/etc/../b", "--data"), ("./a:/", "--data")] {
+            assert_eq!(name(text, flag), None, "{text}");
+        }
     }
 
     #[test]

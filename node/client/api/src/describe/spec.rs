@@ -155,7 +155,7 @@ impl CommandSpec {
                 self.cwd.as_deref(),
             )
         };
-        self.moved = inputs.filter_map(moved).chain(moved_outs).collect();
+        self.moved = inputs.filter(|input| !input.name.starts_with('/')).filter_map(moved).chain(moved_outs).collect();
         self.nest()
     }
 

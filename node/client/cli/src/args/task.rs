@@ -55,7 +55,7 @@ pub(crate) struct CommandFlags {
     #[arg(long = "in", value_name = "PATH[:NAME]", help_heading = "Files of a command")]
     #[serde(with = "file_names")]
     pub(crate) ins: Vec<OsString>,
-    /// Give the command this file, directory or download as read-only input that stays on the device for later tasks, optionally as NAME; URL#sha256=HASH pins the content, and URL#secret=NAME sends a token; may be repeated
+    /// Give the command this file, directory or download as read-only input that stays on the device for later tasks, optionally as NAME, or at an absolute path as in ./app.conf:/etc/app.conf; URL#sha256=HASH pins the content, and URL#secret=NAME sends a token; may be repeated
     #[arg(long, value_name = "FILE|DIR|URL[:NAME]", help_heading = "Files of a command")]
     #[serde(with = "file_names")]
     pub(crate) data: Vec<OsString>,
@@ -76,7 +76,7 @@ pub(crate) struct CommandFlags {
     #[arg(long = "env-file", value_name = "FILE", help_heading = "Files of a command")]
     #[serde(skip)]
     pub(crate) env_files: Vec<PathBuf>,
-    /// Give the command this secret of `rc-node secret` as a variable, or as a private file in its directory; may be repeated
+    /// Give the command this secret of `rc-node secret` as a variable, or as a private file, in its directory or at an absolute path; may be repeated
     #[arg(long = "secret", value_name = "NAME[:FILE]", help_heading = "Files of a command")]
     pub(crate) secrets: Vec<String>,
     /// Have the device keep this directory for later commands that give the same NAME, one at a time, e.g. build:target; it may be empty at any start; may be repeated
@@ -186,7 +186,8 @@ pub(crate) struct TaskFlags {
     #[arg(long, value_name = "BOOL", value_parser = parse_switch, num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Sandbox")]
     pub(crate) allow_filesystem: Option<bool>,
     /// Files and directories that the task uses, separated by commas. The device's owner must allow them, too: `rc-node
-    /// allow command,read_files --path /srv`. Changing files also needs --required-permissions write_files
+    /// allow command,read_files --path /srv`. Changing files also needs --required-permissions write_files. A
+    /// command finds /srv/films:/media at /media, too
     #[arg(long, alias = "allowed-path", value_name = "PATH", value_delimiter = ',', help_heading = "Sandbox")]
     pub(crate) allowed_paths: Vec<String>,
     /// Largest file that the task may write, e.g. 10MB [default: no limit]

@@ -4,6 +4,7 @@
 use rc_node_base::shell::{ShellLine, line_of};
 use rc_node_model::software_notes::software_of;
 use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_model::task_types::places::split_granted;
 use rc_node_model::task_types::{PayloadNeeds, built_in};
 use rc_scheduler::{TaskNeeds, TaskSpec};
 use serde::Deserialize;
@@ -38,7 +39,8 @@ fn programs(payload: &NeedsPayload<'_>) -> String {
 /// The needs of a task; see [`rc_scheduler::SchedulerConfig::read_needs`].
 pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> TaskNeeds {
     let asked = TaskMetadata::mentioning(spec, PATHS_MARK).sandbox.read().unwrap_or_default().allowed_paths;
-    let mut paths: Vec<_> = asked.iter().filter_map(|path| path.to_str().map(str::to_owned)).collect();
+    let mut paths: Vec<_> =
+        asked.iter().filter_map(|entry| split_granted(entry).0.to_str().map(str::to_owned)).collect();
     let names = built_in(&spec.task_type).map_or(PayloadNeeds::Nothing, |known| known.needs);
     let read = || serde_json::from_slice::<NeedsPayload<'_>>(payload).unwrap_or_default();
     let program = match names {

@@ -47,6 +47,7 @@ mod output;
 mod output_spill;
 mod outputs;
 mod placeholders;
+mod places;
 mod replica;
 mod search;
 mod secrets;
@@ -376,7 +377,7 @@ impl TaskHandler for CommandHandler {
             let private = env_blob::variables(&ctx, &payload).await?;
             payload.env.extend(private);
         }
-        self.add_secrets(&ctx, &mut payload)?;
+        let placed_secrets = self.add_secrets(&ctx, &mut payload)?;
         if !payload.software.has_image() {
             software::choose_shell(&mut payload.argv, &self.path);
         }
@@ -398,7 +399,9 @@ impl TaskHandler for CommandHandler {
         let image_dirs = environment.image().map(|image| image::apply(&ctx, &image, &mut payload)).transpose()?;
         let data = self.data.acquire(&ctx, &payload.data).await?;
         #[cfg(unix)]
-        if let Some(task) = self.warm_task(&ctx, (&json, &payload), &data, &environment) {
+        if placed_secrets.is_empty()
+            && let Some(task) = self.warm_task(&ctx, (&json, &payload), &data, &environment)
+        {
             let done = Box::pin(self.run_warm(&ctx, task, payload, umask)).await;
             return data.checked(self.blame_environment(&ctx, &environment, done).await).await;
         }
@@ -428,6 +431,7 @@ impl TaskHandler for CommandHandler {
         let lent = inputs.as_ref().ok().and_then(|inputs| inputs.lent_folder.clone());
         let command = payload.volume.as_ref().map_or(0, |_| command_hash(&ctx, &json));
         let mut state = None;
+        let inputs = inputs.and_then(|inputs| inputs.add_placed_secrets(placed_secrets));
         let inputs = async { self.add_folder_state(returning, inputs?, &mut state).await }.await;
         let inputs = async { self.add_snapshot(&ctx, &payload, inputs?).await }.await;
         #[cfg(unix)]

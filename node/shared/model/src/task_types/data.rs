@@ -1,6 +1,7 @@
 //! Reads and checks the field `data` of a command's payload.
 
 use super::command::{InputFile, InputTree, PATH_BYTES_MAX, relative_path};
+use super::places::absolute_path;
 use crate::data_entry::DataEntry;
 use crate::task_error::TaskError;
 use rc_node_base::parse_error::json_cause;
@@ -26,7 +27,7 @@ const ENTRIES_MAX: usize = rc_node_base::file_details::SINGLE_FILES_MAX;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DataInput {
-    /// Relative to the work directory.
+    /// Relative to the work directory, or absolute.
     pub path: PathBuf,
     /// The content; `None` for a URL that the node has not downloaded yet.
     pub blob: Option<BlobHash>,
@@ -64,8 +65,9 @@ pub(super) fn data_inputs(
     for entry in entries {
         let shown: String = entry.path.chars().take(64).collect();
         let bad = |what: &str| TaskError::invalid(format!("`data`: {shown:?} {what}"));
-        let rule = || format!("must be a path below the work directory, without `..`, of 1 to {PATH_BYTES_MAX} bytes");
-        let path = relative_path(&entry.path).ok_or_else(|| bad(&rule()))?;
+        let rule =
+            || format!("must be absolute or below the work directory, without `..`, of 1 to {PATH_BYTES_MAX} bytes");
+        let path = relative_path(&entry.path).or_else(|| absolute_path(&entry.path)).ok_or_else(|| bad(&rule()))?;
         let is_directory = entry.directory == Some(true);
         let blob = match (&entry.blob, &entry.url) {
             (Some(hash), None) => Some(hash.parse().map_err(|_| bad("needs the hash of a blob"))?),
@@ -108,6 +110,8 @@ mod tests {
             (json!([{"path": "a", "blob": blob, "url": url}]), "needs either `blob` or `url`"),
             (json!([{"path": "a", "blob": "ab"}]), "needs the hash of a blob"),
             (json!([{"path": "../a", "blob": blob}]), "without `..`"),
+            (json!([{"path": "/etc/../a", "blob": blob}]), "without `..`"),
+            (json!([{"path": "/", "blob": blob, "directory": true}]), "without `..`"),
             (json!([{"path": ".", "blob": blob, "directory": true}]), "without `..`"),
             (json!([{"path": "a", "url": url, "directory": true}]), "always a file"),
             (json!([{"path": "a", "blob": blob}, {"path": "a/b", "blob": blob}]), "inside another"),

@@ -25,8 +25,8 @@ pub(super) fn secrets_of<V>(
     let saved =
         fields.value("checkpoint").and_then(|dir| dir.as_str()).map(|dir| Path::new(dir.trim_start_matches("./")));
     let mut taken: Vec<_> = files.iter().map(|it| &*it.path).chain(data.iter().map(|it| &*it.path)).collect();
-    for SecretUse { name, file } in &all {
-        let why = match file {
+    for SecretUse { name, file, place } in &all {
+        let why = match file.as_deref().or(place.as_deref()) {
             _ if fields.value("terminal").is_some() => {
                 "a terminal cannot have secrets: any member could repeat the task and type into it".to_owned()
             }
@@ -38,7 +38,7 @@ pub(super) fn secrets_of<V>(
                 format!("{} is in the checkpoint, which goes to other devices", file.display())
             }
             file => {
-                taken.extend(file.as_deref());
+                taken.extend(file);
                 continue;
             }
         };

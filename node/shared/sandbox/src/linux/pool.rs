@@ -30,6 +30,7 @@ pub(super) struct CellHandle {
     is_nested: bool,
     alias: Option<(OsBytes, OsBytes)>,
     links: Vec<(OsBytes, OsBytes)>,
+    places: Vec<crate::PlacedPath>,
 }
 
 impl CellHandle {
@@ -44,6 +45,7 @@ impl CellHandle {
             is_nested: first.is_nested,
             alias: first.alias.clone(),
             links: first.links.clone(),
+            places: first.places.clone(),
         }
     }
 }
@@ -79,6 +81,7 @@ impl CellPool {
                 && cell.is_nested == launch.is_nested
                 && cell.alias == launch.alias
                 && cell.links == launch.links
+                && cell.places == launch.places
         };
         let at = cells.iter().rposition(|(cell, _)| fits(cell))?;
         cells.remove(at).map(|(cell, _)| cell)

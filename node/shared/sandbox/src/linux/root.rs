@@ -18,6 +18,7 @@ use super::super::{SystemRoot, WORK, mounted_at};
 use super::child::{LaunchFailure, LaunchSite, at};
 use super::overlay;
 use super::own_system::{self, OpenSystem};
+use super::places;
 use super::remount::remount;
 use super::shm::SHM_DIR;
 use super::stamp::{PathStamp, await_later_time};
@@ -68,6 +69,7 @@ pub(super) fn build(site: &LaunchSite, launch: &LaunchMessage) -> Result<BuiltRo
         (sources, _) => assemble(site, launch, sources, own_tmp),
     };
     assembled.map_err(at(LaunchStep::Root))?;
+    let placed = places::prepare(launch, own_tmp).map_err(at(LaunchStep::Place))?;
     let (proc, flags) = (staged("/proc"), libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC);
     make_dir(&proc).map_err(at(LaunchStep::Proc))?;
     let hides_init = mount(c"proc", &proc, Some(c"proc"), flags, Some(c"hidepid=ptraceable")).is_ok();
@@ -75,6 +77,7 @@ pub(super) fn build(site: &LaunchSite, launch: &LaunchMessage) -> Result<BuiltRo
         mount(c"proc", &proc, Some(c"proc"), flags, None).map_err(at(LaunchStep::Proc))?;
     }
     enter(launch).map_err(at(LaunchStep::Root))?;
+    places::mount(launch, &placed).map_err(at(LaunchStep::Place))?;
     let tmp_dirs = if own_tmp { open_tmp(launch).map_err(at(LaunchStep::Root))? } else { Vec::new() };
     Ok(BuiltRoot { hides_init, tmp_dirs })
 }
@@ -86,9 +89,10 @@ pub(super) fn granted(launch: &LaunchMessage) -> impl Iterator<Item = (&Path, Pa
     all.filter(|(_, seen)| !is_system(seen) || launch.system.is_some() && seen.starts_with("/opt"))
 }
 
-/// The paths at which the program sees its grants, its alias, its links and its outer mounts.
+/// The paths at which the program sees its grants, its alias, its links, its outer mounts and the places that it needs.
 fn mount_points(launch: &LaunchMessage) -> impl Iterator<Item = PathBuf> {
-    let links = launch.links.iter().map(|(path, _)| path_of(path));
+    let places = launch.places.iter().filter(|place| !place.is_optional).map(|place| place.path.as_path());
+    let links = launch.links.iter().map(|(path, _)| path_of(path)).chain(places);
     granted(launch)
         .map(|(_, seen)| seen)
         .chain(links.chain(launch.alias_path()).chain(launch.outer_mounts()).map(Path::to_owned))
@@ -232,7 +236,7 @@ fn make_link(path: &Path, target: &Path, own_tmp: bool) -> io::Result<()> {
 }
 
 /// Makes a directory at `path` without changing any of the device's.
-fn make_alias_point(path: &Path, own_tmp: bool) -> io::Result<()> {
+pub(super) fn make_alias_point(path: &Path, own_tmp: bool) -> io::Result<()> {
     let mut dir = PathBuf::from(STAGING);
     let mut rest = path.iter().skip(1).peekable();
     while let Some(name) = rest.next_if(|name| dir.join(name).symlink_metadata().is_ok_and(|found| found.is_dir())) {
@@ -366,7 +370,7 @@ fn open_tmp(launch: &LaunchMessage) -> io::Result<Vec<PathStamp>> {
     let device = tmp.metadata()?.dev();
     let is_own = |dir: &&Path| dir.metadata().is_ok_and(|dir| dir.dev() == device);
     let mut stamps = Vec::new();
-    for seen in mount_points(launch) {
+    for seen in mount_points(launch).chain(launch.places.iter().map(|place| place.path.clone())) {
         stamps.extend(seen.ancestors().filter(is_own).map(PathStamp::of_content));
     }
     await_later_time(tmp, &stamps)?;

@@ -64,6 +64,7 @@ pub(super) struct LaunchMessage {
     /// A path below the work directory, and an absolute one to mount it on.
     pub(super) alias: Option<(OsBytes, OsBytes)>,
     pub(super) links: Vec<(OsBytes, OsBytes)>,
+    pub(super) places: Vec<crate::PlacedPath>,
     /// The fields of its [`SystemRoot`](crate::SystemRoot).
     pub(super) system: Option<OsBytes>,
     pub(super) is_installing: bool,
@@ -102,6 +103,7 @@ impl LaunchMessage {
     pub(super) fn shares_cell(&self) -> bool {
         self.hosts.is_empty()
             && self.outer_mounts().next().is_none()
+            && self.places.iter().all(|place| place.is_optional)
             && !(self.sockets || self.writes_proc || self.owns_system() || self.is_spared || self.joins)
     }
 
@@ -267,10 +269,11 @@ pub(super) enum LaunchStep {
     Terminal,
     Network,
     Overlay,
+    Place,
 }
 
 impl LaunchStep {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Clone,
         Self::Identity,
         Self::ControlGroup,
@@ -285,6 +288,7 @@ impl LaunchStep {
         Self::Terminal,
         Self::Network,
         Self::Overlay,
+        Self::Place,
     ];
 
     pub(super) fn of(number: u32) -> Option<Self> {
@@ -308,6 +312,7 @@ impl LaunchStep {
             Self::Terminal => "open a pseudo-terminal",
             Self::Network => "give it a network of its own",
             Self::Overlay => "mount an overlay for the image on the file system of its work directory",
+            Self::Place => "put a file or a directory at the absolute path that the command names",
         }
     }
 }

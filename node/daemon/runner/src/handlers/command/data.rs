@@ -24,7 +24,7 @@ use placement::{DataMethod, DataPlacement};
 use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::data::{DataInput, DataKind};
-use rc_node_sandbox::{DATA_DIR, Sandbox, SandboxTier};
+use rc_node_sandbox::{DATA_DIR, PlacedPath, Sandbox, SandboxTier};
 use rc_node_store::blobs::{BlobRepository, PinGuard};
 use view::{DataView, ViewOrder};
 
@@ -66,8 +66,7 @@ pub(super) struct DataCache {
 /// The data of one attempt, which stays until this is dropped.
 #[derive(Default)]
 pub(super) struct TaskData {
-    /// Each with its path below the work directory.
-    views: Vec<(PathBuf, Arc<DataView>)>,
+    views: Vec<(DataInput, Arc<DataView>)>,
     _pin: Option<PinGuard>,
 }
 
@@ -110,7 +109,7 @@ impl DataCache {
                 input.blob.ok_or_else(|| unsupported("a `url` in `data` was not downloaded before the start"))?;
             let name = input.path.file_name().unwrap_or_default().to_owned();
             if let Some(view) = self.ready_view(hash, input.kind, &name) {
-                views.push((input.path.clone(), view));
+                views.push((input.clone(), view));
                 continue;
             }
             // A task of its own, which finishes the view for later commands if this one is stopped.
@@ -122,7 +121,7 @@ impl DataCache {
                     ctx.set_device_fault(None);
                 }
             })?;
-            views.push((input.path.clone(), view));
+            views.push((input.clone(), view));
         }
         Ok(TaskData { views, _pin: Some(pin) })
     }
@@ -200,6 +199,15 @@ impl DataCache {
     }
 }
 
+/// The path of a view's file or directory for the command.
+fn seen(view: &DataView, sandbox: &Sandbox) -> PathBuf {
+    sandbox.read_seen(view.dir()).join(&view.name)
+}
+
+fn placed_at(path: &Path, view: &DataView, sandbox: &Sandbox) -> PlacedPath {
+    PlacedPath::new(seen(view, sandbox), path.to_owned(), view.kind == DataKind::Directory)
+}
+
 impl TaskData {
     /// The paths that the sandbox must let the command read.
     pub(super) fn granted(&self) -> impl Iterator<Item = PathBuf> {
@@ -214,10 +222,16 @@ impl TaskData {
                 _ if cfg!(windows) || sandbox.other_user().is_some() => DataMethod::HardLinks,
                 _ => DataMethod::Copy,
             };
-            let seen = sandbox.read_seen(view.dir()).join(&view.name);
-            DataPlacement { path: path.clone(), seen, method, view: Arc::clone(view), copy: None }
+            DataPlacement { path: path.clone(), seen: seen(view, sandbox), method, view: Arc::clone(view), copy: None }
         };
-        self.views.iter().map(|(path, view)| placement(path, view)).collect()
+        let inside = self.views.iter().filter(|(input, _)| !input.path.has_root());
+        inside.map(|(input, view)| placement(&input.path, view)).collect()
+    }
+
+    /// The files and directories with absolute paths.
+    pub(super) fn places(&self, sandbox: &Sandbox) -> Vec<PlacedPath> {
+        let outside = self.views.iter().filter(|(input, _)| input.path.has_root());
+        outside.map(|(input, view)| placed_at(&input.path, view, sandbox)).collect()
     }
 
     /// Passes on the end of the command, unless its data has changed meanwhile: then its result may be wrong.
@@ -227,7 +241,11 @@ impl TaskData {
         }
         let changed = move || {
             let data = self;
-            Ok(data.views.iter().find(|(_, view)| view.state() == ViewState::Changed).map(|(path, _)| path.clone()))
+            Ok(data
+                .views
+                .iter()
+                .find(|(_, view)| view.state() == ViewState::Changed)
+                .map(|(input, _)| input.path.clone()))
         };
         let Some(path) = blocking(changed).await? else { return done };
         let message = format!(

@@ -26,8 +26,8 @@ use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, InputFile, path_below};
 use rc_node_model::task_types::folder::CommandFolder;
-use rc_node_sandbox::TaskUser;
 use rc_node_sandbox::directory::{FileKind, FileStatus};
+use rc_node_sandbox::{PlacedPath, TaskUser};
 use rc_node_store::blobs::BlobRepository;
 
 /// How much older a copy without a date is made than it is. The system's clock for files moves in steps, and within one
@@ -94,6 +94,8 @@ pub(super) struct WorkDirSnapshot {
     pub(super) data_mounts: Vec<(PathBuf, PathBuf)>,
     /// The files with secrets, which are neither.
     pub(super) secret_files: BTreeSet<PathBuf>,
+    /// The files with the secrets that have absolute paths.
+    pub(super) placed_secrets: Vec<PlacedPath>,
     /// The caches, whose files are outputs only for a pattern that begins with their path.
     pub(super) cache_dirs: Vec<PathBuf>,
     /// Its path is among the `data_paths`.
@@ -280,6 +282,7 @@ impl WorkDirSnapshot {
             snapshot_dir: None,
             data_mounts: Vec::new(),
             secret_files: BTreeSet::new(),
+            placed_secrets: Vec::new(),
             cache_dirs: Vec::new(),
             volume: None,
             kept_home: None,

@@ -92,7 +92,7 @@ pub(super) fn remove_entry(path: &Path) -> io::Result<()> {
 }
 
 /// Changes the entries of the read-only directory above a work directory.
-fn with_open_top(dirs: &TaskDirs, change: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+pub(super) fn with_open_top(dirs: &TaskDirs, change: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     let closed = fs::metadata(&dirs.top)?.permissions();
     system::set_mode(&dirs.top, 0o700)?;
     change().and(fs::set_permissions(&dirs.top, closed))

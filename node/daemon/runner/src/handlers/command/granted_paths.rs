@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
+use rc_node_model::task_types::places::split_granted;
 use rc_node_sandbox::SandboxTier;
 use rc_node_sandbox::own_paths::{PathGuard, PathUse, parts_without};
 
@@ -42,7 +43,11 @@ impl CommandHandler {
         }
 
         let mut all = Vec::new();
-        for path in if asked.allowed_paths.is_empty() { &self.grants.paths } else { &asked.allowed_paths } {
+        let mut paths = Vec::from_iter(asked.allowed_paths.iter().map(|entry| split_granted(entry).0));
+        if paths.is_empty() {
+            paths.extend(self.grants.paths.iter().map(PathBuf::as_path));
+        }
+        for path in paths {
             // Compares the resolved path, so that a symbolic link cannot lead out of the granted paths.
             let real =
                 path.canonicalize().ok().filter(|real| self.grants.paths.iter().any(|own| real.starts_with(own)));

@@ -38,7 +38,7 @@ pub(super) fn apply(
         all => Some(all).filter(|all| all.first().is_some_and(|first| first.starts_with('-'))),
     };
     // Arguments name the files of the task.
-    let has_files = !(payload.input_files.is_empty() && payload.data.is_empty() && payload.output_globs.is_empty());
+    let has_files = !(payload.input_files.is_empty() && payload.output_globs.is_empty()) || has_data_inside(payload);
     let stays = |arguments: &[String]| match payload.folder {
         Some(_) => !arguments.is_empty(),
         None => payload.cwd.is_some() || (has_files && !arguments.is_empty()),
@@ -66,6 +66,10 @@ pub(super) fn apply(
     Ok(ImageDirs { start, home: None })
 }
 
+fn has_data_inside(payload: &CheckedCommand) -> bool {
+    payload.data.iter().any(|data| !data.path.has_root())
+}
+
 /// Whether a service has anything in its work directory. Its command may name that by a relative path, or below `~`.
 fn uses_work_dir(payload: &CheckedCommand) -> bool {
     let mut volume_dirs = payload.volume.iter().chain(&payload.snapshot).flat_map(|volume| volume.dirs());
@@ -76,7 +80,7 @@ fn uses_work_dir(payload: &CheckedCommand) -> bool {
         || !payload.input_trees.is_empty()
         || !payload.directories.is_empty()
         || !payload.links.is_empty()
-        || !payload.data.is_empty()
+        || has_data_inside(payload)
         || payload.secrets.iter().any(|secret| secret.file.is_some())
         || volume_dirs.any(|dir| dir.is_relative())
 }

@@ -32,7 +32,7 @@ impl KeptFolder {
 
         let other_inputs = (payload.input_files.iter().map(|file| &file.path))
             .chain(payload.input_trees.iter().map(|tree| &tree.path))
-            .chain(payload.data.iter().map(|data| &data.path))
+            .chain(payload.data.iter().map(|data| &data.path).filter(|path| !path.has_root()))
             .chain(payload.caches.iter().map(|cache| &cache.dir))
             .filter(|path| *path != Path::new(FETCHED_FILE));
         let secrets = payload.secrets.iter().filter_map(|secret| secret.file.clone()).collect();

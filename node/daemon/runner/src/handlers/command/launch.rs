@@ -87,6 +87,7 @@ impl CommandHandler {
         let permitted = beside.unwrap_or(ctx);
         let mut chosen = self.granted_paths(permitted, payload)?;
         let mut hold = self.hold(permitted, dirs, chosen.clone())?;
+        let places = self.places(permitted, &chosen, inputs, data).inspect_err(|_| ctx.set_device_fault(None))?;
         let has_own_network = !hold.network && self.shelter.tier() == SandboxTier::Namespaces;
         let own_route = beside.and(own_service);
         let mut routes =
@@ -168,6 +169,7 @@ impl CommandHandler {
             mounts,
             alias: inputs.mounted_alias(),
             links: inputs.detours(),
+            places,
             chosen,
             guards: Vec::new(),
             lock,

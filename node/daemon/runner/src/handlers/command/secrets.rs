@@ -11,6 +11,7 @@ use rc_node_secrets::{ReleaseError, SecretVault};
 use rc_scheduler::{BlobHash, DeviceFault};
 
 use super::CommandHandler;
+use super::places::PlacedSecret;
 
 impl CommandHandler {
     /// Lets commands use the secrets of this device.
@@ -21,21 +22,29 @@ impl CommandHandler {
         self
     }
 
-    /// Adds the values to the payload's variables and files, and has them hidden in the output.
-    pub(super) fn add_secrets(&self, ctx: &TaskContext, payload: &mut CheckedCommand) -> Result<(), TaskError> {
+    /// Adds the values to the payload's variables and files, and has them hidden in the output. Returns those with
+    /// absolute paths.
+    pub(super) fn add_secrets(
+        &self,
+        ctx: &TaskContext,
+        payload: &mut CheckedCommand,
+    ) -> Result<Vec<PlacedSecret>, TaskError> {
         if payload.secrets.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let approval = ctx.env().iter().find(|(name, _)| name == APPROVAL_VARIABLE);
         let approval: TaskApproval = approval.and_then(|(_, json)| serde_json::from_str(json).ok()).unwrap_or_default();
         let mut values = Vec::new();
-        for SecretUse { name, file, .. } in &payload.secrets {
+        let mut placed = Vec::new();
+        for SecretUse { name, file, place, .. } in &payload.secrets {
             let released = match (&self.secrets, approval.proofs.get(name)) {
                 (Some(vault), Some(proof)) => vault.release(name, &approval.digest, proof),
                 _ => Err(ReleaseError::NotApproved),
             };
             let value = released.map_err(|why| withheld(ctx, name, why))?;
-            if let Some(path) = file.clone() {
+            if let Some(place) = place {
+                placed.push((place.clone(), value.clone()));
+            } else if let Some(path) = file.clone() {
                 let (inline, details) =
                     (Some(value.as_slice().into()), FileDetails { mode: Some(0o600), ..FileDetails::default() });
                 payload.input_files.push(InputFile {
@@ -57,7 +66,7 @@ impl CommandHandler {
             values.push(value);
         }
         ctx.set_hidden_values(values);
-        Ok(())
+        Ok(placed)
     }
 }
 
