@@ -8,7 +8,7 @@ mod preview;
 mod stager;
 
 pub(crate) use here_summary::first_of;
-pub use here_summary::{folder_links, folder_origin, folder_summary};
+pub use here_summary::{below_home, folder_links, folder_origin, folder_summary};
 pub use inline::read_inline;
 pub(crate) use last_visit::LastVisit;
 pub use last_visit::{add_folder_hints, preferred_platform};

@@ -8,7 +8,7 @@ use crate::stored::{LocalSource, NodeBlobs, SendOptions};
 use crate::system::{file_name, path_bytes};
 use rc_node_base::file_details::{BytePath, FolderHints};
 use rc_node_client::LocalNode;
-use rc_node_client::prepare::{folder_links, folder_origin, folder_summary, preferred_platform};
+use rc_node_client::prepare::{below_home, folder_links, folder_origin, folder_summary, preferred_platform};
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::task_types::folder::FolderOrigin;
 use rc_node_tree::{BlobSink, CACHE_MARKS, InputVersion, TreeEntry, TreeSelection, find_entries};
@@ -234,6 +234,7 @@ impl InputCache {
         match opened {
             LocalSource::Directory(tree) if selection.is_folder() => {
                 (origin, hints.links) = (folder_origin(source, Some(tree)), folder_links(tree));
+                hints.below_home = below_home(&origin);
                 hints.prefers = preferred_platform(&mut ApiClient::new(&place.socket), source, tree, None).await;
             }
             LocalSource::Directory(tree) => ignored.clone_from(&tree.ignored),

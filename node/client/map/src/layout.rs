@@ -50,13 +50,31 @@ pub struct PlacedInput {
     pub source: PathBuf,
     /// For `--in`, it lacks the paths at which all commands find data instead.
     pub selection: TreeSelection,
+    /// For `--data`, where else than in the work directory the command finds it.
+    pub outside: Option<OutsidePath>,
+}
+
+/// An absolute path of data on the device.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OutsidePath {
+    /// The path by which the user has named its source.
+    Origin(PathBuf),
+    /// Its place, from `SOURCE:/path`. It is not in the work directory.
+    Place,
 }
 
 impl PlacedInput {
     /// The command finds it by this path from `here`.
     pub fn in_place(here: &Path, path: &Path) -> io::Result<Self> {
         let source = if here.join(path).is_dir() { real(here, path) } else { real_file(here, path) }?;
-        Ok(Self { place: source.clone(), source, selection: TreeSelection::Data })
+        let outside = path.starts_with("/").then(|| OutsidePath::Origin(path.to_owned()));
+        Ok(Self { place: source.clone(), source, selection: TreeSelection::Data, outside })
+    }
+
+    /// Whether its place belongs to the work directory.
+    pub(crate) fn is_in_work_dir(&self) -> bool {
+        self.outside != Some(OutsidePath::Place)
     }
 
     /// The same as a directory of `--in`, without this data.
@@ -212,7 +230,8 @@ impl JobLayout {
             });
         let (mut urls, mut seen) = (filled(&flags.urls), BTreeSet::new());
         urls.retain(|url| seen.insert(url.clone()));
-        let around = trees.iter().map(|tree| &*tree.place).chain(data.iter().filter_map(|data| data.place.parent()));
+        let above_data = data.iter().filter(|data| data.is_in_work_dir()).filter_map(|data| data.place.parent());
+        let around = trees.iter().map(|tree| &*tree.place).chain(above_data);
         let dirs = around.filter(|dir| dir.is_dir()).chain([here]).map(Path::to_owned).collect();
         let (named, indexes, listed, misleading, appended, outs) = Default::default();
         let (base, command, argv) = (here.to_owned(), template.script(&words, number), template.argv(&words, number));

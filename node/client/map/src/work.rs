@@ -20,7 +20,7 @@ use crate::submitter::TaskSubmitter;
 use crate::sync::UnsyncedResults;
 use crate::turns::CommitOrder;
 use crate::uploads::UploadTracker;
-use rc_node_base::file_details::{BytePath, FileDetails, FolderHints};
+use rc_node_base::file_details::{BytePath, FileDetails, FileLink, FolderHints};
 use rc_node_client::LocalNode;
 use rc_node_client::ShortHash;
 use rc_node_client::deliver::KnownDisks;
@@ -125,6 +125,7 @@ pub struct FileCommand {
 pub(crate) struct JobFiles {
     pub(crate) sent: Vec<SentFile>,
     pub(crate) data: Vec<DataEntry>,
+    pub(crate) data_origins: Vec<FileLink>,
     pub(crate) folder: Option<FolderOrigin>,
     pub(crate) hints: FolderHints,
     /// The hash of its block.
@@ -411,8 +412,9 @@ impl FileCommand {
         payload.here = files.folder.clone().into();
         payload.out.set(layout.patterns(files.are_packed));
         list_files(&mut payload, sent, layout.directories(), false);
-        if files.hints != FolderHints::default() && !self.watches {
+        if (files.hints != FolderHints::default() || !files.data_origins.is_empty()) && !self.watches {
             let mut details = payload.details();
+            details.data_origins.clone_from(&files.data_origins);
             details.folder.clone_from(&files.hints);
             payload.set_details(&details);
         }

@@ -127,6 +127,9 @@ pub struct InputDetails {
     /// Symbolic links to create, which come from the result of another command.
     #[serde(skip_serializing_if = "is_default")]
     pub links: Vec<FileLink>,
+    /// The entries of `data` that the user has named by absolute paths, each with that path as its target.
+    #[serde(skip_serializing_if = "is_default")]
+    pub data_origins: Vec<FileLink>,
     /// For a command with `here`.
     #[serde(skip_serializing_if = "is_default")]
     pub folder: FolderHints,
@@ -149,6 +152,9 @@ pub struct FolderHints {
     /// The clock of the device that has had the folder last, if it is behind.
     #[serde(skip_serializing_if = "is_default")]
     pub lag: Option<ClockLag>,
+    /// The folder's path below the submitter's home directory.
+    #[serde(skip_serializing_if = "is_default")]
+    pub below_home: Option<BytePath>,
 }
 
 /// The time by which the clock of a device is behind the submitter's. Build tools there would take their own results for

@@ -7,7 +7,7 @@ use super::sent::list_files;
 use crate::error::FilesError;
 use crate::prepare::{InputKey, InputStager};
 use crate::system::path_bytes;
-use rc_node_base::file_details::{BytePath, InputDetails, glob_escaped};
+use rc_node_base::file_details::{BytePath, FileLink, InputDetails, glob_escaped};
 use rc_node_base::shell::paths::MovedInput;
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::data_entry::DataEntry;
@@ -91,6 +91,17 @@ pub struct CommandSpec {
 /// A stored file or directory as an entry of `data`.
 pub fn as_data(CommandFile { blob, bytes, directory, executable, path }: CommandFile) -> DataEntry {
     DataEntry { blob: Some(blob), bytes, directory, executable: executable.filter(|is_set| *is_set), path, url: None }
+}
+
+/// Asks the device to show the entry of `data` with this name at the absolute path that it has here, too.
+pub fn data_origin(name: &str, path: &Path) -> FileLink {
+    FileLink { path: BytePath(name.into()), target: BytePath(path_bytes(path)), hard: false }
+}
+
+/// The same for data whose source the user has named by an absolute path, unless it goes to another one.
+fn origin_of(input: &NamedInput) -> Option<FileLink> {
+    let path = input.source.path()?;
+    (path.starts_with("/") && !input.name.starts_with('/')).then(|| data_origin(&input.name, path))
 }
 
 /// Refuses patterns of results that no file of the command can match.
@@ -336,6 +347,11 @@ impl CommandSpec {
                 folder: stager.staged(&self.key_of(folder)).hints.clone(),
                 ..payload.details()
             });
+        }
+
+        let data_origins = Vec::from_iter(self.data.iter().filter_map(DataSpec::local).filter_map(origin_of));
+        if !data_origins.is_empty() && !is_keyed {
+            payload.set_details(&InputDetails { data_origins, ..payload.details() });
         }
 
         match &self.stdin {

@@ -1,7 +1,7 @@
 //! Describes the folder of `--here`: to the user in one line, and to the device in the payload.
 
 use crate::system::path_bytes;
-use rc_node_base::file_details::FileLink;
+use rc_node_base::file_details::{BytePath, FileLink};
 use rc_node_base::units::show_size;
 use rc_node_model::task_types::folder::{FolderOrigin, LEFT_OUT_MAX};
 use rc_node_tree::{EntryKind, LocalTree, TreeEntry, marks_itself};
@@ -72,6 +72,13 @@ pub fn folder_summary(dir: &Path, tree: &LocalTree) -> String {
         first_of("left out", &ignored),
         repository_remark(dir).unwrap_or_default(),
     )
+}
+
+/// The path of a folder below the user's home directory, for [`FolderHints`](rc_node_base::file_details::FolderHints).
+pub fn below_home(origin: &FolderOrigin) -> Option<BytePath> {
+    let home = std::env::home_dir()?.canonicalize().ok()?;
+    let below = origin.path.strip_prefix(home).ok()?;
+    below.file_name().map(|_| BytePath(path_bytes(below)))
 }
 
 /// The field `here` for the folder at `dir`. With its `tree`, results do not replace the caches and virtual

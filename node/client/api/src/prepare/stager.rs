@@ -270,6 +270,7 @@ impl InputStager {
                 if let (true, LocalSource::Directory(tree)) = (selection.is_folder(), &listed) {
                     node.user.notice(&super::folder_summary(path, tree));
                     staged.origin = super::folder_origin(path, Some(tree));
+                    staged.hints.below_home = super::below_home(&staged.origin);
                     staged.hints.links = super::folder_links(tree);
                 }
                 staged.bytes = listed.bytes();

@@ -13,7 +13,7 @@ use rc_node_base::file_details::{BytePath, FolderHints};
 use rc_node_client::ClientPolicy;
 use rc_node_client::describe::CommandSpec;
 use rc_node_client::prepare::{
-    InputStager, JobOutline, add_folder_hints, folder_links, folder_origin, folder_summary, prepare,
+    InputStager, JobOutline, add_folder_hints, below_home, folder_links, folder_origin, folder_summary, prepare,
 };
 use rc_node_tree::{EntryKind, TreeEntry, TreeError, TreeSelection};
 use serde_json::{Value, json};
@@ -122,6 +122,7 @@ pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Resu
                 place.user.notice(&folder_summary(&args.path, &tree));
                 let origin = here.insert(folder_origin(&args.path, Some(&tree)));
                 if !args.keyed && !args.list_only {
+                    hints.below_home = below_home(origin);
                     hints.links = folder_links(&tree);
                     add_folder_hints(&mut hints, place, &mut ApiClient::new(&place.socket), &origin.path, &tree).await;
                 }

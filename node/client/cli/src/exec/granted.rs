@@ -50,7 +50,8 @@ impl GrantedInputs {
     pub(super) fn fill(&self, payload: &mut CommandPayload<'_>) {
         let top = payload.details().results_in.map(|dir| format!("{dir}/")).unwrap_or_default();
         for ((flag, _, name), (entry, own)) in self.named.iter().zip(self.stored.clone()) {
-            let entry = CommandFile { path: format!("{top}{name}"), ..entry };
+            let path = if name.starts_with('/') { name.clone() } else { format!("{top}{name}") };
+            let entry = CommandFile { path, ..entry };
             if *flag == InputFlag::Data {
                 let data = payload.data.clone().read().unwrap_or_default();
                 payload.data.set(data.into_iter().chain([as_data(entry)]).collect());

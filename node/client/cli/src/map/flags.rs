@@ -22,7 +22,7 @@ use rc_node_client::describe::template::CommandTemplate;
 use rc_node_client::describe::{input_name, patterns};
 use rc_node_client::prepare::JobOutline;
 use rc_node_map::inputs::InputCache;
-use rc_node_map::layout::{FileFlags, PlacedInput};
+use rc_node_map::layout::{FileFlags, OutsidePath, PlacedInput};
 use rc_node_map::mirror::ResultMirror;
 use rc_node_map::work::{FileCommand, MapContext, NAME_CHARS_MAX, TaskSettings};
 use rc_node_model::api::ResultView;
@@ -38,6 +38,10 @@ fn placed(here: &Path, text: &OsString, flag: &str) -> Result<PlacedInput, CliEr
     let (path, name) = input_name(text, flag)?;
     let unread = |error| CliError::file("read", path.display(), &error);
     let input = path.metadata().and_then(|_| PlacedInput::in_place(here, &path)).map_err(unread)?;
+    if name.starts_with('/') {
+        return Ok(PlacedInput { place: name.into(), outside: Some(OutsidePath::Place), ..input });
+    }
+
     let keeps_path = path.is_relative() && path.as_os_str() == text;
     Ok(if keeps_path { input } else { PlacedInput { place: here.join(name).components().collect(), ..input } })
 }
@@ -165,7 +169,9 @@ pub(super) fn of_line(
     if files.here {
         let selection = without_data(&here, left_out.iter()).into_folder();
         file_flags.common_trees.retain(|tree| tree.place != here || tree.source != here);
-        file_flags.common_trees.insert(0, PlacedInput { place: here.clone(), source: here.clone(), selection });
+        file_flags
+            .common_trees
+            .insert(0, PlacedInput { place: here.clone(), source: here.clone(), selection, outside: None });
         // The output of this program may go to a file in the folder.
         file_flags
             .keep_home(["/dev/stdout", "/dev/stderr"].iter().filter_map(|out| Path::new(out).canonicalize().ok()));

@@ -6,17 +6,17 @@ use super::{MapJob, reason, regular_file};
 use crate::client::{ApiClient, ClientError, TransferError};
 use crate::deliver::GivenFile;
 use crate::error::{CliError, ExitKind};
-use crate::layout::NamedFile;
+use crate::layout::{NamedFile, OutsidePath};
 use crate::notices::NoticeKind;
 use crate::stored::{HASHES_DIR, NodeBlobs};
 use crate::subject::CommandSubject;
-use crate::system::open_current;
+use crate::system::{open_current, path_bytes};
 use crate::trees::JobInputs;
 use crate::work::{JobFiles, MapContext};
 use rc_node_base::file_details::SINGLE_FILES_MAX;
 use rc_node_client::ShortHash;
 use rc_node_client::describe::template::FileAccess;
-use rc_node_client::describe::{SentFile, as_data};
+use rc_node_client::describe::{SentFile, as_data, data_origin};
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::inline_files::{InlineInputs, InlineRoom};
 use rc_node_model::problem::ErrorCode;
@@ -311,7 +311,8 @@ impl MapJob<'_> {
         let mut files = JobFiles { data: layout.downloads(), ..JobFiles::default() };
         self.inputs = JobInputs::default();
         for (at, input) in layout.trees.iter().chain(&layout.data).enumerate() {
-            let Ok(path) = String::from_utf8(layout.there(&input.place)) else {
+            let path = if input.is_in_work_dir() { layout.there(&input.place) } else { path_bytes(&input.place) };
+            let Ok(path) = String::from_utf8(path) else {
                 return Ok(Err(format!("the name of {} is not UTF-8 text", layout.shown(&input.place).display())));
             };
             if let Err(why) = work.command.check_read(&input.source) {
@@ -332,6 +333,9 @@ impl MapJob<'_> {
             } else {
                 // It is never put back: a file or a result with the same content must not release it.
                 work.uploads.hold(&blob);
+                if let Some(OutsidePath::Origin(origin)) = &input.outside {
+                    files.data_origins.push(data_origin(&path, origin));
+                }
                 files.data.push(as_data(CommandFile { path, ..stored.entry.clone() }));
                 self.inputs.data.push(stored);
             }

@@ -26,6 +26,7 @@ fn size_of(input: &Path) -> (usize, u64) {
 /// Sends the directories among a command's inputs by the rules of the folder.
 pub(super) fn add_directories(trees: &mut Vec<PlacedInput>, inputs: &[PathBuf]) {
     let tree = |dir: &PathBuf| PlacedInput {
+        outside: None,
         place: dir.clone(),
         source: dir.clone(),
         selection: TreeSelection::Data.into_folder(),

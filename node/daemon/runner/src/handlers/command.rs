@@ -51,6 +51,8 @@ mod places;
 mod replica;
 mod search;
 mod secrets;
+#[cfg(unix)]
+mod side_links;
 mod software;
 #[cfg(unix)]
 mod sole_writer;
@@ -440,6 +442,8 @@ impl TaskHandler for CommandHandler {
             ctx.cancel_token().run_until_cancelled(Box::pin(moved)).await;
         }
         let inputs = async { self.add_volume(&ctx, (&payload, command), kept_folder, inputs?).await }.await;
+        #[cfg(unix)]
+        let inputs = inputs.map(|inputs| self.add_side_links(inputs, &data));
         let volume = inputs.as_ref().ok().and_then(|inputs| inputs.volume.clone());
         let done = match inputs {
             Ok(inputs) => match replica::key_of(&ctx) {
@@ -514,6 +518,8 @@ impl CommandHandler {
         if let Some(placeholders) = &inputs.placeholders {
             placeholders.withdraw();
         }
+        #[cfg(unix)]
+        inputs.side_links.clear();
         inputs.replace_links();
         let done = self.conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {

@@ -228,7 +228,7 @@ impl CheckedCommand {
         let (input_files, input_trees) = inputs(fields.value("in"), &inline, details.files, details.passed)?;
         let directories = details.directories.into_iter().map(|dir| Some((path_below(&dir.path?.0)?, dir.mode)));
         let mut directories = directories.collect::<Option<Vec<_>>>().ok_or_else(outside)?;
-        let data = data_inputs(fields.value("data"), &input_files, &input_trees)?;
+        let data = data_inputs(fields.value("data"), &input_files, &input_trees, &details.data_origins)?;
         directories.retain(|(dir, _)| !data.iter().any(|data| dir.starts_with(&data.path)));
         directories.sort_unstable();
         let links = details.links.into_iter().map(|link| Some((path_below(&link.path.0)?, link.target.0)));

@@ -4,6 +4,7 @@ use super::command::{InputFile, InputTree, PATH_BYTES_MAX, relative_path};
 use super::places::absolute_path;
 use crate::data_entry::DataEntry;
 use crate::task_error::TaskError;
+use rc_node_base::file_details::FileLink;
 use rc_node_base::parse_error::json_cause;
 use rc_scheduler::BlobHash;
 use serde::Deserialize;
@@ -33,6 +34,8 @@ pub struct DataInput {
     pub blob: Option<BlobHash>,
     /// The kind of content.
     pub kind: DataKind,
+    /// The absolute path by which the user has named it. The command finds it there, too, if that path is free.
+    pub origin: Option<PathBuf>,
 }
 
 /// The way in which a command sees a blob.
@@ -51,6 +54,7 @@ pub(super) fn data_inputs(
     list: Option<&Value>,
     files: &[InputFile],
     trees: &[InputTree],
+    origins: &[FileLink],
 ) -> Result<Vec<DataInput>, TaskError> {
     let Some(list) = list else { return Ok(Vec::new()) };
     let entries = Vec::<DataEntry>::deserialize(list).map_err(|error| {
@@ -91,7 +95,9 @@ pub(super) fn data_inputs(
             true => DataKind::Program,
             false => DataKind::File,
         };
-        inputs.push(DataInput { path, blob, kind });
+        let origin = origins.iter().find(|origin| origin.path.0 == entry.path.as_bytes());
+        let origin = origin.and_then(|origin| absolute_path(str::from_utf8(&origin.target.0).ok()?));
+        inputs.push(DataInput { path, blob, kind, origin });
     }
     Ok(inputs)
 }

@@ -1,6 +1,6 @@
 //! Reads the field `here` of a command, which runs in a copy of the submitter's current directory.
 
-use super::command::{CheckedCommand, InputTree};
+use super::command::{CheckedCommand, InputTree, path_below};
 use crate::payload_fields::PayloadFields;
 use crate::task_error::TaskError;
 use rc_node_base::file_details::FolderHints;
@@ -55,6 +55,22 @@ impl CommandFolder {
         self.tree.as_ref().map_or(Path::new(""), |tree| &tree.path)
     }
 
+    /// The folder's path below the submitter's home directory. The requests of services and those with a key have no
+    /// hints, so the usual places of home directories count for them.
+    pub fn below_home(&self) -> Option<PathBuf> {
+        if let Some(below) = &self.hints.below_home {
+            return path_below(&below.0);
+        }
+
+        let mut names = self.origin.path.strip_prefix("/").ok()?.iter();
+        match names.next()?.to_str()? {
+            "home" | "Users" => _ = names.next()?,
+            "root" => {}
+            _ => return None,
+        }
+        path_below(names.as_path().as_os_str().as_encoded_bytes())
+    }
+
     /// The directory in the folder because of which a change at this path below the work directory is no result.
     pub fn withholds<'a>(&'a self, path: &'a Path) -> Option<&'a Path> {
         let path = path.strip_prefix(self.dir()).ok()?;
@@ -81,3 +97,6 @@ pub(super) fn folder_of(
     let tree = command.input_trees.iter().find(|tree| Some(&*tree.path) == dir).cloned();
     Ok(Some(CommandFolder { origin, tree, hints }))
 }
+
+#[cfg(test)]
+mod tests;

@@ -234,6 +234,12 @@ impl TaskData {
         outside.map(|(input, view)| placed_at(&input.path, view, sandbox)).collect()
     }
 
+    /// The files and directories at the absolute paths by which the user has named them.
+    pub(super) fn origins(&self, sandbox: &Sandbox) -> Vec<PlacedPath> {
+        let named = self.views.iter().filter_map(|(input, view)| Some((input.origin.as_ref()?, view)));
+        named.map(|(origin, view)| placed_at(origin, view, sandbox).optional()).collect()
+    }
+
     /// Passes on the end of the command, unless its data has changed meanwhile: then its result may be wrong.
     pub(super) async fn checked(self, done: Result<Value, TaskError>) -> Result<Value, TaskError> {
         if self.views.iter().all(|(_, view)| view.is_plainly_intact()) {

@@ -102,6 +102,14 @@ pub(super) struct WorkDirSnapshot {
     pub(super) volume: Option<std::sync::Arc<super::volume::CommandVolume>>,
     /// The home directory in that volume, if it is not mounted.
     pub(super) kept_home: Option<PathBuf>,
+    /// The command's home directory as the node sees it, which may be in that volume.
+    #[cfg(unix)]
+    pub(super) home_dir: PathBuf,
+    /// The path of the folder below the work directory, if it is in that volume.
+    #[cfg(unix)]
+    pub(super) kept_folder_dir: Option<PathBuf>,
+    #[cfg(unix)]
+    pub(super) side_links: Vec<super::side_links::SideLink>,
     #[cfg(unix)]
     pub(super) image: Option<rc_node_software::InstalledImage>,
     /// The directory of that image, if the command starts there.
@@ -269,6 +277,8 @@ impl WorkDirSnapshot {
         let began_ns = to_nanoseconds(fs::metadata(&dirs.work)?.modified()?).unwrap_or(0);
         let (files, directories) = (BTreeMap::new(), BTreeMap::new());
         Ok(Self {
+            #[cfg(unix)]
+            home_dir: dirs.home.clone(),
             dirs,
             user,
             umask,
@@ -286,6 +296,10 @@ impl WorkDirSnapshot {
             cache_dirs: Vec::new(),
             volume: None,
             kept_home: None,
+            #[cfg(unix)]
+            kept_folder_dir: None,
+            #[cfg(unix)]
+            side_links: Vec::new(),
             #[cfg(unix)]
             image: None,
             image_dir: None,

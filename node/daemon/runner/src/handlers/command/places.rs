@@ -1,5 +1,5 @@
-//! Puts the data, the secrets and the granted paths of a command at the absolute paths that it names. The command sees
-//! each of them anyway, and the sandbox only shows it a second time.
+//! Puts the data, the secrets and the granted paths of a command at the absolute paths that it names, and data also at
+//! the absolute path that it has on the user's device. The command sees each of them anyway, and the sandbox only shows it a second time.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -57,7 +57,7 @@ impl CommandHandler {
             }
         }
 
-        let taken = Vec::from_iter(granted.iter().cloned().chain(inputs.mounted_alias().map(|(_, path)| path)));
+        let mut taken = Vec::from_iter(granted.iter().cloned().chain(inputs.mounted_alias().map(|(_, path)| path)));
         let is_mounted = self.shelter.tier() == SandboxTier::Namespaces;
         if let Some(refused) = places.iter().find(|place| !is_mounted || !can_place(&place.path, &taken)) {
             return Err(TaskError::invalid(format!(
@@ -65,6 +65,17 @@ impl CommandHandler {
                  --here and those of --allowed-path",
                 refused.path.display()
             )));
+        }
+
+        // A path that the command has not asked for must hide nothing.
+        taken.extend(places.iter().map(|place| place.path.clone()));
+        taken.extend(inputs.data_mounts.iter().map(|(_, path)| path.clone()).filter(|path| path.has_root()));
+        taken.extend(self.software.present());
+        for origin in data.origins(&self.shelter) {
+            if is_mounted && can_place(&origin.path, &taken) {
+                taken.push(origin.path.clone());
+                places.push(origin);
+            }
         }
 
         places.sort_by(|one, other| one.path.cmp(&other.path));

@@ -38,10 +38,12 @@ impl VolumeSite {
         let folder = VolumePart { inner: FILES_DIR.into(), place: FILES_DIR.into() };
         let home = VolumePart { inner: HOME_DIR.into(), place: Path::new("..").join(rc_node_sandbox::TASK_DIRS[1]) };
         self.place(inputs, &folder)?;
+        inputs.kept_folder_dir = Some(folder.place.clone());
         if !keeps_home(&self.dir).map_err(io::Error::other)? {
             return Ok(vec![folder]);
         }
 
+        inputs.home_dir = self.dir.join(HOME_DIR);
         if self.is_mounted {
             inputs.data_mounts.push((self.seen.join(HOME_DIR), home.place.clone()));
         } else {
