@@ -27,6 +27,16 @@ pub use debian::is_in_every_system;
 /// The start of a program, which names its interpreter or its loader.
 const HEAD_BYTES: usize = 8 << 10;
 
+/// The formulas of Homebrew that have other names in conda-forge. Its `fd` and `yq` are other programs.
+const CONDA_NAMES: [(&str, &str); 6] = [
+    ("fd", "fd-find"),
+    ("helm", "kubernetes-helm"),
+    ("kubernetes-cli", "kubernetes-client"),
+    ("node", "nodejs"),
+    ("python-yq", "yq"),
+    ("yq", "go-yq"),
+];
+
 /// The software for a program, and its origin in words.
 struct ProgramOrigin {
     listed: ListedSoftware,
@@ -151,8 +161,10 @@ fn of_npm(real: &Path) -> Option<ProgramOrigin> {
 fn of_homebrew(real: &Path) -> Option<ProgramOrigin> {
     let mut below = real.iter().skip_while(|part| *part != "Cellar").skip(1).filter_map(|part| part.to_str());
     let (formula, version) = (below.next()?.split('@').next()?, below.next()?.split('_').next()?);
-    let name = if formula == "node" { "nodejs" } else { formula };
-    Some(ProgramOrigin::of_package(name, version, "Homebrew; the package of that name stands in for it"))
+    let source =
+        "Homebrew; conda-forge's package of that name stands in; if that is another program, name yours with --with";
+    let name = CONDA_NAMES.iter().find(|(own, _)| *own == formula).map_or(formula, |(_, name)| name);
+    Some(ProgramOrigin::of_package(name, version, source))
 }
 
 /// `cargo` and `rustc` are other names of rustup, which needs the user's home directory.
@@ -243,4 +255,12 @@ fn own_parts(script: &Path, text: &str) -> Vec<PathBuf> {
 pub(super) fn fuzz_listings(text: &str) {
     debian::fuzz_status(text);
     libraries::read_listing(text);
+}
+
+#[test]
+fn a_formula_does_not_become_another_program_of_its_name() {
+    let entries = |path: &str| of_homebrew(path.as_ref()).unwrap().listed.entries;
+    assert_eq!(entries("/opt/homebrew/Cellar/yq/4.53.2/bin/yq"), ["go-yq", "prefer:go-yq=4.53.2"]);
+    assert_eq!(entries("/usr/local/Cellar/node@22/22.1.0_1/bin/node"), ["nodejs", "prefer:nodejs=22.1.0"]);
+    assert_eq!(entries("/opt/homebrew/Cellar/jq/1.7/bin/jq"), ["jq", "prefer:jq=1.7"]);
 }
