@@ -5,6 +5,7 @@
 //! into the next. An environment counts only with its record, which is written last, after a sync.
 
 mod activation;
+mod base_system;
 mod builds;
 mod directory;
 mod error;
@@ -249,11 +250,15 @@ impl EnvironmentStore {
             };
             environment.locks.remove(lock);
             let digest = environment.locks.is_empty().then(|| environment.stored.record.digest.clone());
-            digest.and_then(|digest| self.withdraw(&mut table, &digest))
+            let mut unshared = Vec::from_iter(digest.and_then(|digest| self.withdraw(&mut table, &digest)));
+            for base in table.spare_bases() {
+                unshared.extend(self.withdraw(&mut table, &base));
+            }
+            unshared
         };
         directory::unlink(self.root.path(), lock);
         self.changes.send_replace(());
-        if let Some(stored) = unshared {
+        for stored in unshared {
             stored.delete_if_unused().await;
         }
     }

@@ -3,10 +3,10 @@
 use rc_node_base::file_system::set_mode;
 use std::fs::{self, File, Metadata};
 use std::io;
-use std::os::unix::fs::{MetadataExt, lchown};
+use std::os::unix::fs::{MetadataExt, lchown, symlink};
 use std::path::Path;
 
-use rc_node_sandbox::{Sandbox, SandboxTier};
+use rc_node_sandbox::{Sandbox, SandboxTier, TaskUser};
 use serde::{Deserialize, Serialize};
 
 use super::directory::{PREFIX, SYSTEM};
@@ -50,6 +50,23 @@ pub(super) fn walk(top: &Path, mut visit: impl FnMut(&Path, &Metadata) -> io::Re
         }
     }
     Ok(())
+}
+
+/// Copies a directory to a new one, with modes and the dates of files. The copies keep their owners, unless there is a new
+/// one. Blocks.
+pub(super) fn copy_tree(top: &Path, to: &Path, owner: Option<TaskUser>) -> io::Result<()> {
+    walk(top, |from, about| {
+        let to = to.join(from.strip_prefix(top).map_err(io::Error::other)?);
+        if about.is_symlink() {
+            symlink(from.read_link()?, &to)?;
+        } else if about.is_dir() {
+            fs::create_dir(&to).and_then(|()| fs::set_permissions(&to, about.permissions()))?;
+        } else {
+            fs::copy(from, &to).and_then(|_| File::open(&to)?.set_modified(about.modified()?))?;
+        }
+        let (uid, gid) = owner.map_or((about.uid(), about.gid()), |user| (user.uid, user.gid));
+        lchown(to, Some(uid), Some(gid))
+    })
 }
 
 /// Summarises the directory of an environment. Blocks.

@@ -5,14 +5,14 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
-use std::os::unix::fs::{MetadataExt, lchown, symlink};
+use std::os::unix::fs::lchown;
 use std::path::{Path, PathBuf};
 
 use rc_node_base::file_system::set_mode;
 use rc_node_sandbox::TaskUser;
 
 use super::directory::{PREFIX, SYSTEM};
-use super::files::walk;
+use super::files::{copy_tree, walk};
 use super::image_layers::{ImageSize, LayerUnpacker, resolve_in};
 use crate::image::{ImageSettings, LockedImage};
 use crate::lock::PACK_LAYERS;
@@ -102,17 +102,6 @@ impl InstalledImage {
     /// # Errors
     /// The copy is incomplete.
     pub fn copy_directory(&self, path: &Path, to: &Path) -> io::Result<()> {
-        let top = resolve_in(&self.root, path)?;
-        walk(&top, |from, about| {
-            let to = to.join(from.strip_prefix(&top).map_err(io::Error::other)?);
-            if about.is_symlink() {
-                symlink(from.read_link()?, &to)?;
-            } else if about.is_dir() {
-                fs::create_dir(&to).and_then(|()| fs::set_permissions(&to, about.permissions()))?;
-            } else {
-                fs::copy(from, &to).and_then(|_| File::open(&to)?.set_modified(about.modified()?))?;
-            }
-            lchown(to, Some(about.uid()), Some(about.gid()))
-        })
+        copy_tree(&resolve_in(&self.root, path)?, to, None)
     }
 }

@@ -61,18 +61,42 @@ impl EnvironmentStore {
         progress: &ProgressSink<'_>,
     ) -> Result<(), InstallError> {
         let _turn = self.queue.lock().await;
+        if self.share(lock, &plan.digest) {
+            return Ok(());
+        }
+
+        let base = self.base_system(plan, pack, progress).await?;
+        let stored = match self.install_in_room(plan, base.as_deref(), pack, progress).await {
+            Err(InstallError::NoRoom(_)) if base.is_some() => {
+                // Now the base can be evicted.
+                drop(base);
+                self.install_in_room(plan, None, pack, progress).await?
+            }
+            installed => installed?,
+        };
+        stored.link(lock);
+        self.add(stored, BTreeSet::from([lock.to_owned()]), SystemTime::now());
+        Ok(())
+    }
+
+    /// Makes room for a plan, and installs it. Its system begins as a copy of the `base`, if there is one.
+    pub(super) async fn install_in_room(
+        &self,
+        plan: &InstallPlan,
+        base: Option<&StoredEnvironment>,
+        pack: &Path,
+        progress: &ProgressSink<'_>,
+    ) -> Result<StoredEnvironment, InstallError> {
         let (section, dir) = (plan.section.clone(), pack.to_owned());
         let likely = blocking(move || Ok(super::room::likely_peak(&section, &dir))).await.unwrap_or_default();
         let mut ran_short = false;
         // Each round learns more about the size, until the software fits or `make_disk_room` refuses it.
-        while !self.share(lock, &plan.digest) {
+        loop {
             self.make_disk_room(plan, likely, ran_short).await?;
-            match self.try_install(plan, pack, progress).await {
+            match self.try_install(plan, base, pack, progress).await {
                 Ok(stored) => {
-                    stored.link(lock);
                     self.table().learned.remove(&plan.digest);
-                    self.add(stored, BTreeSet::from([lock.to_owned()]), SystemTime::now());
-                    break;
+                    return Ok(stored);
                 }
                 Err(InstallStop::Failed(why)) => {
                     return Err(InstallError::Failed(format!("cannot install the software: {why}")));
@@ -83,7 +107,6 @@ impl EnvironmentStore {
                 }
             }
         }
-        Ok(())
     }
 
     pub(super) async fn install_directories(&self) -> io::Result<InstallDirectories> {
@@ -117,11 +140,12 @@ impl EnvironmentStore {
     async fn try_install(
         &self,
         plan: &InstallPlan,
+        base: Option<&StoredEnvironment>,
         pack: &Path,
         progress: &ProgressSink<'_>,
     ) -> Result<StoredEnvironment, InstallStop> {
         let dirs = self.install_directories().await?;
-        let mut filled = self.fill(&dirs, plan, pack, progress).await;
+        let mut filled = self.fill(&dirs, plan, base, pack, progress).await;
         // A tool that has run out of space says so in its own words, or not at all.
         if matches!(filled, Err(InstallStop::DiskLow(_))) || self.disk_room().is_none() {
             let all = [&dirs.target, &dirs.pack, &dirs.work].map(|dir| dir.path().to_owned());
@@ -144,6 +168,7 @@ impl EnvironmentStore {
         &self,
         dirs: &InstallDirectories,
         plan: &InstallPlan,
+        base: Option<&StoredEnvironment>,
         pack: &Path,
         progress: &ProgressSink<'_>,
     ) -> Result<ActivationVariables, InstallStop> {
@@ -163,7 +188,7 @@ impl EnvironmentStore {
                 return Ok(ActivationVariables::default());
             }
             blocking(move || names.iter().try_for_each(|name| stage(&from, &to, name, has_other_user))).await?;
-            InstallSteps::new(self, dirs, plan.uses_own_python(), aborted).run(plan).await
+            InstallSteps::new(self, dirs, plan.uses_own_python(), aborted).run(plan, base).await
         };
         let packages_total =
             (section.conda.len() + section.wheels.len() + section.debian.len() + section.npm.len()) as u64;

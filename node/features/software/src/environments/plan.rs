@@ -27,6 +27,14 @@ pub(super) struct InstallPlan {
     pub(super) is_virtual: bool,
     /// It needs software that the owner may change.
     pub(super) builds_on_device: bool,
+    pub(super) purpose: PlanPurpose,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PlanPurpose {
+    Commands,
+    /// The [beginning](super::base_system) of other environments.
+    Base,
 }
 
 impl InstallPlan {
@@ -141,7 +149,8 @@ impl OwnSoftware {
             let is_virtual = section.conda.is_empty() && (needs_python || lock.files.is_some());
             let has_own_parts = is_virtual || !debian.is_empty() || !section.provided.is_empty();
             let builds_on_device = has_own_parts && section.debian.is_empty();
-            DeviceNeed::Environment(Box::new(InstallPlan { digest, section, is_virtual, builds_on_device }))
+            let purpose = PlanPurpose::Commands;
+            DeviceNeed::Environment(Box::new(InstallPlan { digest, section, is_virtual, builds_on_device, purpose }))
         };
         let can_mount = self.mounts_systems && lock.has_system_for(device);
         let is_unmet = |entry: &&String| !has(entry) && (can_mount || !has_fallback(lock, device, &entry[APT.len()..]));

@@ -20,7 +20,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::watch;
 
 use super::activation::{self, ActivationVariables};
-use super::directory::{PREFIX, PROJECTS_DIR};
+use super::directory::{PREFIX, PROJECTS_DIR, StoredEnvironment};
 use super::error::InstallStop;
 use super::installer::InstallDirectories;
 use super::plan::InstallPlan;
@@ -117,10 +117,14 @@ impl<'a> InstallSteps<'a> {
     }
 
     /// Installs everything, and returns the variables for commands.
-    pub(super) async fn run(mut self, plan: &InstallPlan) -> Result<ActivationVariables, InstallStop> {
+    pub(super) async fn run(
+        mut self,
+        plan: &InstallPlan,
+        base: Option<&StoredEnvironment>,
+    ) -> Result<ActivationVariables, InstallStop> {
         let section = &plan.section;
         if !section.debian.is_empty() {
-            self.install_system(section).await?;
+            self.install_system(plan, base).await?;
         }
         let has_conda = !section.conda.is_empty();
         if has_conda {

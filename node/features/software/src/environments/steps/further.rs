@@ -1,13 +1,16 @@
 //! Installs Debian's system, npm's packages and single programs, by the steps of `further.sh`.
 
 use std::ffi::OsString;
+use std::io;
 
 use rc_node_base::further_packages::LIBRARIES_SUFFIX;
 use rc_node_sandbox::SystemRoot;
 
 use super::super::activation::ActivationVariables;
-use super::super::directory::{PREFIX, SYSTEM, SYSTEM_PATH};
+use super::super::directory::{PREFIX, SYSTEM, SYSTEM_PATH, StoredEnvironment};
 use super::super::error::InstallStop;
+use super::super::plan::{InstallPlan, PlanPurpose};
+use super::super::{blocking, files};
 use super::{InstallSteps, VariableList, arguments};
 use crate::LockSection;
 use crate::lock::{DEBIAN_STAGES, PackageKind};
@@ -24,15 +27,39 @@ impl InstallSteps<'_> {
     }
 
     /// All later steps run inside that system, as commands will.
-    pub(super) async fn install_system(&mut self, section: &LockSection) -> Result<(), InstallStop> {
-        self.step("unpack_system", vec![self.prefix.with_file_name(SYSTEM).into()], Vec::new(), "tar").await?;
-
+    pub(super) async fn install_system(
+        &mut self,
+        plan: &InstallPlan,
+        base: Option<&StoredEnvironment>,
+    ) -> Result<(), InstallStop> {
         let system = SystemRoot::new(self.dirs.target.path().join(SYSTEM));
+        match base {
+            Some(base) => self.copy_base(base).await?,
+            None => {
+                self.step("unpack_system", vec![self.prefix.with_file_name(SYSTEM).into()], Vec::new(), "tar").await?
+            }
+        }
+
         (self.system, self.path) = (Some(system.clone().for_installing()), SYSTEM_PATH.into());
-        let rest = section.files().filter(|(_, package)| package.subdir == DEBIAN_STAGES[2]);
-        let rest = rest.map(|(path, _)| self.pack.join(path).into()).collect();
-        self.step("install_system", rest, Vec::new(), "dpkg").await?;
+        if base.is_none() {
+            self.step("install_base", Vec::new(), Vec::new(), "dpkg").await?;
+        }
+        if plan.purpose == PlanPurpose::Commands {
+            let rest = plan.section.files().filter(|(_, package)| package.subdir == DEBIAN_STAGES[2]);
+            let rest = rest.map(|(path, _)| self.pack.join(path).into()).collect();
+            self.step("complete_system", rest, Vec::new(), "dpkg").await?;
+        }
         self.system = Some(system);
+        Ok(())
+    }
+
+    /// Hard links would let install scripts change the files of other environments.
+    async fn copy_base(&self, base: &StoredEnvironment) -> io::Result<()> {
+        for name in [PREFIX, SYSTEM] {
+            let [from, to] = [base.dir.path(), self.dirs.target.path()].map(|dir| dir.join(name));
+            let owner = self.sandbox.other_user();
+            blocking(move || files::copy_tree(&from, &to, owner)).await?;
+        }
         Ok(())
     }
 

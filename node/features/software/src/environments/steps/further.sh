@@ -24,8 +24,8 @@ unpack_system() {
     done
 }
 
-# Runs inside the new system. The arguments are its further packages.
-install_system() {
+# Runs inside the new system.
+install_base() {
     export DEBIAN_FRONTEND=noninteractive
     : >/var/lib/dpkg/status
     printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d
@@ -37,6 +37,13 @@ install_system() {
         'path-exclude=/usr/share/locale/*/*' >/etc/dpkg/dpkg.cfg.d/rc-node
     dpkg --force-depends --install "$pack"/debian/*/base-passwd_*
     dpkg --force-depends --install "$pack"/debian/tools/* "$pack"/debian/base/*
+}
+
+# Runs there, too. The arguments are its further packages.
+complete_system() {
+    export DEBIAN_FRONTEND=noninteractive
+    # These directories of the base have gone with the sandbox of its installation.
+    for dir in /boot /home /media /mnt /root /run/lock /srv /sys /tmp; do [ -e "$dir" ] || mkdir -p "$dir"; done
     [ $# = 0 ] || dpkg --force-depends --unpack "$@"
     dpkg --configure --pending --abort-after=1
     # The sandbox covers these with files of the device.
