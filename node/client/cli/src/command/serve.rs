@@ -91,7 +91,7 @@ volume. Exits with 1 if it fails, and with 7 if no device can run it now; the se
     #[command(after_help = "\
 Examples:
   rc-node serve exec git -- gitea admin user list
-  rc-node serve exec db -t -- psql -h localhost
+  rc-node serve exec db -- psql -h localhost -c 'select 1'
 The command needs no task slot, and ends when the program does. `schedule add --service` repeats one.")]
     Exec(beside::ServeExecArgs),
     /// Change the number of replicas, and wait until they are ready

@@ -45,6 +45,15 @@ pub(super) async fn exec(paths: &NodePaths, mut session: NodeSession, args: Serv
     exec.files.env = env;
     // The command can read them, so this device must be allowed to.
     exec.files.secrets = secrets_of_replica(&mut session.client, task).await?;
+    if (terminal || pipes) && !exec.files.secrets.is_empty() {
+        let service = rc_scheduler::shell_word(&view.name);
+        return Err(CliError::usage(
+            format!("{service} has secrets, and a terminal cannot have secrets: any member could type into it"),
+            format!(
+                "pass the input with -i, or run the client apart: rc-node exec -t --connect {service} --with PACKAGE -- CMD"
+            ),
+        ));
+    }
     exec.task.requirements.only_devices = vec![device];
     Box::pin(crate::exec::exec(paths, exec)).await
 }
