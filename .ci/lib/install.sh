@@ -55,7 +55,7 @@ install_tools() {
         # Databases in volumes.
         redis-server '/usr/lib/postgresql/*/bin/postgres:postgresql'
         # The tests of environments compare layers, build packages and watch syncs.
-        umoci bzip2 strace '/usr/share/python-wheels/pip-*:python3-pip-whl' '/usr/lib/python3*/ensurepip:python3-venv'
+        umoci skopeo bzip2 strace '/usr/share/python-wheels/pip-*:python3-pip-whl' '/usr/lib/python3*/ensurepip:python3-venv'
         # These run in the sandbox and outside.
         ffmpeg convert:imagemagick tesseract:tesseract-ocr javac:default-jdk-headless node:nodejs git make
         pytest-3:python3-pytest espeak-ng jq /usr/share/fonts/truetype/dejavu:fonts-dejavu-core

@@ -77,6 +77,7 @@ mod packages;
 mod permissions;
 mod pipes;
 mod placement;
+mod places;
 mod private_folders;
 mod programs;
 mod projects;

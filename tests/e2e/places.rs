@@ -1,0 +1,130 @@
+//! Files at the paths where programs look for them: `~/FOLDER`, the own path of `--data`, and `SOURCE:/path`.
+
+use crate::trio::{Trio, device};
+use rc_rig::device::Device;
+use rc_rig::shell::Workplace;
+use std::os::unix::fs::PermissionsExt;
+use tempfile::TempDir;
+
+/// Writes `app.tar`, as `docker save` would: BusyBox and this machine's tools for accounts. Its entrypoint uses them.
+const IMAGE: &str = r#"mkdir -p root/bin root/etc root/app; set -- /bin/busybox /usr/sbin/useradd /usr/sbin/groupmod
+{ printf '%s\n' "$@"; ldd "$@" | grep -o '/[^ ]* (0x' | cut -d' ' -f1; } | sort -u | xargs cp -L --parents -t root
+for name in sh cat cut grep ls; do ln -s busybox root/bin/$name; done; ln -s /app root/settings
+echo root:x:0:0::/root:/bin/sh >root/etc/passwd; printf 'root:x:0:\napp:x:999:\n' >root/etc/group
+echo default >root/etc/app.conf; echo 'useradd -M -g app web && groupmod -g 912 app && exec "$@"' >root/enter
+tar -C root -cf layer.tar .; arch=$(dpkg --print-architecture); sum=$(sha256sum <layer.tar | cut -c-64)
+echo '{"os": "linux", "architecture": "'$arch'", "rootfs": {"type": "layers", "diff_ids": ["sha256:'$sum'"]},
+  "config": {"Entrypoint": ["sh", "/enter"], "WorkingDir": "/app"}}' >config.json
+echo '[{"Config": "config.json", "Layers": ["layer.tar"]}]' >manifest.json; tar -cf app.tar *.json layer.tar
+"#;
+
+/// A node at sandbox level 2 that grants the directory `media`, and has the secret `KEY`.
+fn node_with_grant(dir: &TempDir) -> Device {
+    let media = dir.path().join("media");
+    std::fs::create_dir(&media).and_then(|()| std::fs::write(media.join("film"), "film\n")).expect("room");
+    // A root's commands run as another user.
+    for (path, mode) in [(dir.path(), 0o755), (&media, 0o777)] {
+        std::fs::set_permissions(path, PermissionsExt::from_mode(mode)).expect("it is ours");
+    }
+
+    let allow = "command,software,read_files,write_files";
+    let mut node = device(dir, "attic", &["--allow", allow, "--allowed-path", media.to_str().expect("UTF-8")]);
+    node.start();
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
+    Workplace::new(&node).ok("printf sesame | rc-node secret set KEY");
+    node
+}
+
+#[test]
+fn a_folder_below_the_home_is_found_there() {
+    let trio = Trio::shared();
+    let place = Workplace::new(&trio.nodes[0]);
+    place.ok("echo kept >state; echo 'cat ~/top/here/state; echo new >~/top/here/made; ls -A' >job.sh");
+    for line in ["exec --here -- sh job.sh", "map --here 'sh {}' job.sh"] {
+        let said = place.run(&format!("HOME=$(cd ../..; pwd) rc-node {line}; cat made; rm made"));
+        assert_eq!(said.out, "kept\njob.sh\nmade\nstate\nnew\n", "{said:?}");
+        assert!(!said.err.contains("~/top"), "{said:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn data_is_also_at_its_own_path() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+    let sources = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e");
+    place.ok(&format!("mkdir model; echo weights >model/a; echo 'cat $1/a; find {sources} -name trio.rs; ls' >job.sh"));
+    place.ok("sed -i \"1i set -- $PWD/model; mkdir $PWD/out\" job.sh");
+
+    let found = format!("weights\n{sources}/trio.rs\n");
+    for line in ["exec -- sh job.sh", "map 'sh {}' job.sh"] {
+        let (verb, rest) = line.split_once(' ').unwrap();
+        let said = place.ok(&format!("rc-node {verb} --in job.sh --data $PWD/model --data {sources} {rest}"));
+        assert!(said.starts_with(&found) && said.contains("model\n"), "{line}: {said}");
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_named_path_gives_no_further_access() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+    let media = dir.path().join("media").display().to_string();
+    place.ok("mkdir site; echo mine | tee app.conf >site/index");
+
+    let flags = format!(
+        "--data ./app.conf:/etc/app.conf --data ./site:/usr/share/site --secret KEY:/run/secrets/key \
+         --allowed-path {media}:/media/films"
+    );
+    let read = "cat /etc/app.conf /usr/share/site/index /media/films/film; wc -c </run/secrets/key; ls -A";
+    assert_eq!(place.ok(&format!("rc-node exec {flags} -- sh -c '{read}'")), "mine\nmine\nfilm\n6\n");
+    assert_eq!(place.ok(&format!("rc-node map {flags} 'cat /etc/app.conf; : {{}}' ::: 1 2")), "mine\nmine\n");
+    place.fails(&format!("rc-node exec {flags} -- chmod u+w /etc/app.conf"), "Read-only file system");
+    for path in ["/usr/share/site/new", "/media/films/new", "/media/new"] {
+        place.fails(&format!("rc-node exec {flags} -- touch {path}"), "Read-only file system");
+    }
+    place.ok(&format!("rc-node exec {flags} --required-permissions write_files -- touch /media/films/new"));
+    assert!(dir.path().join("media/new").exists());
+
+    place.fails("rc-node exec --max-retries 0 --allowed-path /var:/media -- true", "outside the paths");
+    place.fails("rc-node exec --data ./app.conf:/proc/a -- true", "cannot put anything at /proc/a");
+    place.fails(&format!("rc-node exec {flags} --data ./app.conf:{media}/a -- true"), "cannot put anything at");
+}
+
+#[test]
+#[ignore = "needs sandbox level 2, skopeo, BusyBox and Debian's useradd"]
+fn an_image_reads_my_files_and_edits_its_accounts() {
+    rc_rig::needs!(Program("skopeo"), Program("/bin/busybox"), Program("/usr/sbin/useradd"), Program("dpkg"));
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+    place.ok(IMAGE);
+
+    let media = dir.path().join("media").display().to_string();
+    let flags = format!(
+        "--data ./app.conf:/etc/app.conf --secret KEY:/settings/key --allowed-path {media}:/media --with image:./app.tar"
+    );
+    let read = "cat /etc/app.conf /media/film; grep -c ses /app/key; pwd; grep ^web /etc/passwd | cut -d: -f4";
+    let said = place.ok(&format!("echo mine >app.conf; rc-node exec {flags} -- {{entrypoint}} sh -c '{read}'"));
+    assert_eq!(said, "mine\nfilm\n1\n/app\n912\n");
+}
+
+#[test]
+#[ignore = "needs root, skopeo, BusyBox and Debian's useradd"]
+fn a_device_that_cannot_mount_an_overlay_installs_no_image() {
+    rc_rig::needs!(Root, Program("skopeo"), Program("/bin/busybox"), Program("/usr/sbin/useradd"), Program("dpkg"));
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = device(&dir, "attic", &["--allow", "command,software"]);
+    let on_overlay = r#"work=$RC_NODE_DATA_DIR/work; mkdir -p $work; mount -t tmpfs none $work; cd $work; mkdir l u w
+        mount -t overlay -o lowerdir=l,upperdir=u,workdir=w overlay $work; cd /
+        exec unshare --map-user=1000 --map-group=1000 "$@""#;
+    node.prefix = ["unshare", "--mount", "sh", "-ec", on_overlay, "sh"].map(String::from).into();
+    node.start();
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
+
+    let place = Workplace::new(&node);
+    place.fails(&format!("{IMAGE}rc-node exec --with image:./app.tar -- ls"), "an image needs a data directory that");
+    assert_eq!(node.json(&["software", "ls"])["software"][0]["installed"], serde_json::json!([]));
+}
