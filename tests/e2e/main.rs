@@ -21,6 +21,7 @@ mod devices;
 mod differential;
 mod directories;
 mod directory_clients;
+mod distributions;
 mod doctor;
 mod downloads;
 mod each_device;
