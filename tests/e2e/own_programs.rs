@@ -44,6 +44,29 @@ fn a_program_that_nothing_owns_travels_as_a_file() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn a_compiled_program_brings_the_libraries_that_a_device_lacks() {
+    let desk = SoftwareDesk::started(None);
+    let build = r#"mkdir ../lib ../bin; export LD_LIBRARY_PATH=$top/lib
+        library() { name=$1; shift; cc -xc -shared -fPIC -o ../lib/lib$name.so - -L../lib "$@"; }
+        echo 'int six(void) { return 6; }' | library six
+        echo 'int six(void); int seven(void) { return six() + 1; }' | library seven -lsix
+        printf '#include <stdio.h>\nint seven(void); int main(void) { printf("%%d", seven()); }' >m.c
+        cc m.c -L../lib -lseven -o ../bin/seven"#;
+    says(&Workplace::new(&desk.node), &format!("{build}; same '--with local:seven' seven"), "with its libraries");
+}
+
+#[test]
+#[ignore = "needs a sandbox below level 2"]
+fn nothing_is_resolved_that_no_device_could_use() {
+    let mut desk = SoftwareDesk::new(None);
+    desk.node.prefix = rc_rig::sandbox_level::at_level(1);
+    desk.node.start();
+    // The device reaches no source, so a try would fail in another way.
+    desk.fails("exec --with apt:jq -- jq", 125, "apt:jq needs Linux with sandbox level 2");
+}
+
+#[test]
 fn a_line_finds_its_program_without_a_node() {
     let desk = SoftwareDesk::new(None);
     says(&Workplace::new(&desk.node), "tool bin/sitegen 'echo 1'; same --here sitegen", "");
