@@ -29,7 +29,7 @@ fn a_program_that_nothing_owns_travels_as_a_file() {
     says(place, "echo 'seq 3 | upend' >job.sh; cp /usr/bin/tac ../bin/upend; same --here 'sh job.sh'", "local:upend");
     let parts = r#"tool bin/lib.sh 'n=3'; tool bin/report '. "$(dirname "$0")/lib.sh"; seq $n | upend'"#;
     says(place, &format!("{parts}; same --here report"), "it uses the file");
-    says(place, "! rc-node exec --with local:sitegen -- xargs upend", "--with local:upend");
+    says(place, "! rc-node exec --max-retries 0 --with local:sitegen -- xargs upend", "--with local:upend");
     // This line works without the program, so it keeps its software.
     let said = says(place, "same --here 'if false; then sitegen; fi; echo done'", "");
     assert!(!said.contains("local:"), "{said}");
@@ -41,6 +41,27 @@ fn a_program_that_nothing_owns_travels_as_a_file() {
     let said = says(place, "! rc-node exec --only-device barn --with local:sitegen -- sitegen", "lacks nosh");
     assert!(!said.contains("now, with"), "{said}");
     says(place, "! rc-node exec --with local:absent -- true", "this shell has no such program");
+}
+
+#[test]
+#[ignore = "needs make and Python"]
+fn a_repeatable_command_gets_the_programs_that_it_starts() {
+    rc_rig::needs!(Program("make"), Program("python3"));
+    let desk = SoftwareDesk::started(None);
+    let place = &Workplace::new(&desk.node);
+    let recipe = r"printf 'all:\n\techo run >>log\n\tfirst\n\tsecond\n' >Makefile";
+    let tools = format!("tool bin/first 'echo 1'; tool bin/second 'echo 2'; {recipe}");
+    says(place, &format!("{tools}; same --here 'make -s'"), "starts again, with `second`");
+    assert_eq!(place.ok("cat log"), "run\nrun\n", "one run in the shell, and one in the cluster");
+
+    let start = r#"echo 'import subprocess; print(input(), flush=True); subprocess.run(["first"])' >a.py"#;
+    let line = "echo 0 >input; rc-node exec --here -- python3 a.py <input >../out; cat ../out";
+    assert!(says(place, &format!("{start}; {line}"), "--with local:first is added").ends_with("\n0\n1\n"));
+
+    for flags in ["--max-retries 0", "--idempotency-key k", "-i"] {
+        let said = says(place, &format!("! echo | rc-node exec --here {flags} -- make"), "first");
+        assert!(!said.contains("is added"), "{flags}: {said}");
+    }
 }
 
 #[test]

@@ -38,6 +38,6 @@ pub use remarks::{CommandRemark, SentInputs, failure_hint, remarks, repetitions}
 pub use removal::{RemovedPaths, is_database_part};
 pub use rights::move_rights;
 pub use save::{FileSaver, backup_notice, removal_notice, why_none};
-pub use stayed::{COMPARED_BYTES, GivenFlags};
+pub use stayed::{COMPARED_BYTES, GivenFlags, unfound_program};
 pub use waiting::WaitingResults;
 pub use writer::{RemovalOutcome, ResultTerms, ResultWriter, WriterTurn};

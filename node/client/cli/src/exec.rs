@@ -5,6 +5,7 @@ mod each;
 pub(crate) mod follow;
 mod granted;
 pub(crate) mod pipes;
+mod rerun;
 #[cfg(unix)]
 mod terminal;
 
@@ -29,6 +30,7 @@ use rc_node_client::prepare::{InputStager, PreparedJob, STDIN};
 use rc_node_model::api::AcceptedView;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::request::TaskRequest;
+use rerun::ProgramRerun;
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -36,7 +38,15 @@ use std::time::SystemTime;
 
 /// Runs the command, and returns its exit code.
 pub(crate) async fn exec(paths: &NodePaths, args: ExecArgs) -> Result<u8, CliError> {
-    with_task(paths, args, async |session, task, own| run(paths, session, task, own).await).await
+    let mut rerun = ProgramRerun::new(args.files.clone());
+    loop {
+        let args = ExecArgs { files: rerun.flags.clone(), ..args.clone() };
+        let code = with_task(paths, args, async |session, task, own| run(paths, session, task, own, &mut rerun).await);
+        let code = code.await?;
+        if !std::mem::take(&mut rerun.is_due) {
+            return Ok(code);
+        }
+    }
 }
 
 /// Stores the files of the command and builds its task. `deliver` submits that task and returns the exit code.
@@ -224,8 +234,11 @@ async fn run(
     session: &mut NodeSession,
     task: TaskRequest,
     own: OwnCommand<'_>,
+    rerun: &mut ProgramRerun,
 ) -> Result<u8, CliError> {
     let args = own.args;
+    // A node in this process has started without the permission for software.
+    let rerun = (!session.is_embedded() && rerun.is_possible(&task, own)).then_some(rerun);
     let interrupt = InterruptListener::arm()?;
     let runs = CommandRuns::of_request(&task);
     let Some(accepted) = submit(session, task).await?.pop() else {
@@ -242,7 +255,7 @@ async fn run(
     let watched = WatchedCommand { id, own: Some(own), asks: !reads_terminal && !session.is_embedded(), runs };
     let goes_on = !session.is_embedded() && args.terminal_key.is_none();
 
-    match follow_to_end(paths, session, &watched, interrupt).await {
+    match follow_to_end(paths, session, &watched, interrupt, rerun).await {
         Err(error) if goes_on => Err(error.while_waiting(&format!("command {id}"), &format!("rc-node attach {id}"))),
         ended => ended,
     }

@@ -3,7 +3,7 @@
 mod missing;
 mod progress;
 
-pub(super) use missing::{error_words, hint};
+pub(super) use missing::{error_words, hint, missed_program};
 pub(super) use progress::{SoftwareProgress, preparing, resolving, shown_entries, unavailable};
 
 use crate::args::CommandFlags;

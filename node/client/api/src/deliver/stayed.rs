@@ -47,12 +47,16 @@ fn named_in(line: &str, current: &Path) -> Vec<PathBuf> {
     names.filter_map(|(name, may_be_dir)| local(name, current).filter(|path| may_be_dir || path.is_file())).collect()
 }
 
-/// The hint for a program of this shell that `make` or Python has not found. Devices know the reports of shells and `env`.
-fn program_hint(output: &str) -> Option<String> {
+/// A program of this shell that `make` or Python has not found. Devices know the reports of shells and `env`.
+pub fn unfound_program(output: &str) -> Option<&str> {
     let is_other = |line: &&str| !line.starts_with("rc-node") && !line.contains("env: ");
     let lines = output.lines().filter(is_other).filter(|line| line.contains("No such file or directory"));
     let fields = lines.flat_map(|line| line.split(|c| c == ':' || QUOTES.contains(c)).skip(1)).map(str::trim);
-    let name = fields.filter(|name| is_listed_name(name)).find(|name| find_program(name).is_some())?;
+    fields.filter(|name| is_listed_name(name)).find(|name| find_program(name).is_some())
+}
+
+fn program_hint(output: &str) -> Option<String> {
+    let name = unfound_program(output)?;
     Some(format!("the command has not found `{name}`; for your shell's program of that name, add --with local:{name}"))
 }
 

@@ -249,7 +249,7 @@ pub(crate) struct ExecOnlyFlags {
     pub(crate) no_backup: bool,
 }
 
-#[derive(Args, Debug, Default)]
+#[derive(Args, Debug, Default, Clone)]
 #[command(after_help = "\
 Examples:
   rc-node exec -- uname -a

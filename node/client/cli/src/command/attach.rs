@@ -52,7 +52,7 @@ async fn attach_task(place: &NodePaths, mut session: NodeSession, id: &str) -> R
     let history = session.client.call(HISTORY.of(&task.task_id)).await.unwrap_or_default();
     let watched =
         WatchedCommand { id: &task.task_id, own: None, asks: true, runs: CommandRuns::of_task(&task, &history) };
-    let code = follow_to_end(place, &mut session, &watched, InterruptListener::arm()?).await;
+    let code = follow_to_end(place, &mut session, &watched, InterruptListener::arm()?, None).await;
     if !matches!(code, Ok(0)) {
         aftermath::dismiss(&mut session.client, &[&task.task_id]).await;
     }

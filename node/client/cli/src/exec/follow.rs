@@ -2,6 +2,7 @@
 
 use super::OwnCommand;
 use super::choice::{InterruptChoice, ask, is_asked};
+use super::rerun::ProgramRerun;
 #[cfg(unix)]
 use super::terminal;
 use crate::client::ApiClient;
@@ -45,21 +46,35 @@ pub(super) enum ExecOutcome {
     Unread,
 }
 
-/// Prints a command's output from the beginning, waits for its end, and returns its exit code.
+/// Prints a command's output from the beginning, waits for its end, and returns its exit code. Only a command that may
+/// run again has a `rerun`.
 pub(crate) async fn follow_to_end(
     paths: &NodePaths,
     session: &mut NodeSession,
     watched: &WatchedCommand<'_>,
     mut interrupt: InterruptListener,
+    mut rerun: Option<&mut ProgramRerun>,
 ) -> Result<u8, CliError> {
     let id = watched.id;
     let is_own = watched.own.is_some();
     let mut progress = ProgressReporter::terminal_only().with_bars(true);
     let mut client = session.client.another();
-    let (outcome, seen) = attend(session, &mut client, watched, &mut interrupt, &mut progress).await?;
+    let log = rerun.as_mut().and_then(|rerun| rerun.log.take());
+    let log = log.unwrap_or_else(|| PrintedLog::for_command(watched.runs));
+    let (outcome, seen) = attend(session, &mut client, watched, log, &mut interrupt, &mut progress).await?;
 
     match outcome {
         ExecOutcome::Ended(WaitOutcome::Settled(view)) => {
+            if let Some((rerun, own)) = rerun.zip(watched.own) {
+                tokio::select! {
+                    () = rerun.consider(paths, own, &view, &seen.tail) => {}
+                    () = interrupt.hit() => return Ok(interrupt.code()),
+                }
+                if rerun.is_due {
+                    rerun.log = Some(seen.for_repetition());
+                    return Ok(hints::NOT_FOUND);
+                }
+            }
             conclude(paths, &session.client, watched, &view, &seen, &mut interrupt, &mut progress).await
         }
         ExecOutcome::Unread => {
@@ -107,7 +122,8 @@ pub(crate) async fn follow_queued(
 ) -> Result<ControlFlow<u8, WaitOutcome>, CliError> {
     let mut progress = ProgressReporter::terminal_only().with_bars(true);
     let mut client = session.client.another();
-    let (outcome, seen) = attend(session, &mut client, watched, interrupt, &mut progress).await?;
+    let log = PrintedLog::for_command(watched.runs);
+    let (outcome, seen) = attend(session, &mut client, watched, log, interrupt, &mut progress).await?;
 
     match outcome {
         ExecOutcome::Ended(WaitOutcome::Settled(view)) => {
@@ -265,10 +281,10 @@ async fn attend(
     session: &mut NodeSession,
     client: &mut ApiClient,
     watched: &WatchedCommand<'_>,
+    mut seen: PrintedLog,
     interrupt: &mut InterruptListener,
     progress: &mut ProgressReporter,
 ) -> Result<(ExecOutcome, PrintedLog), CliError> {
-    let mut seen = PrintedLog::for_command(watched.runs);
     #[cfg(unix)]
     if let Some(key) = watched.own.and_then(|own| own.args.terminal_key.as_deref()) {
         return Ok((terminal::attend(session, (watched, key), interrupt, progress).await?, seen));

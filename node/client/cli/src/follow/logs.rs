@@ -49,6 +49,8 @@ pub(crate) struct PrintedLog {
     shown: ShownOutput,
     /// The number of the latest attempt, unless it was lost.
     attempt: Option<u32>,
+    /// The next attempt belongs to a new task, which repeats the command whose output is shown.
+    is_resubmitted: bool,
     /// The notice about an attempt of a command that failed. It is printed if another attempt follows; otherwise the
     /// command's end says the same.
     failed: Option<String>,
@@ -104,6 +106,11 @@ impl PrintedLog {
     /// For `exec`: the command has the terminal to itself once it writes.
     pub(crate) fn for_command(runs: CommandRuns) -> Self {
         Self { command: true, starts_anew: runs.starts_anew, counted_epoch: runs.first_epoch, ..Self::default() }
+    }
+
+    /// For a new task that repeats this command.
+    pub(crate) fn for_repetition(self) -> Self {
+        Self { command: true, starts_anew: true, shown: self.shown, is_resubmitted: true, ..Self::default() }
     }
 
     /// For `logs`.
@@ -191,7 +198,8 @@ impl PrintedLog {
                 }
             }
             LogView::Attempt { device, attempt, .. } => {
-                if self.attempt.replace(*attempt) == Some(*attempt) {
+                let is_resubmitted = std::mem::take(&mut self.is_resubmitted);
+                if self.attempt.replace(*attempt) == Some(*attempt) || is_resubmitted {
                     self.shown.expect_again();
                 } else {
                     self.shown = ShownOutput::default();

@@ -25,6 +25,8 @@ pub(super) struct NamedPrograms {
     pub(super) certain: BTreeSet<String>,
     /// The arguments of each start of the active environment's Python, beginning with its name.
     python_starts: Vec<Vec<String>>,
+    /// It may look for its programs elsewhere than the shell does.
+    pub(super) has_own_path: bool,
 }
 
 /// The directory of the shell's virtual environment or conda environment.
@@ -64,7 +66,7 @@ impl NamedPrograms {
 
         let all = needs.programs().filter(|name| is_listed_name(name)).map(str::to_owned).collect();
         if argv.iter().chain(variables).chain(scripts.iter().map(|(_, text)| text)).any(|text| sets_path(text)) {
-            return Self { all, ..Self::default() };
+            return Self { all, has_own_path: true, ..Self::default() };
         }
 
         let certain = BTreeSet::from_iter(needs.certain().filter(|name| is_listed_name(name)).map(str::to_owned));
@@ -73,7 +75,7 @@ impl NamedPrograms {
             python_starts = python_imports::starts(argv, &scripts);
             python_starts.retain(|words| certain.contains(&words[0]) && is_inside(&words[0], &environment));
         }
-        Self { all, certain, python_starts }
+        Self { all, certain, python_starts, has_own_path: false }
     }
 
     /// `None` for a command that does not take its programs from its device.

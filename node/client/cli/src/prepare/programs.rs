@@ -9,12 +9,14 @@ use crate::error::CliError;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
 use crate::software::{commands_in, resolve, tell};
 use rc_node_base::file_details::is_system_path;
-use rc_node_base::further_packages::LOCAL;
+use rc_node_base::further_packages::{APT, LOCAL};
 use rc_node_base::locks::locked;
+use rc_node_base::shell::programs::is_listed_name;
 use rc_node_base::text::mentions;
 use rc_node_client::ClientPolicy;
 use rc_node_client::describe::software_lists::find_program;
 use rc_node_model::routes::{MISSING_PROGRAMS, MODULE_PREFIX, ProgramFindings, ProgramSearch, SURVEY_PROGRAMS};
+use rc_node_model::software_request::SoftwareRequest;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -138,6 +140,31 @@ impl<'a> ProgramSupply<'a> {
         programs.mention_environment(&flags.with);
     }
 
+    /// Adds the program of this shell that the command has not found, if that can help. Returns whether it has.
+    pub(crate) async fn for_failure(&self, argv: &[String], name: &str, flags: &mut CommandFlags) -> bool {
+        let programs = NamedPrograms::of(argv, &flags.env);
+        let is_of_shell = is_listed_name(name) && !programs.has_own_path && find_program(name).is_some();
+        let has_room = |software: SoftwareRequest| !software.has_image() && !software.names_program(name);
+        if self.is_fixed || !is_of_shell || !SoftwareRequest::parse(&flags.with).is_ok_and(has_room) {
+            return false;
+        }
+
+        let wanted = WantedNames::from([(name.to_owned(), Some(name.to_owned()))]);
+        let Some((findings, session)) = self.survey(&wanted).await else { return false };
+        // Debian's system hides the programs of the device.
+        let is_lacking = !findings.missing.is_empty() || flags.with.iter().any(|entry| entry.starts_with(APT));
+        let would_help = is_lacking && (findings.installs_here || findings.installs_elsewhere);
+
+        let before = flags.with.clone();
+        if would_help {
+            self.add(&programs, vec![[LOCAL, name].concat()], flags, session.as_ref()).await;
+        }
+        if let Some(session) = session {
+            session.close();
+        }
+        flags.with != before
+    }
+
     /// Finds the software for the commands in a request of any kind.
     pub(crate) async fn for_request(&self, request: &[u8]) -> AddedSoftware {
         let mut commands = commands_in(request);
@@ -242,7 +269,7 @@ impl<'a> ProgramSupply<'a> {
         }
         tell(&[format!("the devices lack a program of this shell, so --with {} is added", with.join(" --with "))]);
 
-        let mut added = CommandFlags { with: with.clone(), ..flags.clone() };
+        let mut added = CommandFlags { with: [&flags.with[..], &with].concat(), ..flags.clone() };
         if let Err(error) = self.resolve(programs, &mut added, session).await {
             tell(&[format!("that has failed, so the command goes as typed: {}", error.in_one_line())]);
             locked(&FAILED_ADDITIONS).insert(with);

@@ -1,7 +1,7 @@
 //! Completes the advice for a program or a Python module that no device has: only this device knows the user's own files.
 
 use crate::args::ExecArgs;
-use rc_node_client::deliver::OutputFiles;
+use rc_node_client::deliver::{OutputFiles, unfound_program};
 use rc_node_client::describe::input_name;
 use rc_node_client::prepare::InputStager;
 use rc_node_model::api::ResultView;
@@ -35,6 +35,14 @@ pub(crate) fn hint(view: &ResultView, args: &ExecArgs, stager: &InputStager) -> 
     let advice =
         |path: &Path| if stager.sends(path) { "it went along, but Python does not look there" } else { UNSENT };
     Some(format!("rc-node: {}", with_own_module(message, Some(missing(view)?), sent.collect(), advice)))
+}
+
+/// The program that a failed command with this output has not found.
+pub(crate) fn missed_program(view: &ResultView, output: &[u8]) -> Option<String> {
+    match missing(view) {
+        Some(MissingSoftware::Program(name)) => Some(name),
+        _ => unfound_program(&String::from_utf8_lossy(output)).map(str::to_owned),
+    }
 }
 
 fn missing(view: &ResultView) -> Option<MissingSoftware> {

@@ -12,7 +12,7 @@ const OUTSIDE_PERMISSIONS: [&str; 2] = ["network_access", "write_files"];
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CommandRuns {
     /// Each attempt begins without saved state, so equal output is a repetition.
-    pub(super) starts_anew: bool,
+    pub(crate) starts_anew: bool,
     /// The attempts before this one were repeated before anything was printed.
     pub(super) first_epoch: Option<u64>,
 }
