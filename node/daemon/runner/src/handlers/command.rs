@@ -19,11 +19,13 @@ mod absent;
 #[cfg(unix)]
 mod agent;
 mod beside;
+mod borrowed;
 #[cfg(unix)]
 mod caches;
 #[cfg(unix)]
 mod checkpoint;
 mod conclusion;
+mod confinement;
 mod connect;
 mod data;
 mod diagnosis;
@@ -96,17 +98,14 @@ use files::WorkDirSnapshot;
 pub use hardware::HardwareGrants;
 use home::TaskDirs;
 use launch::{LaunchSite, LaunchedCommand, ProgramAccess};
-use launch_error::group_failed;
 use output::StdinFeed;
 use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::conventions::{NOTICE_VARIABLE, SOFTWARE_VARIABLE};
-use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_model::task_error::TaskError;
 use rc_node_model::task_limits;
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
 use rc_node_model::task_types::volume::short_hash;
-use rc_node_sandbox::{
-    AccessPolicy, GroupLimits, NESTED_WORK, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier, TaskCgroup,
-};
+use rc_node_sandbox::{NESTED_WORK, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier};
 use rc_node_workdirs::KeptDirs;
 use rc_scheduler::DeviceFault;
 use software::SoftwarePaths;
@@ -304,45 +303,6 @@ impl CommandHandler {
                 stack_bytes: None,
             },
         }
-    }
-
-    /// Creates a control group, if the task asks for limits that need one.
-    fn group(&self, ctx: &TaskContext) -> Result<Option<TaskCgroup>, TaskError> {
-        let limits = ctx.limits();
-        let asked = GroupLimits {
-            cpu_percent: limits.sandbox.cpu_percent,
-            memory_bytes: limits.sandbox.memory_bytes.and(limits.memory_bytes_max),
-            processes: Some(limits.processes_max),
-        };
-        self.shelter.group(asked).map_err(group_failed)
-    }
-
-    /// Decides what the command may reach: all that it asks for, or an error if the owner does not grant it or the
-    /// device cannot enforce a restriction it asks for.
-    fn hold(&self, ctx: &TaskContext, dirs: &TaskDirs, paths: Vec<PathBuf>) -> Result<AccessPolicy, TaskError> {
-        let asked = &ctx.limits().sandbox;
-        let held = self.enforces();
-        if let Some(need) = asked.needs().into_iter().find(|need| !held.contains(need)) {
-            let message = format!("the task asks for a limit on {need}, which the device cannot enforce");
-            return Err(TaskError::new(ErrorClass::UnsupportedOperation, message));
-        }
-        let network = asked.allow_network == Some(true);
-        if network && !self.grants.network {
-            return Err(granted_paths::refused(
-                ctx,
-                "the device's owner does not let tasks use the network",
-                "network_access",
-            ));
-        }
-        let (mut read, mut write) = if asked.writes { (Vec::new(), paths) } else { (paths, Vec::new()) };
-        read.extend(self.software.present());
-        let processes_max = ctx.limits().processes_max;
-        let is_mounted = self.shelter.tier() == SandboxTier::Namespaces;
-        if !is_mounted && dirs.is_nested() {
-            write.extend([dirs.home.clone(), dirs.tmp.clone()]);
-        }
-        let work = if is_mounted { &dirs.top } else { &dirs.work }.clone();
-        Ok(AccessPolicy { work, network, read, write, processes_max, groups: Vec::new() })
     }
 }
 

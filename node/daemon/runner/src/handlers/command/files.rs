@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use rc_scheduler::BlobRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
-use super::data::copies::LentCopy;
+use super::borrowed::BorrowedInputs;
 use super::data::placement::{DataMethod, DataPlacement, DataUsage, command_text};
 use super::folder_copy::{FolderAlias, IdleFolders, LentFolder, SharedMount};
 use super::home::{self, TaskDirs};
@@ -130,32 +130,6 @@ pub(super) struct WorkDirSnapshot {
     pub(super) skips_unchanged: bool,
     pub(super) borrowed: BorrowedInputs,
     bytes: u64,
-}
-
-/// The inputs that need work after the command's end.
-#[derive(Default)]
-pub(super) struct BorrowedInputs {
-    /// While these are open, removing them takes no time; closing them does.
-    large_files: Vec<File>,
-    copies: Vec<LentCopy>,
-}
-
-impl BorrowedInputs {
-    /// Takes the copies of `data` out of the work directory.
-    pub(super) async fn give_back(&mut self) {
-        let copies = std::mem::take(&mut self.copies);
-        if !copies.is_empty() {
-            // An error means that the runtime is shutting down.
-            let _ = tokio::task::spawn_blocking(move || copies.into_iter().for_each(LentCopy::give_back)).await;
-        }
-    }
-
-    /// Closes the large files in the background. Call it after the work directory is removed.
-    pub(super) fn close(self) {
-        if !self.large_files.is_empty() {
-            rc_node_base::blocking::after_starts(move || drop(self));
-        }
-    }
 }
 
 pub(super) fn not_copied(error: io::Error) -> TaskError {

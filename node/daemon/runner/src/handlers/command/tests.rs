@@ -6,6 +6,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 use rc_node_handler::TaskInfo;
+use rc_node_model::task_error::ErrorClass;
 use rc_node_model::task_limits::TaskLimits;
 use rc_node_sandbox::SandboxConfig;
 use rc_rig::eventually::eventually;
