@@ -11,8 +11,8 @@ pub mod files;
 pub mod folder;
 #[cfg(feature = "http")]
 pub mod http;
-#[cfg(feature = "python")]
 pub mod places;
+#[cfg(feature = "python")]
 pub mod python;
 mod secrets;
 pub mod sleep;
