@@ -47,6 +47,10 @@ pub(super) fn hint(program: &str, software: &SoftwareRequest, remark: &str) -> S
         "" if software.names_program(name) => format!("{remark}name another package that has it with --with"),
         _ if software.names_program(name) => "call it without its directory".to_owned(),
         "" => format!("{remark}if your shell has it, add --with local:{name}; if not, name its package with --with"),
+        // The user's `~` has become a directory of the sandbox.
+        _ if std::path::Path::new(dir).starts_with(rc_node_sandbox::NESTED_WORK) => {
+            format!("{remark}if your shell has it, add --with local:{name}, and call it without its directory")
+        }
         _ => format!("{remark}if your device has it, add --with local:{program}, and call it without its directory"),
     }
 }
@@ -202,6 +206,12 @@ mod tests {
             let message = module.message_for(&SoftwareRequest::parse([entry]).unwrap());
             assert_eq!(message.contains("local:python3"), is_advised, "{entry}");
         }
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn no_hint_names_a_path_of_the_sandbox() {
+        assert!(hint("/rc-node/home/bin/tool", &SoftwareRequest::default(), "").contains("--with local:tool,"));
     }
 
     #[test]

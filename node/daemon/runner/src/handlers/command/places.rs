@@ -1,5 +1,6 @@
 //! Puts the data, the secrets and the granted paths of a command at the absolute paths that it names, and data also at
-//! the absolute path that it has on the user's device. The command sees each of them anyway, and the sandbox only shows it a second time.
+//! the absolute path that it has on the user's device. The command sees each of them anyway, and the sandbox only shows it a
+//! second time.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
