@@ -74,9 +74,8 @@ fn a_task_does_not_hide_the_failure_of_a_job_with_its_name() {
     in_folder(|place| {
         let step = |line| json!({ "task_type": "command", "payload": { "command": line } });
         let flow = json!({ "name": "build", "tasks": { "build": step("echo fine"), "test": step("false") } });
-        place.run(&format!(
-            "rc-node exec --name sweep -- echo fine; rc-node batch submit --name sweep --array 1-2 --wait -- test 1 = {{}}"
-        ));
+        place.ok("rc-node exec --name sweep -- echo fine");
+        place.run("rc-node batch submit --name sweep --array 1-2 --wait -- test 1 = {}");
         place.run(&format!("echo '{flow}' | rc-node flow run --wait -"));
 
         for line in ["result sweep", "wait sweep", "result build", "wait build"] {

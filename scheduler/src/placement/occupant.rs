@@ -66,7 +66,7 @@ impl UnmetRequirement {
     /// `user` is the key of a replica, or the id of a task.
     pub(super) fn volume_in_use(user: &str) -> Self {
         match ReplicaId::parse(user) {
-            Some(replica) => DeviceOccupant::VolumeService(&replica.service).into_requirement(),
+            Some(replica) => DeviceOccupant::VolumeService(replica.service).into_requirement(),
             None => DeviceOccupant::VolumeTask(user).into_requirement(),
         }
     }

@@ -109,7 +109,10 @@ mod tests {
             version: (*version).to_owned(),
             ..LockedPackage::default()
         };
-        LockSection { debian: packages.iter().map(package).collect(), ..LockSection::new(platform.parse().unwrap()) }
+        LockSection {
+            debian: packages.iter().map(package).collect(),
+            ..LockSection::new(platform.parse().expect("a platform"))
+        }
     }
 
     #[test]

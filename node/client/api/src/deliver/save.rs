@@ -286,6 +286,8 @@ impl<'a> FileSaver<'a> {
         let other_result = self.other_result(&path, sent, dir);
 
         let is_log = dir.is_log(&arrival);
+        // The log of a batch has the lines of other commands, too.
+        let is_shared_log = is_log && dir.is_in_batch();
         let record = FileRecord {
             history: other_result.as_deref().map_or(FileHistory::Unrecorded, FileHistory::OtherResult),
             basis: sent.map_or(OverwriteBasis::Unseen, OverwriteBasis::Seen),
@@ -293,8 +295,7 @@ impl<'a> FileSaver<'a> {
             is_log,
             is_edited: dir.is_edited(&path),
             is_rewritten: dir.is_rewritten(&path),
-            // The log of a batch has the lines of other commands, too.
-            is_asked_again: !self.is_dir_implied && !(is_log && dir.is_in_batch()),
+            is_asked_again: !self.is_dir_implied && !is_shared_log,
             is_earlier_result: false,
         };
         let plan = self.writer.plan(&mut arrival, &record);

@@ -1,7 +1,7 @@
 """Prints as JSON the installed modules that some starts of Python import before anything else can happen.
 
-The argument is a JSON list with the arguments of each start. Only imports at the top level of a file count: a program may
-do without those in functions, conditions and ``try``. The user's own modules are read, too.
+The argument is a JSON list with the arguments of each start. Only imports at the top level of a file count: a program
+may do without those in functions, conditions and ``try``. The user's own modules are read, too.
 """
 
 from __future__ import annotations
