@@ -341,6 +341,9 @@ class PageTest(PageCase):
         page.get_by_role("rowheader").get_by_role("link", name="false").click()
         expect(page.locator("pre.command")).to_have_text("sh {} && echo done")
 
+        self.go(page, "task&id=night")
+        expect(page.get_by_role("columnheader", name="Files done")).to_be_visible()
+
     def test_a_batch_has_outputs_and_downloads(self):
         outputs = ['{"loss": 0.10, "seed": 9007199254740993}', "=1+1", f'-2,"{MARKUP}"\n中', "-2.5"]
         tasks = [
