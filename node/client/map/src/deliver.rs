@@ -377,9 +377,14 @@ impl<'a> ResultCommit<'a> {
         Ok(())
     }
 
+    /// The files in whose names the journal notes this command's additions. With `-N0`, its number stands in.
+    fn adders(&self) -> Vec<GroupMember> {
+        if self.members.is_empty() { self.entry.members().collect() } else { self.members.clone() }
+    }
+
     /// Whether an interrupted run has made this command's addition to a result. Fails if it has made only a part of it.
     fn has_added_before(&self, path: &Path) -> Result<bool, CliError> {
-        let added = self.work.journal.borrow().added_before(&self.members, path);
+        let added = self.work.journal.borrow().added_before(&self.adders(), path);
         if (1..self.members.len()).contains(&added) {
             let what = format!(
                 "an interrupted run has added to {} for some of these files",
@@ -439,7 +444,7 @@ impl<'a> ResultCommit<'a> {
         };
         let has_added = (adds || added.is_some()) && self.has_added_before(&path)?;
         if let Some((hash, bytes)) = added.filter(|_| !has_added && self.has_succeeded) {
-            self.work.journal.borrow_mut().announce_append(&self.members, &path, &hash, bytes)?;
+            self.work.journal.borrow_mut().announce_append(&self.adders(), &path, &hash, bytes)?;
         }
         if !has_added && let Some(backup) = self.work.writer.carry_out(arrival, plan)? {
             self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
@@ -455,7 +460,7 @@ impl<'a> ResultCommit<'a> {
         let stamp = ShortHash::stamp_at(&path);
         let version = stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob));
         if let Some(to) = version.clone().filter(|_| adds && !appends && self.has_succeeded) {
-            self.work.journal.borrow_mut().note_addition(&self.members, to)?;
+            self.work.journal.borrow_mut().note_addition(&self.adders(), to)?;
         }
         self.entry.wrote.extend(version);
         if let Some(at) = self.layout.own_index(&path) {
