@@ -183,7 +183,7 @@ fn flows_templates_and_every_device_can_be_scheduled() {
     exit code 2
     --- stderr
     error: --flow and --template take no flags for tasks
-      try: write them into the flow; only --submitter applies to all of its tasks
+      try: write them into the flow; only --submitter and --with apply to all of its tasks
     ");
     for (name, work, tasks) in [
         ("flow", &["--flow", file, "--set", "n=7"][..], 2),
