@@ -53,7 +53,10 @@ fn data_is_also_at_its_own_path() {
     let dir = tempfile::tempdir().unwrap();
     let node = node_with_grant(&dir);
     let place = Workplace::new(&node);
-    let sources = concat!(env!("CARGO_MANIFEST_DIR"), "/e2e");
+    // Data outside the temporary directories is mounted, and a clone may lie in one of those.
+    let outside = tempfile::tempdir_in(std::env::home_dir().unwrap()).unwrap();
+    let sources = outside.path().join("sources").display().to_string();
+    place.ok(&format!("mkdir {sources}; touch {sources}/trio.rs"));
     place.ok(&format!("mkdir model; echo weights >model/a; echo 'cat $1/a; find {sources} -name trio.rs; ls' >job.sh"));
     place.ok("sed -i \"1i set -- $PWD/model; mkdir $PWD/out\" job.sh");
 
