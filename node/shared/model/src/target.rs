@@ -29,9 +29,9 @@ pub trait TargetLookup {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TargetScope {
-    /// That command, unless the text is the name of its job.
+    /// The text means the command, unless it is the name of the job.
     Task,
-    /// Its job, for a verb that can do nothing with one command of it.
+    /// The text means the job, because the verb can do nothing with one command of it.
     WholeMap,
 }
 

@@ -63,7 +63,7 @@ impl SideLink {
 
 impl Drop for SideLink {
     fn drop(&mut self) {
-        // Whatever the command has put there stays.
+        // A file that the command has put there stays.
         let target = self.target.as_os_str().as_encoded_bytes();
         let _ = self.remove_if(&self.path, AtFlags::empty(), |dir, name| {
             readlinkat(dir, name, Vec::new()).is_ok_and(|found| found.as_bytes() == target)
