@@ -1,6 +1,6 @@
 //! Files at the paths where programs look for them: `~/FOLDER`, the own path of `--data`, and `SOURCE:/path`.
 
-use crate::trio::{Trio, device};
+use crate::trio::device;
 use rc_rig::device::Device;
 use rc_rig::shell::Workplace;
 use std::os::unix::fs::PermissionsExt;
@@ -36,14 +36,26 @@ fn node_with_grant(dir: &TempDir) -> Device {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2"]
 fn a_folder_below_the_home_is_found_there() {
-    let trio = Trio::shared();
-    let place = Workplace::new(&trio.nodes[0]);
-    place.ok("echo kept >state; echo 'cat ~/top/here/state; echo new >~/top/here/made; ls -A' >job.sh");
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+    let run = |script: &str, line: &str| {
+        place.ok(&format!("echo '{script}' >job.sh; HOME=$(cd ../..; pwd) rc-node {line} 2>&1; cat made; rm made"))
+    };
+
+    place.ok("echo kept >state");
+    let script = "cat $(find ~/top/here -name state); echo new >~/top/here/made; ls -A";
     for line in ["exec --here -- sh job.sh", "map --here 'sh {}' job.sh"] {
-        let said = place.run(&format!("HOME=$(cd ../..; pwd) rc-node {line}; cat made; rm made"));
-        assert_eq!(said.out, "kept\njob.sh\nmade\nstate\nnew\n", "{said:?}");
-        assert!(!said.err.contains("~/top"), "{said:?}");
+        let said = run(script, line);
+        assert!(said.contains("kept\njob.sh\nmade\nstate\n") && said.ends_with("new\n"), "{line}: {said}");
+        assert!(!said.contains("~/top"), "{line}: {said}");
+    }
+
+    // These lines were written for an empty home directory.
+    for script in ["mkdir ~/top && mkdir ~/top/here && cp state made", "rm -rf ~/* && cp state made"] {
+        assert!(run(script, "exec --here -- sh job.sh").ends_with("kept\n"), "{script}");
     }
 }
 
@@ -53,18 +65,19 @@ fn data_is_also_at_its_own_path() {
     let dir = tempfile::tempdir().unwrap();
     let node = node_with_grant(&dir);
     let place = Workplace::new(&node);
-    // Data outside the temporary directories is mounted, and a clone may lie in one of those.
-    let outside = tempfile::tempdir_in(std::env::home_dir().unwrap()).unwrap();
-    let sources = outside.path().join("sources").display().to_string();
-    place.ok(&format!("mkdir {sources}; touch {sources}/trio.rs"));
-    place.ok(&format!("mkdir model; echo weights >model/a; echo 'cat $1/a; find {sources} -name trio.rs; ls' >job.sh"));
-    place.ok("sed -i \"1i set -- $PWD/model; mkdir $PWD/out\" job.sh");
+    place.ok("mkdir model; echo weights >model/a");
 
-    let found = format!("weights\n{sources}/trio.rs\n");
-    for line in ["exec -- sh job.sh", "map 'sh {}' job.sh"] {
-        let (verb, rest) = line.split_once(' ').unwrap();
-        let said = place.ok(&format!("rc-node {verb} --in job.sh --data $PWD/model --data {sources} {rest}"));
-        assert!(said.starts_with(&found) && said.contains("model\n"), "{line}: {said}");
+    for top in [std::env::home_dir().unwrap(), "/tmp".into(), "/var/tmp".into()] {
+        let outside = tempfile::tempdir_in(top).unwrap();
+        let sources = outside.path().join("sources").display().to_string();
+        place.ok(&format!("mkdir {sources}; touch {sources}/trio.rs"));
+        place.ok(&format!("echo \"cat $PWD/model/a; find {sources} -name trio.rs; ls\" >job.sh"));
+
+        let found = format!("weights\n{sources}/trio.rs\n");
+        for (verb, rest) in [("exec", "-- sh job.sh"), ("map", "'sh {}' job.sh")] {
+            let said = place.ok(&format!("rc-node {verb} --in job.sh --data $PWD/model --data {sources} {rest}"));
+            assert!(said.starts_with(&found) && said.contains("model\n"), "{verb}: {said}");
+        }
     }
 }
 

@@ -54,7 +54,7 @@ mod replica;
 mod search;
 mod secrets;
 #[cfg(unix)]
-mod side_links;
+mod side_mounts;
 mod software;
 #[cfg(unix)]
 mod sole_writer;
@@ -403,7 +403,7 @@ impl TaskHandler for CommandHandler {
         }
         let inputs = async { self.add_volume(&ctx, (&payload, command), kept_folder, inputs?).await }.await;
         #[cfg(unix)]
-        let inputs = inputs.map(|inputs| self.add_side_links(inputs, &data));
+        let inputs = inputs.map(|inputs| self.add_side_mounts(inputs, &payload, &data));
         let volume = inputs.as_ref().ok().and_then(|inputs| inputs.volume.clone());
         let done = match inputs {
             Ok(inputs) => match replica::key_of(&ctx) {
@@ -479,7 +479,7 @@ impl CommandHandler {
             placeholders.withdraw();
         }
         #[cfg(unix)]
-        inputs.side_links.clear();
+        inputs.mount_points.clear();
         inputs.replace_links();
         let done = self.conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {

@@ -406,7 +406,7 @@ pub(super) fn attach_work(tree: &OwnedFd, launch: &LaunchMessage) -> io::Result<
 /// Shows granted paths in the work directory, too. The new mounts are writable only if their sources are.
 fn mount_in_work(launch: &LaunchMessage) -> io::Result<()> {
     for (source, target) in &launch.mounts {
-        bind(path_of(source).as_os_str(), &Path::new(WORK).join(path_of(target)), 0)?;
+        bind(path_of(source).as_os_str(), &Path::new(WORK).join(path_of(target)), libc::MS_REC)?;
     }
     if let Some((below, path)) = &launch.alias {
         let source = Path::new(WORK).join(path_of(below));

@@ -109,7 +109,7 @@ pub(super) struct WorkDirSnapshot {
     #[cfg(unix)]
     pub(super) kept_folder_dir: Option<PathBuf>,
     #[cfg(unix)]
-    pub(super) side_links: Vec<super::side_links::SideLink>,
+    pub(super) mount_points: Vec<super::side_mounts::MountPoint>,
     #[cfg(unix)]
     pub(super) image: Option<rc_node_software::InstalledImage>,
     /// The directory of that image, if the command starts there.
@@ -273,7 +273,7 @@ impl WorkDirSnapshot {
             #[cfg(unix)]
             kept_folder_dir: None,
             #[cfg(unix)]
-            side_links: Vec::new(),
+            mount_points: Vec::new(),
             #[cfg(unix)]
             image: None,
             image_dir: None,
