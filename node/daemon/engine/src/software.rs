@@ -12,6 +12,7 @@
 
 pub(crate) mod attachments;
 pub(crate) mod driver;
+mod earlier_form;
 #[cfg(unix)]
 mod installer;
 mod jobs;

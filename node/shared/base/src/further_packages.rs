@@ -23,7 +23,7 @@ pub const PROGRAM_BYTES_MAX: u64 = 1 << 30;
 /// Ends the name of the [`ProgramFile`] that is a tar archive with the shared libraries of another one.
 pub const LIBRARIES_SUFFIX: &str = ".libraries";
 /// The start of a preferred name whose value is a [`PackageFallback`].
-const WITHOUT: &str = "apt:without.";
+pub const WITHOUT: &str = "apt:without.";
 
 /// The substitute for a package of Debian that a device cannot have. It is spelled as a preference for a package that
 /// does not exist, which 0.5.0 accepts and ignores: `prefer:apt:without.NAME=nothing`.
@@ -176,6 +176,25 @@ impl FurtherPackages {
     pub fn replaced_by(&self, file: &str) -> Option<&str> {
         let fallback = Some(PackageFallback::File(file.trim_end_matches(LIBRARIES_SUFFIX)));
         self.apt.iter().map(String::as_str).find(|package| self.fallback(package) == fallback)
+    }
+
+    /// The entries that `local:` has added since 0.5.0: the fallbacks with their files, and the libraries of programs.
+    pub fn additions(&self) -> Vec<String> {
+        let fallbacks = Vec::from_iter(self.preferred.iter().filter(|(name, _)| name.starts_with(WITHOUT)));
+        let is_added = |program: &&ProgramFile| {
+            program.name.ends_with(LIBRARIES_SUFFIX)
+                || fallbacks.iter().any(|(_, value)| value.strip_prefix("file:") == Some(&program.name))
+        };
+
+        let files = self.programs.iter().filter(is_added).map(ToString::to_string);
+        files.chain(fallbacks.iter().map(|(name, value)| format!("{PREFER}{name}={value}"))).collect()
+    }
+
+    /// The entries by which a file is the fallback of this package.
+    pub fn file_fallback(&self, package: &str) -> Vec<String> {
+        let Some(fallback @ PackageFallback::File(name)) = self.fallback(package) else { return Vec::new() };
+        let files = self.programs.iter().filter(|program| program.name.trim_end_matches(LIBRARIES_SUFFIX) == name);
+        files.map(ToString::to_string).chain([fallback.entry(package)]).collect()
     }
 
     /// Whether it has no entry.

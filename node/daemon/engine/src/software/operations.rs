@@ -75,7 +75,7 @@ impl ResolveError {
 }
 
 /// The tasks of a batch with the key `K` have the keys `K/0`, `K/1`, …
-fn stem(key: &str) -> &str {
+pub(super) fn stem(key: &str) -> &str {
     key.rsplit_once('/').filter(|(_, place)| place.parse::<u32>().is_ok()).map_or(key, |(stem, _)| stem)
 }
 
@@ -88,6 +88,8 @@ pub(crate) async fn require_software<N: NodeApi>(
 ) -> Result<(), ApiProblem> {
     const FIELD: &str = "payload.with";
     let Some(node) = cluster.node().driver_handle() else { return Ok(()) };
+    super::earlier_form::restore(node, tasks).await?;
+
     let mut groups = BTreeMap::<_, LockGroup>::new();
     let has_cuda = tokio::sync::OnceCell::new();
     for (index, task) in tasks.iter().enumerate() {
@@ -155,7 +157,7 @@ async fn any_cuda(node: &NodeHandle) -> bool {
 }
 
 /// The lock of the task with this key, if it is among `ids`. A repeated request is the same task after an update.
-async fn earlier_lock(node: &NodeHandle, key: String, ids: Vec<String>) -> Option<String> {
+pub(super) async fn earlier_lock(node: &NodeHandle, key: String, ids: Vec<String>) -> Option<String> {
     let (matches, _) = node.aliases().search(&AliasQuery { text: key.clone(), of_batch: false }).await;
     for task in BTreeSet::from_iter(matches.iter().map(|found| found.task)) {
         let spec = node.task(task).await.ok().and_then(|report| report.spec);
