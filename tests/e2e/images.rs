@@ -292,6 +292,26 @@ fn an_update_installs_first_and_can_be_taken_back_after_further_snapshots() {
 
 #[test]
 #[ignore = "builds images as root"]
+fn a_device_that_stands_by_keeps_an_image_packed_until_it_is_needed() {
+    let installed = |count| {
+        format!(
+            "until rc-node software ls -o json | jq -e '.software[0].installed | length == {count}'; do sleep .2; done"
+        )
+    };
+    let mut scene = ImageScene::start(false);
+    scene.trio.nodes[2].kill();
+    scene.trio.nodes[2].prefix.clear();
+    scene.trio.nodes[2].start();
+
+    let add = "base; release good; rc-node serve add db --with image:$R/store >&2";
+    scene.check(&[
+        (&format!("{add}; {} >&2; sleep 5; {}", installed(2), installed(2)), "true"),
+        (&format!("rm -r $STATE/stored; rc-node serve scale db 2 >&2; {} | tail -1", installed(3)), "true"),
+    ]);
+}
+
+#[test]
+#[ignore = "builds images as root"]
 fn an_update_is_installed_while_the_old_replica_fills_the_device() {
     let add = "rc-node serve add db --with image:$R/store --only-device barn --exclusive >&2";
     ImageScene::start(false).check(&[

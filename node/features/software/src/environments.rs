@@ -126,6 +126,8 @@ pub struct EnvironmentStore {
     loading: Arc<tokio::sync::Mutex<()>>,
     /// Held during an installation.
     queue: tokio::sync::Mutex<()>,
+    /// For plain files, which take a moment and must not wait for packages.
+    file_queue: tokio::sync::Mutex<()>,
     /// Held while an environment is compared with its record.
     comparing: tokio::sync::Mutex<()>,
     changes: watch::Sender<()>,
@@ -151,6 +153,7 @@ impl EnvironmentStore {
             table: Mutex::default(),
             loading: Arc::default(),
             queue: tokio::sync::Mutex::default(),
+            file_queue: tokio::sync::Mutex::default(),
             changes: watch::Sender::new(()),
         });
         let (loader, loading) = (Arc::clone(&this), Arc::clone(&this.loading).lock_owned().await);

@@ -201,6 +201,11 @@ impl SoftwareLock {
 }
 
 impl LockSection {
+    /// Whether all its files are programs that travel without a package.
+    pub fn has_only_programs(&self) -> bool {
+        !self.programs.is_empty() && self.files().count() == self.programs.len()
+    }
+
     /// A section without packages.
     pub fn new(platform: SoftwarePlatform) -> Self {
         let (conda, wheels, provided, projects, backends, debian, npm, npm_lock, programs) = Default::default();

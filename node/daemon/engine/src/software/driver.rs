@@ -8,6 +8,7 @@ use rc_node_model::reports::DriverError;
 use rc_node_model::software_notes::{SoftwareNote, software_of, software_permission};
 use rc_scheduler::reservation::Reservation;
 use rc_scheduler::service::{ReplicaId, could_run, is_replica, keeper_turn, listed_replicas};
+use rc_scheduler::volume::without_volume;
 use rc_scheduler::{
     Blocked, Capacity, DeviceId, ExplanationRow, Fact, Liveness, SchedulerView, Status, TaskId, TaskSpec,
     UnmetRequirement,
@@ -95,6 +96,14 @@ pub(crate) fn with_notes(view: SchedulerView<'_>, mut rows: Vec<ExplanationRow>)
     rows
 }
 
+/// Open tasks with the same software and the same requirements.
+struct TaskGroup<'a> {
+    spec: &'a TaskSpec,
+    demand: SoftwareDemand,
+    /// The number of those that no online device has.
+    waiting: usize,
+}
+
 /// The waiting tasks that this device looks after: its own, and those whose acceptor is offline or a guest.
 fn demands(view: SchedulerView<'_>) -> Vec<SoftwareDemand> {
     if !view.members().may_serve(view.me()) {
@@ -102,7 +111,7 @@ fn demands(view: SchedulerView<'_>) -> Vec<SoftwareDemand> {
     }
     let others = view.peers().filter(|peer| peer.liveness == Liveness::Online).map(|peer| peer.device);
     let online: BTreeSet<_> = others.chain([view.me()]).collect();
-    let mut groups: Vec<(&TaskSpec, SoftwareDemand)> = Vec::new();
+    let mut groups: Vec<TaskGroup<'_>> = Vec::new();
     for task in view.tasks_with_software() {
         let (Some(spec), Some(record)) = (view.spec(task), view.record(task)) else { continue };
         let state = record.resolve();
@@ -118,30 +127,50 @@ fn demands(view: SchedulerView<'_>) -> Vec<SoftwareDemand> {
         if !is_mine {
             continue;
         }
-        let is_alike = |(other, _): &(&TaskSpec, SoftwareDemand)| {
+        let is_alike = |TaskGroup { spec: other, .. }: &TaskGroup<'_>| {
             (&other.required_permissions, &other.requirements) == (&spec.required_permissions, &spec.requirements)
         };
         let at = groups.iter().position(is_alike).unwrap_or(groups.len());
         if at == groups.len() && at < DEMANDS_MAX {
-            groups.push((spec, SoftwareDemand { id: id.to_owned(), ..SoftwareDemand::default() }));
+            let demand = SoftwareDemand { id: id.to_owned(), ..SoftwareDemand::default() };
+            groups.push(TaskGroup { spec, demand, waiting: 0 });
         }
-        let Some((_, demand)) = groups.get_mut(at) else { continue };
+        let Some(TaskGroup { demand, waiting, .. }) = groups.get_mut(at) else { continue };
+        *waiting += usize::from(waits);
         let may_start = spec.after.is_empty() || record.facts().any(|fact| matches!(fact, Fact::DepDone(_)));
         demand.tasks += usize::from(may_start);
         if is_own || online.contains(&submitted.by) {
             demand.newest = demand.newest.max(submitted.wall_ms.saturating_add(state.round.into()));
         }
     }
-    let with_devices = |(spec, mut demand): (&TaskSpec, SoftwareDemand)| {
-        demand.devices = fitting(view, spec, &software_permission(&demand.id));
-        if is_replica(spec) {
-            // Each of them may have to take over, when no other device has the software any more.
-            demand.devices.iter_mut().for_each(|device| device.free_slots = 1);
-            demand.tasks = demand.devices.len();
+
+    let mut demands = Vec::new();
+    for group in groups {
+        if is_replica(group.spec) {
+            demands.extend(of_service(view, group));
+        } else {
+            let devices = fitting(view, group.spec, &group.demand.id);
+            demands.push(SoftwareDemand { devices, ..group.demand });
         }
-        demand
+    }
+    demands
+}
+
+/// Waiting replicas need the software where they can start now. One more device is ready to take over, and all others
+/// stand by, including each that may get the service's volume.
+fn of_service(view: SchedulerView<'_>, TaskGroup { spec, demand, waiting }: TaskGroup<'_>) -> Vec<SoftwareDemand> {
+    let devices = |spec: &TaskSpec| {
+        let all = fitting(view, spec, &demand.id).into_iter();
+        all.map(|device| FittingDevice { free_slots: 1, ..device }).collect()
     };
-    groups.into_iter().map(with_devices).collect()
+
+    let mut demands = Vec::new();
+    if waiting > 0 {
+        demands.push(SoftwareDemand { tasks: waiting, devices: devices(spec), ..demand.clone() });
+    }
+    let devices = devices(&without_volume(spec));
+    demands.push(SoftwareDemand { tasks: demand.tasks + 1, devices, all_stand_by: true, ..demand });
+    demands
 }
 
 /// Whether a device runs an earlier revision of a replica's service, and may run the replica in its place. The earlier
@@ -156,9 +185,9 @@ fn awaits_update(view: SchedulerView<'_>, spec: &TaskSpec, row: &ExplanationRow)
 }
 
 /// The devices that could run a task if they had its software, the best first.
-fn fitting(view: SchedulerView<'_>, spec: &TaskSpec, permission: &str) -> Vec<FittingDevice> {
-    // Each device that may get a service's volume stands by for it.
-    let mut without = if is_replica(spec) { rc_scheduler::volume::without_volume(spec) } else { spec.clone() };
+fn fitting(view: SchedulerView<'_>, spec: &TaskSpec, id: &str) -> Vec<FittingDevice> {
+    let permission = &software_permission(id);
+    let mut without = spec.clone();
     without.required_permissions.remove(permission);
     let needs_all = spec.requirements.exclusive || spec.requirements.requires_gpu;
     let fits = |row: ExplanationRow| {

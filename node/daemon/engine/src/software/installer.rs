@@ -3,6 +3,7 @@
 
 use super::jobs::JobProgress;
 use super::locks::{LockCatalog, RequestedLock};
+use super::planner::InstallOrder;
 use super::sources::ask_sources;
 use super::wire::{CallOutcome, DeviceSoftware, LockRef, SoftwareAnswer, SoftwareCall, SoftwareFailure};
 use super::{LocalSoftware, PLATFORM_NOTE, SoftwareOffer, peers};
@@ -175,7 +176,7 @@ pub(super) async fn remove(node: &NodeHandle, ids: &[String]) {
 }
 
 /// Starts an installation, unless it is running or would fail as before.
-pub(super) async fn begin(node: &NodeHandle, id: String, lock: Option<BlobHash>, again: bool) -> CallOutcome {
+pub(super) async fn begin(node: &NodeHandle, id: String, lock: Option<BlobHash>, order: InstallOrder) -> CallOutcome {
     let no_installer = || SoftwareFailure::of_device("it runs no commands with software");
     let (_, installer) = node.software().installer().ok_or_else(no_installer)?;
     if id.len() > 64 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
@@ -183,19 +184,31 @@ pub(super) async fn begin(node: &NodeHandle, id: String, lock: Option<BlobHash>,
     }
     let lasting =
         |state: &InstallState| (state.id == id && state.is_lasting).then(|| (state.with.clone(), state.note.clone()));
-    let failure = locked(&installer.asked).iter().find_map(lasting).filter(|_| !again);
-    if let Some((with, note)) = failure {
+    let failure = locked(&installer.asked).iter().find_map(lasting);
+    if let Some((with, note)) = failure
+        && order != InstallOrder::Again
+    {
         // The record has room for the latest notes only.
         installer.set(&id, with, note, true);
     } else if may_work(node).await {
         let own = node.clone();
-        node.software().jobs.start(software_permission(&id), |progress| async move {
+        let is_standby = order == InstallOrder::StandBy;
+        let job = if is_standby { format!("stand by for {id}") } else { software_permission(&id) };
+        node.software().jobs.start(job, |progress| async move {
             let (local, installer) = own.software().installer().ok_or_else(no_installer)?;
-            Installation { node: &own, local, installer, id: &id, progress }.run(lock).await;
+            // An image is quick to unpack, and large. Packages take minutes on an old device.
+            let only_fetches = is_standby && has_image(&own, &id, lock).await;
+            Installation { node: &own, local, installer, id: &id, progress, only_fetches }.run(lock).await;
             Ok(SoftwareAnswer::Done)
         });
     }
     Ok(SoftwareAnswer::Done)
+}
+
+async fn has_image(node: &NodeHandle, id: &str, lock: Option<BlobHash>) -> bool {
+    let Some(blob) = lock else { return false };
+    let loaded = RequestedLock::load(node.blobs(), &LockRef { id: id.to_owned(), blob }).await;
+    loaded.is_ok_and(|loaded| loaded.with.has_image())
 }
 
 async fn may_work(node: &NodeHandle) -> bool {
@@ -209,6 +222,8 @@ struct Installation<'a> {
     installer: &'a SoftwareInstaller,
     id: &'a str,
     progress: JobProgress,
+    /// The pack stays packed.
+    only_fetches: bool,
 }
 
 impl Installation<'_> {
@@ -227,6 +242,7 @@ impl Installation<'_> {
         };
         let with = self.progress.view().with;
         match outcome {
+            Ok(()) if self.only_fetches => {}
             Ok(()) => self.installer.set(self.id, with, None, false),
             Err(InstallObstacle { note, is_lasting }) => {
                 tracing::warn!(software = self.id, ?note, "cannot install software");
@@ -240,7 +256,10 @@ impl Installation<'_> {
 
     /// Tells all devices of a step.
     fn step(&self, step: String) {
-        self.installer.set(self.id, Vec::new(), Some(SoftwareNote::Preparing(step)), false);
+        // Tasks would wait for this device.
+        if !self.only_fetches {
+            self.installer.set(self.id, Vec::new(), Some(SoftwareNote::Preparing(step)), false);
+        }
     }
 
     /// A source that cannot download the packages of a lock may have chosen others meanwhile.
@@ -294,12 +313,17 @@ impl Installation<'_> {
         let _lock = blobs.pin([from.blob]);
         let too_old =
             || SoftwareFailure::of_device("the device that downloads software needs a newer rc-node for this one");
-        let digest = lock.section(platform).ok_or_else(too_old)?.digest();
+        let section = lock.section(platform).ok_or_else(too_old)?;
+        let digest = section.digest();
         let (root, _pack) = self.fetch(&from, platform, &digest).await?;
         self.local.shelf.keep(from, digest, root).await;
+        if self.only_fetches {
+            return Ok(());
+        }
+
         self.step("installing the software".to_owned());
         self.progress.step("installing".to_owned(), 0, 0);
-        let _turn = self.installer.turn.lock().await;
+        let _turn = if section.has_only_programs() { None } else { Some(self.installer.turn.lock().await) };
         let dir = self.local.shelf.unpack(root).await?;
         self.installer.protect(self.node).await;
         environments.install(&lock, platform, &dir.pack(), &|step| self.progress.report(step)).await?;

@@ -8,7 +8,7 @@ use crate::driver::NodeHandle;
 use futures_util::future::join_all;
 use rc_node_model::software_notes::SoftwareNote;
 use rc_scheduler::DeviceId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -36,6 +36,8 @@ pub(crate) struct SoftwareDemand {
     pub(crate) newest: u64,
     /// The devices that could run them with the software, the best first.
     pub(crate) devices: Vec<FittingDevice>,
+    /// Each of them may have to take a service over, when no other device has its software any more.
+    pub(crate) all_stand_by: bool,
 }
 
 /// A device that could run the tasks of a demand.
@@ -52,16 +54,45 @@ struct WantedLock {
     since: Instant,
     newest: u64,
     asked: BTreeMap<DeviceId, Instant>,
+    /// The devices that were asked to stand by since the last retry.
+    standing_by: BTreeSet<DeviceId>,
     retried_at: Instant,
     retry_pause: Duration,
 }
 
-/// The devices to ask, each with whether it should try again after a lasting failure.
-type InstallOrders = Vec<(DeviceId, bool)>;
+/// The work that a device is asked to do for a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum InstallOrder {
+    Install,
+    /// Install, also after a lasting failure.
+    Again,
+    /// Be able to run it without any other device.
+    StandBy,
+}
+
+impl InstallOrder {
+    #[cfg(unix)]
+    pub(super) const fn of(again: bool, stands_by: bool) -> Self {
+        match (again, stands_by) {
+            (true, _) => Self::Again,
+            (false, true) => Self::StandBy,
+            (false, false) => Self::Install,
+        }
+    }
+}
+
+type InstallOrders = Vec<(DeviceId, InstallOrder)>;
 
 impl WantedLock {
     const fn new(now: Instant) -> Self {
-        Self { since: now, newest: 0, asked: BTreeMap::new(), retried_at: now, retry_pause: RETRY_MIN }
+        Self {
+            since: now,
+            newest: 0,
+            asked: BTreeMap::new(),
+            standing_by: BTreeSet::new(),
+            retried_at: now,
+            retry_pause: RETRY_MIN,
+        }
     }
 
     /// `changed_at` is the last time that a device connected, which may have the pack.
@@ -73,6 +104,10 @@ impl WantedLock {
         }
         let (is_retry_due, mut orders) = (now >= self.retried_at + self.retry_pause, Vec::new());
         self.asked.retain(|_, at| now < *at + ANSWER_TIME);
+        if is_retry_due {
+            self.standing_by.clear();
+        }
+
         for demand in demands {
             let (mut covered, mut has_ready) = (0, false);
             let (mut fresh, mut failed) = (Vec::new(), Vec::new());
@@ -90,14 +125,22 @@ impl WantedLock {
             // Installing takes a while, so one device prepares for tasks that still wait for others.
             let wanted = demand.tasks.max(usize::from(!has_ready)).saturating_sub(covered);
             fresh.retain(|device| device.free_slots > 0 || !has_ready);
-            fresh.truncate(wanted);
+            let spare = fresh.split_off(wanted.min(fresh.len()));
             let again = is_new && !has_ready && covered + fresh.len() == 0;
             if fresh.len() < wanted && (again || is_retry_due) {
-                orders.extend(failed.into_iter().map(|device| (device, again)));
+                let order = if again { InstallOrder::Again } else { InstallOrder::Install };
+                orders.extend(failed.into_iter().map(|device| (device, order)));
+            } else if demand.all_stand_by && is_retry_due {
+                orders.extend(failed.into_iter().map(|device| (device, InstallOrder::StandBy)));
             }
             for device in fresh {
                 self.asked.insert(device.id, now);
-                orders.push((device.id, false));
+                orders.push((device.id, InstallOrder::Install));
+            }
+            for device in spare {
+                if demand.all_stand_by && self.standing_by.insert(device.id) {
+                    orders.push((device.id, InstallOrder::StandBy));
+                }
             }
         }
         if is_retry_due {
@@ -145,8 +188,10 @@ async fn order(node: NodeHandle, id: String, orders: InstallOrders) -> CallOutco
         None => beside_packs(&node).await.into_iter().find(|lock| lock.id == id).map(|lock| lock.blob),
     };
     let mut sent = Vec::new();
-    for (device, again) in orders {
-        let (node, call) = (&node, SoftwareCall::Install { id: id.clone(), lock, again });
+    for (device, order) in orders {
+        let node = &node;
+        let again = order == InstallOrder::Again;
+        let call = SoftwareCall::Install { id: id.clone(), lock, again, stands_by: order == InstallOrder::StandBy };
         sent.push(async move { peers::ask(node, device, &call).await });
     }
     // The records of the devices tell the outcomes.
@@ -171,13 +216,28 @@ mod tests {
                 _ => None,
             },
         };
-        SoftwareDemand { id: String::new(), tasks, newest, devices: (0..).zip(devices.chars()).map(device).collect() }
+        let devices = (0..).zip(devices.chars()).map(device).collect();
+        SoftwareDemand { tasks, newest, devices, ..SoftwareDemand::default() }
     }
 
-    /// The numbers of the devices that are asked, with `!` for "again".
+    /// The numbers of the devices that are asked, with `!` for "again" and `?` for "stand by".
     fn asked(lock: &mut WantedLock, demand: &SoftwareDemand, ms: u64) -> String {
         let orders = lock.choose(&[demand], lock.since + Duration::from_millis(ms), None);
-        orders.iter().map(|(device, again)| format!("{}{}", device.0[0], if *again { "!" } else { "" })).collect()
+        let mark = |order| match order {
+            InstallOrder::Install => "",
+            InstallOrder::Again => "!",
+            InstallOrder::StandBy => "?",
+        };
+        orders.iter().map(|(device, order)| format!("{}{}", device.0[0], mark(*order))).collect()
+    }
+
+    #[test]
+    fn the_further_devices_of_a_service_stand_by_until_they_are_needed() {
+        let service = |devices| SoftwareDemand { all_stand_by: true, ..demand(2, 1, devices) };
+        let mut lock = WantedLock::new(Instant::now());
+        assert_eq!(asked(&mut lock, &service("----"), 0), "012?3?");
+        assert_eq!(asked(&mut lock, &service("rr--"), 1_500), "");
+        assert_eq!(asked(&mut lock, &service("rf--"), 2_000), "2");
     }
 
     #[test]

@@ -63,7 +63,9 @@ pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> Bo
             SoftwareCall::Resolve { .. } => Err(wrong_role()),
             _ if !is_trusted => Err(wrong_role()),
             #[cfg(unix)]
-            SoftwareCall::Install { id, lock, again } => super::installer::begin(&node, id, lock, again).await,
+            SoftwareCall::Install { id, lock, again, stands_by } => {
+                super::installer::begin(&node, id, lock, super::planner::InstallOrder::of(again, stands_by)).await
+            }
             #[cfg(not(unix))]
             SoftwareCall::Install { .. } => Err(SoftwareFailure::of_device("its system installs no software")),
             SoftwareCall::Changed { removed } => {
@@ -146,6 +148,16 @@ async fn stored(node: &NodeHandle, id: &str) -> Result<StoredLock, SoftwareFailu
     LockCatalog::list(node).await?.by_id(id).cloned().ok_or_else(unknown)
 }
 
+/// The request with Debian's packages in place of these of conda. Where conda's stays, no file has to stand in for it.
+fn with_debian_for(with: &SoftwareRequest, from_debian: &[String]) -> Result<SoftwareRequest, SoftwareFailure> {
+    let from_conda = with.conda().iter().filter(|name| !from_debian.contains(name));
+    let spare = Vec::from_iter(from_conda.flat_map(|name| with.further().file_fallback(name)));
+
+    let entries = with.entries().into_iter().filter(|entry| !spare.contains(entry));
+    let entries = entries.map(|entry| if from_debian.contains(&entry) { format!("{APT}{entry}") } else { entry });
+    SoftwareRequest::parse(entries).map_err(SoftwareFailure::of_device)
+}
+
 async fn resolve(
     node: NodeHandle,
     with: SoftwareRequest,
@@ -162,9 +174,7 @@ async fn resolve(
     }
     progress.name(with.entries(), None);
     let attached = AttachedSources::fetch(local(&node)?, node.blobs(), attachments::of_request(&with)).await?;
-    let in_debian = |entry: String| if from_debian.contains(&entry) { format!("{APT}{entry}") } else { entry };
-    let meant =
-        SoftwareRequest::parse(with.entries().into_iter().map(in_debian)).map_err(SoftwareFailure::of_device)?;
+    let meant = with_debian_for(&with, &from_debian)?;
     let sources = attached.sources.clone().for_gpu(with.is_for_gpu()).with_further(meant.further().clone());
     let mut lock = tokio::select! {
         lock = solve(&node, sources, &with, &meant, &progress) => lock?,
@@ -333,4 +343,12 @@ async fn pack(node: &NodeHandle, from: LockRef, platform: SoftwarePlatform) -> C
         Ok(SoftwareAnswer::Pack(root))
     });
     end.wait().await
+}
+
+#[test]
+fn a_file_stands_in_only_for_a_package_that_conda_lacks() {
+    let file = format!("program:tool:linux-x86_64:{}", "0f".repeat(32));
+    let with = SoftwareRequest::parse(["tools", &file, "prefer:apt:without.tools=file:tool"]).unwrap();
+    assert_eq!(with_debian_for(&with, &[]).unwrap().entries(), ["tools"]);
+    assert_eq!(with_debian_for(&with, &["tools".to_owned()]).unwrap().further().replaced_by("tool"), Some("tools"));
 }

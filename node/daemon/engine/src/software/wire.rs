@@ -45,8 +45,15 @@ pub(crate) enum SoftwareCall {
     Extend { id: String, platform: SoftwarePlatform },
     /// Name the pack for a platform; download it if you lack it.
     Pack { lock: LockRef, platform: SoftwarePlatform },
-    /// Begin to install. With `again`, also if that has failed in a way that does not pass.
-    Install { id: String, lock: Option<BlobHash>, again: bool },
+    /// Begin to install. With `again`, also if that has failed in a way that does not pass. With `stands_by`, no task
+    /// needs it yet; devices before 0.6.0 ignore that.
+    Install {
+        id: String,
+        lock: Option<BlobHash>,
+        again: bool,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        stands_by: bool,
+    },
     /// The catalog has changed; delete the files of these locks.
     Changed { removed: Vec<String> },
 }

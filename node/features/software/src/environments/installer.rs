@@ -32,8 +32,8 @@ pub(super) struct InstallDirectories {
 }
 
 impl EnvironmentStore {
-    /// Installs a lock's pack, unless its software is ready. Calls wait for each other. Dropping the future stops the
-    /// installation and removes its files.
+    /// Installs a lock's pack, unless its software is ready. Calls with packages wait for each other. Dropping the
+    /// future stops the installation and removes its files.
     ///
     /// # Errors
     /// The software is not ready, and nothing of it is left.
@@ -60,7 +60,8 @@ impl EnvironmentStore {
         pack: &Path,
         progress: &ProgressSink<'_>,
     ) -> Result<(), InstallError> {
-        let _turn = self.queue.lock().await;
+        let queue = if plan.section.has_only_programs() { &self.file_queue } else { &self.queue };
+        let _turn = queue.lock().await;
         if self.share(lock, &plan.digest) {
             return Ok(());
         }

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 
 use rc_node_base::file_details::is_system_path;
 use rc_node_base::further_packages::{
-    FurtherPackages, LIBRARIES_SUFFIX, LOCAL, NPM, PREFER, PROGRAM, PROGRAM_BYTES_MAX,
+    FurtherPackages, LIBRARIES_SUFFIX, LOCAL, NPM, PREFER, PROGRAM, PROGRAM_BYTES_MAX, PackageFallback,
 };
 use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_base::text::{mentions, strip_os_error_code};
@@ -43,6 +43,12 @@ struct ProgramOrigin {
     words: String,
 }
 
+/// A packaged program as a file.
+struct ProgramFallback {
+    name: String,
+    file: ProgramOrigin,
+}
+
 impl ProgramOrigin {
     fn new(entries: impl IntoIterator<Item = String>, words: String) -> Self {
         Self { listed: ListedSoftware { entries: entries.into_iter().collect(), ..ListedSoftware::default() }, words }
@@ -54,6 +60,11 @@ impl ProgramOrigin {
         self.listed.entries.extend(listed.entries);
         self.listed.programs.extend(listed.programs);
         self.listed.files.projects.extend(listed.files.projects);
+    }
+
+    fn add_fallback(&mut self, package: &str, ProgramFallback { name, file }: ProgramFallback) {
+        self.add("; where the sources lack that package, ", file);
+        self.listed.entries.push(PackageFallback::File(&name).entry(package));
     }
 
     fn add_file(&mut self, name: &str, platform: &str, content: Vec<u8>) {
@@ -124,8 +135,10 @@ fn origin(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, St
     if let Some(origin) = python::of_environment(path, real)? {
         return Ok(origin);
     }
+
+    let file = || of_lone_file(path);
     // Other vendors pack npm into their `nodejs`, and Debian's package of that name lacks it.
-    let packaged = conda::origin(real).or_else(|| of_npm(real)).or_else(|| debian::origin(path, || of_lone_file(path)));
+    let packaged = conda::origin(real, file).or_else(|| of_npm(real)).or_else(|| debian::origin(path, file));
     packaged.or_else(|| of_homebrew(real)).or_else(|| of_rustup(path)).map_or_else(|| of_file(path, sent), Ok)
 }
 
@@ -175,11 +188,12 @@ fn of_rustup(path: &Path) -> Option<ProgramOrigin> {
 }
 
 /// The file of a packaged program, if that needs no other program and has a name that an entry can hold.
-fn of_lone_file(path: &Path) -> Option<ProgramOrigin> {
+fn of_lone_file(path: &Path) -> Option<ProgramFallback> {
     let mut sent = BTreeSet::new();
     let file = of_file(path, &mut sent).ok()?;
     let is_file = |entry: &String| entry.starts_with(PROGRAM) && FurtherPackages::default().add(entry).is_ok();
-    (sent.len() == 1 && file.listed.entries.iter().all(is_file)).then_some(file)
+    (sent.len() == 1 && file.listed.entries.iter().all(is_file))
+        .then(|| ProgramFallback { name: file_name(path).to_owned(), file })
 }
 
 fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, String> {

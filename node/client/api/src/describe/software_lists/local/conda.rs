@@ -5,7 +5,7 @@ use std::path::Path;
 use rc_node_base::further_packages::PREFER;
 use serde::Deserialize;
 
-use super::ProgramOrigin;
+use super::{ProgramFallback, ProgramOrigin};
 
 /// The packages whose programs load other packages of the environment.
 const INTERPRETERS: [&str; 3] = ["python", "r-base", "perl"];
@@ -16,17 +16,25 @@ const INTERPRETERS: [&str; 3] = ["python", "r-base", "perl"];
 struct InstalledCondaPackage {
     name: String,
     version: String,
+    /// A name or a URL.
+    channel: String,
     depends: Vec<String>,
     files: Vec<String>,
 }
 
 impl InstalledCondaPackage {
+    /// conda-forge has nearly all packages of Anaconda's own channel, too.
+    fn is_of_other_channel(&self) -> bool {
+        !["conda-forge", "pkgs/main", "defaults"].iter().any(|usual| self.channel.contains(usual))
+    }
+
     fn needs(&self, other: &Self) -> bool {
         self.depends.iter().any(|spec| spec.split(' ').next() == Some(&other.name))
     }
 }
 
-pub(super) fn origin(real: &Path) -> Option<ProgramOrigin> {
+/// The package of a program. If conda-forge may lack it, the file is its fallback.
+pub(super) fn origin(real: &Path, file: impl FnOnce() -> Option<ProgramFallback>) -> Option<ProgramOrigin> {
     let top = real.ancestors().find(|dir| dir.join("conda-meta").is_dir())?;
     let records = top.join("conda-meta").read_dir().ok()?.flatten().flat_map(|record| std::fs::read(record.path()));
     let all: Vec<InstalledCondaPackage> = records.flat_map(|json| serde_json::from_slice(&json)).collect();
@@ -41,5 +49,27 @@ pub(super) fn origin(real: &Path) -> Option<ProgramOrigin> {
         origin.listed.entries.extend(modules.iter().all(|other| !other.needs(module)).then(|| module.name.clone()));
     }
     origin.words.extend((!modules.is_empty()).then(|| format!(", with {} packages for it", modules.len())));
+
+    if owner.is_of_other_channel()
+        && !owner.channel.is_empty()
+        && let Some(file) = file()
+    {
+        origin.add_fallback(&owner.name, file);
+    }
     Some(origin)
+}
+
+#[test]
+#[cfg(unix)]
+fn the_file_is_the_fallback_of_a_package_from_another_channel() {
+    let top = tempfile::tempdir().unwrap();
+    let program = top.path().join("align");
+    std::fs::create_dir(top.path().join("conda-meta")).and_then(|()| std::fs::write(&program, "#!/bin/sh\n")).unwrap();
+
+    for (channel, has_fallback) in [("https://conda.anaconda.org/conda-forge/linux-64", false), ("bioconda", true)] {
+        let record = serde_json::json!({"name": "aligner", "version": "1", "channel": channel, "files": ["align"]});
+        std::fs::write(top.path().join("conda-meta/aligner.json"), record.to_string()).unwrap();
+        let entries = origin(&program, || super::of_lone_file(&program)).unwrap().listed.entries;
+        assert_eq!(entries.contains(&"prefer:apt:without.aligner=file:align".to_owned()), has_fallback, "{entries:?}");
+    }
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use rc_node_base::further_packages::{APT, PREFER, PackageFallback};
 
-use super::{ProgramOrigin, file_name, printed};
+use super::{ProgramFallback, ProgramOrigin, printed};
 
 /// One line for each package, with the fields of [`InstalledDebianPackage`].
 const FORMAT: &str = "-f${db:Status-Status}\t${Package}\t${Version}\t${source:Package}\t${Section}\t${Essential}\t\
@@ -95,7 +95,7 @@ fn is_listed(package: &str) -> bool {
 }
 
 /// The package of a program, with the additions as wishes. If the package may have no source, the file is its fallback.
-pub(super) fn origin(program: &Path, file: impl FnOnce() -> Option<ProgramOrigin>) -> Option<ProgramOrigin> {
+pub(super) fn origin(program: &Path, file: impl FnOnce() -> Option<ProgramFallback>) -> Option<ProgramOrigin> {
     let owners = Some(owners(program)).filter(|owners| !owners.is_empty())?;
     let status = status();
     let all = read_status(&status);
@@ -117,8 +117,7 @@ pub(super) fn origin(program: &Path, file: impl FnOnce() -> Option<ProgramOrigin
         && !is_listed(first)
         && let Some(file) = file()
     {
-        origin.add("; where the sources lack that package, ", file);
-        origin.listed.entries.push(PackageFallback::File(file_name(program)).entry(first));
+        origin.add_fallback(first, file);
     }
     Some(origin)
 }

@@ -70,7 +70,7 @@ pub(super) fn of_environment(path: &Path, real: &Path) -> Result<Option<ProgramO
         return if is_inside { of_script(&real.with_file_name("python"), real) } else { Ok(None) };
     }
     let installed = InstalledProjects::of(path, "".as_ref())?;
-    let of_conda = (!installed.is_virtual).then(|| conda::origin(real)).flatten();
+    let of_conda = (!installed.is_virtual).then(|| conda::origin(real, || None)).flatten();
     if !installed.is_virtual
         && installed.requirements.is_empty()
         && let Some(origin) = super::debian::origin(path, || None)
