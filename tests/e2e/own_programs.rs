@@ -54,6 +54,11 @@ fn a_repeatable_command_gets_the_programs_that_it_starts() {
     says(place, &format!("{tools}; same --here 'make -s'"), "starts again, with `second`");
     assert_eq!(place.ok("cat log"), "run\nrun\n", "one run in the shell, and one in the cluster");
 
+    let each =
+        r"printf '%%.o: %%.c\n\tfirst >$@\n' >rules; touch a.c b.c; rc-node map --here 'make -sf rules {.}.o' *.c";
+    says(place, each, "starts again, with `first`");
+    assert_eq!(place.ok("cat a.o b.o"), "1\n1\n");
+
     let start = r#"echo 'import subprocess; print(input(), flush=True); subprocess.run(["first"])' >a.py"#;
     let line = "echo 0 >input; rc-node exec --here -- python3 a.py <input >../out; cat ../out";
     assert!(says(place, &format!("{start}; {line}"), "--with local:first is added").ends_with("\n0\n1\n"));
@@ -75,6 +80,16 @@ fn a_compiled_program_brings_the_libraries_that_a_device_lacks() {
         printf '#include <stdio.h>\nint seven(void); int main(void) { printf("%%d", seven()); }' >m.c
         cc m.c -L../lib -lseven -o ../bin/seven"#;
     says(&Workplace::new(&desk.node), &format!("{build}; same '--with local:seven' seven"), "with its libraries");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_key_finds_the_task_that_was_submitted_without_libraries() {
+    let desk = SoftwareDesk::started(None);
+    let script = r#"mkdir ../bin; cp /bin/ls ../bin/list; submit() { rc-node exec -d --idempotency-key k "$@" -- list; }
+        earlier=$(rc-node exec --dry-run --with local:list -- list | grep -o 'program:list:[^ ,"]*' | head -1)
+        [ $(submit --with $earlier) = $(submit --with local:list) ]"#;
+    says(&Workplace::new(&desk.node), script, "with its libraries");
 }
 
 #[test]

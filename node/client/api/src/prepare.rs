@@ -23,6 +23,12 @@ use crate::{ClientPolicy, FilesError, InlineScope, LocalNode};
 use rc_node_base::shell::programs::{programs_in, version_of};
 use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::routes::{INLINE_ROOM, SHELL_PROGRAMS, ShellPrograms};
+use rc_scheduler::{RerunCause, RunSandboxes, TaskTraits, may_rerun};
+
+/// Whether a failed command may be submitted again with a program that it has missed.
+pub fn may_start_again_with_program(traits: &TaskTraits) -> bool {
+    !traits.has_outside_effects() && may_rerun(traits, RerunCause::MissingProgram, RunSandboxes::NEITHER).is_ok()
+}
 
 /// The facts about the commands of a job that its preparation depends on.
 #[derive(Clone, Copy, Debug)]

@@ -1,7 +1,9 @@
 //! Runs the command for one file or group: sends the files that it names, waits for the task's end, and has the results written.
 
+mod differences;
 mod handover;
 mod hint;
+mod missed_program;
 mod outcome;
 mod sending;
 mod slow_results;
@@ -19,7 +21,6 @@ use crate::sent::SentCommand;
 use crate::shown;
 use crate::subject::CommandSubject;
 use crate::submitter::{SubmitFailure, SubmittedTask};
-use crate::system::{has_other_names, path_bytes};
 use crate::trees::JobInputs;
 use crate::turns::CommitTurn;
 use crate::work::{JobFiles, MapContext};
@@ -76,6 +77,8 @@ enum RunEnd {
     Again(RerunCause, String),
     /// Its task was cancelled, and it goes into the batch of detached commands.
     AgainDetached,
+    /// It has missed a program, which the job has now.
+    AgainWithProgram,
 }
 
 /// The work on one file or group.
@@ -95,6 +98,8 @@ struct MapJob<'a> {
     turn: CommitTurn<'a>,
     given: Vec<GivenFile>,
     inputs: JobInputs,
+    /// The software of its latest run, if programs were added to that of the line.
+    software: Option<Vec<String>>,
     /// The blobs that it still uses.
     held: Vec<String>,
     /// Its share of the [window](crate::inline_window) for small files.
@@ -164,6 +169,7 @@ impl MapContext {
             turn,
             given,
             inputs,
+            software: None,
             held: Vec::new(),
             inline_bytes: 0,
             notices,
@@ -189,7 +195,7 @@ impl MapContext {
             job.given.clear();
             let (cause, why) = match end? {
                 RunEnd::Finished(finished) => break *finished,
-                RunEnd::AgainDetached => continue,
+                RunEnd::AgainDetached | RunEnd::AgainWithProgram => continue,
                 RunEnd::Again(cause, why) => (cause, why),
             };
             // With its key, `watch` would only get the same task again.
@@ -212,36 +218,6 @@ impl MapContext {
 }
 
 impl MapJob<'_> {
-    /// Notes what looks different to the command than it does here.
-    fn note_differences(&mut self, typed: &[OsString]) {
-        let layout = &self.layout;
-        let mut all = Vec::new();
-        for (typed, word) in typed.iter().map(Path::new).zip(&layout.words) {
-            if *word != path_bytes(typed) {
-                all.push(
-                    "the command gets each file by its path from the current directory, not as it was typed".to_owned(),
-                );
-            }
-            if word.starts_with(b"-") {
-                all.push("the command gets ./ before a name that begins with -".to_owned());
-            }
-            let stays_link = self.work.command.file_flags.inputs_in_folder.contains(typed);
-            if typed
-                .metadata()
-                .is_ok_and(|about| about.is_file() && (typed.is_symlink() && !stays_link || has_other_names(&about)))
-            {
-                all.push(format!("{} is a link; the command sees a plain file", typed.display()));
-            }
-        }
-        if !self.work.command.tasks.uses_granted_paths() {
-            let paths = layout.misleading.iter().map(|path| path.display());
-            all.extend(paths.map(|path| {
-                format!("{path} leads to another place on the device than here; use a plain relative path")
-            }));
-        }
-        self.notices.extend(all.into_iter().map(|text| (NoticeKind::Differs, text)));
-    }
-
     async fn run_once(&mut self) -> Result<RunEnd, CliError> {
         let (work, failed) = (self.work, |why| Ok(RunEnd::Finished(Box::new(JobOutcome::failed(why)))));
         let is_detached = work.hand_over.has_begun();
@@ -357,6 +333,14 @@ impl MapJob<'_> {
             Some(output) => Some(output.complete(self.client).await),
             None => None,
         };
+        if let Some(output) = &output
+            && Box::pin(self.gets_missed_program(view, output)).await
+        {
+            // The earlier attempts have lacked the program, too.
+            self.repeated.clear();
+            return Ok(RunEnd::AgainWithProgram);
+        }
+
         let hint = output.as_ref().and_then(|output| self.hint(view, output));
         let mut failure = (view.status() != Some(Status::Completed)).then(|| {
             let lines = output.as_mut().map_or_else(String::new, |output| output.take_last_lines(LINES));

@@ -20,6 +20,7 @@ use crate::submitter::TaskSubmitter;
 use crate::sync::UnsyncedResults;
 use crate::turns::CommitOrder;
 use crate::uploads::UploadTracker;
+use futures_util::future::LocalBoxFuture;
 use rc_node_base::file_details::{BytePath, FileDetails, FileLink, FolderHints};
 use rc_node_client::LocalNode;
 use rc_node_client::ShortHash;
@@ -49,6 +50,18 @@ const LARGE_BYTES: u64 = 64 << 20;
 /// Longest name of a task in characters.
 pub const NAME_CHARS_MAX: usize = 60;
 
+/// A command that has failed, and may run again.
+pub struct FailedCommand<'a> {
+    /// The command of the whole job.
+    pub command: &'a FileCommand,
+    /// The entries of its software.
+    pub with: Vec<String>,
+    /// Its end.
+    pub view: &'a ResultView,
+    /// Its standard error.
+    pub stderr: &'a [u8],
+}
+
 /// The options that the user has chosen for each task.
 pub trait TaskSettings {
     /// A task without these options. `is_attended`: the user waits for it.
@@ -63,6 +76,8 @@ pub trait TaskSettings {
     fn error_words(&self, view: &ResultView, message: &str) -> String;
     /// Whether it sees files of its device.
     fn uses_granted_paths(&self) -> bool;
+    /// The software of a failed command together with the program of this shell that it has missed, if that can help.
+    fn with_missed_program<'a>(&'a self, failed: FailedCommand<'a>) -> LocalBoxFuture<'a, Option<Vec<String>>>;
 }
 
 /// The command, as the flags describe it.
@@ -141,6 +156,8 @@ pub(crate) struct JobFiles {
     /// The paths at which the command must not find the file that a directory brings.
     pub(crate) hidden: Vec<PathBuf>,
     pub(crate) following: FollowingWork,
+    /// Its software, if programs were added to that of the line.
+    pub(crate) software: Option<Vec<String>>,
     /// The task goes into the batch of detached commands.
     pub(crate) is_detached: bool,
 }
@@ -174,6 +191,8 @@ pub struct MapContext {
     pub following: RefCell<BTreeMap<u64, FollowingWork>>,
     /// The devices whose slow results were reported already.
     pub(crate) slow_senders: RefCell<BTreeSet<String>>,
+    /// The software of the line together with the programs that its commands have missed, once there is one.
+    pub(crate) software: tokio::sync::Mutex<Option<Vec<String>>>,
     /// Begins when the job is detached.
     pub hand_over: HandOver,
     /// The tasks of an agent's earlier attempt.
@@ -230,6 +249,7 @@ impl MapContext {
             tasks: RefCell::default(),
             following: RefCell::default(),
             slow_senders: RefCell::default(),
+            software: tokio::sync::Mutex::default(),
             hand_over: HandOver::default(),
             earlier_tasks: EarlierTasks::default(),
             recovered: RefCell::default(),
@@ -402,6 +422,9 @@ impl FileCommand {
             None => (CommandPayload::of_line(script()), ROOT.to_owned()),
         };
         self.spec.fill(&self.stager, &mut payload, false);
+        if let Some(software) = &files.software {
+            payload.with.set(software.clone());
+        }
         files.block.iter().for_each(|block| payload.stdin_blob.set(block.clone()));
         if !layout.env.is_empty() {
             payload.set_env(self.spec.env.clone().into_iter().chain(layout.env.clone()).collect());

@@ -6,14 +6,12 @@ use crate::args::CommandFlags;
 use crate::describe::request;
 use crate::follow::logs::{CommandRuns, PrintedLog};
 use crate::prepare::programs::ProgramSupply;
-use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
-use crate::software::missed_program;
 use crate::system;
-use rc_node_client::prepare::STDIN;
+use rc_node_client::prepare::{STDIN, may_start_again_with_program};
 use rc_node_model::api::ResultView;
 use rc_node_model::request::TaskRequest;
-use rc_scheduler::{RerunCause, RunSandboxes, Status, TaskTraits, may_rerun};
+use rc_scheduler::{Status, TaskTraits};
 use std::io::{self, Seek, SeekFrom};
 use std::path::Path;
 
@@ -52,9 +50,8 @@ impl ProgramRerun {
             return false;
         }
 
-        let Ok(checked) = request::check_at(task.clone(), None) else { return false };
-        let traits = TaskTraits::of(&checked.spec);
-        !traits.has_outside_effects() && may_rerun(&traits, RerunCause::MissingProgram, RunSandboxes::NEITHER).is_ok()
+        request::check_at(task.clone(), None)
+            .is_ok_and(|task| may_start_again_with_program(&TaskTraits::of(&task.spec)))
     }
 
     fn rewind_stdin(&self) -> io::Result<()> {
@@ -66,15 +63,13 @@ impl ProgramRerun {
         if view.status() != Some(Status::Failed) {
             return;
         }
-        let Some(name) = missed_program(view, output) else { return };
 
         let supply = ProgramSupply::of_flags(paths, policy(own.args), &self.flags, &own.args.task);
-        let is_added = supply.for_failure(&own.args.argv, &name, &mut self.flags).await;
+        let is_added = supply.for_failure(&own.args.argv, view, output, &mut self.flags).await;
         self.is_due = is_added && self.rewind_stdin().is_ok();
         if self.is_due {
             // The user has agreed to send these files.
             self.flags.yes = true;
-            ProgressReporter::stderr().notice(&format!("rc-node: the command starts again, with `{name}`"));
         }
     }
 }

@@ -8,10 +8,12 @@ use crate::error::CliError;
 use crate::notices::NoticeKind;
 use crate::prepare::JobPreparation;
 use crate::prepare::private_variables;
+use crate::prepare::programs::ProgramSupply;
 use crate::session::NodePaths;
 use crate::software;
 use crate::stored::SendOptions;
 use crate::submit::awaited_command;
+use futures_util::future::LocalBoxFuture;
 use rc_node_client::ClientPolicy;
 use rc_node_client::ShortHash;
 use rc_node_client::deliver::KnownDisks;
@@ -24,7 +26,7 @@ use rc_node_client::prepare::JobOutline;
 use rc_node_map::inputs::InputCache;
 use rc_node_map::layout::{FileFlags, OutsidePath, PlacedInput};
 use rc_node_map::mirror::ResultMirror;
-use rc_node_map::work::{FileCommand, MapContext, NAME_CHARS_MAX, TaskSettings};
+use rc_node_map::work::{FailedCommand, FileCommand, MapContext, NAME_CHARS_MAX, TaskSettings};
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::data_entry::DataEntry;
@@ -202,7 +204,7 @@ pub(super) fn of_line(
         template,
         values: Default::default(),
         file_flags,
-        tasks: Box::new(task),
+        tasks: Box::new(MapTasks { flags: task, paths: place.clone() }),
         traits: None.into(),
         spec: input.spec,
         stager: input.stager,
@@ -255,7 +257,13 @@ pub(super) async fn preparing<T>(context: &MapContext, work: impl Future<Output 
     software::preparing(client, || context.tasks.borrow().values().take(1).cloned().collect(), work).await
 }
 
-impl TaskSettings for TaskFlags {
+/// The options of each task, and the node that takes them.
+struct MapTasks {
+    flags: TaskFlags,
+    paths: NodePaths,
+}
+
+impl TaskSettings for MapTasks {
     fn new_task(&self, payload: &CommandPayload<'_>, is_attended: bool) -> TaskRequest {
         let mut task = awaited_command(payload);
         task.labels.extend(crate::submit::watched::label().filter(|_| is_attended));
@@ -263,7 +271,7 @@ impl TaskSettings for TaskFlags {
     }
 
     fn apply(&self, task: &mut TaskRequest) -> Result<rc_scheduler::TaskTraits, CliError> {
-        request::apply_flags(task, self)?;
+        request::apply_flags(task, &self.flags)?;
         request::check_at(task.clone(), None).map(|task| rc_scheduler::TaskTraits::of(&task.spec))
     }
 
@@ -272,7 +280,7 @@ impl TaskSettings for TaskFlags {
     }
 
     fn set_trace(&self, client: &mut ApiClient) {
-        client.set_trace(request::trace_of(self.traceparent));
+        client.set_trace(request::trace_of(self.flags.traceparent));
     }
 
     fn error_words(&self, view: &ResultView, message: &str) -> String {
@@ -280,6 +288,19 @@ impl TaskSettings for TaskFlags {
     }
 
     fn uses_granted_paths(&self) -> bool {
-        !self.allowed_paths.is_empty() || self.allow_filesystem == Some(true)
+        !self.flags.allowed_paths.is_empty() || self.flags.allow_filesystem == Some(true)
+    }
+
+    fn with_missed_program<'a>(&'a self, failed: FailedCommand<'a>) -> LocalBoxFuture<'a, Option<Vec<String>>> {
+        let FailedCommand { command, with, view, stderr } = failed;
+        Box::pin(async move {
+            let mut flags = CommandFlags { with, env: command.variables(), ..CommandFlags::default() };
+            flags.needs_gpu = command.spec.needs_gpu;
+            // The second part of the identity is the line.
+            let argv = ["sh", "-c", &String::from_utf8_lossy(&command.identity[1])].map(String::from);
+
+            let supply = ProgramSupply::of_flags(&self.paths, ClientPolicy::MAP, &flags, &self.flags);
+            supply.for_failure(&argv, view, stderr, &mut flags).await.then_some(flags.with)
+        })
     }
 }

@@ -7,7 +7,7 @@ use crate::client::ApiClient;
 use crate::describe::request::to_json;
 use crate::error::CliError;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
-use crate::software::{commands_in, resolve, tell};
+use crate::software::{commands_in, missed_program, resolve, tell};
 use rc_node_base::file_details::is_system_path;
 use rc_node_base::further_packages::{APT, LOCAL};
 use rc_node_base::locks::locked;
@@ -15,6 +15,7 @@ use rc_node_base::shell::programs::is_listed_name;
 use rc_node_base::text::mentions;
 use rc_node_client::ClientPolicy;
 use rc_node_client::describe::software_lists::find_program;
+use rc_node_model::api::ResultView;
 use rc_node_model::routes::{MISSING_PROGRAMS, MODULE_PREFIX, ProgramFindings, ProgramSearch, SURVEY_PROGRAMS};
 use rc_node_model::software_request::SoftwareRequest;
 use serde_json::Value;
@@ -140,8 +141,16 @@ impl<'a> ProgramSupply<'a> {
         programs.mention_environment(&flags.with);
     }
 
-    /// Adds the program of this shell that the command has not found, if that can help. Returns whether it has.
-    pub(crate) async fn for_failure(&self, argv: &[String], name: &str, flags: &mut CommandFlags) -> bool {
+    /// Adds the program of this shell that a failed command with this output has not found, if that can help. Returns
+    /// whether it has.
+    pub(crate) async fn for_failure(
+        &self,
+        argv: &[String],
+        view: &ResultView,
+        output: &[u8],
+        flags: &mut CommandFlags,
+    ) -> bool {
+        let Some(name) = &missed_program(view, output) else { return false };
         let programs = NamedPrograms::of(argv, &flags.env);
         let is_of_shell = is_listed_name(name) && !programs.has_own_path && find_program(name).is_some();
         let has_room = |software: SoftwareRequest| !software.has_image() && !software.names_program(name);
@@ -162,7 +171,12 @@ impl<'a> ProgramSupply<'a> {
         if let Some(session) = session {
             session.close();
         }
-        flags.with != before
+
+        let is_added = flags.with != before;
+        if is_added {
+            tell(&[format!("the command starts again, with `{name}`")]);
+        }
+        is_added
     }
 
     /// Finds the software for the commands in a request of any kind.

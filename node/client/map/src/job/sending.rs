@@ -124,6 +124,8 @@ impl MapJob<'_> {
         files.hidden = hidden.filter(|path| self.inputs.has_file(path)).map(Path::to_owned).collect();
         self.inputs.hidden.clone_from(&files.hidden);
         files.following = self.work.following.borrow().get(&self.number).copied().unwrap_or_default();
+        self.software.clone_from(&*self.work.software.lock().await);
+        files.software.clone_from(&self.software);
         Ok(Ok(files))
     }
 
