@@ -20,6 +20,31 @@ pub fn file_system_space(path: &Path) -> Option<(u64, u64)> {
     (total > 0 && available <= total).then_some((total, available))
 }
 
+/// The room that is left in a file system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FreeRoom {
+    /// The free space.
+    pub bytes: u64,
+    /// The files that it can still take; constant if it has no such limit.
+    pub files: u64,
+}
+
+impl FreeRoom {
+    /// Asks the file system that holds `path`.
+    #[cfg(unix)]
+    pub fn at(path: &Path) -> Option<Self> {
+        let stat = rustix::fs::statvfs(path).ok().filter(|stat| stat.f_blocks > 0 && stat.f_bavail <= stat.f_blocks)?;
+        Some(Self { bytes: stat.f_bavail.checked_mul(stat.f_frsize)?, files: stat.f_ffree })
+    }
+
+    /// Asks the file system that holds `path`.
+    #[cfg(not(unix))]
+    pub fn at(path: &Path) -> Option<Self> {
+        file_system_space(path).map(|(_, bytes)| Self { bytes, files: 0 })
+    }
+}
+
 /// The size of the file system that holds `path`, and its free space, in bytes.
 #[cfg(not(unix))]
 pub fn file_system_space(path: &Path) -> Option<(u64, u64)> {

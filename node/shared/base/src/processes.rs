@@ -17,12 +17,16 @@ pub fn ticks_below(proc: &Path, root: u32) -> Option<u64> {
     Some(below(proc, root).into_iter().filter(|pid| *pid != root).filter_map(ticks).fold(own, u64::saturating_add))
 }
 
+/// Whether the kernel lacks `CONFIG_PROC_CHILDREN`, as on many phones. All processes have to be searched for their parents
+/// then.
+pub fn hides_children(proc: &Path, pid: i32) -> bool {
+    let main_thread = proc.join(format!("{pid}/task/{pid}"));
+    !main_thread.join("children").exists() && main_thread.exists()
+}
+
 /// A process and all of its descendants. In a namespace, these are all processes of a task.
 pub fn below(proc: &Path, root: i32) -> BTreeSet<i32> {
-    let main_thread = proc.join(format!("{root}/task/{root}"));
-    if main_thread.exists() && !main_thread.join("children").exists() {
-        // A kernel without CONFIG_PROC_CHILDREN, as on many phones: all processes have to be searched for their
-        // parents.
+    if hides_children(proc, root) {
         let mut found = descendants(proc, root);
         found.insert(root);
         return found;
@@ -45,9 +49,16 @@ pub fn below(proc: &Path, root: i32) -> BTreeSet<i32> {
 /// The fields of `/proc/PID/stat` that the node uses.
 #[expect(missing_docs, reason = "the names explain themselves")]
 pub struct ProcessStat {
+    pub parent: i32,
     pub group: i32,
+    pub session: i32,
     pub ticks: u64,
+    pub threads: u64,
+    /// Its start, in ticks since the boot.
+    pub started: u64,
     pub is_stopped: bool,
+    /// It runs, or waits for a core or a disk.
+    pub is_runnable: bool,
 }
 
 impl ProcessStat {
@@ -60,7 +71,17 @@ impl ProcessStat {
         let number = |at: usize| fields.get(at)?.parse::<u64>().ok();
         // utime, stime, cutime, cstime: fields 14 to 17, counted from 1.
         let ticks = (11..15).map(number).sum::<Option<u64>>()?;
-        Some(Self { group: fields.get(2)?.parse().ok()?, ticks, is_stopped: fields[0] == "T" })
+        let id = |at: usize| fields[at].parse().ok();
+        Some(Self {
+            parent: id(1)?,
+            group: id(2)?,
+            session: id(3)?,
+            ticks,
+            threads: number(17).unwrap_or(1),
+            started: number(19).unwrap_or(0),
+            is_stopped: fields[0] == "T",
+            is_runnable: matches!(fields[0], "R" | "D"),
+        })
     }
 }
 

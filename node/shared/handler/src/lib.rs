@@ -11,7 +11,7 @@ mod suspension;
 pub use blobs::BlobAccess;
 pub use context::{CapturedOutput, TaskContext, TaskInfo, TaskSink};
 pub use rc_node_model::output::{OutputStream, STREAM_BYTES_MAX};
-pub use settings::{AttemptScope, AttemptSettings, CacheScope, OtherDevice, RerunOptions};
+pub use settings::{AttemptScope, AttemptSettings, CacheScope, CpuDemandReporter, OtherDevice, RerunOptions};
 pub use suspension::SuspensionState;
 
 use async_trait::async_trait;

@@ -11,6 +11,42 @@ pub struct AttemptSettings {
     pub scope: AttemptScope,
     /// The facts that decide whether it may run again.
     pub reruns: RerunOptions,
+    /// Gets the CPU that its program wants.
+    pub cpu_demand: CpuDemandReporter,
+}
+
+/// Tells the scheduler how many cores a command uses or waits for (rule 26c).
+#[derive(Default)]
+pub struct CpuDemandReporter {
+    tell: Option<Box<dyn Fn(u32) + Send + Sync>>,
+    told_milli: Mutex<Option<u32>>,
+}
+
+impl std::fmt::Debug for CpuDemandReporter {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("CpuDemandReporter").field("told_milli", &self.told_milli).finish_non_exhaustive()
+    }
+}
+
+impl CpuDemandReporter {
+    /// Smaller changes are not passed on.
+    const STEP_MILLI: u32 = 100;
+
+    /// `tell` gets thousandths of cores, and must not block.
+    pub fn new(tell: impl Fn(u32) + Send + Sync + 'static) -> Self {
+        Self { tell: Some(Box::new(tell)), told_milli: Mutex::default() }
+    }
+
+    /// Notes a measurement, in thousandths of cores.
+    pub fn report(&self, milli: u32) {
+        let mut told = locked(&self.told_milli);
+        if let Some(tell) = &self.tell
+            && told.is_none_or(|told| told.abs_diff(milli) >= Self::STEP_MILLI)
+        {
+            *told = Some(milli);
+            tell(milli);
+        }
+    }
 }
 
 /// The things that an attempt may use, and its layout. Attempts share a warm process only if all of this is equal.

@@ -7,7 +7,7 @@ use rc_node_base::locks::locked;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::SandboxReport;
 use super::WORK;
@@ -16,8 +16,8 @@ use super::own_paths::OwnPaths;
 use super::platform::{SpawnerClient, guards_signals};
 use super::report::advice;
 use super::sys::{is_transient, kernel_version};
-use super::tree;
 use super::user::{TaskUser, root_shortfall, task_user};
+use super::user_threads::UserThreads;
 use super::{
     AccessPolicy, GroupLimits, LaunchError, PRIVATE_UMASK, PlainLauncher, ProgramChannels, ProgramSpec, SandboxConfig,
     SandboxTier, SandboxedProcess,
@@ -28,8 +28,6 @@ const FIRST_TIME_LIMIT: Duration = Duration::from_secs(5);
 const TIME_LIMIT_MAX: Duration = Duration::from_secs(600);
 /// The pause before either is tried again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// How long a count of the user's processes stays valid.
-const COUNT_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// One spawner for programs without network access, and one for those with it.
 #[derive(Default)]
@@ -48,8 +46,7 @@ pub struct Sandbox {
     own_network: bool,
     user: TaskUser,
     spawners: Mutex<SpawnerPair>,
-    /// Number of the user's processes, and when they were counted.
-    counted: Mutex<Option<(Instant, u64)>>,
+    counted: Mutex<Option<UserThreads>>,
     /// The control groups that work here, and what they limit.
     groups: Option<(CgroupFactory, GroupSupport)>,
     own_paths: Mutex<Arc<OwnPaths>>,
@@ -288,19 +285,18 @@ impl Sandbox {
         if self.tier == SandboxTier::Namespaces && kernel_version() >= [5, 14] {
             return hold.processes_max;
         }
+
+        let proc = Path::new("/proc");
         let known = *locked(&self.counted);
-        let others = match known {
-            Some((at, count)) if at.elapsed() < COUNT_AGE_MAX => count,
-            _ => {
-                let uid = self.user.uid;
-                let count = tokio::task::spawn_blocking(move || tree::threads_of(Path::new("/proc"), uid));
-                // An error means that the runtime is shutting down.
-                let count = count.await.unwrap_or(0);
-                *locked(&self.counted) = Some((Instant::now(), count));
-                count
-            }
-        };
-        others.saturating_add(hold.processes_max)
+        if let Some(others) = known.and_then(|known| known.estimate(proc)) {
+            return others.saturating_add(hold.processes_max);
+        }
+
+        let uid = self.user.uid;
+        // An error means that the runtime is shutting down.
+        let counted = tokio::task::spawn_blocking(move || UserThreads::count(proc, uid)).await.ok();
+        *locked(&self.counted) = counted;
+        counted.map_or(0, UserThreads::counted).saturating_add(hold.processes_max)
     }
 
     async fn spawner(&self, network: bool) -> io::Result<Arc<SpawnerClient>> {

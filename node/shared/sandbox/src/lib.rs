@@ -38,6 +38,8 @@ mod linux;
 #[cfg(unix)]
 mod listening;
 #[cfg(unix)]
+mod member_search;
+#[cfg(unix)]
 mod memory;
 #[cfg(unix)]
 mod own_network;
@@ -76,6 +78,8 @@ mod tree;
 mod unsupported;
 #[cfg(unix)]
 mod user;
+#[cfg(unix)]
+mod user_threads;
 #[cfg(windows)]
 pub mod windows;
 #[cfg_attr(windows, path = "windows/work_roots.rs")]
@@ -135,7 +139,7 @@ pub use process::{ProcessExit, SandboxedProcess};
 pub use rc_node_base::isolation::{SandboxReport, SandboxTier};
 #[cfg(unix)]
 pub use rustix::process::Signal;
-pub use shared::{GroupLimits, SandboxConfig, TreeUsage};
+pub use shared::{GroupLimits, SandboxConfig, TreeActivity, TreeUsage};
 #[cfg(unix)]
 pub use sys::own_usage;
 #[cfg(unix)]

@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::ExitStatus;
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
@@ -16,10 +16,11 @@ use tokio::task::spawn_blocking;
 use super::family::ProcessFamily;
 use super::freeze::{SPARE_GROUP, TaskProcesses};
 use super::lifeline::GroupLifeline;
+use super::member_search::MemberSearch;
 use super::plain::LauncherRequest;
 use super::platform::SpawnedProgram;
 use super::sys::convert;
-use super::{SandboxTier, SocketSource, TreeUsage, survivors, tree};
+use super::{SandboxTier, SocketSource, TreeActivity, TreeUsage, survivors, tree};
 use rc_node_base::usage::ResourceUsage;
 
 /// The pause between two looks for processes that were asked to end; it doubles.
@@ -205,12 +206,24 @@ impl SandboxedProcess {
     /// have ended or cannot be seen, and takes a millisecond or more below [`SandboxTier::Namespaces`]. Do not call it
     /// after [`wait`](Self::wait) has returned.
     pub fn usage_sampler(&self) -> impl FnOnce() -> Option<TreeUsage> + Clone + Send + Sync + 'static + use<> {
-        let (pid, tier) = (self.id(), self.tier);
+        let sampler = self.activity_sampler();
+        move || sampler().map(|activity| activity.usage)
+    }
+
+    /// The same for the state of the processes, too.
+    #[doc(hidden)]
+    pub fn activity_sampler(&self) -> impl Fn() -> Option<TreeActivity> + Clone + Send + Sync + 'static + use<> {
+        let search = self.member_search();
         let earlier = self.spawned().map_or(0, SpawnedProgram::earlier_cpu_micros);
         move || {
-            let usage = tree::usage(Path::new("/proc"), pid, tier)?;
-            Some(TreeUsage { cpu_micros: usage.cpu_micros.saturating_sub(earlier), ..usage })
+            let mut activity = tree::activity(&search)?;
+            activity.usage.cpu_micros = activity.usage.cpu_micros.saturating_sub(earlier);
+            Some(activity)
         }
+    }
+
+    fn member_search(&self) -> Arc<MemberSearch> {
+        Arc::new(MemberSearch::new(Path::new("/proc"), self.id(), self.tier))
     }
 
     /// The former name of [`usage_sampler`](Self::usage_sampler).
@@ -295,8 +308,8 @@ impl SandboxedProcess {
     /// other. It returns `false` where the system does not tell, and takes a millisecond or more.
     #[doc(hidden)]
     pub fn input_probe(&self) -> impl Fn() -> bool + Clone + Send + 'static + use<> {
-        let (pid, tier) = (self.id(), self.tier);
-        move || tree::awaits_input(Path::new("/proc"), pid, tier)
+        let search = self.member_search();
+        move || tree::awaits_input(&search)
     }
 
     fn spawned(&self) -> Option<&SpawnedProgram> {

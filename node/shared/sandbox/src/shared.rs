@@ -25,6 +25,16 @@ pub struct GroupLimits {
     pub processes: Option<u64>,
 }
 
+/// The state of all processes of a task at one moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct TreeActivity {
+    /// All that they have used.
+    pub usage: TreeUsage,
+    /// One of their threads runs, or waits for a core or a disk.
+    pub is_runnable: bool,
+}
+
 /// Usage of all processes of a task together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct TreeUsage {

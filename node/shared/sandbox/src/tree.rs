@@ -11,21 +11,31 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use super::family::ProcessFamily;
-use super::{SandboxTier, TreeUsage};
+use super::member_search::MemberSearch;
+use super::{SandboxTier, TreeActivity, TreeUsage};
+
+/// Most threads of one process whose states are read.
+const THREADS_READ_MAX: usize = 32;
 
 /// Measures the processes of a task. `None` if there are none or they cannot be seen.
-pub(super) fn usage(proc: &Path, leader: i32, tier: SandboxTier) -> Option<TreeUsage> {
-    let members = members(proc, leader, tier);
+pub(super) fn activity(search: &MemberSearch) -> Option<TreeActivity> {
     let mut sum = TreeUsage::default();
-    for pid in members.into_iter().take(PROCESSES_MAX) {
-        let dir = proc.join(pid.to_string());
+    let mut is_runnable = false;
+    for pid in search.members().into_iter().take(PROCESSES_MAX) {
+        let dir = search.dir_of(pid);
         if let Some(stat) = ProcessStat::read(&dir) {
             sum.processes += 1;
             sum.cpu_micros = sum.cpu_micros.saturating_add(ticks_to_micros(stat.ticks));
             sum.memory_bytes = sum.memory_bytes.saturating_add(memory(&dir).unwrap_or(0));
+            is_runnable = is_runnable || stat.is_runnable || stat.threads > 1 && has_runnable_thread(&dir);
         }
     }
-    (sum.processes > 0).then_some(sum)
+    (sum.processes > 0).then_some(TreeActivity { usage: sum, is_runnable })
+}
+
+fn has_runnable_thread(process: &Path) -> bool {
+    let threads = fs::read_dir(process.join("task")).into_iter().flatten().flatten().take(THREADS_READ_MAX);
+    threads.filter_map(|thread| ProcessStat::read(&thread.path())).any(|stat| stat.is_runnable)
 }
 
 /// Sends a signal to all processes of a task. Returns `false` if one of them cannot be signalled.
@@ -101,11 +111,10 @@ fn until_out_of_wait(proc: &Path, pid: i32) {
 }
 
 /// Whether some process of a task is blocked in reading a pipe, and all others wait for that, too, or for a child.
-pub(super) fn awaits_input(proc: &Path, leader: i32, tier: SandboxTier) -> bool {
+pub(super) fn awaits_input(search: &MemberSearch) -> bool {
     let mut reads = false;
-    // The first process of a namespace is the sandbox's own.
-    for pid in members(proc, leader, tier).into_iter().filter(|pid| tier != SandboxTier::Namespaces || *pid != leader) {
-        for thread in fs::read_dir(proc.join(format!("{pid}/task"))).into_iter().flatten().flatten() {
+    for pid in search.members().into_iter().filter(|pid| !search.is_init(*pid)) {
+        for thread in fs::read_dir(search.dir_of(pid).join("task")).into_iter().flatten().flatten() {
             // The kernel function in which the thread sleeps. Before Linux 5.6, readers of pipes are in `pipe_wait`.
             let place = fs::read_to_string(thread.path().join("wchan")).unwrap_or_default();
             let is_reading = place.contains("pipe_read") || place == "pipe_wait";
@@ -120,6 +129,7 @@ pub(super) fn awaits_input(proc: &Path, leader: i32, tier: SandboxTier) -> bool 
     reads
 }
 
+/// Relies on nothing that an earlier search has found.
 pub(super) fn members(proc: &Path, leader: i32, tier: SandboxTier) -> BTreeSet<i32> {
     match tier {
         SandboxTier::Namespaces => below(proc, leader),
@@ -130,36 +140,14 @@ pub(super) fn members(proc: &Path, leader: i32, tier: SandboxTier) -> BTreeSet<i
     }
 }
 
-/// All processes in the session of a program on a terminal, whose jobs have groups of their own; none for other programs.
-fn session(proc: &Path, leader: i32) -> BTreeSet<i32> {
-    let is_member = |pid: &i32| {
-        let stat = fs::read(proc.join(format!("{pid}/stat"))).unwrap_or_default();
-        // The name in brackets may contain anything. State, parent and group follow it.
-        let rest = String::from_utf8_lossy(stat.rsplit(|byte| *byte == b')').next().unwrap_or_default());
-        rest.split_whitespace().nth(3).and_then(|session| session.parse().ok()) == Some(leader)
-    };
-    if is_member(&leader) { pids(proc).filter(is_member).collect() } else { BTreeSet::new() }
-}
-
-/// All processes in the group and the session of a leader, and its descendants.
+/// All processes in the group of a leader, and its descendants. The jobs of a program on a terminal have groups of their
+/// own, in its session.
 fn group(proc: &Path, leader: i32) -> BTreeSet<i32> {
-    let mut found = below(proc, leader);
-    found.extend(session(proc, leader));
-    let in_group = |pid: &i32| ProcessStat::read(&proc.join(pid.to_string())).is_some_and(|stat| stat.group == leader);
-    found.extend(pids(proc).filter(in_group));
-    found
-}
-
-/// Number of processes and threads of a user, as the kernel counts them for `RLIMIT_NPROC`.
-pub(super) fn threads_of(proc: &Path, uid: u32) -> u64 {
-    let entries = fs::read_dir(proc).into_iter().flatten().flatten();
-    let dirs = entries.filter(|entry| entry.file_name().to_str().is_some_and(|name| name.parse::<i32>().is_ok()));
-    let threads = |status: &str| -> Option<u64> {
-        let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name));
-        let own = field("Uid:")?.split_whitespace().next()?.parse::<u32>().ok()?;
-        (own == uid).then(|| field("Threads:")?.trim().parse().ok()).flatten()
+    let is_member = |pid: &i32| {
+        let stat = ProcessStat::read(&proc.join(pid.to_string()));
+        stat.is_some_and(|stat| stat.group == leader || stat.session == leader)
     };
-    dirs.filter_map(|dir| threads(&fs::read_to_string(dir.path().join("status")).ok()?)).sum()
+    below(proc, leader).into_iter().chain(pids(proc).filter(is_member)).collect()
 }
 
 /// A tick is 1/100 s on all Linux systems; the kernel's interface fixes this value.
@@ -187,6 +175,31 @@ fn memory(dir: &Path) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn usage(proc: &Path, leader: i32, tier: SandboxTier) -> Option<TreeUsage> {
+        activity(&MemberSearch::new(proc, leader, tier)).map(|activity| activity.usage)
+    }
+
+    #[test]
+    fn a_stranger_is_read_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let process = |pid: i32, state: &str, parent: i32, started: u64| {
+            let stat = format!("{pid} (x) {state} {parent} {pid} 1 0 -1 0 0 0 0 0 1 1 1 1 20 0 1 0 {started} 9 9");
+            fs::create_dir_all(dir.path().join(pid.to_string())).unwrap();
+            fs::write(dir.path().join(format!("{pid}/stat")), stat).unwrap();
+        };
+        process(20, "S", 1, 5);
+        process(21, "S", 1, 9);
+        process(22, "R", 1, 12);
+        let search = MemberSearch::new(dir.path(), 21, SandboxTier::Limits);
+        assert_eq!(activity(&search).map(|found| (found.usage.processes, found.is_runnable)), Some((1, false)));
+
+        // No kernel makes these two children of the leader, so only a further read would count them.
+        process(20, "S", 21, 5);
+        process(22, "S", 21, 12);
+        process(23, "R", 21, 13);
+        assert_eq!(activity(&search).map(|found| (found.usage.processes, found.is_runnable)), Some((2, true)));
+    }
 
     #[test]
     fn memory_is_measured_before_linux_4_5() {

@@ -48,7 +48,7 @@ pub(super) fn of(
         has_old_checkpoint: has_old_checkpoint(start, payload),
         has_old_layout,
     };
-    AttemptSettings { scope, reruns: rerun_options(start, has, view) }
+    AttemptSettings { scope, reruns: rerun_options(start, has, view), ..AttemptSettings::default() }
 }
 
 fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) -> RerunOptions {

@@ -135,6 +135,13 @@ impl SandboxedProcess {
         move || job.usage()
     }
 
+    /// The same in the form that Unix has. Windows does not say whether a process waits for a core.
+    #[doc(hidden)]
+    pub fn activity_sampler(&self) -> impl Fn() -> Option<crate::TreeActivity> + Clone + Send + Sync + 'static + use<> {
+        let job = Arc::clone(&self.job);
+        move || job.usage().map(|usage| crate::TreeActivity { usage, is_runnable: false })
+    }
+
     /// All processes of the task.
     #[doc(hidden)]
     pub fn processes(&self) -> TaskProcesses {

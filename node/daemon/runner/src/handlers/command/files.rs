@@ -129,7 +129,8 @@ pub(super) struct WorkDirSnapshot {
     /// Files that the command has not touched are no outputs.
     pub(super) skips_unchanged: bool,
     pub(super) borrowed: BorrowedInputs,
-    bytes: u64,
+    /// The length of the files that were copied in.
+    pub(super) bytes: u64,
 }
 
 pub(super) fn not_copied(error: io::Error) -> TaskError {

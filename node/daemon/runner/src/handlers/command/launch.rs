@@ -203,6 +203,7 @@ impl CommandHandler {
             memory_bytes: ctx.limits().memory_bytes_max,
             disk_bytes: ctx.limits().disk_bytes_max.saturating_add(inputs.data_usage.bytes),
             files_given: (inputs.files.len() + inputs.directories.len()) as u64 + inputs.data_usage.files,
+            bytes_given: inputs.bytes.saturating_add(inputs.data_usage.bytes),
             sandbox_processes: (self.shelter.tier() == SandboxTier::Namespaces).into(),
             work: dirs.top.clone(),
             volume: inputs.volume.clone(),

@@ -2,9 +2,10 @@
 //! has killed for that reason in a control group, but not which.
 
 use rc_node_base::locks::locked;
-use std::fs;
-use std::path::Path;
-use std::sync::Mutex;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Seek};
+use std::path::{Path, PathBuf};
+use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
 /// The system kills large processes, so a smaller command was ended by something else.
@@ -43,36 +44,47 @@ impl SystemKills {
     }
 
     fn read() -> Self {
-        Self::read_below(Path::new("/"))
-    }
-
-    /// Prefers the count of the node's control group, so that the kill of another program fails no command.
-    fn read_below(root: &Path) -> Self {
-        let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
-        let in_group = |marker: &str, mount: &str, file: &str| {
-            let (_, own) = groups.lines().find_map(|line| line.split_once(marker))?;
-            // A node that makes groups for its tasks has moved into one beside them.
-            let mut groups = Path::new(own).ancestors().skip(own.ends_with("-self").into());
-            groups.find_map(|group| kills_in(&root.join(mount).join(group).join(file)))
-        };
-
-        let own = in_group(":memory:/", "sys/fs/cgroup/memory", "memory.oom_control")
-            .or_else(|| in_group("0::/", "sys/fs/cgroup", "memory.events"));
-        Self(own.or_else(|| kills_in(&root.join("proc/vmstat"))))
+        static COUNTERS: LazyLock<Option<Mutex<File>>> =
+            LazyLock::new(|| File::open(counters_below(Path::new("/"))?).ok().map(Mutex::new));
+        Self(COUNTERS.as_ref().and_then(|file| kills_in(&mut locked(file))))
     }
 }
 
-fn kills_in(counters: &Path) -> Option<u64> {
-    fs::read_to_string(counters).ok()?.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
+/// Prefers the count of the node's control group, so that the kill of another program fails no command.
+fn counters_below(root: &Path) -> Option<PathBuf> {
+    let has_count = |path: &PathBuf| File::open(path).is_ok_and(|mut file| kills_in(&mut file).is_some());
+    let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
+    let in_group = |marker: &str, mount: &str, file: &str| {
+        let (_, own) = groups.lines().find_map(|line| line.split_once(marker))?;
+        // A node that makes groups for its tasks has moved into one beside them.
+        let groups = Path::new(own).ancestors().skip(own.ends_with("-self").into());
+        groups.map(|group| root.join(mount).join(group).join(file)).find(has_count)
+    };
+
+    in_group(":memory:/", "sys/fs/cgroup/memory", "memory.oom_control")
+        .or_else(|| in_group("0::/", "sys/fs/cgroup", "memory.events"))
+        .or_else(|| Some(root.join("proc/vmstat")).filter(has_count))
+}
+
+fn kills_in(counters: &mut File) -> Option<u64> {
+    counters.rewind().ok()?;
+    let mut lines = BufReader::new(counters).lines().map_while(Result::ok);
+    lines.find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
 }
 
 /// Notices when the memory of a command falls at the moment of a kill. Bash says nothing about a killed program in the
 /// middle of a pipeline, which then succeeds with a part of its output.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KillWatch {
-    /// At the last two measurements, because a killed process takes a moment to go.
+    /// At the last two looks, because a killed process takes a moment to go.
     kills: [SystemKills; 2],
     bytes: u64,
+    /// The most that was measured.
+    bytes_max: u64,
+    /// The last look has not measured.
+    is_outdated: bool,
+    /// There was a kill at such a time.
+    has_missed_kill: bool,
     /// The kill of a command's only process shows in its exit code.
     has_had_children: bool,
     /// The command has probably lost a process.
@@ -82,7 +94,15 @@ pub(super) struct KillWatch {
 impl Default for KillWatch {
     fn default() -> Self {
         // A kill may come before the first measurement.
-        Self { kills: [SystemKills::now(); 2], bytes: 0, has_had_children: false, was_hit: false }
+        Self {
+            kills: [SystemKills::now(); 2],
+            bytes: 0,
+            bytes_max: 0,
+            is_outdated: false,
+            has_missed_kill: false,
+            has_had_children: false,
+            was_hit: false,
+        }
     }
 }
 
@@ -93,9 +113,17 @@ impl KillWatch {
         self.note(bytes, SystemKills::read());
     }
 
+    /// Notes a look that has found no further kill, and has not measured.
+    pub(super) const fn looked(&mut self) {
+        self.kills[0] = self.kills[1];
+        self.is_outdated = true;
+    }
+
     /// Notes the end of a command that has had this much at most.
     pub(super) fn ended(&mut self, peak_bytes: u64) {
         if peak_bytes >= VICTIM_BYTES_MIN {
+            // A process may have grown and died between two measurements.
+            self.was_hit |= self.has_had_children && self.has_missed_kill && peak_bytes > 2 * self.bytes_max;
             self.bytes = peak_bytes;
             self.note(0, SystemKills::read());
         }
@@ -104,7 +132,11 @@ impl KillWatch {
     fn note(&mut self, bytes: u64, kills: SystemKills) {
         let has_fallen = self.bytes >= VICTIM_BYTES_MIN && bytes <= self.bytes / 2;
         self.was_hit |= self.has_had_children && has_fallen && kills != self.kills[0];
-        (self.kills, self.bytes) = ([self.kills[1], kills], bytes);
+        self.has_missed_kill |= std::mem::take(&mut self.is_outdated) && kills != self.kills[1];
+
+        self.kills = [self.kills[1], kills];
+        self.bytes = bytes;
+        self.bytes_max = self.bytes_max.max(bytes);
     }
 }
 
@@ -146,7 +178,8 @@ mod tests {
             let path = root.path().join(file);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
-            assert_eq!(SystemKills::read_below(root.path()), SystemKills(expected), "{file}");
+            let count = counters_below(root.path()).and_then(|path| kills_in(&mut File::open(path).unwrap()));
+            assert_eq!(count, expected, "{file}");
         }
     }
 
@@ -160,5 +193,19 @@ mod tests {
         };
         assert!(was_hit(&[(90, 0), (3, 1)]) && was_hit(&[(90, 0), (80, 1), (3, 1)]));
         assert!(!was_hit(&[(90, 0), (3, 0)]) && !was_hit(&[(90, 1), (90, 1), (90, 1), (0, 1)]));
+    }
+
+    #[test]
+    fn a_victim_that_was_never_measured_shows_in_the_peak() {
+        let was_hit = |peak_mib: u64| {
+            let (earlier, kills) = (SystemKills(Some(u64::MAX)), SystemKills::read());
+            let mut watch = KillWatch { kills: [earlier; 2], has_had_children: true, ..KillWatch::default() };
+            watch.note(20 << 20, earlier);
+            watch.looked();
+            (0..3).for_each(|_| watch.note(20 << 20, kills));
+            watch.ended(peak_mib << 20);
+            watch.was_hit
+        };
+        assert!(was_hit(900) && !was_hit(25));
     }
 }

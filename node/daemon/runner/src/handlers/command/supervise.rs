@@ -6,7 +6,7 @@ use super::checkpoint::CommandCheckpoints;
 use super::output::{PipePumps, StdinFeed};
 use super::output_spill::OutputSpill;
 use super::placeholders::CommandPlaceholders;
-use super::watch::{ExceededLimit, PeakUsage, UsageLimits, watch};
+use super::watch::{ExceededLimit, PeakUsage, UsageLimits, UsageMeter, watch};
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
@@ -43,14 +43,13 @@ pub(super) async fn supervise(
 ) -> Result<CommandEnd, TaskError> {
     let marks = marks(ctx);
     let mut peak = PeakUsage::default();
-    let measure = process.usage_sampler();
-    let report = |peak: &PeakUsage| ctx.seen_usage(usage_so_far(peak));
     let processes = process.processes();
     let suspended = processes.clone();
     let suspensions = ctx.suspension().follow(move |suspend| suspended.suspend(suspend));
 
     let (is_replica, stop_time) = (bounds.may_rest, bounds.stop_time);
     let (volume, placeholders) = (bounds.volume.clone(), bounds.placeholders.clone());
+    let meter = UsageMeter::new(&process, bounds);
     volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();
     let output = match &checkpoints {
@@ -83,9 +82,7 @@ pub(super) async fn supervise(
         exit = process.wait() => exit.map(|_| CommandEndCause::Exited),
         () = stop => Ok(CommandEndCause::Stopped),
         () = time_up => Ok(CommandEndCause::TimedOut(timeout.unwrap_or_default())),
-        what = watch(ctx.suspension(), || Box::new(measure.clone()), bounds, &mut peak, report) => {
-            Ok(CommandEndCause::OverLimit(what))
-        }
+        what = watch(ctx, meter, &mut peak) => Ok(CommandEndCause::OverLimit(what)),
         () = suspensions => Ok(CommandEndCause::Stopped),
         () = CommandPlaceholders::until_started(placeholders.as_ref()) => Ok(CommandEndCause::Stopped),
         () = copies => Ok(CommandEndCause::Stopped),
@@ -150,11 +147,6 @@ pub(super) async fn supervise(
     });
     peak.kills.ended(ctx.usage().memory_bytes_max.unwrap_or(0));
     Ok(CommandEnd { exit, why, whole, was_hit: peak.kills.was_hit, killed_after })
-}
-
-fn usage_so_far(peak: &PeakUsage) -> ResourceUsage {
-    let memory_bytes_max = Some(peak.memory_bytes).filter(|bytes| *bytes > 0);
-    ResourceUsage { cpu_micros: Some(peak.cpu_micros), memory_bytes_max }
 }
 
 /// Environment variables that identify the processes of this attempt.

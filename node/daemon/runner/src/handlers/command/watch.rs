@@ -1,24 +1,35 @@
-//! Measures the memory, CPU time and disk space of a running command from time to time, and reports when it exceeds a
-//! limit. The caller then stops the command.
+//! Watches the memory, CPU time and disk space of a running command, and reports when it exceeds a limit. The caller then
+//! stops the command.
+//!
+//! Five times a second, a *look* reads two counters: the free room of the disk, and the system's kills for memory. The
+//! processes are read ever more rarely, unless a limit or one of those counters calls for it.
 
-use std::path::{Path, PathBuf};
+mod disk;
+
+use std::path::PathBuf;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use super::system::{MetadataExt, thread_time};
-use rc_node_base::disk_space::{
-    COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES, file_system_space,
-};
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use super::memory::{KillWatch, SystemKills};
+use super::system::thread_time;
+use disk::{DiskCount, DiskWatch};
 use rc_node_base::units::show_limit;
-use rc_node_handler::SuspensionState;
-use rc_node_sandbox::{MemoryKills, TreeUsage};
+use rc_node_base::usage::ResourceUsage;
+use rc_node_handler::TaskContext;
+use rc_node_sandbox::{MemoryKills, SandboxedProcess, TreeActivity, TreeUsage};
 
 /// Delay of the first measurement: most programs have ended by then.
 const FIRST: Duration = Duration::from_millis(60);
-/// Time between two measurements.
-pub(super) const INTERVAL: Duration = Duration::from_millis(200);
-/// The same for a program that rests: it has used less than one part in this many of a core, so it cannot grow fast.
-const REST_INTERVAL: Duration = Duration::from_secs(10);
-const REST_SHARE: u32 = 20;
+/// Time between two looks, and the shortest between two measurements.
+const INTERVAL: Duration = Duration::from_millis(200);
+/// The pause between two measurements doubles up to this.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The same for a service that rests: it has used less than this part of a core, in thousandths, so it cannot grow fast.
+const REST_PAUSE_MAX: Duration = Duration::from_secs(10);
+const REST_MILLI: u32 = 50;
 /// Measuring uses at most one part in this many of the CPU time of one core.
 const SHARE: u32 = 20;
 /// Most files and directories that one program adds. Too many are as harmful as too many bytes.
@@ -33,10 +44,12 @@ pub(super) struct UsageLimits {
     pub(super) disk_bytes: u64,
     /// The files and directories that went with the program.
     pub(super) files_given: u64,
+    /// Their length.
+    pub(super) bytes_given: u64,
     /// The measured processes that are not the program's.
     pub(super) sandbox_processes: u32,
     pub(super) work: PathBuf,
-    pub(super) volume: Option<std::sync::Arc<super::volume::CommandVolume>>,
+    pub(super) volume: Option<Arc<super::volume::CommandVolume>>,
     /// These give way before the program lacks space.
     pub(super) kept: rc_node_workdirs::KeptDirs,
     /// The program is that of a service, which mostly waits.
@@ -72,36 +85,30 @@ pub(super) enum ExceededLimit {
 pub(super) struct PeakUsage {
     pub(super) memory_bytes: u64,
     pub(super) cpu_micros: u64,
-    pub(super) kills: super::memory::KillWatch,
+    pub(super) kills: KillWatch,
 }
 
-/// Measures until a limit is exceeded, and returns which one. Otherwise it never returns. `report` receives each
-/// measurement.
-pub(super) async fn watch(
-    clock: &SuspensionState,
-    measure: impl Fn() -> UsageProbe,
-    bounds: UsageLimits,
-    peak: &mut PeakUsage,
-    report: impl Fn(&PeakUsage),
-) -> ExceededLimit {
-    let (mut pause, may_rest, mut cpu_micros) = (FIRST, bounds.may_rest, 0);
-    let sandbox_processes = bounds.sandbox_processes;
+/// Measures until a limit is exceeded, and returns which one. Otherwise it never returns.
+pub(super) async fn watch(ctx: &TaskContext, mut meter: UsageMeter, peak: &mut PeakUsage) -> ExceededLimit {
+    let mut pause = FIRST;
     loop {
-        clock.sleep(pause).await;
-        let (sample, bounds) = (measure(), bounds.clone());
-        let seen = tokio::task::spawn_blocking(move || UsageSample::take(sample, &bounds));
-        // An error means that the runtime is shutting down.
-        let Ok(seen) = seen.await else { return std::future::pending().await };
-        let before = std::mem::replace(&mut cpu_micros, seen.usage.map_or(0, |usage| usage.cpu_micros));
-        let rests = may_rest && Duration::from_micros(cpu_micros.saturating_sub(before)) * REST_SHARE < pause;
-        pause = if rests { seen.pause.max(REST_INTERVAL.min(2 * pause)) } else { seen.pause };
-        if let Some(usage) = seen.usage {
+        ctx.suspension().sleep(pause).await;
+        let sample = meter.look().await;
+        pause = meter.until_next_look();
+        let Some(sample) = sample else {
+            peak.kills.looked();
+            continue;
+        };
+
+        if let Some(usage) = sample.usage {
             peak.memory_bytes = peak.memory_bytes.max(usage.memory_bytes);
             peak.cpu_micros = peak.cpu_micros.max(usage.cpu_micros);
-            peak.kills.measured(usage.processes.saturating_sub(sandbox_processes), usage.memory_bytes);
-            report(peak);
+            peak.kills.measured(usage.processes.saturating_sub(meter.bounds.sandbox_processes), usage.memory_bytes);
+            let memory_bytes_max = Some(peak.memory_bytes).filter(|bytes| *bytes > 0);
+            ctx.seen_usage(ResourceUsage { cpu_micros: Some(peak.cpu_micros), memory_bytes_max });
         }
-        if let Some(excess) = seen.excess {
+        ctx.settings().cpu_demand.report(sample.cpu_demand_milli);
+        if let Some(excess) = sample.excess {
             return excess;
         }
     }
@@ -110,66 +117,128 @@ pub(super) async fn watch(
 /// One measurement.
 pub(super) struct UsageSample {
     pub(super) usage: Option<TreeUsage>,
+    /// The cores that the program uses or waits for, in thousandths.
+    pub(super) cpu_demand_milli: u32,
     pub(super) excess: Option<ExceededLimit>,
-    /// The time until the next one.
-    pub(super) pause: Duration,
 }
 
-impl UsageSample {
-    /// Blocks.
-    pub(super) fn take(sample: impl FnOnce() -> Option<TreeUsage>, bounds: &UsageLimits) -> Self {
-        let begin = thread_time();
-        let usage = sample();
-        let is_over = usage.zip(bounds.memory_bytes).is_some_and(|(usage, limit)| usage.memory_bytes > limit);
-        let memory = (is_over || bounds.memory_kills.count() > 0).then_some(ExceededLimit::Memory(bounds.memory_bytes));
-        let excess = memory.or_else(|| excess_on_disk(bounds));
-        Self { usage, excess, pause: INTERVAL.max(thread_time().saturating_sub(begin) * SHARE) }
-    }
+/// The part of a measurement that blocks.
+struct SystemReading {
+    activity: Option<TreeActivity>,
+    is_killed: bool,
+    disk: Option<DiskCount>,
+    cost: Duration,
 }
 
-/// Takes one measurement; `None` if it fails.
-pub(super) type UsageProbe = Box<dyn FnOnce() -> Option<TreeUsage> + Send>;
-
-fn excess_on_disk(bounds: &UsageLimits) -> Option<ExceededLimit> {
-    let (mut bytes, mut files) = (0_u64, 0_u64);
-    let files_max = FILES_MAX + bounds.files_given;
-    if !add_up(&bounds.work, &mut bytes, &mut files, (bounds.disk_bytes, files_max)) {
-        return Some(ExceededLimit::Depth);
-    }
-    if bytes > bounds.disk_bytes {
-        return Some(ExceededLimit::DiskSpace(bounds.disk_bytes));
-    }
-    if files > files_max {
-        return Some(ExceededLimit::FileCount);
-    }
-    let keep = if bytes > COMMAND_LARGE_BYTES { LARGE_COMMAND_SPARE_BYTES } else { COMMAND_SPARE_BYTES };
-    bounds.kept.make_room(keep);
-    // Checks free space too, because deleted files that are still open do not show up in the directory.
-    let (_, free) = file_system_space(&bounds.work)?;
-    (free < keep && bytes > 0).then_some(ExceededLimit::FreeSpace(bytes))
+/// Decides when to measure one program.
+pub(super) struct UsageMeter {
+    probe: Arc<dyn Fn() -> Option<TreeActivity> + Send + Sync>,
+    bounds: Arc<UsageLimits>,
+    disk: DiskWatch,
+    kills: SystemKills,
+    reading: Option<JoinHandle<SystemReading>>,
+    measured_at: Instant,
+    cpu_micros: u64,
+    /// The time until the next measurement, and the least that its cost allows.
+    pause: Duration,
+    pause_min: Duration,
+    is_resting: bool,
 }
 
-/// Adds up the files below a directory, until a limit is exceeded. Returns `false` if some lie too deep to have a path.
-/// Symbolic links are not followed. Directories that cannot be read are skipped: the program cannot write to them
-/// either.
-fn add_up(dir: &Path, bytes: &mut u64, files: &mut u64, (bytes_max, files_max): (u64, u64)) -> bool {
-    let mut open = vec![dir.to_owned()];
-    while let Some(dir) = open.pop() {
-        let entries = std::fs::read_dir(dir);
-        if entries.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::InvalidFilename) {
-            return false;
-        }
-        for entry in entries.into_iter().flatten().flatten() {
-            let Ok(seen) = entry.metadata() else { continue };
-            *files += 1;
-            *bytes = bytes.saturating_add(seen.blocks().saturating_mul(512));
-            if *bytes > bytes_max || *files > files_max {
-                return true;
-            }
-            if seen.is_dir() {
-                open.push(entry.path());
-            }
+impl UsageMeter {
+    pub(super) fn new(process: &SandboxedProcess, bounds: UsageLimits) -> Self {
+        Self {
+            probe: Arc::new(process.activity_sampler()),
+            disk: DiskWatch::new(&bounds),
+            bounds: Arc::new(bounds),
+            kills: SystemKills::now(),
+            reading: None,
+            measured_at: Instant::now(),
+            cpu_micros: 0,
+            pause: Duration::ZERO,
+            pause_min: Duration::ZERO,
+            is_resting: false,
         }
     }
-    true
+
+    /// The looks at all programs fall on the same moments, so that the node wakes once for them.
+    pub(super) fn until_next_look(&self) -> Duration {
+        static FIRST_LOOK: LazyLock<Instant> = LazyLock::new(Instant::now);
+        if self.is_resting {
+            return self.pause;
+        }
+
+        let late = Duration::from_micros((FIRST_LOOK.elapsed().as_micros() % INTERVAL.as_micros()) as u64);
+        if late < INTERVAL / 2 { INTERVAL } else { 2 * INTERVAL }.saturating_sub(late)
+    }
+
+    /// Makes the next look a measurement.
+    #[cfg(unix)]
+    pub(super) const fn hurry(&mut self) {
+        self.pause = Duration::ZERO;
+    }
+
+    /// Measures if that is due. Nothing is lost if the future is dropped.
+    pub(super) async fn look(&mut self) -> Option<UsageSample> {
+        if self.reading.is_none() && self.is_due() {
+            self.reading = Some(self.begin_reading());
+        }
+        let reading = self.reading.as_mut()?.await;
+        self.reading = None;
+        // An error means that the runtime is shutting down.
+        Some(self.evaluate(reading.ok()?))
+    }
+
+    fn is_due(&mut self) -> bool {
+        self.disk.look(&self.bounds);
+        let kills = SystemKills::now();
+        if std::mem::replace(&mut self.kills, kills) != kills {
+            self.pause = Duration::ZERO;
+        }
+
+        let waited = self.measured_at.elapsed() + INTERVAL / 2;
+        waited >= self.pause_min && (waited >= self.pause || self.disk.is_in_doubt())
+    }
+
+    fn begin_reading(&self) -> JoinHandle<SystemReading> {
+        let probe = Arc::clone(&self.probe);
+        let bounds = Arc::clone(&self.bounds);
+        let disk = self.disk;
+        tokio::task::spawn_blocking(move || {
+            let began = thread_time();
+            let activity = probe();
+            let cpu_micros = activity.map(|activity| activity.usage.cpu_micros);
+            SystemReading {
+                activity,
+                is_killed: bounds.memory_kills.count() > 0,
+                disk: disk.is_walk_due(cpu_micros).then(|| DiskCount::take(&bounds, cpu_micros)),
+                cost: thread_time().saturating_sub(began),
+            }
+        })
+    }
+
+    fn evaluate(&mut self, reading: SystemReading) -> UsageSample {
+        let usage = reading.activity.map(|activity| activity.usage);
+        let period = std::mem::replace(&mut self.measured_at, Instant::now()).elapsed();
+        let before = std::mem::replace(&mut self.cpu_micros, usage.map_or(0, |usage| usage.cpu_micros));
+        let used = Duration::from_micros(self.cpu_micros.saturating_sub(before));
+        let used_milli = (1_000.0 * used.div_duration_f64(period)) as u32;
+
+        let limit = self.bounds.memory_bytes;
+        self.is_resting = self.bounds.may_rest && used_milli < REST_MILLI;
+        self.pause_min = reading.cost * SHARE;
+        self.pause = match limit {
+            _ if self.is_resting => (2 * self.pause).clamp(INTERVAL, REST_PAUSE_MAX),
+            Some(_) => INTERVAL,
+            None => (2 * self.pause).clamp(INTERVAL, PAUSE_MAX),
+        };
+
+        let is_over = usage.zip(limit).is_some_and(|(usage, limit)| usage.memory_bytes > limit);
+        let memory = (is_over || reading.is_killed).then_some(ExceededLimit::Memory(limit));
+        let on_disk = reading.disk.and_then(|count| self.disk.note(count));
+        // On a crowded device, a program gets only a part of the core that it wants.
+        let is_runnable = reading.activity.is_some_and(|activity| activity.is_runnable);
+        let cpu_demand_milli = if is_runnable { used_milli.max(1_000) } else { used_milli };
+        UsageSample { usage, cpu_demand_milli, excess: memory.or(on_disk) }
+    }
 }

@@ -182,17 +182,23 @@ async fn watch(
     answered: &CancellationToken,
 ) -> (CallEnd, CommandEndCause) {
     let mut active_at = Instant::now();
+    meter.hurry();
     loop {
         let cpu_micros = meter.usage.cpu_micros;
-        if let Some(limit) = meter.next(Duration::ZERO).await {
+        let sample = meter.next(Duration::ZERO).await;
+        if let Some(limit) = sample.excess {
             return (CallEnd::Ended, CommandEndCause::OverLimit(limit));
         }
         ctx.seen_usage(meter.unreported());
+        ctx.settings().cpu_demand.report(sample.cpu_demand_milli);
+
         let is_still = meter.usage.cpu_micros == cpu_micros && !answered.is_cancelled();
         if !(is_still && tokio::task::spawn_blocking(awaits_input.clone()).await.unwrap_or(false)) {
             active_at = Instant::now();
         } else if active_at.elapsed() >= STALL_TIME {
             return (CallEnd::Stalled, CommandEndCause::Stopped);
+        } else {
+            meter.hurry();
         }
     }
 }

@@ -1,20 +1,18 @@
 //! Measures a warm process over its whole life. Its tasks may each be too short to be measured.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::super::watch::{ExceededLimit, INTERVAL, UsageLimits, UsageSample};
+use super::super::watch::{UsageLimits, UsageMeter, UsageSample};
 use rc_node_base::usage::ResourceUsage;
 use rc_node_sandbox::{SandboxedProcess, TreeUsage};
 
 /// The measurements of one process.
 pub(super) struct ProcessMeter {
-    take: Arc<dyn Fn() -> UsageSample + Send + Sync>,
-    running: Option<JoinHandle<UsageSample>>,
-    measured_at: Instant,
+    meter: UsageMeter,
+    looked_at: Instant,
+    /// The time between that look and the next one.
     pause: Duration,
     /// The latest measurement.
     pub(super) usage: TreeUsage,
@@ -24,24 +22,29 @@ pub(super) struct ProcessMeter {
 
 impl ProcessMeter {
     pub(super) fn new(process: &SandboxedProcess, bounds: UsageLimits) -> Self {
-        let sampler = process.usage_sampler();
-        let take = Arc::new(move || UsageSample::take(sampler.clone(), &bounds));
-        let (measured_at, usage) = (Instant::now(), TreeUsage::default());
-        Self { take, running: None, measured_at, pause: INTERVAL, usage, reported_cpu_micros: 0 }
+        let meter = UsageMeter::new(process, bounds);
+        let pause = meter.until_next_look();
+        Self { meter, looked_at: Instant::now(), pause, usage: TreeUsage::default(), reported_cpu_micros: 0 }
     }
 
-    /// Waits for the next measurement, at least `pause` after the last one. Nothing is lost if the future is dropped.
-    pub(super) async fn next(&mut self, pause: Duration) -> Option<ExceededLimit> {
-        if self.running.is_none() {
-            tokio::time::sleep_until(self.measured_at + pause.max(self.pause)).await;
+    /// Makes the next look a measurement.
+    pub(super) const fn hurry(&mut self) {
+        self.meter.hurry();
+    }
+
+    /// Waits for the next measurement, with at least `pause` between two looks. Nothing is lost if the future is dropped.
+    pub(super) async fn next(&mut self, pause: Duration) -> UsageSample {
+        loop {
+            tokio::time::sleep_until(self.looked_at + pause.max(self.pause)).await;
+            let sample = self.meter.look().await;
+            self.looked_at = Instant::now();
+            self.pause = self.meter.until_next_look();
+
+            if let Some(sample) = sample {
+                self.usage = sample.usage.unwrap_or(self.usage);
+                return sample;
+            }
         }
-        let take = Arc::clone(&self.take);
-        let sample = self.running.get_or_insert_with(|| tokio::task::spawn_blocking(move || take())).await;
-        (self.running, self.measured_at) = (None, Instant::now());
-        // An error means that the runtime is shutting down.
-        let sample = sample.ok()?;
-        (self.pause, self.usage) = (sample.pause, sample.usage.unwrap_or(self.usage));
-        sample.excess
     }
 
     /// The memory of the process, and the CPU time that no task has reported yet. A short task may have none.

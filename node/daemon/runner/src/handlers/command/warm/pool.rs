@@ -163,7 +163,9 @@ async fn exceeds_limits(meter: &mut ProcessMeter, time: Duration) {
     let began = clock::now().mono;
     let is_early = || Duration::from_micros(clock::now().mono.since(began).0) < time;
     let mut last: Option<(Instant, u64)> = None;
-    while meter.next(IDLE_INTERVAL).await.is_none() && is_early() {
+    meter.hurry();
+    while meter.next(IDLE_INTERVAL).await.excess.is_none() && is_early() {
+        meter.hurry();
         let cpu_micros = meter.usage.cpu_micros;
         let used = |before: u64| Duration::from_micros(cpu_micros.saturating_sub(before));
         if last.is_some_and(|(at, before)| used(before) * IDLE_CPU_SHARE > at.elapsed()) {
