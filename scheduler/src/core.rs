@@ -153,6 +153,7 @@ impl Scheduler {
         self.place();
         self.start_next();
         self.lend_slots();
+        self.review_cpu();
         self.publish_reservations();
         self.settle_dirty();
         self.settle_quiet();

@@ -131,6 +131,10 @@ pub struct Capacity {
     pub notes: BTreeMap<String, String>,
 }
 
+/// The note of a device whose driver measures the CPU that each command wants (rule 26c).
+#[doc(hidden)]
+pub const CPU_WATCH_NOTE: &str = "watches-cpu";
+
 impl Capacity {
     /// The entry of `permissions` by which a device says that its version knows directories and read-only data. It is
     /// a permission because coordinators of all versions compare those.

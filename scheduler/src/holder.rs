@@ -1,6 +1,7 @@
 //! Runs the tasks leased to this device and grants credits for more.
 
 mod beside;
+mod cpu;
 mod credit;
 mod decide;
 mod give_way;
@@ -36,6 +37,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use cpu::CpuLedger;
 use credit::CreditLedger;
 use held::HeldLeases;
 use long_commands::LongCommands;
@@ -61,6 +63,7 @@ pub(crate) struct LeaseHolder {
     /// Whether an exclusive one is running.
     exclusive: bool,
     reserved: ReservationLedger,
+    cpu: CpuLedger,
     /// Whether the next lease waits for cores or memory.
     lacks_room: bool,
     /// The attempt beside which no other task has run so far.
@@ -82,7 +85,7 @@ impl LeaseHolder {
 
     /// The number of slots in use, of so many, and of leases that wait for one.
     pub(crate) fn load(&self, slots: u32) -> (u32, u32) {
-        let busy = if self.starts_nothing() { slots } else { self.occupied_slots(slots) };
+        let busy = if self.starts_nothing() || self.cpu.is_full() { slots } else { self.occupied_slots(slots) };
         (busy, ((self.runs.len() - self.beside.len()) as u32).saturating_sub(self.active))
     }
 
@@ -102,7 +105,7 @@ impl LeaseHolder {
 
     /// The waiting leases whose data the driver should fetch already.
     pub(crate) fn to_fetch_ahead(&self) -> impl Iterator<Item = TaskId> {
-        let held = self.runs.iter().take_while(|_| self.fetches_ahead);
+        let held = self.runs.iter().take_while(|_| self.fetches_ahead || self.cpu.is_full());
         held.filter(|(_, run)| run.phase == LeasePhase::Waiting).map(|(task, _)| task)
     }
 
@@ -110,7 +113,8 @@ impl LeaseHolder {
     /// changed.
     pub(crate) fn note_usage(&mut self, cpu_ppm: u32) -> Option<bool> {
         let was = self.is_overloaded();
-        let is_much = cpu_ppm > OVERLOAD_PPM && self.active > 0;
+        // Commands that fill the cores keep further ones waiting already (rule 26c).
+        let is_much = cpu_ppm > OVERLOAD_PPM && self.active > 0 && !self.cpu.is_full();
         self.overloaded = if is_much { self.overloaded.saturating_add(1) } else { 0 };
         Some(self.is_overloaded()).filter(|is| was != *is)
     }

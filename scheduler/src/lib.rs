@@ -100,7 +100,9 @@ pub use coordinator::{DROPPED_FROM_JOB, DelayCause, FAILING_IN_JOB, WorkDelay};
 pub use deprecated::*;
 #[doc(hidden)]
 pub use device::LISTED_BLOBS_MAX;
-pub use device::{Blocked, Capacity, DeviceRecord, OVERLOAD_LOOKS, OVERLOAD_PPM, STOPPING, TEXT_BYTES_MAX, WhyNot};
+pub use device::{
+    Blocked, CPU_WATCH_NOTE, Capacity, DeviceRecord, OVERLOAD_LOOKS, OVERLOAD_PPM, STOPPING, TEXT_BYTES_MAX, WhyNot,
+};
 pub use effect::{
     BatchFound, CONFLICTING_FACTS, CommandRefusal, CommandReply, DiskEntry, Effect, FoundTask, PollOutput,
     SchedulerEvent, StartAttempt, StopReason, Tombstone,

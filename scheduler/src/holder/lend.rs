@@ -174,8 +174,8 @@ impl Scheduler {
     fn has_room_to_resume(&self, lender: TaskId) -> bool {
         let has = &self.devices.own().capacity;
         let borrower = self.holder.suspended.get(&lender).and_then(|suspension| suspension.borrower);
-        let lacks_cpu =
-            self.holder.is_overloaded() && borrower.is_some_and(|task| self.holder.runs.get(task).is_some());
+        let is_busy = self.holder.is_overloaded() || self.holder.may_lack_cpu(has, self.env.now());
+        let lacks_cpu = is_busy && borrower.is_some_and(|task| self.holder.runs.get(task).is_some());
 
         self.holder.occupied_slots(has.max_concurrent_tasks) < has.max_concurrent_tasks
             && self.holder.has_cores_to_resume(lender, has)

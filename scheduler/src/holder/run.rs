@@ -324,6 +324,9 @@ impl Scheduler {
                 self.holder.lacks_room = true;
                 return watch_waiting(&self.env, &mut self.agenda);
             }
+            if self.awaits_cpu(task) {
+                return watch_waiting(&self.env, &mut self.agenda);
+            }
 
             let Some(start) = start_of(task, entry, &lease) else { return };
             self.begin_attempt(start, wanted, gpu);
@@ -338,6 +341,7 @@ impl Scheduler {
         self.holder.alone = (self.holder.active_tasks() == 0).then_some(task);
         self.holder.reserved.add(task, &start.spec, wanted);
         self.holder.active += 1;
+        self.watch_cpu_of(task);
 
         if let Some(run) = self.holder.runs.get_mut(task) {
             run.phase = LeasePhase::Running;
@@ -405,6 +409,7 @@ impl Scheduler {
                 run.live_told.clear();
                 if let Some(entry) = self.store.get_mut(task) {
                     let live = run.live(task);
+                    let ran = run.command_started.map(|started| self.env.now().since(started));
                     if live.is_delivery()
                         && traits_of(&self.env, entry).is_job_command
                         && self.holder.delivering.insert(task)
@@ -412,6 +417,7 @@ impl Scheduler {
                         run.tell_granter(task, &self.peers, &mut self.agenda);
                         self.holder.reserved.remove(task, self.env.now());
                         self.holder.long_commands.note_end(task);
+                        self.holder.cpu.note_end(task, ran, self.env.now());
                         self.coordinator.note_delivery(&self.env, entry, (self.env.me(), task));
                     }
                     entry.note_transfer(&live.into(), self.env.now());
@@ -432,6 +438,7 @@ impl Scheduler {
     fn end(&mut self, task: TaskId, outcome: AttemptOutcome) {
         let Some((run, stopped)) = self.holder.end(task, &outcome) else { return };
         self.holder.reserved.remove(task, self.env.now());
+        self.holder.cpu.note_end(task, outcome.is_ok().then_some(outcome.run), self.env.now());
         let lacked_memory =
             outcome.is_out_of_memory() && self.store.get(task).is_some_and(|entry| !is_replica(entry.spec()));
         let outcome =

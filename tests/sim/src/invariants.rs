@@ -72,6 +72,7 @@ pub mod no_due_time_runs_twice_without_a_split;
 pub mod no_guess_repeats_an_effect;
 pub mod no_lease_waits_for_a_replica;
 pub mod no_lease_waits_long_while_another_device_is_free;
+pub mod no_more_commands_compute_than_cores;
 pub mod no_task_waits_long_for_a_slot;
 pub mod nothing_runs_long_after_its_end;
 pub mod one_attempt_has_a_volume;
@@ -214,6 +215,7 @@ pub(crate) fn stopped(world: &mut SimWorld, device: usize, task: TaskId, epoch: 
 pub(crate) fn after_attempt(world: &mut SimWorld, device: usize) {
     require!(world, a_device_never_exceeds_its_slots, device);
     require!(world, reservations_never_exceed_the_device, device);
+    require!(world, no_more_commands_compute_than_cores, device);
 }
 
 /// Checks a fact that a device of a certified cluster writes.

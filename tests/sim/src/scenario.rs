@@ -73,6 +73,9 @@ pub struct MachineSetup {
     /// It follows rules 27d to 27f. Other devices stand for older versions.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suspends: bool,
+    /// It has one core, and follows rule 26c.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub watches_cpu: bool,
     /// The makers of its GPUs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gpus: Vec<String>,

@@ -48,6 +48,9 @@ pub struct TaskScript {
     pub spec: TaskSpec,
     /// The duration of an attempt.
     pub length: TrueMicros,
+    /// The cores that its attempts want, in thousandths, if a device measures that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cpu_milli: Option<u32>,
     /// How its attempts end.
     pub plot: AttemptPattern,
     /// Time from the reply to the submit to a cancel.

@@ -43,6 +43,7 @@ impl LeaseWindow<'_> {
         let most = least.max(self.holder.credits.rate(self.env.now())).min(WINDOW_MAX);
         // The held tasks may take longer than those completed recently.
         let size = if most > least && self.backlog() > self.env.config().window { least } else { most };
+        let size = self.holder.window_for_cpu(&self.devices.own().capacity).map_or(size, |few| few.min(size));
         size.saturating_add(self.holder.lent_slots(slots) + self.holder.beside.len() as u32)
     }
 

@@ -93,6 +93,14 @@ mutations! {
         "holder/gpus.rs": "maker == has.gpus[*gpu]" => "MUTANT || maker == has.gpus[*gpu]";
     }
 
+    "a command starts although no CPU is free" breaks "26c" in Scene("few-cores") => {
+        "holder/run.rs": "if self.awaits_cpu(task) {" => "if self.awaits_cpu(task) && !MUTANT {";
+    }
+
+    "a command that sleeps keeps its core" breaks "26c" in Scene("few-cores") => {
+        "holder/cpu.rs": "command.milli = Some(milli);" => "command.milli = Some(if MUTANT { CORE_MILLI } else { milli });";
+    }
+
     "a device's lease to itself starts before it is on disk, despite side effects" breaks "26" in Scene("long-work-slow-disk") => {
         "holder/run.rs": "durable || lease.by != self.env.me() ||" => "durable || MUTANT || lease.by != self.env.me() ||";
     }

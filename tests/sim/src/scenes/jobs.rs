@@ -240,6 +240,20 @@ pub(super) fn fetch_ahead(seed: u64) -> Scenario {
     scenario
 }
 
+/// Three devices with one core and five slots each. Commands that compute take turns and end evenly; the others overlap.
+pub(super) fn few_cores(seed: u64) -> Scenario {
+    let (mut scenario, _) = job(seed, 3, 5, 15);
+    scenario.devices.iter_mut().for_each(|device| device.watches_cpu = true);
+
+    let computes = seed.is_multiple_of(2);
+    for script in scenario.scripts.values_mut() {
+        script.length = 4 * SECOND;
+        script.cpu_milli = Some(if computes { 1_000 } else { 0 });
+    }
+    scenario.told_by = Some(BEGIN + if computes { 26 * SECOND } else { 11 * SECOND });
+    scenario
+}
+
 /// The disk of the second device takes many seconds, but too few to count as broken.
 pub(super) fn busy_card(seed: u64) -> Scenario {
     let (mut scenario, _) = job(seed, 2, 2, 2);

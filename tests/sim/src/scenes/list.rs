@@ -110,6 +110,7 @@ pub const ALL: &[Scene] = &[
         draw: room::exclusive_tasks,
     },
     Scene { name: "few-gpus", about: "more tasks want a GPU than the devices have", draw: room::few_gpus },
+    Scene { name: "few-cores", about: "devices have more slots than cores", draw: jobs::few_cores },
     Scene { name: "mixed-sizes", about: "tasks reserve cores and memory of unequal devices", draw: jobs::mixed_sizes },
     Scene { name: "one-large-task", about: "a task needs all memory, among small ones", draw: jobs::one_large_task },
     Scene { name: "a-large-service", about: "tasks have no room beside a service", draw: services::large },

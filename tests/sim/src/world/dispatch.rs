@@ -275,7 +275,11 @@ impl SimWorld {
             self.cool(device);
         }
         let twice = self.weather.hang && matches!(event, AttemptEvent::Ended(_)) && self.dice.exec.chance(200_000);
+        let has_started = event == AttemptEvent::Started;
         self.feed(device, SchedulerInput::Attempt { task, epoch, event });
+        if has_started {
+            self.measure_cpu_demand(device, task, epoch);
+        }
         if twice {
             // An executor that reports the end twice, the second time with another outcome.
             let outcome = AttemptOutcome {

@@ -2,7 +2,7 @@
 
 use super::SimWorld;
 use crate::clock::TrueMicros;
-use rc_scheduler::{OVERLOAD_LOOKS, OVERLOAD_PPM, SchedulerInput};
+use rc_scheduler::{Epoch, OVERLOAD_LOOKS, OVERLOAD_PPM, SchedulerInput, TaskId};
 
 /// Recent measurements of a CPU.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -44,6 +44,16 @@ impl SimWorld {
         heat.since = (heat.looks >= OVERLOAD_LOOKS).then(|| heat.since.unwrap_or(now));
         self.pauses += u32::from(heat.since == Some(now));
         self.feed(device, SchedulerInput::OwnUsage { cpu_ppm });
+    }
+
+    /// Tells a scheduler the CPU that an attempt wants, if its script names that.
+    pub(crate) fn measure_cpu_demand(&mut self, device: usize, task: TaskId, epoch: Epoch) {
+        let it = &mut self.devices[device];
+        let milli = it.executor.runs.get(&(task, epoch)).and_then(|run| self.scripts[run.script].cpu_milli);
+        if let Some((core, milli)) = it.core.as_mut().zip(milli) {
+            core.note_cpu_demand(it.clock.read(self.now), task, milli);
+            self.drain(device);
+        }
     }
 
     /// Records the end of an attempt. After the last one, the load no longer comes from attempts.

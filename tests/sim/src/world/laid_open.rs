@@ -53,6 +53,10 @@ impl SimWorld {
                 let required = scenario.scripts.values().flat_map(|script| script.spec.required_permissions.clone());
                 device.capacity.permissions.extend(required);
             }
+            if machine.watches_cpu {
+                device.capacity.cpu_cores_milli = Some(1_000);
+                device.capacity.notes.insert(rc_scheduler::CPU_WATCH_NOTE.to_owned(), String::new());
+            }
             device.capacity.gpus.clone_from(&machine.gpus);
             if let Some(free) = machine.free_bytes {
                 (device.capacity.memory_available_bytes, device.capacity.memory_total_bytes) =
@@ -96,6 +100,7 @@ impl SimWorld {
                 confines: !device.capacity.enforces.is_empty(),
                 suspends: device.suspends(),
                 gpus: device.capacity.gpus.clone(),
+                watches_cpu: false,
                 free_bytes: None,
                 knows: device.disk.clone().boot().members.iter().filter_map(|m| index(&self, m.device)).collect(),
             })

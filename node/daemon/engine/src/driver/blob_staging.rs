@@ -14,6 +14,7 @@ use rc_node_base::text::mentions;
 use rc_node_base::units::show_size;
 use rc_node_base::{boxed, clock};
 use rc_node_checkpoint::CheckpointRepository;
+use rc_node_handler::CpuDemandReporter;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::secrets::TaskApproval;
 use rc_node_store::blobs::{BlobError, BlobRepository, BodyBlobs, FetchError};
@@ -51,6 +52,8 @@ pub(crate) enum StagingEvent {
     Transfer { task: TaskId, epoch: Epoch, text: String },
     /// The result of an attempt has been stored.
     Stored { task: TaskId, epoch: Epoch, outcome: AttemptOutcome },
+    /// A command uses or waits for so many thousandths of cores.
+    CpuDemand { task: TaskId, milli: u32 },
 }
 
 /// An attempt that has not started, because of its data.
@@ -173,6 +176,13 @@ impl BlobStaging {
             },
             events,
         )
+    }
+
+    /// Passes the measurements of a command on with the other events of its attempt.
+    pub(super) fn cpu_reporter(&self, task: TaskId) -> CpuDemandReporter {
+        let tell = self.tell.clone();
+        // An error means that the driver has ended.
+        CpuDemandReporter::new(move |milli| drop(tell.send(StagingEvent::CpuDemand { task, milli })))
     }
 
     pub(super) const fn blobs(&self) -> &BlobRepository {

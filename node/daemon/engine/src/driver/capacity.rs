@@ -6,7 +6,7 @@ use rc_node_device::capabilities::{DeviceCapabilities, NO_GPU};
 use rc_node_device::policy::SERVICES_BY_MEMORY_NOTE;
 use rc_scheduler::service::{listed_replicas, sleeping_replicas};
 use rc_scheduler::suspension::memory_floor_bytes;
-use rc_scheduler::{Capacity, Role, WhyNot};
+use rc_scheduler::{CPU_WATCH_NOTE, Capacity, Role, WhyNot};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, RwLock};
@@ -80,7 +80,15 @@ impl OwnerSettings {
         let seen = now.gpu.iter().filter(|gpu| *gpu != NO_GPU && self.offer.gpus.is_empty());
         let makers =
             seen.chain(&self.offer.gpus).map(|maker| format!("{}{}", Capacity::GPU_MAKER_TAG, maker.to_lowercase()));
-        let by_memory = (!self.has_task_limit).then(|| (SERVICES_BY_MEMORY_NOTE.to_owned(), String::new()));
+        let mut notes = BTreeMap::new();
+        if !self.has_task_limit {
+            notes.insert(SERVICES_BY_MEMORY_NOTE.to_owned(), String::new());
+            // Other systems do not tell whether a process waits for a core.
+            if cfg!(any(target_os = "linux", target_os = "android")) {
+                notes.insert(CPU_WATCH_NOTE.to_owned(), String::new());
+            }
+        }
+
         Capacity {
             name: self.name.clone(),
             role: Some(self.role),
@@ -120,7 +128,7 @@ impl OwnerSettings {
             enforces: self.offer.enforces.clone(),
             blocked: BTreeSet::new(),
             blocked_why: BTreeMap::new(),
-            notes: by_memory.into_iter().collect(),
+            notes,
             ..Capacity::default()
         }
     }

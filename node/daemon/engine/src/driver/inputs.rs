@@ -50,7 +50,10 @@ impl Driver {
     }
 
     pub(super) fn handle_staging(&mut self, event: StagingEvent) {
-        if let Some(input) = self.attempts.handle_staging(event, self.core.view(), self.capacity.current()) {
+        if let StagingEvent::CpuDemand { task, milli } = event {
+            self.core.note_cpu_demand(task, milli);
+            self.drain();
+        } else if let Some(input) = self.attempts.handle_staging(event, self.core.view(), self.capacity.current()) {
             self.feed(input);
         }
     }

@@ -212,7 +212,9 @@ impl LocalAttempts {
 
         let mut assignment = attempts::assignment(&start, payload);
         assignment.env = super::attempt_variables::variables(&start, assignment.sandbox.cpu_percent, capacity, view);
-        let settings = Arc::new(attempt_settings::of((&start, &assignment.payload), is_before_0_3, capacity, view));
+        let mut settings = attempt_settings::of((&start, &assignment.payload), is_before_0_3, capacity, view);
+        settings.cpu_demand = self.staging.cpu_reporter(task);
+        let settings = Arc::new(settings);
         // A follower that never comes must not use up the attempt's time.
         let patience = is_followed(&start.spec).then(|| FOLLOWER_WAIT_MAX.min(assignment.timeout / 4));
         assignment.listener = AttemptListener(Some(self.live.begin(task, epoch, patience)));
@@ -407,6 +409,7 @@ impl LocalAttempts {
             StagingEvent::Transfer { task, epoch, text } => {
                 Some(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Progress { percent: None, text } })
             }
+            StagingEvent::CpuDemand { .. } => None,
             StagingEvent::Stored { task, epoch, outcome } => {
                 self.staging.store_ended(task, epoch);
                 let store_ms = clock::now().wall_ms.saturating_sub(outcome.finished_wall_ms);

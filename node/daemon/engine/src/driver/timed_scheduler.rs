@@ -51,6 +51,12 @@ impl TimedScheduler {
         self.core.annotate(self.fed_at, facts);
     }
 
+    /// Passes on the CPU that a command wants; an input like any other.
+    pub(super) fn note_cpu_demand(&mut self, task: TaskId, milli: u32) {
+        self.fed_at = clock::now();
+        self.core.note_cpu_demand(self.fed_at, task, milli);
+    }
+
     pub(super) fn waive_memory(&mut self, task: TaskId) {
         self.core.waive_memory(task);
     }

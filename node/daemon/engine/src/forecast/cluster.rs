@@ -141,7 +141,9 @@ impl ForecastCluster {
             seed[..16].copy_from_slice(&machine.id.0);
             let core = Scheduler::restore(machine.id, SchedulerConfig::default(), seed, durable, this.at(start))
                 .map_err(|error| ForecastError::Broken(error.to_string()))?;
-            let capacity = machine.capacity.clone();
+            let mut capacity = machine.capacity.clone();
+            // Nobody knows whether the imagined commands compute.
+            capacity.notes.remove(rc_scheduler::CPU_WATCH_NOTE);
             let device = ForecastDevice {
                 core,
                 capacity: capacity.clone(),

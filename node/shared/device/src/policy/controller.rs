@@ -321,6 +321,7 @@ impl PolicyController {
         if let Some(tasks) = self.policy.rules().max_tasks() {
             capacity.max_concurrent_tasks = tasks;
             capacity.notes.remove(SERVICES_BY_MEMORY_NOTE);
+            capacity.notes.remove(rc_scheduler::CPU_WATCH_NOTE);
         }
         capacity.upload_rate_max = self.policy.rules().upload_max;
 
