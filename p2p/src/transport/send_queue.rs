@@ -22,8 +22,11 @@ use tokio::time::Instant;
 const PACKET_BYTES: usize = 1398;
 /// The time that a frame may take on the link, unless it is a single packet.
 const FRAME_TIME: Duration = Duration::from_millis(2);
-/// The time over which the rate of a link is averaged.
+/// The time over which the rate of a link is averaged. Only the time in which the socket takes nothing counts, so a pause
+/// makes no link look slow.
 const RATE_TIME: Duration = Duration::from_millis(100);
+/// Yamux writes no longer frames.
+const FRAME_BYTES_MAX: f64 = 17_000.0;
 
 /// The longest frame that the streams of one connection write now.
 #[derive(Clone, Default)]
@@ -43,24 +46,30 @@ pub(super) struct UnbufferedConnection<C> {
     inner: C,
     limit: FrameLimit,
     is_flushing: bool,
-    /// The bytes that were written, each weighted down by its age.
+    /// The bytes that were written, each weighted down by the time for which the socket has pushed back since.
     recent_bytes: f64,
-    last_write: Instant,
+    blocked_since: Option<Instant>,
 }
 
 impl<C> UnbufferedConnection<C> {
-    pub(super) fn new(inner: C, limit: FrameLimit) -> Self {
-        Self { inner, limit, is_flushing: false, recent_bytes: 0.0, last_write: Instant::now() }
+    pub(super) const fn new(inner: C, limit: FrameLimit) -> Self {
+        Self { inner, limit, is_flushing: false, recent_bytes: 0.0, blocked_since: None }
     }
 
-    fn measure(&mut self, bytes: usize) {
-        let now = Instant::now();
-        let weight = (-(now - self.last_write).div_duration_f64(RATE_TIME)).exp();
-        self.recent_bytes = self.recent_bytes * weight + bytes as f64;
-        self.last_write = now;
+    /// Passes on the answer of the socket, and notes for how long it has pushed back.
+    fn timed<T>(&mut self, answer: Poll<T>) -> Poll<T> {
+        if answer.is_pending() {
+            self.blocked_since.get_or_insert_with(Instant::now);
+        } else if let Some(since) = self.blocked_since.take() {
+            self.set_recent_bytes(self.recent_bytes * (-since.elapsed().div_duration_f64(RATE_TIME)).exp());
+        }
+        answer
+    }
 
-        let frame_bytes = self.recent_bytes * FRAME_TIME.div_duration_f64(RATE_TIME);
-        self.limit.packets.store(frame_bytes as usize / PACKET_BYTES, Relaxed);
+    fn set_recent_bytes(&mut self, bytes: f64) {
+        let share = FRAME_TIME.div_duration_f64(RATE_TIME);
+        self.recent_bytes = bytes.min(FRAME_BYTES_MAX / share);
+        self.limit.packets.store((self.recent_bytes * share) as usize / PACKET_BYTES, Relaxed);
     }
 }
 
@@ -76,15 +85,21 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for UnbufferedConnection<C> {
         if self.is_flushing {
             ready!(self.as_mut().poll_flush(cx))?;
         }
-        let written = ready!(Pin::new(&mut self.inner).poll_write(cx, bytes))?;
-        self.measure(written);
+        let written = Pin::new(&mut self.inner).poll_write(cx, bytes);
+        let written = ready!(self.timed(written))?;
+
+        // Heartbeats and facts never fill a link, so they say nothing about it.
+        if written >= PACKET_BYTES {
+            let recent_bytes = self.recent_bytes + written as f64;
+            self.set_recent_bytes(recent_bytes);
+        }
         Poll::Ready(Ok(written))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = Pin::new(&mut self.inner).poll_flush(cx);
         self.is_flushing = flushed.is_pending();
-        flushed
+        self.timed(flushed)
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -151,18 +166,47 @@ mod tests {
     use super::*;
     use futures::{AsyncWriteExt, FutureExt, io::BufWriter};
 
-    #[tokio::test(start_paused = true)]
-    async fn frames_follow_the_rate_of_the_link() {
-        let limit = FrameLimit::default();
-        let mut connection = UnbufferedConnection::new(futures::io::sink(), limit.clone());
-        let file = [0; 16 << 10];
+    /// A socket that takes a write once the link has carried the one before.
+    struct PacedSocket {
+        mbit: u64,
+        busy: Pin<Box<tokio::time::Sleep>>,
+    }
 
-        for (mbit, frame_bytes) in [(1, PACKET_BYTES), (100, file.len()), (20, 3 * PACKET_BYTES), (2, PACKET_BYTES)] {
-            for _ in 0..1000 {
-                tokio::time::advance(Duration::from_millis(1)).await;
-                connection.write_all(&file[..125 * mbit]).await.unwrap();
+    impl AsyncWrite for PacedSocket {
+        fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+            ready!(self.busy.as_mut().poll(cx));
+            let time = Duration::from_micros(8 * bytes.len() as u64 / self.mbit);
+            self.busy.as_mut().reset(Instant::now() + time);
+            Poll::Ready(Ok(bytes.len()))
+        }
+
+        fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+            Poll::Ready(Ok(()))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn frames_follow_the_rate_of_the_link_also_after_a_pause() {
+        let limit = FrameLimit::default();
+        let socket = PacedSocket { mbit: 1, busy: Box::pin(tokio::time::sleep(Duration::ZERO)) };
+        let mut connection = UnbufferedConnection::new(socket, limit.clone());
+        let file = [0; 25_000];
+        let frame = &file[..16 << 10];
+
+        for (mbit, frame_bytes) in [(1, PACKET_BYTES), (100, frame.len()), (20, 3 * PACKET_BYTES), (2, PACKET_BYTES)] {
+            connection.inner.mbit = mbit;
+            for _ in 0..500 {
+                connection.write_all(&file).await.unwrap();
             }
-            assert_eq!(limit.first_frame(&file).len(), frame_bytes, "{mbit} Mbit/s");
+            for _ in 0..5_000 {
+                tokio::time::advance(Duration::from_secs(1)).await;
+                connection.write_all(&file[..100]).await.unwrap();
+            }
+            assert_eq!(limit.first_frame(frame).len(), frame_bytes, "{mbit} Mbit/s");
         }
     }
 
