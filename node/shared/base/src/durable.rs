@@ -1,14 +1,21 @@
 //! Makes files survive a power cut. Linux stores a new name after 5 s, but the content only after 30 s, so a file has to
 //! be synced before it is renamed, and its directory afterwards. All functions block.
 
+mod named_dirs;
+mod whole_disks;
+
 use crate::file_system::{create_private, set_file_mode};
+use crate::locks::locked;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use whole_disks::WholeDisks;
 
 /// From this many paths on, it is faster to write out their whole file system first.
-const MANY_PATHS: usize = 8;
+const MANY_PATHS: usize = 4;
 /// Writing this much takes longer than the sync of one more file.
 const KB_PER_SYNC: usize = 2_000;
 
@@ -65,31 +72,71 @@ fn is_much_unwritten(meminfo: &str, files: usize) -> bool {
     dirty.and_then(|kb| kb.parse::<usize>().ok()).is_some_and(|kb| kb / KB_PER_SYNC > files)
 }
 
+/// The directory that lists a path.
+fn parent_of(path: &Path) -> &Path {
+    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
 /// Syncs files and directories as a group.
 pub fn sync_group(paths: &BTreeSet<PathBuf>) -> io::Result<()> {
     let meminfo = || fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    if paths.len() >= MANY_PATHS && !is_much_unwritten(&meminfo(), paths.len()) {
-        // One commit of the file system's journal, instead of one for each file. The calls below then have nothing to
-        // write, but report errors and reach the servers of shares.
-        #[cfg(target_os = "linux")]
-        if let Some(Ok(dir)) = paths.last().and_then(|path| path.parent()).map(|dir| File::open(dir.join("."))) {
-            let _ = rustix::fs::syncfs(dir);
+    if paths.len() < MANY_PATHS || is_much_unwritten(&meminfo(), paths.len()) {
+        return paths.iter().try_for_each(|path| sync(path));
+    }
+
+    let mut disks = WholeDisks::default();
+    for path in paths {
+        if !disks.sync_with(path)? {
+            sync(path)?;
         }
     }
-    paths.iter().try_for_each(|path| sync(path))
+    Ok(())
+}
+
+/// The same, together with the paths of other threads: all that arrive during one sync share the next one.
+pub fn sync_in_company(paths: BTreeSet<PathBuf>) -> io::Result<()> {
+    static WAITING: Mutex<Vec<Arc<SyncRequest>>> = Mutex::new(Vec::new());
+    static TURN: Mutex<()> = Mutex::new(());
+
+    let own = Arc::new(SyncRequest { paths, is_synced: AtomicBool::new(false) });
+    locked(&WAITING).push(Arc::clone(&own));
+    let _turn = locked(&TURN);
+    if own.is_synced.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+
+    let mut requests = std::mem::take(&mut *locked(&WAITING));
+    // After a failure, each of its threads comes here.
+    requests.push(own);
+    sync_group(&requests.iter().flat_map(|request| request.paths.iter().cloned()).collect())?;
+    requests.iter().for_each(|request| request.is_synced.store(true, Ordering::Relaxed));
+    Ok(())
+}
+
+struct SyncRequest {
+    paths: BTreeSet<PathBuf>,
+    is_synced: AtomicBool,
 }
 
 /// Syncs files and their names, including those of the directories above them, which may be new.
 pub fn sync_names(paths: impl IntoIterator<Item = impl AsRef<Path>>) -> io::Result<()> {
     let mut files = BTreeSet::new();
     for path in paths {
-        files.insert(std::path::absolute(&path)?);
-        files.extend(path.as_ref().canonicalize());
+        let path = path.as_ref();
+        files.insert(std::path::absolute(path)?);
+        if path.is_symlink() {
+            files.extend(path.canonicalize());
+        }
     }
-    sync_group(&files)?;
 
-    let directories: BTreeSet<_> = files.iter().flat_map(|file| file.ancestors().skip(1)).collect();
-    directories.into_iter().try_for_each(sync)
+    let mut parents = BTreeSet::from_iter(files.iter().map(|file| parent_of(file).to_owned()));
+    parents.extend(Vec::from_iter(parents.iter().flat_map(|dir| dir.canonicalize())));
+    let unsure = named_dirs::unsure(&parents);
+    let above = Vec::from_iter(unsure.iter().map(|dir| parent_of(&dir.path).to_owned()));
+
+    sync_group(&files.into_iter().chain(parents).chain(above).collect())?;
+    named_dirs::note_synced(unsure);
+    Ok(())
 }
 
 /// The mode of a file that only its owner may read and write.

@@ -66,8 +66,8 @@ pub struct AttemptScope {
     pub caches: Option<CacheScope>,
     /// The affinity key of its warm process, and its submitter.
     pub warm: Option<(u32, String)>,
-    /// A `map` on this device waits for the results, and syncs them itself.
-    pub is_local_map: bool,
+    /// A `map` waits for the results and syncs them itself. It ends with a power cut here, or may run the command again.
+    pub has_transient_results: bool,
     /// `checkpoint` is a directory, whatever its name, as in 0.2.0.
     pub has_old_checkpoint: bool,
     /// The work directory is `HOME` and `TMPDIR`, too, and `data` can be moved, as in 0.2.0.

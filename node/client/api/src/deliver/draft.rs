@@ -80,8 +80,9 @@ pub struct TempDownload(pub(crate) PathBuf);
 
 impl Drop for TempDownload {
     fn drop(&mut self) {
-        // It may have its final name.
-        drop(fs::remove_file(&self.0));
+        if !self.0.as_os_str().is_empty() {
+            drop(fs::remove_file(&self.0));
+        }
     }
 }
 
@@ -306,12 +307,12 @@ impl TempDownload {
         Ok(backup)
     }
 
-    fn rename(self, target: &Path, attributes: FileAttributes) -> io::Result<()> {
+    fn rename(mut self, target: &Path, attributes: FileAttributes) -> io::Result<()> {
         attributes.apply(&self.0);
         match fs::rename(&self.0, target) {
             // The link that it replaces leads to another file system.
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => Self::copy(&self.0, target, attributes),
-            renamed => renamed,
+            renamed => renamed.map(|()| self.0.clear()),
         }
     }
 

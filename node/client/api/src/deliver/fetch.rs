@@ -30,6 +30,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 
 /// Size of the buffer between fetching an archive and unpacking it.
 const PIPE_BYTES: usize = 256 * 1024;
+/// Writing a file up to this length takes less time than waking another thread.
+const SHORT_BYTES_MAX: u64 = 64 * 1024;
 /// The room that a file may take beyond its length.
 const FILE_SLACK_BYTES: u64 = 32 * 1024;
 
@@ -214,7 +216,7 @@ impl OutputFiles {
 
         let drafts: BTreeSet<_> = all.iter().filter_map(|file| Some(file.content.draft.as_ref()?.0.clone())).collect();
         if let Some(first) = all.first() {
-            let synced = tokio::task::spawn_blocking(move || durable::sync_group(&drafts)).await;
+            let synced = tokio::task::spawn_blocking(move || durable::sync_in_company(drafts)).await;
             synced
                 .map_err(io::Error::other)
                 .flatten()
@@ -290,12 +292,7 @@ impl OutputFiles {
         {
             let (name, mut content) = (BytePath(name), (&mut source).take(bytes));
             if let FileDestination::At(path) | FileDestination::Known(path) = self.route(router, &name, None)? {
-                let mut hasher = blake3::Hasher::new();
-                let fill = async |sink: &mut DownloadWriter| {
-                    copy(&mut content, sink, &mut hasher).await.map_err(TransferError::Local)
-                };
-                let draft = Some(TempDownload::fetch(&path, fill).await?);
-                let content = FetchedContent { blob: hasher.finalize().to_hex().to_string(), draft };
+                let content = unpack_one(&mut content, &path).await?;
                 let details =
                     FileDetails { mode: Some(mode), modified_ns: Some(modified_ns), ..FileDetails::default() };
                 all.push(self.arrival(name, path, content, mode & 0o100 != 0, &details));
@@ -381,6 +378,25 @@ impl ArrivedDirectory {
             .apply_undoably(journal, &self.path)
             .map_err(unmade)
     }
+}
+
+/// Makes a file in an archive the draft for `path`.
+async fn unpack_one(
+    content: &mut tokio::io::Take<impl AsyncRead + Unpin>,
+    path: &Path,
+) -> Result<FetchedContent, FilesError> {
+    let mut hasher = blake3::Hasher::new();
+    let draft = if content.limit() <= SHORT_BYTES_MAX {
+        let mut bytes = vec![0; content.limit() as usize];
+        content.read_exact(&mut bytes).await.map_err(damaged)?;
+        hasher.update(&bytes);
+        TempDownload::write(path, &bytes)?
+    } else {
+        let fill =
+            async |sink: &mut DownloadWriter| copy(content, sink, &mut hasher).await.map_err(TransferError::Local);
+        TempDownload::fetch(path, fill).await?
+    };
+    Ok(FetchedContent { blob: hasher.finalize().to_hex().to_string(), draft: Some(draft) })
 }
 
 /// Copies all of a file in an archive.

@@ -44,11 +44,17 @@ pub(super) fn of(
         volume: granted_volume(start, view),
         caches: cache_scope(start, view),
         warm: affinity_key(&start.spec, payload).and_then(|key| Some((key, warm_owner(start, view)?))),
-        is_local_map: !keeps_files(&start.spec) && is_of_map(&start.spec) && acceptor(start, view) == Some(view.me()),
+        has_transient_results: has_transient_results(start, view),
         has_old_checkpoint: has_old_checkpoint(start, payload),
         has_old_layout,
     };
     AttemptSettings { scope, reruns: rerun_options(start, has, view), ..AttemptSettings::default() }
+}
+
+fn has_transient_results(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
+    let spec = &*start.spec;
+    let may_run_again = !TaskTraits::of(spec).has_outside_effects();
+    !keeps_files(spec) && is_of_map(spec) && (acceptor(start, view) == Some(view.me()) || may_run_again)
 }
 
 fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) -> RerunOptions {

@@ -194,7 +194,7 @@ async fn link_output(ctx: &TaskContext, path: PathBuf, status: FileStatus) -> Op
     }
 
     let is_meant = move |link: &Path| FileStatus::at(link).is_ok_and(|linked| linked.inode == status.inode);
-    let is_transient = ctx.settings().scope.is_local_map;
+    let is_transient = ctx.settings().scope.has_transient_results;
     ctx.blobs()?.repository()?.put_link(path, is_meant, is_transient).await.ok()?
 }
 
