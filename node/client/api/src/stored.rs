@@ -1,5 +1,7 @@
 //! Stores local files and directories as blobs on the node, which gets only what it lacks, and reads directories back.
 
+mod draft;
+
 use super::LocalNode;
 use super::error::FilesError;
 use crate::client::{ApiClient, ClientError, TransferError, download, upload_as};
@@ -100,6 +102,9 @@ pub async fn store_transient(
     file: &File,
     metadata: &Metadata,
 ) -> Result<BlobView, TransferError> {
+    if let Some(view) = draft::store(node, path, file, metadata).await.map_err(TransferError::Local)? {
+        return Ok(view);
+    }
     view_of(store_file(&TransientBlobs(node), &node.data_dir.join(HASHES_DIR), path, file, metadata).await)
 }
 

@@ -5,6 +5,9 @@ use rc_scheduler::{BlobHash, BlobRef, PAYLOAD_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 use std::io;
 
+/// The directory of a store into which a client on the same device copies a file, which the node then takes as a blob.
+pub const DRAFTS_DIR: &str = "drafts";
+
 /// A blob was not stored, found or read. Blobs already on disk are unaffected.
 #[derive(Debug, thiserror::Error)]
 pub enum BlobError {

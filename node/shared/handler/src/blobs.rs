@@ -97,7 +97,13 @@ impl TaskContext {
     /// There is no room, the source fails, or the attempt has already stored the maximum number of blobs.
     pub async fn put_blob(&self, mut source: impl AsyncRead + Send + Unpin) -> Result<BlobRef, TaskError> {
         self.check_room()?;
-        let blob = self.access()?.put(&mut source).await.map_err(failed)?;
+        let access = self.access()?;
+        let stored = match access.repository() {
+            Some(blobs) if self.settings().scope.has_transient_results => blobs.put_transient_result(source).await,
+            _ => access.put(&mut source).await,
+        };
+
+        let blob = stored.map_err(failed)?;
         self.made().push(blob);
         Ok(blob)
     }

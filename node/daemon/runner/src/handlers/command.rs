@@ -382,7 +382,7 @@ impl TaskHandler for CommandHandler {
         let placements = (data.placements(&self.shelter), &*self.folders);
         let mut inputs =
             caches.place(files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await).await;
-        let mut borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
+        let borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
         inputs.iter_mut().for_each(|inputs| inputs.alias = self.alias(&ctx, &payload));
         #[cfg(unix)]
         if let (Ok(inputs), Some(dirs)) = (&mut inputs, image_dirs) {
@@ -415,13 +415,12 @@ impl TaskHandler for CommandHandler {
 
         Box::pin(volume::CommandVolume::give_back(volume, done.is_err() && !ctx.is_cancelled())).await;
         caches.keep(&dir.dirs).await;
-        borrowed.give_back().await;
+        borrowed.give_back(&ctx, done.is_err()).await;
         may_keep = match lent.and_then(Arc::into_inner) {
             Some(lent) => Box::pin(self.leave_folder(&ctx, (lent, state), &dir.dirs, &done, may_keep)).await,
             None => may_keep && !workdir::is_stopped(&ctx, &done),
         };
         let done = self.leave_work_dir(&ctx, dir, may_keep, done).await;
-        borrowed.close();
         data.checked(self.blame_environment(&ctx, &environment, done).await).await
     }
 }

@@ -15,7 +15,7 @@ use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{BlobList, BlobView, BlobsView, parse_json};
 use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
-use rc_node_model::routes::{self, BLOBS_LISTED_MAX};
+use rc_node_model::routes::{self, BLOBS_LISTED_MAX, BlobDraft};
 use rc_node_store::blobs::BlobHolding;
 use rc_node_store::blobs::BlobRepository;
 use rc_scheduler::BlobHash;
@@ -28,6 +28,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::BLOBS, list::<N>);
     table.add(routes::PUT_BLOB, put::<N>);
     table.add(routes::PUT_BLOB_BY_PUT, put::<N>);
+    table.add(routes::PUT_DRAFT, put_draft::<N>);
     table.add(routes::MISSING_BLOBS, missing::<N>);
     table.add(routes::INLINE_ROOM, inline_room::<N>);
     table.add(routes::GET_BLOB, get::<N>);
@@ -65,6 +66,14 @@ pub(super) async fn put<N: NodeApi>(
             Err(broken.unwrap_or(problem))
         }
     }
+}
+
+async fn put_draft<N: NodeApi>(State(app): State<AppState<N>>, body: Body) -> Result<Json<BlobView>, ApiProblem> {
+    let draft = parse_json::<BlobDraft>(&read_short(body).await?)?;
+    let taken = of(&app)?.put_draft(draft.name, draft.original.into()).await;
+    let blob =
+        taken.map_err(|error| ApiProblem::new(ErrorCode::BlobMissing, format!("cannot take the draft: {error}")))?;
+    Ok(Json(blob.into()))
 }
 
 async fn missing<N: NodeApi>(State(app): State<AppState<N>>, body: Body) -> Result<Json<BlobList>, ApiProblem> {

@@ -13,6 +13,8 @@ routes! {
     PUT_BLOB: Bulk = POST "/v1/blobs" (; Vec<u8>) -> BlobView;
     /// Stores a blob.
     PUT_BLOB_BY_PUT: Bulk = PUT "/v1/blobs" (; Vec<u8>) -> BlobView;
+    /// Takes an input for one task that a client on this device has copied into `blobs/drafts` in the data directory.
+    PUT_DRAFT: Bulk = POST "/v1/blobs/drafts" (; BlobDraft) -> BlobView;
     /// The blobs among up to 200 that this device lacks. It keeps the others as if they had just been stored.
     MISSING_BLOBS: Quick = POST "/v1/blobs/missing" (; BlobList) -> BlobList;
     /// How much of a command's files should travel inside its task, in place of blobs.
@@ -34,6 +36,18 @@ routes! {
 pub struct DirectoryQuery {
     /// The directory's path for the command; by default its work directory.
     pub path: Option<String>,
+}
+
+/// A copy of an input in `blobs/drafts`.
+#[derive(Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct BlobDraft {
+    /// The name of the copy, of letters and digits.
+    pub name: String,
+    /// The absolute path of the file. The node reads it only to restore the same content.
+    pub original: String,
 }
 
 /// Most blobs in the answer of [`BLOBS`].

@@ -6,8 +6,8 @@ use super::repository::BlobRepository;
 use super::store::{BlobStore, PinGuard};
 use super::wire::{self, BlobWireRequest};
 use rc_node_base::blobs::BlobError;
+use rc_node_base::boxed;
 use rc_node_base::units::show_size;
-use rc_node_base::{blocking, boxed};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -65,19 +65,18 @@ impl BlobRepository {
         self.inner().store.expect_task(hash)
     }
 
-    /// Moves a copy of a blob to `to`, if one was made ahead, and has the next one made soon.
+    /// Moves the file of an input to `to`, if only one command reads it. Otherwise the caller copies it. Blocks.
     #[doc(hidden)]
     #[must_use]
-    pub fn take_spare(&self, hash: &BlobHash, to: &std::path::Path) -> bool {
-        let store = Arc::clone(&self.inner().store);
-        if !store.is_unsynced_input(hash) {
-            return false;
-        }
-        let moved = std::fs::rename(store.spare_path(hash), to);
-        if moved.as_ref().err().is_none_or(|error| error.kind() == std::io::ErrorKind::NotFound) {
-            blocking::after_starts(move || store.make_spare());
-        }
-        moved.is_ok()
+    pub fn lend(&self, hash: &BlobHash, to: &Path) -> Option<Arc<std::fs::File>> {
+        self.inner().store.lend(hash, to)
+    }
+
+    /// Gives a lent input a file of its own again, which outlasts the node's process. Blocks.
+    #[doc(hidden)]
+    pub fn take_back(&self, hash: &BlobHash) {
+        // The next reader tries again.
+        drop(self.inner().store.take_back(hash));
     }
 
     /// Notes that this device does not need a blob any more, or that one reader has it as its result. It gives way

@@ -188,17 +188,40 @@ impl BlobRepository {
     #[doc(hidden)]
     pub async fn put_as(
         &self,
-        mut source: impl AsyncRead + Unpin + Send,
+        source: impl AsyncRead + Unpin + Send,
         bytes: Option<u64>,
         limit: u64,
         is_transient: bool,
+    ) -> Result<BlobRef, BlobError> {
+        self.put_for(source, bytes, limit, is_transient.then_some(TransientUse::Input)).await
+    }
+
+    /// Stores a result of which a waiting client syncs its own copy.
+    #[doc(hidden)]
+    pub async fn put_transient_result(&self, source: impl AsyncRead + Unpin + Send) -> Result<BlobRef, BlobError> {
+        self.put_for(source, None, u64::MAX, Some(TransientUse::Result)).await
+    }
+
+    /// Takes a client's copy of the file at `original` out of the store's directory for drafts, as a transient blob.
+    #[doc(hidden)]
+    pub async fn put_draft(&self, name: String, original: PathBuf) -> Result<BlobRef, BlobError> {
+        let store = self.0.store.clone();
+        self.blocking(move || store.adopt_draft(&name, original)).await
+    }
+
+    async fn put_for(
+        &self,
+        mut source: impl AsyncRead + Unpin + Send,
+        bytes: Option<u64>,
+        limit: u64,
+        transient: Option<TransientUse>,
     ) -> Result<BlobRef, BlobError> {
         if bytes.is_some_and(|bytes| bytes > limit) {
             return Err(BlobError::TooLong { limit });
         }
         let store = self.0.store.clone();
         let mut writer = self.blocking(move || store.create(bytes)).await?;
-        writer.transient = is_transient.then_some(TransientUse::Input);
+        writer.transient = transient;
 
         let (mut part, mut next) = (Vec::new(), Vec::new());
         read_part(&mut source, &mut part).await?;

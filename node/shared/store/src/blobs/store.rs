@@ -6,16 +6,17 @@
 //! `partial/`; they count towards the limit and are checked again when a fetch continues. [`index`] knows why each blob
 //! is here, and [`eviction`] chooses those that go. Knows nothing about peers.
 
+mod drafts;
 mod eviction;
 mod index;
 mod journal;
+mod lending;
 mod opened;
 mod partial;
 mod reports;
 mod room;
 mod scan;
 mod similar;
-mod spare;
 mod unsynced;
 mod writer;
 
@@ -39,7 +40,7 @@ use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
 use std::time::Duration;
 use unsynced::UnsyncedBlob;
@@ -85,6 +86,18 @@ enum BlobOrigin {
     Unsynced(TransientUse),
     /// It was fetched from a device that has it.
     Copy,
+    /// The same, but it only serves tasks whose clients wait, so its file is not synced.
+    UnsyncedCopy,
+}
+
+impl BlobOrigin {
+    const fn transient_use(self) -> Option<TransientUse> {
+        match self {
+            Self::Original | Self::Copy => None,
+            Self::Unsynced(used_as) => Some(used_as),
+            Self::UnsyncedCopy => Some(TransientUse::Copy),
+        }
+    }
 }
 
 /// Protects blobs and their members. When dropped, they stay for the grace period unless their room is needed.
@@ -135,6 +148,10 @@ pub(super) struct BlobStore {
     /// The bytes that gave way at the last collection.
     evictable: AtomicU64,
     unsynced: Mutex<HashMap<BlobHash, UnsyncedBlob>>,
+    /// Held while the file of a blob leaves the store or returns. Taken before `unsynced`.
+    lending: Mutex<()>,
+    /// Whether the name of each directory in `objects` is known to be on the disk.
+    named_shards: [AtomicBool; 256],
     /// The size of an imagined disk that has only this store on it.
     #[cfg(test)]
     disk_bytes: OnceLock<u64>,
@@ -154,8 +171,9 @@ impl BlobStore {
     /// Opens the store below `dir` for the tasks on this disk, and creates it if necessary.
     pub(super) fn open(dir: &Path, limits: StoreLimits, tasks: Vec<(TaskId, TaskBlobs)>) -> io::Result<Arc<Self>> {
         let (journal, lines) = journal::read(dir);
+        let (index, markers) = scan::scan(dir, limits.grace, &journal, tasks)?;
         let store = Self {
-            index: Mutex::new(scan::scan(dir, limits.grace, &journal, tasks)?),
+            index: Mutex::new(index),
             dir: dir.to_owned(),
             unpacked_root: OnceLock::new(),
             limits: limits.on_disk(file_system_space(dir).map_or(0, |(total, _)| total)),
@@ -163,11 +181,13 @@ impl BlobStore {
             journal_lines: Mutex::new(lines),
             evictable: AtomicU64::new(0),
             unsynced: Mutex::default(),
+            lending: Mutex::default(),
+            named_shards: std::array::from_fn(|_| AtomicBool::new(false)),
             #[cfg(test)]
             disk_bytes: OnceLock::new(),
         };
         let store = Arc::new(store);
-        store.check_unsynced()?;
+        store.check_unsynced(markers)?;
         store.collect();
         Ok(store)
     }
@@ -222,7 +242,8 @@ impl BlobStore {
 
     /// The file of a blob on this disk.
     pub(super) fn file(&self, hash: &BlobHash) -> Option<PathBuf> {
-        self.touch(hash).map(|_| self.path(hash))
+        self.touch(hash)?;
+        self.take_back(hash).ok().map(|()| self.path(hash))
     }
 
     /// Starts a blob whose hash is not known yet. `bytes` is its length, if known. Blocks.
@@ -238,7 +259,7 @@ impl BlobStore {
     /// Opens a blob on this disk for reading. Blocks.
     pub(super) fn read(self: &Arc<Self>, hash: &BlobHash) -> Result<OpenBlob, BlobError> {
         let blob = self.touch(hash).ok_or(BlobError::Missing { hash: *hash, asked: 0, why: String::new() })?;
-        locked(&self.unsynced).entry(*hash).and_modify(|it| it.unread_since = None);
+        self.take_back(hash)?;
         OpenBlob::open(self, blob)
     }
 
@@ -252,19 +273,18 @@ impl BlobStore {
     ) -> io::Result<()> {
         let (blob, members) = (tree.blob(), read_members(from)?);
         let _files = unpoisoned(self.files.read());
-        put_in_place(self, tree, from, !matches!(origin, BlobOrigin::Unsynced(_)))?;
+        put_in_place(self, tree, from, origin.transient_use().is_none())?;
         let mut index = self.index();
         let is_new = !index.blobs.contains_key(&blob.hash);
-        if let BlobOrigin::Unsynced(used_as) = origin {
-            let unread_since = (used_as == TransientUse::Input).then_some(reserved.began);
-            locked(&self.unsynced).insert(blob.hash, UnsyncedBlob { bytes: blob.bytes, used_as, unread_since });
+        if let Some(used_as) = origin.transient_use() {
+            locked(&self.unsynced).insert(blob.hash, UnsyncedBlob { bytes: blob.bytes, used_as, loan: None });
         }
         if is_new {
             index.insert(blob.hash, BlobEntry { bytes: blob.bytes, ..BlobEntry::default() }, members);
         }
         index.used = index.used.saturating_sub(std::mem::take(&mut reserved.bytes));
         index.touch(&blob.hash);
-        if origin != BlobOrigin::Copy {
+        if !matches!(origin, BlobOrigin::Copy | BlobOrigin::UnsyncedCopy) {
             index.expect_task(&blob.hash, Some(reserved.began), RECENT);
         } else if index.claimed_as(&blob.hash) == BlobUse::Cached {
             // A copy for a task that has ended meanwhile waits for no other one.
@@ -342,7 +362,17 @@ fn put_in_place(store: &BlobStore, tree: &tree::HashTree, from: &Path, syncs: bo
         fs::rename(&fresh, &name)?;
     }
     fs::rename(from, &to)?;
-    if syncs { sync_dir(shard).and_then(|()| sync_dir(&store.dir.join("objects"))) } else { Ok(()) }
+    if !syncs {
+        return Ok(());
+    }
+
+    sync_dir(shard)?;
+    let is_named = &store.named_shards[usize::from(tree.blob().hash.0[0])];
+    if !is_named.load(Ordering::Relaxed) {
+        sync_dir(&store.dir.join("objects"))?;
+        is_named.store(true, Ordering::Relaxed);
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,31 +1,37 @@
-//! Gives back what a command has had on loan, without delaying its result.
+//! Gives back what a command has had on loan.
 
-use std::fs::File;
+use rc_node_handler::TaskContext;
+use rc_scheduler::BlobHash;
 
 use super::data::copies::LentCopy;
 
 /// The inputs that need work after the command's end.
 #[derive(Default)]
 pub(super) struct BorrowedInputs {
-    /// While these are open, removing them takes no time; closing them does.
-    pub(super) large_files: Vec<File>,
+    /// The blobs whose own files are in the work directory.
+    pub(super) blobs: Vec<BlobHash>,
     pub(super) copies: Vec<LentCopy>,
 }
 
 impl BorrowedInputs {
-    /// Takes the copies of `data` out of the work directory.
-    pub(super) async fn give_back(&mut self) {
-        let copies = std::mem::take(&mut self.copies);
-        if !copies.is_empty() {
-            // An error means that the runtime is shutting down.
-            let _ = tokio::task::spawn_blocking(move || copies.into_iter().for_each(LentCopy::give_back)).await;
+    /// Takes the copies of `data` out of the work directory. After a failure, a retry may need the blobs much later.
+    pub(super) async fn give_back(self, ctx: &TaskContext, has_failed: bool) {
+        let Self { mut blobs, copies } = self;
+        if !has_failed {
+            blobs.clear();
         }
-    }
+        if blobs.is_empty() && copies.is_empty() {
+            return;
+        }
 
-    /// Closes the large files in the background. Call it after the work directory is removed.
-    pub(super) fn close(self) {
-        if !self.large_files.is_empty() {
-            rc_node_base::blocking::after_starts(move || drop(self));
-        }
+        let store = ctx.blobs().and_then(|blobs| blobs.repository()).cloned();
+        let give_back = move || {
+            copies.into_iter().for_each(LentCopy::give_back);
+            if let Some(store) = store {
+                blobs.iter().for_each(|hash| store.take_back(hash));
+            }
+        };
+        // An error means that the runtime is shutting down.
+        let _ = tokio::task::spawn_blocking(give_back).await;
     }
 }

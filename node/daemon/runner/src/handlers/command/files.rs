@@ -398,18 +398,18 @@ impl WorkDirSnapshot {
         Ok(self.files.entry(path.to_owned()).or_insert(copied))
     }
 
-    /// Takes the copy of a blob that the store has made ahead, or makes one.
+    /// Borrows the file of a blob from the store, or copies it.
     fn bring_in(&mut self, blob: &Path, input: &InputFile, store: Option<&BlobRepository>) -> io::Result<()> {
         self.make_directories(input.path.parent().unwrap_or(Path::new("")), None)?;
         let path = self.dirs.work.join(&input.path);
-        // Other commands of that user could swap the file for a link before it is opened.
-        let may_take = cfg!(unix) && self.user.is_none() && path.symlink_metadata().is_err();
-        if !store.is_some_and(|store| may_take && store.take_spare(&input.blob, &path)) {
-            return self.copy_in(File::open(blob)?, input);
-        }
-        let file = File::open(path)?;
+        let lent = match store {
+            Some(store) if cfg!(unix) && path.symlink_metadata().is_err() => store.lend(&input.blob, &path),
+            _ => None,
+        };
+        let Some(file) = lent else { return self.copy_in(File::open(blob)?, input) };
+
         self.note_input(&file, file.metadata()?.len(), input)?;
-        self.borrowed.large_files.push(file);
+        self.borrowed.blobs.push(input.blob);
         Ok(())
     }
 

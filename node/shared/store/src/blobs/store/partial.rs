@@ -2,7 +2,7 @@
 //! groups on disk, which are checked again against the list.
 
 use super::opened::OpenBlob;
-use super::{BlobError, BlobOrigin, BlobStore, LIST_ENDING, SpaceReservation};
+use super::{BlobError, BlobOrigin, BlobStore, LIST_ENDING, SpaceReservation, TransientUse};
 use crate::blobs::tree::{self, GROUP_BYTES, HashTree};
 use rc_scheduler::BlobRef;
 use std::fs::{self, File, OpenOptions};
@@ -94,12 +94,18 @@ impl PartialBlob {
         Ok(true)
     }
 
-    /// Syncs the file and moves it into place. Blocks.
+    /// Moves the file into place, and syncs it unless it is only cached. Blocks.
     pub(in crate::blobs) fn finish(mut self) -> Result<(), BlobError> {
         let Some(tree) = self.tree.take() else { return Ok(()) };
         self.file.set_len(self.blob.bytes)?;
-        self.file.sync_all()?;
-        self.store.place(&tree, &self.path, &mut self.reserved, BlobOrigin::Copy)?;
+        let is_cached = self.store.is_only_cached(&self.blob.hash);
+        let origin = if is_cached && self.store.mark_unsynced(self.blob, TransientUse::Copy)? {
+            BlobOrigin::UnsyncedCopy
+        } else {
+            self.file.sync_all()?;
+            BlobOrigin::Copy
+        };
+        self.store.place(&tree, &self.path, &mut self.reserved, origin)?;
         // The list is no longer needed; if this fails, a later cleanup removes it.
         let _ = fs::remove_file(self.path.with_extension(LIST_ENDING));
         Ok(())

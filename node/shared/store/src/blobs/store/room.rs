@@ -172,7 +172,8 @@ impl BlobStore {
     pub(in crate::blobs) fn collect(&self) -> usize {
         let expired = self.remove_files(BlobIndex::expire).blobs;
         let evicted = self.evict_towards(LOW_DISK_BYTES);
-        self.sync_results();
+        drop(self.sync_results());
+        self.remove_stale_drafts();
         self.save();
         expired + evicted.blobs
     }

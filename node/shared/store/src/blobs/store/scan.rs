@@ -3,12 +3,14 @@
 use super::index::{BlobEntry, BlobIndex, FreshArrival, RECENT, StoreTime, micros};
 use super::journal::JournalLine;
 use super::read_members;
+use super::unsynced::MARKER_ENDING;
 use crate::blobs::refs::TaskBlobs;
+use rc_node_base::blobs::DRAFTS_DIR;
 use rc_scheduler::{BlobHash, TaskId};
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, Metadata};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 fn store_time(time: SystemTime) -> StoreTime {
@@ -19,14 +21,15 @@ fn hash_in(path: &Path) -> Option<BlobHash> {
     path.file_stem()?.to_str()?.parse().ok()
 }
 
-/// Also removes unfinished writes of an earlier run, but keeps unfinished fetches.
+/// Also removes unfinished writes of an earlier run, but keeps unfinished fetches. Returns the markers of
+/// [unsynced](super::unsynced) blobs, too.
 pub(super) fn scan(
     dir: &Path,
     grace: Duration,
     journal: &HashMap<BlobHash, JournalLine>,
     tasks: Vec<(TaskId, TaskBlobs)>,
-) -> io::Result<BlobIndex> {
-    for part in ["objects", "partial", "new"] {
+) -> io::Result<(BlobIndex, Vec<PathBuf>)> {
+    for part in ["objects", "partial", "new", DRAFTS_DIR] {
         fs::create_dir_all(dir.join(part))?;
     }
     for left in fs::read_dir(dir.join("new"))?.flatten() {
@@ -46,9 +49,14 @@ pub(super) fn scan(
         claims.taken = journal.get(hash).map_or(0, |line| line.taken).min(claims.awaited);
     }
     let written = |about: &Metadata| about.modified().map_or(began, store_time).min(began);
+    let mut markers = Vec::new();
     for shard in fs::read_dir(dir.join("objects"))?.flatten() {
         for file in fs::read_dir(shard.path())?.flatten() {
             let path = file.path();
+            if path.extension() == Some(MARKER_ENDING.as_ref()) {
+                markers.push(path);
+                continue;
+            }
             if path.extension().is_some() && !path.with_extension("").exists() {
                 // The list of a blob that was never moved into place.
                 fs::remove_file(&path)?;
@@ -84,5 +92,5 @@ pub(super) fn scan(
         (*bytes, *used) = (*bytes + about.len(), written(&about).max(*used));
         index.used += about.len();
     }
-    Ok(index)
+    Ok((index, markers))
 }

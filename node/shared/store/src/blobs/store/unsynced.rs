@@ -1,7 +1,11 @@
-//! Blobs that are not synced, because a power cut also ends the one client that needs them. A marker on the disk makes
-//! the next start check such a blob, and any second user syncs it.
+//! Blobs that are not synced, because no promise rests on them: a power cut also ends the client that needs them, or costs
+//! it a second run. A marker makes the next start check such a blob, and any further user syncs it.
+//!
+//! The marker needs no sync either. It is made first and in the blob's own directory, whose changes reach the disk in order.
 
+use super::lending::BlobLoan;
 use super::{BlobError, BlobStore, LIST_ENDING};
+use crate::blobs::refs::ClaimKind;
 use crate::blobs::tree::GROUP_BYTES;
 use rc_node_base::durable;
 use rc_node_base::locks::locked;
@@ -11,7 +15,9 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-const MARKERS_DIR: &str = "unsynced";
+pub(super) const MARKER_ENDING: &str = "unsynced";
+/// 0.5.0 keeps its markers here.
+const OLD_MARKERS_DIR: &str = "unsynced";
 /// For each use. Limits the time that a start spends on checking.
 const UNSYNCED_BYTES_MAX: u64 = 1 << 30;
 
@@ -23,6 +29,8 @@ pub(in crate::blobs) enum TransientUse {
     Input,
     /// The client syncs a copy of its own. The next collection syncs the blob.
     Result,
+    /// It was fetched for a command or for the reader of a result. The next collection syncs it, too.
+    Copy,
 }
 
 /// A blob that is not synced.
@@ -30,13 +38,28 @@ pub(in crate::blobs) enum TransientUse {
 pub(super) struct UnsyncedBlob {
     pub(super) bytes: u64,
     pub(super) used_as: TransientUse,
-    /// The time of its upload, until it is read or copied.
-    pub(super) unread_since: Option<super::index::StoreTime>,
+    /// `Some` if a command may have its file.
+    pub(super) loan: Option<BlobLoan>,
+}
+
+impl ClaimKind {
+    /// Whether the task counts on this disk to have the blob.
+    const fn is_promise(self) -> bool {
+        matches!(self, Self::OpenNamedInput | Self::EndedNamedInput | Self::Result)
+    }
 }
 
 impl BlobStore {
-    fn marker(&self, hash: &BlobHash) -> PathBuf {
-        self.dir.join(MARKERS_DIR).join(hash.to_string())
+    pub(super) fn marker(&self, hash: &BlobHash) -> PathBuf {
+        self.path(hash).with_extension(MARKER_ENDING)
+    }
+
+    /// Whether tasks here use a blob or a directory with it, and none of them counts on this disk.
+    pub(super) fn is_only_cached(&self, hash: &BlobHash) -> bool {
+        let index = self.index();
+        let hashes = index.lists_of(hash).map(|(list, _)| list).chain([hash]);
+        let mut claims = hashes.filter_map(|hash| index.refs.blobs.get(hash)).flat_map(|it| &it.tasks).peekable();
+        claims.peek().is_some() && !claims.any(|(kind, _)| kind.is_promise())
     }
 
     /// Notes a blob before it is placed without a sync; `false` if it has to be synced. Blocks.
@@ -45,16 +68,16 @@ impl BlobStore {
         if bytes + blob.bytes > UNSYNCED_BYTES_MAX {
             return Ok(false);
         }
-        fs::create_dir_all(self.dir.join(MARKERS_DIR))?;
-        File::create(self.marker(&blob.hash))?;
-        durable::sync_dir(&self.dir.join(MARKERS_DIR))?;
-        Ok(true)
+
+        let marker = self.marker(&blob.hash);
+        fs::create_dir_all(marker.with_file_name(""))?;
+        File::create(marker).map(|_| true)
     }
 
     /// Forgets a blob that is synced or gone. A marker that stays only costs a check.
     pub(super) fn unmark(&self, hash: &BlobHash) {
         if locked(&self.unsynced).remove(hash).is_some() {
-            drop([self.marker(hash), self.spare_path(hash)].map(fs::remove_file));
+            drop(fs::remove_file(self.marker(hash)));
         }
     }
 
@@ -66,39 +89,61 @@ impl BlobStore {
         locked(&self.unsynced).get(hash).is_some_and(|it| it.used_as == TransientUse::Input)
     }
 
-    /// Syncs all results. Blocks.
-    pub(super) fn sync_results(&self) {
-        let all: Vec<_> = locked(&self.unsynced).keys().copied().collect();
-        for hash in all.iter().filter(|hash| !self.is_unsynced_input(hash)) {
-            // After a failure it stays marked.
-            drop(self.make_durable(hash));
-        }
+    /// Syncs all results and copies as one group. After a failure they stay marked. Blocks.
+    pub(super) fn sync_results(&self) -> io::Result<()> {
+        let mut all = Vec::from_iter(locked(&self.unsynced).keys().copied());
+        all.retain(|hash| !self.is_unsynced_input(hash));
+        self.sync_blobs(&all)
     }
 
-    /// Syncs a blob unless it is synced. Blocks only then.
+    /// Syncs a blob and its members, unless they are synced. Blocks only then.
     pub(super) fn make_durable(&self, hash: &BlobHash) -> io::Result<()> {
+        if self.index().blobs.get(hash).is_some_and(|entry| entry.list.is_some()) {
+            self.sync_results()?;
+        }
         if self.is_unsynced(hash) {
-            durable::sync_names([self.path(hash).with_extension(LIST_ENDING), self.path(hash)])?;
-            self.unmark(hash);
+            self.end_loans(hash)?;
+            self.sync_blobs(&[*hash])?;
         }
         Ok(())
     }
 
-    /// Removes the marked blobs that a power cut has damaged, and syncs the others.
-    pub(super) fn check_unsynced(self: &Arc<Self>) -> io::Result<()> {
-        for marker in fs::read_dir(self.dir.join(MARKERS_DIR)).into_iter().flatten().flatten() {
-            let Ok(hash) = marker.file_name().to_string_lossy().parse() else { continue };
-            locked(&self.unsynced).insert(hash, UnsyncedBlob::default());
-            let checked: Result<(), BlobError> = self.read(&hash).and_then(|mut open| {
-                let groups = open.blob().bytes.div_ceil(GROUP_BYTES as u64).max(1);
-                (0..groups).try_for_each(|group| open.group(group).map(drop))
-            });
-            if checked.is_err() {
-                self.remove(&hash);
-            }
-            self.make_durable(&hash)?;
+    fn sync_blobs(&self, hashes: &[BlobHash]) -> io::Result<()> {
+        if hashes.is_empty() {
+            return Ok(());
         }
+
+        let files = hashes.iter().flat_map(|hash| [self.path(hash).with_extension(LIST_ENDING), self.path(hash)]);
+        durable::sync_names(files.filter(|file| file.exists()))?;
+        hashes.iter().for_each(|hash| self.unmark(hash));
         Ok(())
+    }
+
+    /// Removes the marked blobs that a power cut has damaged, brings back those that were lent, and syncs all.
+    pub(super) fn check_unsynced(self: &Arc<Self>, mut markers: Vec<PathBuf>) -> io::Result<()> {
+        let old = fs::read_dir(self.dir.join(OLD_MARKERS_DIR)).into_iter().flatten().flatten();
+        markers.extend(old.map(|marker| marker.path()));
+
+        let mut whole = Vec::new();
+        for marker in &markers {
+            let Some(hash) = marker.file_stem().and_then(|name| name.to_str()?.parse().ok()) else { continue };
+            if self.check(&hash).is_ok() {
+                whole.push(hash);
+            } else {
+                self.remove(&hash);
+                self.store_original_again(&hash, marker);
+            }
+        }
+
+        self.sync_blobs(&whole)?;
+        markers.iter().for_each(|marker| drop(fs::remove_file(marker)));
+        Ok(())
+    }
+
+    fn check(self: &Arc<Self>, hash: &BlobHash) -> Result<(), BlobError> {
+        let mut open = self.read(hash)?;
+        let groups = open.blob().bytes.div_ceil(GROUP_BYTES as u64).max(1);
+        (0..groups).try_for_each(|group| open.group(group).map(drop))
     }
 }
 
@@ -106,6 +151,7 @@ impl BlobStore {
 mod tests {
     use super::super::StoreLimits;
     use super::*;
+    use crate::blobs::refs::{TaskBlobs, TaskStage};
 
     fn put(store: &Arc<BlobStore>, byte: u8, is_transient: bool) -> BlobHash {
         let mut writer = store.create(None).unwrap();
@@ -120,6 +166,11 @@ mod tests {
         let open = || BlobStore::open(dir.path(), StoreLimits::default(), Vec::new()).unwrap();
         let store = open();
         let hashes = [1, 2, 3, 4].map(|byte| put(&store, byte, true));
+        // As 0.5.0 leaves it.
+        let old_marker = dir.path().join(OLD_MARKERS_DIR).join(hashes[1].to_string());
+        fs::create_dir(old_marker.with_file_name("")).unwrap();
+        fs::rename(store.marker(&hashes[1]), &old_marker).unwrap();
+
         fs::write(store.path(&hashes[1]), "").unwrap();
         fs::write(store.path(&hashes[2]), vec![0; 3 * GROUP_BYTES]).unwrap();
         fs::write(store.path(&hashes[3]).with_extension(LIST_ENDING), "").unwrap();
@@ -127,7 +178,7 @@ mod tests {
 
         let store = open();
         assert_eq!(hashes.map(|hash| store.has(&hash)), [true, false, false, false]);
-        assert_eq!(fs::read_dir(dir.path().join(MARKERS_DIR)).unwrap().count(), 0);
+        assert!(!old_marker.exists() && hashes.iter().all(|hash| !store.marker(hash).exists()));
     }
 
     #[test]
@@ -149,6 +200,27 @@ mod tests {
             store.collect();
             assert!(!store.is_unsynced(&hash) && store.is_unsynced(&input));
         }
+    }
+
+    #[test]
+    fn a_copy_is_synced_when_somebody_counts_on_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = BlobStore::open(dir.path(), StoreLimits::default(), Vec::new()).unwrap();
+        let fetch = |byte: u8, is_read_by_task: bool| {
+            let blob = BlobRef { hash: BlobHash(*blake3::hash(&[byte]).as_bytes()), bytes: 1 };
+            let (me, task) = (rc_scheduler::DeviceId([1; 16]), rc_scheduler::TaskId([byte; 16]));
+            let read = Vec::from_iter(is_read_by_task.then_some(blob.hash));
+            let record = rc_scheduler::FactRecord::default();
+            store.set_task(task, Some(TaskBlobs::new(me, TaskStage::Open, &record, None, read)));
+
+            let mut partial = store.partial(blob).unwrap();
+            assert!(partial.learn(&[]).unwrap() && partial.write(&[byte]).unwrap());
+            partial.finish().map(|()| blob.hash).unwrap()
+        };
+
+        let hashes = [fetch(1, true), fetch(2, true), fetch(3, false)];
+        store.expect_copy(&hashes[1]).unwrap();
+        assert_eq!(hashes.map(|hash| store.is_unsynced(&hash)), [true, false, false]);
     }
 
     #[test]
