@@ -94,6 +94,8 @@ fn one_forwarded_port_leads_to_all_devices_also_when_the_address_changes() {
 #[test]
 #[ignore = "needs root and the tools of a LAN"]
 fn a_ticket_leads_through_wireguard_although_its_host_has_many_container_bridges() {
+    rc_rig::needs!(Program("wg-quick"), Program("wireguard-go"));
+
     let home = Home::new();
     let mut places = places(&home, 51820);
     let containers = Segment::open();

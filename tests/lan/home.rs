@@ -33,6 +33,7 @@ pub struct Home(Lan);
 
 impl Home {
     pub fn new() -> Self {
+        rc_rig::needs!(Program("nft"), Program("ping"));
         Self(Lan::new(0, Family::Both))
     }
 

@@ -75,6 +75,7 @@ fn a_link_has_its_bandwidth_in_both_directions_and_its_bytes_are_counted() {
 
 /// Sends this many pings from the first host to the second. Returns the times of the answers in milliseconds.
 fn ping(lan: &Lan, count: usize) -> Vec<f64> {
+    rc_rig::needs!(Program("ping"));
     let answers = lan.hosts[0].run_as_root(&format!("ping -n -c {count} -i 0.005 -W 1 {} || true", lan.net.address(1)));
     answers.lines().filter_map(|line| line.split_once("time=")?.1.strip_suffix(" ms")?.parse().ok()).collect()
 }

@@ -14,10 +14,6 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use tempfile::TempDir;
 
-/// The programs that a LAN needs.
-const PROGRAMS: [&str; 9] =
-    ["ip", "tc", "nft", "nsenter", "ping", "vde_switch", "wirefilter", "wg-quick", "wireguard-go"];
-
 /// Tells the LANs of one process apart.
 static COUNT: AtomicU32 = AtomicU32::new(0);
 
@@ -70,12 +66,9 @@ pub fn unique_name() -> String {
     format!("rc{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Fails unless this machine can make a LAN.
+/// Fails unless this machine can make a LAN. Whoever uses a further program asks for it.
 pub fn require_tools() {
-    rc_rig::needs!(Root, Python);
-    for program in PROGRAMS {
-        rc_rig::needs!(Program(program));
-    }
+    rc_rig::needs!(Root, Python, Program("ip"), Program("tc"), Program("nsenter"));
 
     let probe = format!("ip netns add {0} && ip netns del {0}", unique_name());
     rc_rig::needs!(Found("network namespaces", rc_rig::succeeds(&probe)));
@@ -215,6 +208,8 @@ impl Net {
 
     /// Leads a host's packets over a bridge of its own, a tap, `wirefilter` and another tap to the common bridge.
     fn insert_wire(&self, host: usize, link: Link) -> Wire {
+        rc_rig::needs!(Program("vde_switch"), Program("wirefilter"));
+
         let (switch, near, far) = (self.switch(), format!("near{host}"), format!("far{host}"));
         ip(&format!("-n {switch} link add own{host} up type bridge mcast_snooping 0"));
         for (tap, bridge) in [(&near, format!("own{host}")), (&far, "br0".to_owned())] {
@@ -303,6 +298,7 @@ impl Net {
     }
 
     fn nft(&self, host: usize, rules: &str) {
+        rc_rig::needs!(Program("nft"));
         feed("ip", &["netns", "exec", &self.host(host), "nft", "-f", "-"], rules);
     }
 }

@@ -57,6 +57,7 @@ pub struct DelayedLan {
 
 impl DelayedLan {
     pub fn new(delay_ms: u32, jobs: impl FnOnce(&Lan) -> Vec<ExecJob>) -> Self {
+        rc_rig::needs!(Program("ping"));
         let mut lan = Lan::cluster(3, &["--allow", "command"]);
         let timed = |job: ExecJob| {
             let least = (0..5).map(|_| job.time(&lan)).min().unwrap_or_default();
