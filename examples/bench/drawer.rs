@@ -1,9 +1,10 @@
 //! Measures how a job of real computing scales with the number of devices, beside GNU parallel over SSH. Needs root and
-//! FFmpeg; the peer also needs `sshd` and `rsync`.
+//! FFmpeg; the peer also needs `sshd`.
 //!
 //! `drawer [--quick] [1|2|4|8…] [map|parallel] [calm|lost]`: FFmpeg encodes 96 clips with x264. Each device has a fifth of a
 //! core for its node, its client and its commands, and all traffic shares 40 Mbit/s. The nodes have their default settings.
-//! With `lost`, the last device is unplugged when a third of the results are there. `--quick` takes 6 clips on 2 devices.
+//! With `lost`, the last device is unplugged when a third of the results are there; the peer's line has no retries, so only
+//! `map` is measured then. `--quick` takes 6 clips on 2 devices.
 
 use super::emulation::{CpuQuota, install_work, output_of, share_link, time_job};
 use super::lan::{Lan, NAMES};
@@ -19,6 +20,13 @@ const CORES: f64 = 0.2;
 const CHOICES: [&[&str]; 3] = [&["1", "2", "4", "8"], &["map", "parallel"], &["calm", "lost"]];
 const CLIP: &str = "ffmpeg -v error -f lavfi -i testsrc2=s=480x270:d=1.2 -c:v mpeg4 -q:v 3 -f mp4 clip";
 const ENCODE: &str = "ffmpeg -nostdin -v error -y -i $1 -threads 1 -c:v libx264 -f nut $1.out";
+/// The peer's fastest line gives each device one slot, and each clip one SSH session. `--trc` needs several sessions for a
+/// clip, which starve the submitter. The arguments are the slot, the clip and the addresses of the other devices.
+const ON_SLOT: &str = r#"slot=$1 clip=$2
+[ $slot = 1 ] && exec work $clip
+shift $slot
+exec ssh $1 "cat > $clip; work $clip; cat $clip.out" < $clip > $clip.out
+"#;
 /// Connections are reused, and a dead one is noticed as quickly as by a node.
 const SSH_CONFIG: &str = "Port 2222\nStrictHostKeyChecking no\nLogLevel ERROR\nControlMaster auto\nControlPath /tmp/%h\n\
     ControlPersist 900\nServerAliveInterval 2\nServerAliveCountMax 2\nConnectTimeout 3\n";
@@ -34,15 +42,15 @@ pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
     let is_named = |name: &&str| words.iter().any(|word| word == name);
     let [counts, mut tools, events] =
         CHOICES.map(|all| Vec::from_iter(all.iter().copied().filter(|it| is_named(it) || !all.iter().any(is_named))));
-    if output_of("test -x /usr/sbin/sshd && rsync --version && parallel --version").is_err() {
-        eprintln!("bench: left out: the peer needs GNU parallel, sshd and rsync");
+    if output_of("test -x /usr/sbin/sshd && parallel --version").is_err() {
+        eprintln!("bench: left out: the peer needs GNU parallel and sshd");
         tools.retain(|tool| *tool == "map");
     }
 
     let clips = if quick.is_empty() { 96 } else { 6 };
     for count in counts {
         for event in events.iter().filter(|event| (count, **event) != ("1", "lost")) {
-            for tool in &tools {
+            for tool in tools.iter().filter(|tool| (**tool, *event) != ("parallel", "lost")) {
                 figure(&format!("{tool}_on_{count}_{event}_s"), measure(count.parse()?, tool, event, clips)?);
             }
         }
@@ -62,7 +70,9 @@ fn measure(devices: usize, tool: &str, event: &str, clips: u32) -> BenchResult<f
         lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
         "rc-node map 'work {}' *.in".to_owned()
     } else {
-        format!("parallel --will-cite --retries 3 -S 2/:{} --trc {{}}.out work ::: *.in", start_ssh(&lan, &quotas)?)
+        let others = start_ssh(&lan, &quotas)?.join(" ");
+        lan.hosts[0].write("on-slot", ON_SLOT);
+        format!("parallel --will-cite -j {devices} sh ../on-slot {{%}} {{}} {others} ::: *.in")
     };
     share_link(&lan, "rate 40mbit burst 64kb latency 50ms")?;
     let laptop = &lan.hosts[0];
@@ -82,13 +92,13 @@ fn measure(devices: usize, tool: &str, event: &str, clips: u32) -> BenchResult<f
     })
 }
 
-/// Connects the first host to all others. Returns their logins, with two jobs each.
-pub(super) fn start_ssh(lan: &Lan, quotas: &[CpuQuota]) -> BenchResult<String> {
+/// Connects the first host to all others. Returns their addresses.
+pub(super) fn start_ssh(lan: &Lan, quotas: &[CpuQuota]) -> BenchResult<Vec<String>> {
     let laptop = &lan.hosts[0];
     let key = laptop.run("ssh-keygen -q -N '' -t ed25519 -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub");
     laptop.write(".ssh/config", SSH_CONFIG);
 
-    let mut logins = String::new();
+    let mut addresses = Vec::new();
     for (number, host) in lan.hosts.iter().enumerate().skip(1) {
         let address = lan.net.address(number);
         host.run(&format!(
@@ -101,7 +111,7 @@ pub(super) fn start_ssh(lan: &Lan, quotas: &[CpuQuota]) -> BenchResult<String> {
         });
         let master = laptop.run(&format!("ssh {address} true >/dev/null 2>&1 && ssh -O check {address} 2>&1"));
         quotas[0].add(master.trim_matches(|c: char| !c.is_ascii_digit()))?;
-        logins += &format!(",2/{address}");
+        addresses.push(address);
     }
-    Ok(logins)
+    Ok(addresses)
 }
