@@ -329,7 +329,8 @@ class JobPacker:
                 self._uploads.directory(f"packages-{number}", _packages.unpacked(data), None)
                 for number, data in enumerate(self._archives if uses_data else [])
             ]
-            zipped = [*([] if uses_data else self._archives), _packages.runtime(self._options.is_task)]
+            runtime = _packages.runtime(self._options.is_task, self.client._wire.address.data)
+            zipped = [*([] if uses_data else self._archives), runtime]
             archives = [*(entry["path"] for entry in libraries), *(self._attach(job, files, data) for data in zipped)]
             job.has_packages = bool(self._archives)
             archive, changes = project.packed(dict(snapshot.sources), (256 if warm else 16) * 1024)

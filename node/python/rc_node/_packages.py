@@ -16,7 +16,7 @@ from pathlib import Path
 from types import CodeType
 from typing import TYPE_CHECKING, Any
 
-from . import _inputs, _modules
+from . import _archive_cache, _inputs, _modules
 from ._worker.rebuild import PACKAGES
 
 if TYPE_CHECKING:
@@ -99,12 +99,13 @@ def pinned(software: Iterable[str], verbatim: Iterable[str] = ()) -> tuple[list[
 
 def chosen(client: Client, software: Sequence[str], packages: Iterable[str]) -> tuple[list[str], list[bytes]]:
     """The ``with`` and the archives for these arguments of an executor."""
+    data = client._wire.address.data
     own = list(filter(_inputs.is_local, software))
-    expanded = _inputs.with_files(own, _inputs.StoreOptions(client._wire.address.data, is_confirmed=False))
+    expanded = _inputs.with_files(own, _inputs.StoreOptions(data, is_confirmed=False))
 
     words, local = pinned([entry for entry in software if entry not in own], expanded)
     both = [(tuple(packages), True), (tuple(local), False)]
-    return words, [archive(*which) for which in both if which[0]]
+    return words, [archive(*which, data) for which in both if which[0]]
 
 
 def _tree(directory: Path, name: str) -> Iterator[tuple[str, str]]:
@@ -112,17 +113,17 @@ def _tree(directory: Path, name: str) -> Iterator[tuple[str, str]]:
 
 
 @cache
-def runtime(is_for_task: bool) -> bytes:
+def runtime(is_for_task: bool, data: Path | None = None) -> bytes:
     """An archive of the worker, and of this package for the modules that import it."""
     files = dict(_tree(Path(HERE, "_worker"), PACKAGES[1]))
     for name in _modules.OWN_PACKAGES:
         files.update(_tree(Path(HERE).with_name(name), name))
     # An executor removes its blobs, and sends a task again that has lost them. Other tasks get a blob of their own.
-    return b"task" * is_for_task + _archive(files, compiled="" if is_for_task else PACKAGES[1])
+    return b"task" * is_for_task + _archive(data, files, compiled="" if is_for_task else PACKAGES[1])
 
 
 @cache
-def archive(packages: tuple[str, ...], with_required: bool) -> bytes:
+def archive(packages: tuple[str, ...], with_required: bool, data: Path | None = None) -> bytes:
     """An archive of installed distributions, without their compiled extensions."""
     for request in packages:
         if not _required([request]):
@@ -135,7 +136,7 @@ def archive(packages: tuple[str, ...], with_required: bool) -> bytes:
         for file in distribution.files or ()
         if file.parts[0] != ".." and file.suffix not in _COMPILED and os.path.isfile(file.locate())
     }
-    return _archive(files)
+    return _archive(data, files)
 
 
 def unpacked(zipped: bytes) -> Iterator[tuple[str, bytes]]:
@@ -154,7 +155,13 @@ def _with_file_name(code: CodeType, name: str) -> CodeType:
     return code.replace(co_filename=name, co_consts=parts)
 
 
-def _archive(files: dict[str, str], compiled: str = "") -> bytes:
+def _archive(data: Path | None, files: dict[str, str], compiled: str = "") -> bytes:
+    """With the node's ``data`` directory, the archive of an earlier run may serve."""
+    sources = [*sorted(files.values()), __file__, _modules.__file__]
+    return _archive_cache.cached(data, (sorted(files.items()), compiled), sources, lambda: _pack(files, compiled))
+
+
+def _pack(files: dict[str, str], compiled: str) -> bytes:
     """Modules whose names begin with ``compiled`` get bytecode. The same files give the same bytes."""
     made = io.BytesIO()
     with zipfile.ZipFile(made, "w") as target:
