@@ -8,7 +8,7 @@ use super::copy_time;
 use super::list::{LIST_MEMBERS_MAX, encode_list, read_list};
 use super::repository::BlobRepository;
 use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason, FetchError, READER_DROPOUT_MAX};
-use super::wire::{self, BlobWireRequest, BlobWireStatus};
+use super::wire::{self, BlobWireRequest, BlobWireStatus, CopyPurpose};
 use futures_util::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
@@ -16,6 +16,7 @@ use rc_scheduler::{BlobRef, DeviceId};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -165,7 +166,7 @@ impl BlobRepository {
     pub async fn deliver(&self, blobs: &[BlobRef], to: DeviceId) {
         let began = Instant::now();
         loop {
-            let answer = self.hold(to, blobs, READER_DROPOUT_MAX).await;
+            let answer = self.hold(to, blobs, CopyPurpose::Reader, READER_DROPOUT_MAX).await;
             let may_return = match locked(&self.inner().down).get(&to) {
                 Some(DisconnectReason::Since(since)) => since.elapsed() < READER_DROPOUT_MAX,
                 Some(DisconnectReason::Stopped) => false,
@@ -179,7 +180,7 @@ impl BlobRepository {
     }
 
     async fn hold_all(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> bool {
-        match self.hold(peer, blobs, within).await {
+        match self.hold(peer, blobs, CopyPurpose::SecondDisk, within).await {
             Ok(BlobWireStatus::Here) => return true,
             Ok(status) => tracing::info!(%peer, blobs = blobs.len(), ?status, "a device did not store a copy of blobs"),
             Err(error) => tracing::info!(%peer, blobs = blobs.len(), %error, "a device did not store a copy of blobs"),
@@ -188,7 +189,13 @@ impl BlobRepository {
     }
 
     /// Has a peer hold blobs, and waits as long as the peer makes progress.
-    async fn hold(&self, peer: DeviceId, blobs: &[BlobRef], within: Duration) -> io::Result<BlobWireStatus> {
+    async fn hold(
+        &self,
+        peer: DeviceId,
+        blobs: &[BlobRef],
+        purpose: CopyPurpose,
+        within: Duration,
+    ) -> io::Result<BlobWireStatus> {
         let began = Instant::now();
         let served = || locked(&self.inner().served).get(&peer).copied().filter(|at| *at >= began);
         let may_return = || match locked(&self.inner().down).get(&peer) {
@@ -199,7 +206,7 @@ impl BlobRepository {
         let mut held = pin!(async {
             let mut has_answered = false;
             loop {
-                match self.ask_hold(peer, blobs, &mut has_answered).await {
+                match self.ask_hold(peer, blobs, purpose, &mut has_answered).await {
                     Ok(BlobWireStatus::Busy) => {}
                     Err(_) if has_answered && served().is_some() && may_return() => {}
                     answer => return answer,
@@ -219,12 +226,18 @@ impl BlobRepository {
     }
 
     /// Asks once. Sets `has_answered` if the peer can do what is asked, so that it is worth asking again.
-    async fn ask_hold(&self, peer: DeviceId, blobs: &[BlobRef], has_answered: &mut bool) -> io::Result<BlobWireStatus> {
+    async fn ask_hold(
+        &self,
+        peer: DeviceId,
+        blobs: &[BlobRef],
+        purpose: CopyPurpose,
+        has_answered: &mut bool,
+    ) -> io::Result<BlobWireStatus> {
         // The semaphore is never closed.
         let _turn = self.inner().asking.acquire().await;
         let (mut stream, list) = (self.inner().network.open(peer).await?, encode_list(blobs));
         let ask = async {
-            wire::send_request(&mut stream, BlobWireRequest::HoldAll { bytes: list.len() as u64 }).await?;
+            wire::send_request(&mut stream, BlobWireRequest::HoldAll { bytes: list.len() as u64, purpose }).await?;
             stream.write_all(&list).await?;
             stream.flush().await?;
             wire::read_status(&mut stream).await
@@ -266,6 +279,7 @@ impl BlobRepository {
         peer: DeviceId,
         stream: &mut Box<dyn PeerStream>,
         blobs: &[BlobRef],
+        purpose: CopyPurpose,
     ) -> io::Result<()> {
         wire::send_status(stream, BlobWireStatus::Busy).await?;
         // None of them may give way to another one.
@@ -276,7 +290,8 @@ impl BlobRepository {
         let mut held = pin!(async {
             // The semaphore is never closed.
             let _turn = self.inner().holding.acquire().await;
-            stream::iter(blobs.to_vec()).map(fetch).buffer_unordered(BLOBS_AHEAD).try_collect::<()>().await
+            stream::iter(blobs.to_vec()).map(fetch).buffer_unordered(BLOBS_AHEAD).try_collect::<()>().await?;
+            Ok(self.keep_copies(blobs, purpose).await)
         });
         let bytes_in = || self.inner().counters.bytes_in.load(Ordering::Relaxed);
         let mut reported = bytes_in();
@@ -292,16 +307,30 @@ impl BlobRepository {
             }
         };
         let status = match held {
-            Ok(()) if blobs.iter().all(|blob| self.inner().store.expect_copy(&blob.hash).is_some()) => {
-                BlobWireStatus::Here
-            }
-            Ok(()) => BlobWireStatus::Absent,
+            Ok(status) => status,
             Err(FetchError { error, .. }) => {
                 tracing::debug!(%peer, %error, "cannot store a copy of blobs for a peer");
                 if error.is_full() { BlobWireStatus::Full } else { BlobWireStatus::Absent }
             }
         };
         wire::send_status(stream, status).await
+    }
+
+    /// Protects copies that have been fetched for a peer, and syncs them as one group if the peer counts on them.
+    pub(super) async fn keep_copies(&self, blobs: &[BlobRef], purpose: CopyPurpose) -> BlobWireStatus {
+        let store = Arc::clone(&self.inner().store);
+        let hashes = Vec::from_iter(blobs.iter().map(|blob| blob.hash));
+        let keep = move || {
+            if purpose == CopyPurpose::SecondDisk {
+                store.make_all_durable(&hashes)?;
+            }
+            Ok(hashes.iter().all(|hash| store.expect_copy(hash).is_some()))
+        };
+
+        match self.blocking(keep).await {
+            Ok(true) => BlobWireStatus::Here,
+            Ok(false) | Err(_) => BlobWireStatus::Absent,
+        }
     }
 }
 

@@ -308,8 +308,9 @@ impl BlobRepository {
     /// See [`BlobError`].
     pub async fn file(&self, hash: BlobHash) -> Result<PathBuf, BlobError> {
         let mut reader = self.open_blob(hash, None).await?;
-        // An unsynced blob was hashed a moment ago, and comes from memory.
-        while !self.0.store.is_unsynced(&hash) && reader.next().await?.is_some() {}
+        if !self.0.store.take_fresh(&hash) {
+            while reader.next().await?.is_some() {}
+        }
         self.0.store.file(&hash).ok_or(BlobError::Damaged(hash))
     }
 

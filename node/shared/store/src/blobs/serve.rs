@@ -8,8 +8,8 @@ use super::search::{DROPOUT_MAX, FetchError};
 use super::traffic::ListedTransfer;
 use super::tree::{self, GROUP_BYTES};
 use super::wire::{
-    self, BlobWireRequest, BlobWireStatus, ChainKey, FETCHER_NUMBER_MAX, GetAnswer, GetManner, GetTerms, GroupHead,
-    SourceOffer,
+    self, BlobWireRequest, BlobWireStatus, ChainKey, CopyPurpose, FETCHER_NUMBER_MAX, GetAnswer, GetManner, GetTerms,
+    GroupHead, SourceOffer,
 };
 use rc_node_base::locks::locked;
 use rc_node_base::network::PeerStream;
@@ -58,9 +58,9 @@ async fn answer(blobs: &BlobRepository, peer: DeviceId, stream: &mut Box<dyn Pee
             Err(_) => send(blobs, peer, stream, &GetAnswer::Busy.encode(), &[]).await,
         },
         BlobWireRequest::Survey { count } => in_time(ASK_TIME_MAX, blobs.answer_survey(stream, count)).await,
-        BlobWireRequest::HoldAll { bytes } => {
+        BlobWireRequest::HoldAll { bytes, purpose } => {
             let wanted = in_time(ASK_TIME_MAX, super::copies::read_blobs(stream, bytes)).await?;
-            blobs.answer_hold_all(peer, stream, &wanted).await
+            blobs.answer_hold_all(peer, stream, &wanted, purpose).await
         }
         BlobWireRequest::Taken { hash } => {
             blobs.inner().store.taken(&hash);
@@ -78,9 +78,7 @@ async fn answer(blobs: &BlobRepository, peer: DeviceId, stream: &mut Box<dyn Pee
                 _ = stream.read_u8() => return Ok(()),
             };
             let status = match held {
-                Ok(Ok(_)) => {
-                    blobs.inner().store.expect_copy(&blob.hash).map_or(BlobWireStatus::Absent, |_| BlobWireStatus::Here)
-                }
+                Ok(Ok(_)) => blobs.keep_copies(&[blob], CopyPurpose::SecondDisk).await,
                 Ok(Err(FetchError { error, .. })) if error.is_full() => BlobWireStatus::Full,
                 Ok(Err(FetchError { error, .. })) => {
                     tracing::debug!(%peer, blob = %blob.hash, %error, "cannot store a copy of a blob for a peer");

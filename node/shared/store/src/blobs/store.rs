@@ -86,7 +86,7 @@ enum BlobOrigin {
     Unsynced(TransientUse),
     /// It was fetched from a device that has it.
     Copy,
-    /// The same, but it only serves tasks whose clients wait, so its file is not synced.
+    /// The same, but nobody counts on it yet, so its file is not synced.
     UnsyncedCopy,
 }
 
@@ -220,9 +220,8 @@ impl BlobStore {
         self.index().expect_task(hash, None, RECENT)
     }
 
-    /// The same for a blob that another device has, too.
+    /// Protects a blob that another device has, too.
     pub(super) fn expect_copy(&self, hash: &BlobHash) -> Option<BlobRef> {
-        self.make_durable(hash).ok()?;
         self.index().expect_task(hash, None, RECENT_COPY)
     }
 
@@ -277,7 +276,8 @@ impl BlobStore {
         let mut index = self.index();
         let is_new = !index.blobs.contains_key(&blob.hash);
         if let Some(used_as) = origin.transient_use() {
-            locked(&self.unsynced).insert(blob.hash, UnsyncedBlob { bytes: blob.bytes, used_as, loan: None });
+            locked(&self.unsynced)
+                .insert(blob.hash, UnsyncedBlob { bytes: blob.bytes, used_as, is_fresh: true, loan: None });
         }
         if is_new {
             index.insert(blob.hash, BlobEntry { bytes: blob.bytes, ..BlobEntry::default() }, members);

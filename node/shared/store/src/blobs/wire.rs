@@ -63,12 +63,23 @@ pub(super) enum BlobWireRequest {
     HoldAll {
         /// The length of the list of them that follows.
         bytes: u64,
+        /// Older versions ignore it, and always sync.
+        purpose: CopyPurpose,
     },
     /// A reader is done with an awaited result. The answer is a status.
     Taken {
         /// The result.
         hash: BlobHash,
     },
+}
+
+/// Why a peer is to hold blobs. It is sent in place of the wait.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum CopyPurpose {
+    /// The peer's disk counts for a promise.
+    SecondDisk = 0,
+    /// A client on the peer is about to read them.
+    Reader = 1,
 }
 
 /// The start of every answer.
@@ -95,7 +106,7 @@ pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request:
             (GET, hash, key, bits)
         }
         BlobWireRequest::Survey { count } => (SURVEY, BlobHash([0; 32]), count, 0),
-        BlobWireRequest::HoldAll { bytes } => (HOLD_ALL, BlobHash([0; 32]), bytes, 0),
+        BlobWireRequest::HoldAll { bytes, purpose } => (HOLD_ALL, BlobHash([0; 32]), bytes, purpose as u32),
         BlobWireRequest::Taken { hash } => (TAKEN, hash, 0, 0),
         BlobWireRequest::Hold { blob, wait } => {
             (HOLD, blob.hash, blob.bytes, u32::try_from(wait.as_millis()).unwrap_or(u32::MAX))
@@ -124,7 +135,11 @@ pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Re
         TAKEN => Ok(BlobWireRequest::Taken { hash }),
         HOLD => Ok(BlobWireRequest::Hold { blob: BlobRef { hash, bytes }, wait }),
         SURVEY => Ok(BlobWireRequest::Survey { count: bytes }),
-        HOLD_ALL => Ok(BlobWireRequest::HoldAll { bytes }),
+        HOLD_ALL => {
+            let is_for_reader = bits == CopyPurpose::Reader as u32;
+            let purpose = if is_for_reader { CopyPurpose::Reader } else { CopyPurpose::SecondDisk };
+            Ok(BlobWireRequest::HoldAll { bytes, purpose })
+        }
         _ => Err(invalid("unknown kind of request")),
     }
 }
@@ -226,7 +241,7 @@ pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R, bytes_max: u64) -
     match read_request(stream).await? {
         BlobWireRequest::Hold { blob, .. } => _ = tree::HashTree::read(blob, &[]),
         BlobWireRequest::Survey { count } => _ = super::survey::read_questions(stream, count).await?,
-        BlobWireRequest::HoldAll { bytes } => _ = super::copies::read_blobs(stream, bytes).await?,
+        BlobWireRequest::HoldAll { bytes, .. } => _ = super::copies::read_blobs(stream, bytes).await?,
         _ => {}
     }
     while let Some((group, _)) = read_ask(stream).await? {

@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn a_lent_input_comes_back_from_any_source_that_still_has_it() {
-        // What happens to the command's file, to the original and to the node; and whether the blob survives.
+        // Each row has the fate of the command's file, of the original and of the node, and then that of the blob.
         for (command, is_edited, restarts, survives) in [
             ("removes", true, false, true),
             ("changes", false, false, true),

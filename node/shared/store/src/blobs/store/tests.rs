@@ -213,6 +213,7 @@ fn a_fetch_continues_after_a_restart_from_the_valid_groups() {
     }
     assert_eq!(partial.next(), parts.len() as u64);
     partial.finish().unwrap();
+    store.make_durable(&blob.hash).unwrap();
     assert_eq!(read(&store, &blob.hash).unwrap(), bytes);
     assert_eq!(files(dir.path()).len(), 2);
     assert_eq!(store.usage().used, weight(blob.bytes));

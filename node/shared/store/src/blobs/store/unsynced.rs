@@ -38,6 +38,8 @@ pub(in crate::blobs) enum TransientUse {
 pub(super) struct UnsyncedBlob {
     pub(super) bytes: u64,
     pub(super) used_as: TransientUse,
+    /// Nobody has been given the path of its file.
+    pub(super) is_fresh: bool,
     /// `Some` if a command may have its file.
     pub(super) loan: Option<BlobLoan>,
 }
@@ -54,12 +56,12 @@ impl BlobStore {
         self.path(hash).with_extension(MARKER_ENDING)
     }
 
-    /// Whether tasks here use a blob or a directory with it, and none of them counts on this disk.
+    /// Whether no task counts on this disk for a blob, or for a directory with it.
     pub(super) fn is_only_cached(&self, hash: &BlobHash) -> bool {
         let index = self.index();
         let hashes = index.lists_of(hash).map(|(list, _)| list).chain([hash]);
-        let mut claims = hashes.filter_map(|hash| index.refs.blobs.get(hash)).flat_map(|it| &it.tasks).peekable();
-        claims.peek().is_some() && !claims.any(|(kind, _)| kind.is_promise())
+        let mut claims = hashes.filter_map(|hash| index.refs.blobs.get(hash)).flat_map(|it| &it.tasks);
+        !claims.any(|(kind, _)| kind.is_promise())
     }
 
     /// Notes a blob before it is placed without a sync; `false` if it has to be synced. Blocks.
@@ -81,7 +83,13 @@ impl BlobStore {
         }
     }
 
-    pub(in crate::blobs) fn is_unsynced(&self, hash: &BlobHash) -> bool {
+    /// Whether a file needs no check for this reader: it was hashed a moment ago, comes from memory, and no earlier
+    /// reader can have changed it.
+    pub(in crate::blobs) fn take_fresh(&self, hash: &BlobHash) -> bool {
+        locked(&self.unsynced).get_mut(hash).is_some_and(|blob| std::mem::take(&mut blob.is_fresh))
+    }
+
+    pub(super) fn is_unsynced(&self, hash: &BlobHash) -> bool {
         locked(&self.unsynced).contains_key(hash)
     }
 
@@ -98,14 +106,19 @@ impl BlobStore {
 
     /// Syncs a blob and its members, unless they are synced. Blocks only then.
     pub(super) fn make_durable(&self, hash: &BlobHash) -> io::Result<()> {
-        if self.index().blobs.get(hash).is_some_and(|entry| entry.list.is_some()) {
+        self.make_all_durable(&[*hash])
+    }
+
+    /// The same for several blobs, as one group.
+    pub(in crate::blobs) fn make_all_durable(&self, hashes: &[BlobHash]) -> io::Result<()> {
+        let is_list = |hash| self.index().blobs.get(hash).is_some_and(|entry| entry.list.is_some());
+        if hashes.iter().any(is_list) {
             self.sync_results()?;
         }
-        if self.is_unsynced(hash) {
-            self.end_loans(hash)?;
-            self.sync_blobs(&[*hash])?;
-        }
-        Ok(())
+
+        let unsynced = Vec::from_iter(hashes.iter().copied().filter(|hash| self.is_unsynced(hash)));
+        unsynced.iter().try_for_each(|hash| self.end_loans(hash))?;
+        self.sync_blobs(&unsynced)
     }
 
     fn sync_blobs(&self, hashes: &[BlobHash]) -> io::Result<()> {
@@ -218,9 +231,9 @@ mod tests {
             partial.finish().map(|()| blob.hash).unwrap()
         };
 
-        let hashes = [fetch(1, true), fetch(2, true), fetch(3, false)];
-        store.expect_copy(&hashes[1]).unwrap();
-        assert_eq!(hashes.map(|hash| store.is_unsynced(&hash)), [true, false, false]);
+        let hashes = [fetch(1, true), fetch(2, true), fetch(3, false), fetch(4, false)];
+        store.make_all_durable(&[hashes[1], hashes[3]]).unwrap();
+        assert_eq!(hashes.map(|hash| store.is_unsynced(&hash)), [true, false, true, false]);
     }
 
     #[test]
