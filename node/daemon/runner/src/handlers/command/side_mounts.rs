@@ -1,9 +1,10 @@
 //! Lets a command find what was sent at the paths that its user knows, where these lie in the command's own directories:
-//! the folder of `--here` at `~/FOLDER`, and data from `/tmp` in `/tmp`. They are mounts, because `find`, `tar` and `du`
-//! would not follow a link.
+//! the folder of `--here` at `~/FOLDER`, and data from `/tmp` in `/tmp`. Data is mounted. So is the folder if the command
+//! hands that path to a program, because `find`, `tar` and `du` would not follow a link. Otherwise the folder gets a link,
+//! so that a program which empties its home directory deletes none of the user's files.
 //!
-//! The mount points, and the directories above them that stay empty, go before the node looks for results. A command
-//! controls these directories, so no link in them is followed.
+//! The mount points and links, and the directories above them that stay empty, go before the node looks for results. A
+//! command controls these directories, so no link in them is followed.
 
 mod claims;
 
@@ -13,28 +14,36 @@ use std::path::{Path, PathBuf};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_sandbox::directory::{FileKind, OpenDirectory};
 use rc_node_sandbox::{SandboxTier, TASK_DIRS, TaskUser};
-use rustix::fs::{AtFlags, Gid, Mode, OFlags, Uid, chownat, mkdirat, openat, unlinkat};
+use rustix::fs::{AtFlags, Gid, Mode, OFlags, Uid, chownat, mkdirat, openat, readlinkat, symlinkat, unlinkat};
 
 use super::CommandHandler;
 use super::data::TaskData;
 use super::data::placement::command_text;
 use super::files::WorkDirSnapshot;
 use super::search::open_parent;
-use claims::is_claimed;
+use claims::{PathUse, use_of};
 
-/// An empty file or directory that is removed when this is dropped.
+/// The entry that the node makes at a path.
+enum PointKind {
+    File,
+    Directory,
+    /// It stands in for a mount, and has this target.
+    Link(PathBuf),
+}
+
+/// An empty file or directory, or a link, that is removed when this is dropped.
 pub(super) struct MountPoint {
     top: OpenDirectory,
     /// Below `top`.
     path: PathBuf,
-    is_dir: bool,
+    kind: PointKind,
     /// The number of directories above it that were made for it.
     made_dirs: usize,
 }
 
 impl MountPoint {
     /// Fails if anything but an empty directory has that path. A kept home directory has one after a crash.
-    fn make(top: &Path, path: &Path, is_dir: bool, user: Option<TaskUser>) -> io::Result<Self> {
+    fn make(top: &Path, path: &Path, kind: PointKind, user: Option<TaskUser>) -> io::Result<Self> {
         let mut dir = OpenDirectory::open(top)?;
         let mut made_dirs = 0;
         for name in path.parent().unwrap_or(path) {
@@ -47,26 +56,39 @@ impl MountPoint {
         }
 
         let name = path.file_name().unwrap_or_default();
-        if is_dir {
-            let _ = unlinkat(&dir, name, AtFlags::REMOVEDIR);
-            mkdirat(&dir, name, Mode::RWXU)?;
-        } else {
-            openat(&dir, name, OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC, Mode::RUSR)?;
+        let _ = unlinkat(&dir, name, AtFlags::REMOVEDIR);
+        match &kind {
+            PointKind::File => drop(openat(&dir, name, OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC, Mode::RUSR)?),
+            PointKind::Directory => mkdirat(&dir, name, Mode::RWXU)?,
+            PointKind::Link(target) => symlinkat(target, &dir, name)?,
         }
-        Ok(Self { top: OpenDirectory::open(top)?, path: path.to_owned(), is_dir, made_dirs })
+        Ok(Self { top: OpenDirectory::open(top)?, path: path.to_owned(), kind, made_dirs })
     }
 
-    fn remove(&self, path: &Path, flags: AtFlags) -> io::Result<()> {
+    /// Leaves alone what the command has put in the place of a link.
+    fn remove(&self, path: &Path, kind: &PointKind) -> io::Result<()> {
         let parent = open_parent(&self.top, path)?;
-        Ok(unlinkat(parent.as_ref().unwrap_or(&self.top), path.file_name().unwrap_or_default(), flags)?)
+        let dir = parent.as_ref().unwrap_or(&self.top);
+        let name = path.file_name().unwrap_or_default();
+
+        match kind {
+            PointKind::File => unlinkat(dir, name, AtFlags::empty())?,
+            PointKind::Directory => unlinkat(dir, name, AtFlags::REMOVEDIR)?,
+            PointKind::Link(target) => {
+                if readlinkat(dir, name, Vec::new())?.as_bytes() == target.as_os_str().as_encoded_bytes() {
+                    unlinkat(dir, name, AtFlags::empty())?;
+                }
+            }
+        }
+        Ok(())
     }
 }
 
 impl Drop for MountPoint {
     fn drop(&mut self) {
-        let _ = self.remove(&self.path, if self.is_dir { AtFlags::REMOVEDIR } else { AtFlags::empty() });
+        let _ = self.remove(&self.path, &self.kind);
         for dir in self.path.ancestors().skip(1).take(self.made_dirs) {
-            let _ = self.remove(dir, AtFlags::REMOVEDIR);
+            let _ = self.remove(dir, &PointKind::Directory);
         }
     }
 }
@@ -83,6 +105,8 @@ struct SideMount {
     /// As the command sees it.
     source: PathBuf,
     is_dir: bool,
+    /// The target of a link that may stand in for the mount.
+    link: Option<PathBuf>,
     side: SideDirectory,
     below: PathBuf,
 }
@@ -94,14 +118,18 @@ impl SideMount {
             SideDirectory::Home => (&inputs.home_dir, "~", TASK_DIRS[1]),
             SideDirectory::Temporary => (&inputs.dirs.tmp, "/tmp", TASK_DIRS[2]),
         };
-        if is_claimed(&Path::new(typed).join(&self.below), command) {
-            return;
-        }
+        let kind = match (use_of(&Path::new(typed).join(&self.below), command), self.link) {
+            (PathUse::Claimed, _) => return,
+            (PathUse::Unknown, Some(target)) => PointKind::Link(target),
+            _ if self.is_dir => PointKind::Directory,
+            _ => PointKind::File,
+        };
 
-        if let Ok(point) = MountPoint::make(dir, &self.below, self.is_dir, inputs.user) {
-            inputs.mount_points.push(point);
+        let Ok(point) = MountPoint::make(dir, &self.below, kind, inputs.user) else { return };
+        if !matches!(point.kind, PointKind::Link(_)) {
             inputs.data_mounts.push((self.source, Path::new("..").join(name).join(self.below)));
         }
+        inputs.mount_points.push(point);
     }
 }
 
@@ -121,7 +149,13 @@ impl CommandHandler {
         for place in data.origins(&self.shelter) {
             if let Some(below) = ["/tmp", "/var/tmp"].iter().find_map(|tmp| place.path.strip_prefix(tmp).ok()) {
                 let side = SideDirectory::Temporary;
-                mounts.push(SideMount { source: place.source, is_dir: place.is_dir, side, below: below.to_owned() });
+                mounts.push(SideMount {
+                    source: place.source,
+                    is_dir: place.is_dir,
+                    link: None,
+                    side,
+                    below: below.to_owned(),
+                });
             }
         }
         if mounts.is_empty() {
@@ -140,7 +174,10 @@ impl CommandHandler {
         let folder = inputs.folder.as_ref()?;
         let dir = inputs.kept_folder_dir.as_deref().unwrap_or(folder.dir());
         let source = self.dirs_seen(&inputs.dirs).work.join(dir);
-        Some(SideMount { source, is_dir: true, side: SideDirectory::Home, below: folder.below_home()? })
+        // Files can be renamed only within the mount on which the command works.
+        let aliased = inputs.alias.as_ref().and_then(|alias| alias.seen(dir));
+        let link = Some(aliased.unwrap_or_else(|| source.clone()));
+        Some(SideMount { source, is_dir: true, link, side: SideDirectory::Home, below: folder.below_home()? })
     }
 }
 
@@ -151,7 +188,7 @@ mod tests {
     #[test]
     fn only_what_the_command_has_written_stays() {
         let home = tempfile::tempdir().unwrap();
-        let make = |path: &str| MountPoint::make(home.path(), path.as_ref(), true, None);
+        let make = |path: &str| MountPoint::make(home.path(), path.as_ref(), PointKind::Directory, None);
         let point = make("go/src/app").unwrap();
         assert!(home.path().join("go/src/app").is_dir());
         std::fs::write(home.path().join("go/cache"), "").unwrap();
