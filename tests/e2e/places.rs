@@ -53,8 +53,15 @@ fn a_folder_below_the_home_is_found_there() {
         assert!(!said.contains("~/top"), "{line}: {said}");
     }
 
+    assert!(run("ln state ~/top/here/made", "exec --here -- sh job.sh").ends_with("kept\n"));
+
     // These lines were written for an empty home directory.
-    for script in ["mkdir ~/top && mkdir ~/top/here && cp state made", "rm -rf ~/* && cp state made"] {
+    for script in [
+        "mkdir ~/top && mkdir ~/top/here && cp state made",
+        "rm -rf ~/* && cp state made",
+        "(cd && rm -r top) && cp state made",
+        "find ~ -name state -delete && cp state made",
+    ] {
         assert!(run(script, "exec --here -- sh job.sh").ends_with("kept\n"), "{script}");
     }
 }
@@ -143,4 +150,30 @@ fn a_device_that_cannot_mount_an_overlay_installs_no_image() {
     let place = Workplace::new(&node);
     place.fails(&format!("{IMAGE}rc-node exec --with image:./app.tar -- ls"), "an image needs a data directory that");
     assert_eq!(node.json(&["software", "ls"])["software"][0]["installed"], serde_json::json!([]));
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn following_a_hint_puts_a_file_where_the_command_has_missed_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+    let home = tempfile::tempdir_in(std::env::home_dir().unwrap()).unwrap();
+    let home = home.path().display();
+    place.ok(&format!("mkdir {home}/app; echo found >{home}/app/rc; echo found >app.conf"));
+
+    let own_path = format!("{home}/app/rc");
+    for (given, path) in [("", "~/app/rc"), ("--here", "~/app/rc"), ("", "/etc/app.conf"), ("--here", &own_path)] {
+        let run = |flags: &str| place.run(&format!("HOME={home} rc-node exec {given} {flags} -- sh -c 'cat {path}'"));
+        let first = run("");
+        let (_, advised) =
+            first.err.rsplit_once("your file there, add ").unwrap_or_else(|| panic!("{path}: {first:?}"));
+        let second = run(advised.lines().next().unwrap());
+        assert_eq!(second.out, "found\n", "{path} {advised}: {second:?}");
+    }
+
+    assert_eq!(place.ok("rc-node exec --data ./app.conf:/etc/app/ -- cat /etc/app/app.conf"), "found\n");
+    assert!(place.run("rc-node exec --data app.conf:/etc/a -- true").err.contains("--data ./app.conf:/etc/a"));
+    let said = place.run("rc-node exec --data ./app.conf:/etc -- true");
+    assert!(said.err.contains("cannot put a file at /etc, which is a directory"), "{said:?}");
 }

@@ -13,6 +13,8 @@ use std::path::{Path, PathBuf};
 
 /// The length of the output's end that is looked at.
 pub const COMPARED_BYTES: usize = 4096;
+/// The home directory of a command at sandbox level 2.
+const TASK_HOME: &str = "/rc-node/home";
 const QUOTES: &str = "'\"`‘’“”«»";
 
 /// The flags of a command that a hint must not advise again.
@@ -69,11 +71,50 @@ impl GivenFlags {
         }
     }
 
+    /// The hint for a file that a line misses at an absolute path, where `--here` and `--in` would not put it.
+    fn place_hint(self, line: &str, current: &Path, is_known: impl Fn(&Path) -> bool) -> Option<String> {
+        if !line.contains("No such file") {
+            return None;
+        }
+        let mut words = line.split(|c: char| c.is_whitespace() || c == ':' || QUOTES.contains(c));
+        let missed = Path::new(words.rfind(|word| word.starts_with('/'))?);
+        let word = |path: &Path| shell_word(&path.to_string_lossy()).to_string();
+
+        let (file, flags) = if let Ok(below) = missed.strip_prefix(TASK_HOME) {
+            let home = std::env::home_dir()?;
+            let file = home.join(below);
+            let flags = if !self.has_folder {
+                format!("--data {}:{}", word(&file), word(below))
+            } else if is_known(&file) {
+                format!("--env HOME={}", word(&home))
+            } else {
+                format!("--data {} --env HOME={}", word(&file), word(&home))
+            };
+            (file, flags)
+        } else if missed.starts_with("/etc") && !missed.exists() {
+            let file = Path::new(".").join(missed.file_name()?);
+            let flags = format!("--data {}:{}", word(&file), word(missed));
+            (file, flags)
+        } else if is_system_path(missed) || is_known(missed) {
+            return None;
+        } else {
+            (missed.to_owned(), format!("--data {}", word(missed)))
+        };
+
+        // The usual hints cover this folder, and a device names a program that it lacks.
+        let is_elsewhere = !file.starts_with(current) && !file.parent().is_some_and(|dir| dir.ends_with("bin"));
+        (is_elsewhere && file.is_file())
+            .then(|| format!("the command has not found {}; to put your file there, add {flags}", word(missed)))
+    }
+
     /// The hint for the last file in this output that has stayed here. `is_known` tells the inputs and the results, by
     /// their paths from the current directory.
     pub(super) fn hint(self, output: &[u8], is_known: impl Fn(&Path) -> bool) -> Option<String> {
         let current = std::env::current_dir().ok()?;
         let text = String::from_utf8_lossy(&output[output.len().saturating_sub(COMPARED_BYTES)..]);
+        if let Some(hint) = text.lines().rev().find_map(|line| self.place_hint(line, &current, &is_known)) {
+            return Some(hint);
+        }
         let Some(path) = text.lines().rev().flat_map(|line| named_in(line, &current)).find(|path| !is_known(path))
         else {
             return program_hint(&text).filter(|_| self.has_software);

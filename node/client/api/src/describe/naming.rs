@@ -38,7 +38,13 @@ pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesEr
     };
     let name = if path.is_dir() { name.trim_end_matches('/') } else { name };
     if flag == "--data" && absolute_path(name).is_some() {
-        return Ok((path.to_owned(), name.trim_end_matches('/').to_owned()));
+        let dir = name.trim_end_matches('/');
+        // As for `cp`, a file goes into a directory whose name ends with a slash.
+        let name = match path.file_name() {
+            Some(file) if dir != name && path.is_file() => format!("{dir}/{}", file.display()),
+            _ => dir.to_owned(),
+        };
+        return Ok((path.to_owned(), name));
     }
     if !(is_below(Path::new(name)) || name == "." && path.is_dir()) {
         return Err(FilesError::usage(

@@ -41,7 +41,13 @@ impl GrantedInputs {
 
     pub(super) async fn store(&mut self, session: &mut NodeSession) -> Result<(), CliError> {
         for (flag, path, _) in &self.named {
-            self.stored.push(store(session, path, *flag).await?);
+            let mut stored = store(session, path, *flag).await;
+            if let Err(error) = &mut stored
+                && std::path::Path::new(&path.device).exists()
+            {
+                error.hint = format!("to put the file {} at that path, write --data ./{path}", path.device);
+            }
+            self.stored.push(stored?);
         }
         Ok(())
     }

@@ -19,6 +19,9 @@ pub fn normalised(entry: &str) -> Result<String, String> {
     if is_file_name(entry.rsplit(['/', '\\']).next().unwrap_or(entry)) && !entry.contains("://") {
         return Err(format!("this is the name of a file; for a requirements file, write --with @{entry}"));
     }
+    if ["/", "./", "../", "~/"].iter().any(|start| entry.starts_with(start)) {
+        return Err(format!("{NAMES_ONLY}; for a program of this device, write --with local:{entry}"));
+    }
     if entry.contains(['/', '\\']) {
         return Err(NAMES_ONLY.to_owned());
     }

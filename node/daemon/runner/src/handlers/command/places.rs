@@ -5,6 +5,7 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use rc_node_base::file_details::is_system_path;
 use rc_node_handler::TaskContext;
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::places::split_granted;
@@ -65,6 +66,14 @@ impl CommandHandler {
                 "cannot put anything at {}: that needs sandbox level 2, and a path apart from /dev, /proc, the folder of \
                  --here and those of --allowed-path",
                 refused.path.display()
+            )));
+        }
+
+        let is_system_dir = |path: &Path| (path.starts_with("/etc") || is_system_path(path)) && path.is_dir();
+        if let Some(refused) = places.iter().find(|place| !place.is_dir && is_system_dir(&place.path)) {
+            let path = refused.path.display();
+            return Err(TaskError::invalid(format!(
+                "cannot put a file at {path}, which is a directory; write {path}/NAME"
             )));
         }
 
