@@ -1,7 +1,9 @@
 """Runs CPython's tests for any executor with `Executor`.
 
-`RC_CPYTHON_TESTS` names a directory with `test_concurrent_futures` from CPython's `Lib/test`. Its tests that race with
-a sleep or a thread would fail on a busy machine, so they run only with `RC_TEST_TIMED=1`.
+`RC_CPYTHON_TESTS` names a directory with `test_concurrent_futures` from CPython's `Lib/test`. Its tests that race
+with a sleep or a thread would fail on a busy machine, so they run only with `RC_TEST_TIMED=1`. In 3.13,
+`test_first_exception` leaves a process 1.5 s to import the test's module, which a slow device can exceed; a forked
+one has that module already.
 """
 
 import importlib
