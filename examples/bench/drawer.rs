@@ -11,6 +11,7 @@ use super::lan::{Lan, NAMES};
 use super::net::Family;
 use super::{BenchArgs, BenchResult, figure};
 use rc_rig::wait::{PATIENCE, until};
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::thread;
 use std::time::Duration;
@@ -66,11 +67,13 @@ fn measure(devices: usize, tool: &str, event: &str, clips: u32) -> BenchResult<f
         install_work(&lan.hosts[host], &format!("{ENCODE} && printf '\\n{name}\\n' >> $1.out"));
         quotas.push(CpuQuota::of_host(&mut lan, host, CORES)?);
     }
+    let ssh;
     let line = if tool == "map" {
         lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
         "rc-node map 'work {}' *.in".to_owned()
     } else {
-        let others = start_ssh(&lan, &quotas)?.join(" ");
+        ssh = start_ssh(&lan, &quotas)?;
+        let others = ssh.addresses.join(" ");
         lan.hosts[0].write("on-slot", ON_SLOT);
         format!("parallel --will-cite -j {devices} sh ../on-slot {{%}} {{}} {others} ::: *.in")
     };
@@ -92,26 +95,47 @@ fn measure(devices: usize, tool: &str, event: &str, clips: u32) -> BenchResult<f
     })
 }
 
-/// Connects the first host to all others. Returns their addresses.
-pub(super) fn start_ssh(lan: &Lan, quotas: &[CpuQuota]) -> BenchResult<Vec<String>> {
+/// SSH servers, and an open connection to each. They end when this is dropped.
+#[derive(Default)]
+pub(super) struct SshConnections {
+    pub(super) addresses: Vec<String>,
+    processes: Vec<Pid>,
+}
+
+impl Drop for SshConnections {
+    fn drop(&mut self) {
+        for pid in &self.processes {
+            // An error means that the process has ended.
+            let _ = kill_process(*pid, Signal::KILL);
+        }
+    }
+}
+
+/// Connects the first host to all others.
+pub(super) fn start_ssh(lan: &Lan, quotas: &[CpuQuota]) -> BenchResult<SshConnections> {
     let laptop = &lan.hosts[0];
     let key = laptop.run("ssh-keygen -q -N '' -t ed25519 -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub");
     laptop.write(".ssh/config", SSH_CONFIG);
 
-    let mut addresses = Vec::new();
+    let mut ssh = SshConnections::default();
     for (number, host) in lan.hosts.iter().enumerate().skip(1) {
         let address = lan.net.address(number);
         host.run(&format!(
             "mkdir .ssh; echo '{key}' > .ssh/authorized_keys; ssh-keygen -q -N '' -t ed25519 -f host
             /usr/sbin/sshd -f /dev/null -h ~/host -o ListenAddress={address}:2222 -o PidFile=$HOME/pid"
         ));
-        until("sshd starts", PATIENCE, || {
-            let pid = fs::read_to_string(host.path("pid")).ok().filter(|pid| !pid.is_empty()).ok_or("no process id")?;
-            quotas[number].add(pid.trim()).map_err(|error| error.to_string())
+        let (server, _) = until("sshd starts", PATIENCE, || {
+            let pid = fs::read_to_string(host.path("pid")).ok().filter(|pid| !pid.is_empty());
+            pid.ok_or_else(|| "no process id".to_owned())
         });
         let master = laptop.run(&format!("ssh {address} true >/dev/null 2>&1 && ssh -O check {address} 2>&1"));
-        quotas[0].add(master.trim_matches(|c: char| !c.is_ascii_digit()))?;
-        addresses.push(address);
+
+        for (quota, said) in [(&quotas[number], server), (&quotas[0], master)] {
+            let pid = said.trim_matches(|c: char| !c.is_ascii_digit());
+            ssh.processes.extend(Pid::from_raw(pid.parse()?));
+            quota.add(pid)?;
+        }
+        ssh.addresses.push(address);
     }
-    Ok(addresses)
+    Ok(ssh)
 }

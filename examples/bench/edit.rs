@@ -35,11 +35,12 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     }
     lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
     let has_peer = std::path::Path::new("/usr/sbin/sshd").exists();
-    if has_peer {
-        super::drawer::start_ssh(&lan, &quotas)?;
+    let _ssh = if has_peer {
+        Some(super::drawer::start_ssh(&lan, &quotas)?)
     } else {
         eprintln!("bench: left out: the peer needs sshd");
-    }
+        None
+    };
     share_link(&lan, "rate 40mbit burst 64kb latency 50ms")?;
 
     let (laptop, there) = (&lan.hosts[0], lan.net.address(1));
