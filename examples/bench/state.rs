@@ -78,7 +78,7 @@ async fn bench(options: &StateOptions) -> BenchResult<()> {
 
     let live = scratch.0.join("live");
     let node = start(&live, options.keep).await?;
-    let mut nobody = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
+    let mut nobody = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
     nobody.requirements = Requirements { required_tags: ["nobody".to_owned()].into(), ..Requirements::default() };
     for _ in 0..options.live.div_ceil(CHUNK) {
         node.handle().submit(tasks(&nobody), Some(1)).await?;
@@ -93,7 +93,7 @@ async fn bench(options: &StateOptions) -> BenchResult<()> {
 
 /// Runs all tasks, and prints ten interim reports.
 async fn through(node: &Node, options: &StateOptions, dir: &Path) -> BenchResult<()> {
-    let echo = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
+    let echo = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
     let step = (options.tasks / 10).max(CHUNK);
     let (mut done, mut next, begun) = (0, step, Instant::now());
     let mut ahead = std::collections::VecDeque::new();

@@ -308,7 +308,7 @@ mod tests {
     fn a_dropped_task_leaves_the_indexes() {
         // The id of a keyed task contains no time.
         let (mut store, task) = (RecordStore::new(DeviceId([1; 16])), TaskId([0; 16]));
-        let spec = TaskSpec { idempotency_key: Some("key".into()), ..TaskSpec::default() };
+        let spec = TaskSpec { idempotency_key: Some("key".into()), ..TaskSpec::idempotent() };
         store.accept(task, Arc::new(spec), false, MonoTime(1));
         assert_eq!((store.with_key("key"), store.open().len(), store.keeps(task)), (Some(task), 1, true));
         assert!(store.drop(task) && !store.drop(task));

@@ -75,7 +75,7 @@ mod tests {
         for length in [1, 85, 86, 127, 128, 129, 2_000] {
             let text: String = "xé€".chars().cycle().take(length).collect();
             let mut spec =
-                TaskSpec { task_type: text.clone(), idempotency_key: Some(text.clone()), ..TaskSpec::default() };
+                TaskSpec { task_type: text.clone(), idempotency_key: Some(text.clone()), ..TaskSpec::idempotent() };
             spec.requirements.required_tags.insert(text);
             assert_eq!(decode_spec(&encode_spec(&spec)), Ok(spec));
         }

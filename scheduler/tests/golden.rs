@@ -61,7 +61,7 @@ fn facts() -> Vec<(&'static str, Fact)> {
                 number: 4,
                 nonce: u64::MAX,
                 wall_ms: 1_700_000_000_000,
-                spec: wire::encode_spec(&TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() }),
+                spec: wire::encode_spec(&TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() }),
                 payload: b"{}".as_slice().into(),
             }),
         ),
@@ -116,7 +116,7 @@ fn facts() -> Vec<(&'static str, Fact)> {
                     task_type: "echo".to_owned(),
                     payload_blob: Some(BlobRef { hash: BlobHash([7; 32]), bytes: 1 << 30 }),
                     blobs: vec![BlobRef { hash: BlobHash([8; 32]), bytes: 65_537 }],
-                    ..TaskSpec::default()
+                    ..TaskSpec::idempotent()
                 }),
                 payload: Bytes::default(),
             }),
@@ -138,7 +138,7 @@ fn facts() -> Vec<(&'static str, Fact)> {
                 spec: wire::encode_spec(&TaskSpec {
                     task_type: "echo".to_owned(),
                     batch: Some(BatchPlace { batch: BatchId([6; 16]), index: 7, of: 1_000 }),
-                    ..TaskSpec::default()
+                    ..TaskSpec::idempotent()
                 }),
                 payload: Bytes::default(),
             }),

@@ -146,7 +146,7 @@ impl Core {
 }
 
 fn echo() -> TaskSpec {
-    TaskSpec { task_type: "echo".to_owned(), side_effects: true, ..TaskSpec::default() }
+    TaskSpec { task_type: "echo".to_owned(), side_effects: true, ..TaskSpec::idempotent() }
 }
 
 fn fact(fact: &Fact) -> &'static str {
@@ -271,7 +271,7 @@ fn a_cancel_is_a_request_until_the_holder_has_stopped() {
 #[test]
 fn a_bad_submit_changes_nothing() {
     let mut core = Core::new();
-    let refused = core.submit(TaskSpec::default());
+    let refused = core.submit(TaskSpec::idempotent());
     assert_eq!(refused.len(), 1);
     assert!(refused[0].contains("NoTaskType"), "{refused:?}");
     assert_eq!(core.core.view().kept_tasks(), 0);

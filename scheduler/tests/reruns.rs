@@ -17,7 +17,7 @@ const GRANTS: [(&str, &str); 6] = [
 ];
 
 fn runs_again(cause: RerunCause, permission: &str, [earlier, next]: [bool; 2], retries: u32, idempotent: bool) -> bool {
-    let mut spec = TaskSpec { side_effects: !idempotent, ..TaskSpec::default() };
+    let mut spec = TaskSpec { side_effects: !idempotent, ..TaskSpec::idempotent() };
     spec.required_permissions.insert(permission.to_owned());
     spec.retry.max_retries = retries;
     may_rerun(&TaskTraits::of(&spec), cause, RunSandboxes { earlier, next }).is_ok()

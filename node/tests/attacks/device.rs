@@ -56,7 +56,7 @@ impl Device {
     pub(crate) async fn run_for(&self, seconds: u64, task_type: &str, payload: &[u8]) -> End {
         let retry = RetryPolicy { max_retries: 0, ..RetryPolicy::default() };
         let timeout = TimeSpan::from_secs(seconds);
-        let spec = TaskSpec { task_type: task_type.to_owned(), retry, timeout, ..TaskSpec::default() };
+        let spec = TaskSpec { task_type: task_type.to_owned(), retry, timeout, ..TaskSpec::idempotent() };
         let handle = self.node.handle();
         let task = NewTask::new(spec, payload.into());
         let id = handle.submit(vec![task], None).await.unwrap().tasks[0];

@@ -102,7 +102,7 @@ async fn a_task_type_that_is_no_name_runs_nothing() {
     let device = Device::new().await;
     let handle = device.node.handle();
     for name in ["../echo", "echo\0", "ECHO", "echo ", "\u{202e}ohce", "command;id", "*", ""] {
-        let spec = rc_scheduler::TaskSpec { task_type: name.to_owned(), ..rc_scheduler::TaskSpec::default() };
+        let spec = rc_scheduler::TaskSpec { task_type: name.to_owned(), ..rc_scheduler::TaskSpec::idempotent() };
         let task = rc_scheduler::NewTask::new(spec, b"{}".as_slice().into());
         match handle.submit(vec![task], None).await {
             Err(_) => assert_eq!(name, ""),

@@ -115,3 +115,49 @@ async fn a_stopped_node_releases_its_hooks() {
     };
     eventually("the hooks are dropped", released).await;
 }
+
+/// Has side effects, because it does not say otherwise.
+struct MailHandler;
+
+#[async_trait]
+impl TaskHandler for MailHandler {
+    fn task_type(&self) -> &str {
+        "mail"
+    }
+
+    async fn execute(&self, _: TaskContext, _: Value) -> Result<Value, TaskError> {
+        Ok(Value::Null)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_default_spec_keeps_the_protection_of_a_handler_with_side_effects() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut own = config(dir.path(), "own", &[]);
+    own.handlers = vec![Arc::new(MailHandler)];
+    let node = Node::start(own).await.unwrap();
+    let handle = node.handle();
+    let submit = async |task| handle.submit(vec![task], None).await.map(|accepted| accepted.tasks[0]);
+
+    for (task_type, expected) in [("mail", true), ("on_another_device", true), ("echo", false)] {
+        let id = submit(task(task_type, "{}")).await.unwrap();
+        assert_eq!(handle.task(id).await.unwrap().spec.unwrap().side_effects, expected, "{task_type}");
+    }
+
+    // Two copies at once are accepted only for a type that is known to be harmless.
+    for (task_type, is_accepted) in [("mail", false), ("python_eval", true)] {
+        let mut copied = task(task_type, "{}");
+        copied.spec.speculative = true;
+        assert_eq!(submit(copied).await.is_ok(), is_accepted, "{task_type}");
+    }
+
+    // Up to 0.5.0, the default spec has no side effects. Its key must still find the task.
+    let mut keyed = task("mail", "{}");
+    keyed.spec.idempotency_key = Some("invoice".to_owned());
+    let mut earlier = keyed.clone();
+    earlier.spec.side_effects = false;
+    let id = submit(earlier).await.unwrap();
+    assert!(!handle.task(id).await.unwrap().spec.unwrap().side_effects, "the submitter may declare that");
+    assert_eq!(submit(keyed).await.unwrap(), id);
+    node.stop().await;
+}

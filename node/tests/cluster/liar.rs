@@ -93,7 +93,7 @@ impl LiarCluster {
 }
 
 fn spec(task_type: &str) -> TaskSpec {
-    TaskSpec { task_type: task_type.to_owned(), ..TaskSpec::default() }
+    TaskSpec { task_type: task_type.to_owned(), ..TaskSpec::idempotent() }
 }
 
 fn one(word: &str) -> std::collections::BTreeSet<String> {

@@ -242,7 +242,7 @@ async fn waiting_for_many_tasks_does_not_block() {
     let served = serve().await;
     let mut client = ApiClient::new(&served.dir.path().join("node.sock"));
     // Submitted without HTTP, so that the devices' names, which every line needs, are first requested during the wait.
-    let echo = TaskSpec { task_type: "echo".into(), ..TaskSpec::default() };
+    let echo = TaskSpec { task_type: "echo".into(), ..TaskSpec::idempotent() };
     let tasks = vec![NewTask::new(echo, b"1".to_vec().into()); 200];
     let ids = served.fake.submit(tasks, None).await.expect("accepted").tasks;
     let ids: Vec<_> = ids.iter().map(ToString::to_string).collect();

@@ -404,7 +404,7 @@ impl NodeApi for FakeNode {
 
 /// `cellar` fits; `attic` lacks a tag.
 fn explanation(task_type: &str) -> TaskExplanation {
-    let spec = TaskSpec { task_type: task_type.to_owned(), ..TaskSpec::default() };
+    let spec = TaskSpec { task_type: task_type.to_owned(), ..TaskSpec::idempotent() };
     let record = |device, name: &str| DeviceRecord {
         device,
         capacity: Capacity { name: name.to_owned(), ..Capacity::default() },

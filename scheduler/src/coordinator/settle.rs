@@ -250,7 +250,7 @@ mod tests {
             score_ppm: 0,
             copy_of: None,
         };
-        store.add(task, Arc::new(TaskSpec::default()), env.now());
+        store.add(task, Arc::new(TaskSpec::idempotent()), env.now());
         store.get_mut(task).unwrap().merge(&Fact::Leased(lease), env.now());
 
         let mut coordinator = Coordinator::default();

@@ -120,7 +120,7 @@ mod tests {
     }
 
     fn bonuses(task_type: &str, advertised: &[Option<u32>]) -> Vec<u32> {
-        let (speeds, spec) = (speeds(advertised), TaskSpec { task_type: task_type.into(), ..TaskSpec::default() });
+        let (speeds, spec) = (speeds(advertised), TaskSpec { task_type: task_type.into(), ..TaskSpec::idempotent() });
         (0..advertised.len() as u8).map(|n| speeds.bonus(&spec, DeviceId([n; 16])) / 1_000).collect()
     }
 

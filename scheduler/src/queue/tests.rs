@@ -3,7 +3,7 @@ use alloc::format;
 use alloc::string::ToString;
 
 fn spec(task_type: &str, priority: Priority) -> TaskSpec {
-    TaskSpec { task_type: task_type.to_string(), priority, ..TaskSpec::default() }
+    TaskSpec { task_type: task_type.to_string(), priority, ..TaskSpec::idempotent() }
 }
 
 fn task(n: u32) -> TaskId {

@@ -50,7 +50,7 @@ mod tests {
     fn waiting_tasks_are_counted_by_priority() {
         let mut queue = TaskQueue::default();
         let mut put = |n: u8, task_type: &str, priority, since| {
-            let spec = TaskSpec { task_type: task_type.into(), priority, ..TaskSpec::default() };
+            let spec = TaskSpec { task_type: task_type.into(), priority, ..TaskSpec::idempotent() };
             let class = TaskClass::of(&spec, SubmitterShare::default(), &[]);
             queue.insert(TaskId([n; 16]), &spec, class, MonoTime(since), MonoTime(since));
             // A task that is inserted again counts once.

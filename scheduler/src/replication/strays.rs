@@ -152,7 +152,7 @@ mod tests {
         let (me, peer, known, unknown) = (DeviceId([1; 16]), DeviceId([2; 16]), TaskId([3; 16]), TaskId([4; 16]));
         let (env, mut store, mut agenda) =
             (LocalContext::of_test(me, MonoTime(1)), RecordStore::new(me), PendingWork::default());
-        store.add(known, Arc::new(TaskSpec::default()), env.now());
+        store.add(known, Arc::new(TaskSpec::idempotent()), env.now());
         let hash = store.get(known).unwrap().record().hash();
         let mut replicator = RecordReplicator {
             env: &env,

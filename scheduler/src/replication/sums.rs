@@ -186,7 +186,7 @@ mod tests {
         members.merge(joins(me));
         members.merge(joins(peer));
         let (mut store, mut sums) = (RecordStore::new(me), BucketSums::default());
-        store.add(task, Arc::new(TaskSpec::default()), env.now());
+        store.add(task, Arc::new(TaskSpec::idempotent()), env.now());
 
         let mut summing = SumUpdater { env: &env, members: &members, store: &mut store, sums: &mut sums };
         summing.add(task);

@@ -94,7 +94,7 @@ mod tests {
     use crate::task::BatchPlace;
 
     fn spec(batch: u8, index: u32, of: u32) -> TaskSpec {
-        TaskSpec { batch: Some(BatchPlace { batch: BatchId([batch; 16]), index, of }), ..TaskSpec::default() }
+        TaskSpec { batch: Some(BatchPlace { batch: BatchId([batch; 16]), index, of }), ..TaskSpec::idempotent() }
     }
 
     fn task(n: u32) -> TaskId {
@@ -109,7 +109,7 @@ mod tests {
         }
         batches.note(task(9), &spec(1, 4, 4));
         batches.note(task(9), &spec(2, 0, BATCH_TASKS_MAX + 1));
-        batches.note(task(9), &TaskSpec::default());
+        batches.note(task(9), &TaskSpec::idempotent());
         let batch = batches.get(BatchId([1; 16])).unwrap();
         assert_eq!(batch.tasks, [0, 1, 2, 3].map(|n| (n, task(n))));
         assert_eq!((batch.of, batches.iter().count(), batches.tasks), (4, 1, 4));

@@ -49,7 +49,7 @@ mod tests {
 
     fn spec(after: usize, uses: &[u32]) -> TaskSpec {
         let after = (0..after).map(|n| TaskId((n as u128).to_le_bytes())).collect();
-        TaskSpec { after, uses: uses.to_vec(), ..TaskSpec::default() }
+        TaskSpec { after, uses: uses.to_vec(), ..TaskSpec::idempotent() }
     }
 
     #[test]

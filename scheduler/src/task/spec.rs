@@ -117,7 +117,8 @@ pub struct TaskSpec {
     /// Indices in `after` of the dependencies whose results the attempt gets.
     #[serde(rename = "u", default, skip_serializing_if = "Vec::is_empty")]
     pub uses: Vec<u32>,
-    /// Running it twice at the same time may do harm; without side effects, a second run is only wasted.
+    /// Running it twice at the same time may do harm; without side effects, a second run is only wasted. The
+    /// default is `true`.
     #[serde(rename = "e", default)]
     pub side_effects: bool,
     /// The caller's idempotency key; the same key and specification are the same task.
@@ -146,6 +147,12 @@ pub struct TaskSpec {
 }
 
 impl TaskSpec {
+    /// The default values for a task that is safe to run twice at the same time.
+    #[must_use]
+    pub fn idempotent() -> Self {
+        Self { side_effects: false, ..Self::default() }
+    }
+
     /// All blobs that it names.
     pub fn all_blobs(&self) -> impl Iterator<Item = BlobRef> + '_ {
         self.payload_blob.iter().chain(&self.blobs).copied()
@@ -183,7 +190,7 @@ impl Default for TaskSpec {
             required_permissions: BTreeSet::new(),
             after: Vec::new(),
             uses: Vec::new(),
-            side_effects: false,
+            side_effects: true,
             idempotency_key: None,
             extra: Bytes::default(),
             payload_blob: None,

@@ -92,7 +92,8 @@ impl VolumeState {
     /// No service or schedule names the volume, so it suits every device that runs commands.
     pub fn forget_needs(&mut self, here: &VolumeSituation) {
         let settings = &mut self.ledger.settings;
-        settings.needs = TaskSpec { task_type: core::mem::take(&mut settings.needs.task_type), ..TaskSpec::default() };
+        settings.needs =
+            TaskSpec { task_type: core::mem::take(&mut settings.needs.task_type), ..TaskSpec::idempotent() };
         (settings.is_standing, settings.stamp) = (false, here.wall_ms.max(settings.stamp.saturating_add(1)));
     }
 

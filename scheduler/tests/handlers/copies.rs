@@ -38,7 +38,7 @@ fn straggling() -> (Core, TaskId) {
         SchedulerConfig { straggler_samples: 1, straggler_floor, isolated, ..SchedulerConfig::default() },
     );
     core.meets_peer();
-    let quick = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
+    let quick = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
     core.submit(quick.clone());
     let (task, epoch) = core.core.view().running().next().expect("it runs here");
     core.does(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome(None)) });

@@ -136,7 +136,7 @@ fn extreme_numbers_are_answered_like_others() {
                 bandwidth_kbps: Some(needed),
                 ..Requirements::default()
             },
-            ..TaskSpec::default()
+            ..TaskSpec::idempotent()
         };
         for total in EXTREMES {
             let record = DeviceRecord {

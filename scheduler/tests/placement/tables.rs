@@ -183,7 +183,7 @@ fn device(name: &str, keys: &[&str]) -> Device {
 }
 
 fn task(keys: &[&str]) -> TaskSpec {
-    let mut spec = TaskSpec { task_type: "echo".into(), ..TaskSpec::default() };
+    let mut spec = TaskSpec { task_type: "echo".into(), ..TaskSpec::idempotent() };
     for key in keys {
         let needs = &mut spec.requirements;
         match pair(key) {
@@ -270,7 +270,7 @@ fn a_device_that_lacks_a_type_says_why() {
         (None, "is unknown to the device"),
     ] {
         let lacks = why.map(|why| ("wasm".to_owned(), why)).into_iter().collect();
-        let spec = TaskSpec { task_type: "wasm".to_owned(), ..TaskSpec::default() };
+        let spec = TaskSpec { task_type: "wasm".to_owned(), ..TaskSpec::idempotent() };
         let unmet = refusal(&spec, &Capacity { lacks, ..Capacity::default() }).expect("it does not fit");
         assert_eq!(unmet.to_string(), format!("task type wasm {words}"));
     }
@@ -303,7 +303,7 @@ fn the_nearest_device_is_the_one_with_the_fewest_obstacles() {
 
 #[test]
 fn a_paused_device_that_lacks_something_is_not_worth_waiting_for() {
-    let mut spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
+    let mut spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
     let mut record = DeviceRecord::default();
     record.capacity.task_types = set("echo");
     record.capacity.blocked.insert(Blocked::Paused);
@@ -318,7 +318,7 @@ fn a_paused_device_that_lacks_something_is_not_worth_waiting_for() {
 
 #[test]
 fn a_stopped_device_only_has_to_come_back() {
-    let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
+    let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
     let mut record = DeviceRecord::default();
     record.capacity.task_types = set("echo");
     let drained = {
@@ -347,7 +347,7 @@ fn a_stopped_device_only_has_to_come_back() {
 
 #[test]
 fn commands_name_the_device_that_is_meant() {
-    let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
+    let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
     let record = |n: u8, name: &str| {
         let mut record = DeviceRecord { device: DeviceId([n; 16]), ..DeviceRecord::default() };
         record.capacity.name = name.to_owned();
@@ -369,7 +369,7 @@ fn commands_name_the_device_that_is_meant() {
 
 #[test]
 fn a_device_that_may_only_submit_says_so() {
-    let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
+    let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
     let mut record = DeviceRecord::default();
     record.capacity.name = "laptop".to_owned();
     record.capacity.task_types = set("echo");

@@ -135,7 +135,7 @@ impl<I: Iterator<Item = u64>> Draw<I> {
                 exclude_devices: self.maybe(8, Self::device_ids).unwrap_or_default(),
                 only_devices: self.maybe(8, Self::device_ids).unwrap_or_default(),
             },
-            ..TaskSpec::default()
+            ..TaskSpec::idempotent()
         }
     }
 

@@ -401,7 +401,7 @@ impl GridCluster {
 }
 
 fn submission() -> SchedulerInput {
-    let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
+    let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
     let tasks = Vec::from([NewTask::new(spec, b"{\"message\":\"hi\"}".to_vec().into())]);
     SchedulerInput::Command { id: 1, command: UserCommand::Submit { tasks, disks: None } }
 }

@@ -167,7 +167,7 @@ fn mean_ms(grid: &GridCluster, tasks: usize) -> f64 {
 
 /// Median time to place a task on one of these devices, in microseconds.
 fn time_picks(records: &[DeviceRecord]) -> f64 {
-    let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
+    let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
     let mut rng = SimRng::new(1);
     let mut times = Vec::new();
     for _ in 0..PICKS {

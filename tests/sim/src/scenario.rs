@@ -224,7 +224,7 @@ pub(crate) mod wish {
             idempotency_key: wish.key,
             submitter: wish.submitter,
             required_permissions: wish.permissions.into_iter().collect(),
-            ..TaskSpec::default()
+            ..TaskSpec::idempotent()
         })
     }
 }

@@ -423,7 +423,7 @@ pub fn scripts(
             },
             side_effects: rng.chance(500_000),
             idempotency_key: keyed.then(|| format!("key-{index}")),
-            ..TaskSpec::default()
+            ..TaskSpec::idempotent()
         };
         out.push(TaskScript {
             at,

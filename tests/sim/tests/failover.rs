@@ -44,7 +44,7 @@ fn a_veto_by_a_device_that_learns_of_a_death_late_delays_nothing() {
                 script.spec = rc_scheduler::TaskSpec {
                     task_type: script.spec.task_type.clone(),
                     timeout: rc_scheduler::TimeSpan::from_secs(120),
-                    ..rc_scheduler::TaskSpec::default()
+                    ..rc_scheduler::TaskSpec::idempotent()
                 };
             }
         });

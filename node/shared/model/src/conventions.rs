@@ -247,7 +247,7 @@ mod tests {
         let of_map = TaskSpec {
             task_type: "command".to_owned(),
             extra: br#"{"keep_files":false}"#.to_vec().into(),
-            ..TaskSpec::default()
+            ..TaskSpec::idempotent()
         };
         let with = |change: fn(&mut TaskSpec)| {
             let mut spec = of_map.clone();

@@ -143,7 +143,7 @@ mod tests {
     fn lengths_come_from_the_specification_and_the_payload() {
         let [file, root, model, unknown] = [1, 2, 3, 4].map(|n| BlobHash([n; 32]));
         let blobs = vec![BlobRef { hash: file, bytes: 10 }, BlobRef { hash: root, bytes: 1 }];
-        let spec = TaskSpec { task_type: "command".to_owned(), blobs, ..TaskSpec::default() };
+        let spec = TaskSpec { task_type: "command".to_owned(), blobs, ..TaskSpec::idempotent() };
         let payload = json!({
             "in": [{ "blob": file }, { "blob": root, "directory": true, "bytes": 20 }, { "blob": unknown }],
             "data": [{ "blob": model, "bytes": 30 }, { "url": "https://example.org/a" }],
@@ -156,7 +156,7 @@ mod tests {
     fn only_large_inputs_of_a_task_without_a_key_are_noted() {
         let noted = |extra: &str, key: Option<&str>, bytes| {
             let (extra, idempotency_key) = (extra.as_bytes().into(), key.map(str::to_owned));
-            let mut spec = TaskSpec { extra, idempotency_key, ..TaskSpec::default() };
+            let mut spec = TaskSpec { extra, idempotency_key, ..TaskSpec::idempotent() };
             note_input_sizes(&mut spec, &[(7, bytes)].into());
             (String::from_utf8(spec.extra.to_vec()).unwrap(), input_sizes(&spec, b"{}").get(&7).copied())
         };

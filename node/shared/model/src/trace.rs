@@ -135,8 +135,11 @@ mod tests {
     use rc_scheduler::{BatchId, BatchPlace};
 
     fn task(extra: &str, key: Option<&str>) -> NewTask {
-        let spec =
-            TaskSpec { extra: extra.as_bytes().into(), idempotency_key: key.map(str::to_owned), ..TaskSpec::default() };
+        let spec = TaskSpec {
+            extra: extra.as_bytes().into(),
+            idempotency_key: key.map(str::to_owned),
+            ..TaskSpec::idempotent()
+        };
         NewTask { spec, payload: b"{}".as_slice().into(), after_new: Vec::new() }
     }
 

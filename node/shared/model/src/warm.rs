@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn tasks_that_differ_only_in_their_input_have_one_key() {
         let key = |task_type: &str, payload: &str| {
-            affinity_key(&TaskSpec { task_type: task_type.to_owned(), ..TaskSpec::default() }, payload.as_bytes())
+            affinity_key(&TaskSpec { task_type: task_type.to_owned(), ..TaskSpec::idempotent() }, payload.as_bytes())
         };
         let first = key("command", r#"{"argv":["a"],"env":{"RCNODE_WARM":"5m"},"stdin":"1"}"#).unwrap();
         assert_eq!(key("command", r#"{"stdin":"2","env":{"RCNODE_WARM":"5m"},"argv":["a"]}"#), Some(first));

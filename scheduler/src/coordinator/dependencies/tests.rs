@@ -11,7 +11,7 @@ fn a_task_fails_if_nobody_has_a_record_of_its_dependency() {
         (LocalContext::of_test(me, MonoTime(1)), PeerSessions::new(me), PendingWork::default());
     let (mut store, mut replication, mut awaits) =
         (RecordStore::new(me), ReplicationState::default(), DependencyTracker::default());
-    store.add(task, Arc::new(TaskSpec { after: [dep].into(), ..TaskSpec::default() }), env.now());
+    store.add(task, Arc::new(TaskSpec { after: [dep].into(), ..TaskSpec::idempotent() }), env.now());
     awaits.start(&env, &mut store, &mut replication, &mut agenda, task);
     let duty = |awaits: &DependencyTracker| awaits.duty(&env, store.get(task).unwrap());
     assert_eq!(duty(&awaits), Some(NextAction::Await));
@@ -30,7 +30,7 @@ fn a_task_is_evaluated_once_for_each_group_of_its_dependencies() {
     let env = LocalContext::of_test(me, MonoTime(1));
     let (mut store, mut replication, mut awaits) =
         (RecordStore::new(me), ReplicationState::default(), DependencyTracker::default());
-    store.add(task, Arc::new(TaskSpec { after: after.clone(), ..TaskSpec::default() }), env.now());
+    store.add(task, Arc::new(TaskSpec { after: after.clone(), ..TaskSpec::idempotent() }), env.now());
     awaits.start(&env, &mut store, &mut replication, &mut PendingWork::default(), task);
     let mut evaluates = |dep: TaskId, end: DependencyOutcome| {
         let mut agenda = PendingWork::default();

@@ -20,7 +20,7 @@ fn the_acceptor_coordinates_a_task_while_it_may_live() {
         peers
     };
     let mut store = RecordStore::new(me);
-    store.add(task, Arc::new(TaskSpec::default()), env.now());
+    store.add(task, Arc::new(TaskSpec::idempotent()), env.now());
     let entry = store.get_mut(task).unwrap();
     let submitted = Fact::Submitted(SubmittedFact {
         by: acceptor,

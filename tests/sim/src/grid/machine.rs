@@ -82,7 +82,7 @@ impl GridJob {
     #[must_use]
     pub fn new(task_type: &str, length: TrueMicros) -> Self {
         let spec =
-            TaskSpec { task_type: task_type.to_owned(), timeout: TimeSpan::from_secs(3_600), ..TaskSpec::default() };
+            TaskSpec { task_type: task_type.to_owned(), timeout: TimeSpan::from_secs(3_600), ..TaskSpec::idempotent() };
         Self { spec, length }
     }
 

@@ -46,7 +46,7 @@ impl CommandScene {
             task_type: COMMAND.to_owned(),
             timeout: TimeSpan::from_secs(length + 1),
             side_effects: true,
-            ..TaskSpec::default()
+            ..TaskSpec::idempotent()
         };
         let at = time_of(second) + self.rng.between(0, SECOND / 10);
         let script = TaskScript { at, device: self.acceptor, spec, length: length * SECOND, ..TaskScript::default() };

@@ -19,7 +19,7 @@ pub(super) fn job(seed: u64, devices: usize, slots: u32, tasks: usize) -> (Scena
     for device in &mut scenario.devices {
         (device.slots, device.speed_permille, device.knows) = (slots, Some(1_000), (0..devices).collect());
     }
-    let spec = TaskSpec { task_type: COMMAND.to_owned(), ..TaskSpec::default() };
+    let spec = TaskSpec { task_type: COMMAND.to_owned(), ..TaskSpec::idempotent() };
     let script = TaskScript { at: BEGIN, spec, length: SECOND, ..TaskScript::default() };
     scenario.scripts = (0..tasks).map(|number| (number, script.clone())).collect();
     (scenario, rng)
@@ -251,6 +251,23 @@ pub(super) fn few_cores(seed: u64) -> Scenario {
         script.cpu_milli = Some(if computes { 1_000 } else { 0 });
     }
     scenario.told_by = Some(BEGIN + if computes { 26 * SECOND } else { 11 * SECOND });
+    scenario
+}
+
+/// A short command arrives while a long one computes on the only core. It waits for seconds, not for the other's end.
+pub(super) fn behind_a_long_command(seed: u64) -> Scenario {
+    let (mut scenario, _) = job(seed, 1, 5, 2);
+    scenario.devices[0].watches_cpu = true;
+
+    for (number, script) in &mut scenario.scripts {
+        script.cpu_milli = Some(1_000);
+        if *number == 0 {
+            script.length = 60 * SECOND;
+        } else {
+            script.at = BEGIN + 2 * SECOND;
+        }
+    }
+    scenario.told_by = Some(BEGIN + 10 * SECOND);
     scenario
 }
 

@@ -22,7 +22,8 @@ pub(super) fn due_times(scenario: &mut Scenario, rng: &mut SimRng) {
     let nowhere = Requirements { only_devices: [DeviceId([0xee; 16])].into(), ..Requirements::default() };
     for run in 0..RUNS {
         let key = |what: &str| Some(format!("{what}-{run}"));
-        let spec = TaskSpec { task_type: "echo".to_owned(), timeout: TimeSpan::from_secs(60), ..TaskSpec::default() };
+        let spec =
+            TaskSpec { task_type: "echo".to_owned(), timeout: TimeSpan::from_secs(60), ..TaskSpec::idempotent() };
         let log = TaskSpec {
             task_type: LOG.to_owned(),
             requirements: nowhere.clone(),

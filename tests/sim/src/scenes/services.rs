@@ -37,7 +37,8 @@ pub(super) fn define(
     revision: u64,
     replicas: usize,
 ) -> &mut TaskScript {
-    let spec = TaskSpec { task_type: DEFINITION_TYPE.to_owned(), timeout: TimeSpan(FOR_EVER), ..TaskSpec::default() };
+    let spec =
+        TaskSpec { task_type: DEFINITION_TYPE.to_owned(), timeout: TimeSpan(FOR_EVER), ..TaskSpec::idempotent() };
     add(
         scenario,
         ServiceRole::Definition { revision, replicas },
@@ -61,7 +62,7 @@ pub(crate) fn replica(revision: u64, number: u32) -> TaskSpec {
             retry_on: Some(ErrorClass::ALL.iter().copied().collect()),
             crash_limit: 0,
         },
-        ..TaskSpec::default()
+        ..TaskSpec::idempotent()
     }
 }
 

@@ -80,7 +80,7 @@ fn restart_laptop(scenario: &mut Scenario, begin: TrueMicros) {
     put(scenario, begin - SECOND, InjectedFault::Kill(LAPTOP, 0));
     put(scenario, begin, InjectedFault::Boot(LAPTOP));
 
-    let spec = TaskSpec { task_type: "echo".to_owned(), timeout: TimeSpan::from_secs(5), ..TaskSpec::default() };
+    let spec = TaskSpec { task_type: "echo".to_owned(), timeout: TimeSpan::from_secs(5), ..TaskSpec::idempotent() };
     let task =
         TaskScript { at: begin + 15 * SECOND, device: LAPTOP, spec, length: SECOND / 10, ..TaskScript::default() };
     scenario.scripts.insert(scenario.scripts.len(), task);

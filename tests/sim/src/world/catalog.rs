@@ -181,7 +181,7 @@ impl SimWorld {
         let history = self.history_on(device, kind);
         let stamps = history.stamps_after(edit, self.devices[device].clock.read(self.now).wall_ms);
         let spec =
-            TaskSpec { task_type: ENTRY_TYPES[kind].to_owned(), timeout: TimeSpan(FOR_EVER), ..TaskSpec::default() };
+            TaskSpec { task_type: ENTRY_TYPES[kind].to_owned(), timeout: TimeSpan(FOR_EVER), ..TaskSpec::idempotent() };
         self.catalog.versions.insert(self.scripts.len(), (stamps, entry));
         self.scripts.push(TaskScript { spec, ..Scenario::nothing() });
         self.submit_alone(device, self.scripts.len() - 1);

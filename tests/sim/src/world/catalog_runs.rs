@@ -54,7 +54,7 @@ impl SimWorld {
             side_effects: true,
             idempotency_key: Some(format!("{}{}", day_prefix(day), entry.definition)),
             requirements: Requirements { only_devices: [self.devices[NAS].id].into(), ..Requirements::default() },
-            ..TaskSpec::default()
+            ..TaskSpec::idempotent()
         };
         let is_reached = |script: &usize| {
             self.net.is_open(device, self.scripts[*script].device) || self.scripts[*script].device == device

@@ -40,7 +40,7 @@ impl LargeBatchManifest {
 }
 
 pub(crate) fn never_run(task_type: &str) -> TaskSpec {
-    TaskSpec { task_type: task_type.to_owned(), timeout: NO_TIMEOUT, ..TaskSpec::default() }
+    TaskSpec { task_type: task_type.to_owned(), timeout: NO_TIMEOUT, ..TaskSpec::idempotent() }
 }
 
 /// The approximate length of a task in a part, bytes.

@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn tasks_with_equal_requirements_are_grouped() {
         let task = |task_type: &str, tag: Option<&str>| {
-            let mut spec = TaskSpec { task_type: task_type.to_owned(), ..TaskSpec::default() };
+            let mut spec = TaskSpec { task_type: task_type.to_owned(), ..TaskSpec::idempotent() };
             spec.requirements.required_tags.extend(tag.map(str::to_owned));
             NewTask::new(spec, b"{}".as_slice().into())
         };

@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn attempts_share_the_cores_within_what_their_tasks_ask_for() {
         let has = Capacity { cpu_cores_milli: Some(16_000), ..Capacity::default() };
-        let mut spec = TaskSpec::default();
+        let mut spec = TaskSpec::idempotent();
         assert_eq!([1, 3, 16, 20].map(|attempts| cores(&spec, None, &has, attempts)), [16, 5, 1, 1]);
         assert_eq!([50.0, 250.0, 9_000.0].map(|percent| cores(&spec, Some(percent), &has, 1)), [1, 3, 16]);
         assert_eq!(cores(&spec, None, &Capacity::default(), 1), 1);

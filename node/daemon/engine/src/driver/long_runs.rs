@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn a_long_run_is_noted_unless_a_clock_is_wrong() {
-        let spec = |timeout| TaskSpec { timeout, ..TaskSpec::default() };
+        let spec = |timeout| TaskSpec { timeout, ..TaskSpec::idempotent() };
         let live = LiveState { epoch: Epoch(1), started_wall_ms: Some(1_000), percent: None, text: String::new() };
         let after = |hours: u64, timeout| {
             note(Some(&spec(timeout)), Some(&live), 1_000 + hours * LONG.as_ms()).map(|kind| kind.words())

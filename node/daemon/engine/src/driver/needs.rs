@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn a_program_with_other_software_is_another_kind_of_work() {
         let with = |permission: &str| {
-            let mut spec = TaskSpec { task_type: "command".to_owned(), ..TaskSpec::default() };
+            let mut spec = TaskSpec { task_type: "command".to_owned(), ..TaskSpec::idempotent() };
             spec.required_permissions.insert(permission.to_owned());
             read_needs(&spec, br#"{"command":"flip a"}"#)
         };
@@ -82,7 +82,7 @@ mod tests {
         let read = |task_type: &str, extra: &str, payload: &str| {
             let (task_type, extra) = (task_type.to_owned(), extra.as_bytes().into());
             let TaskNeeds { program, paths } =
-                read_needs(&TaskSpec { task_type, extra, ..TaskSpec::default() }, payload.as_bytes());
+                read_needs(&TaskSpec { task_type, extra, ..TaskSpec::idempotent() }, payload.as_bytes());
             (program, paths.join(" "))
         };
         let is = |program: &str, paths: &str| (program.to_owned(), paths.to_owned());

@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn a_time_is_past_only_by_a_clock_that_is_set() {
-        let spec = |extra: &str| TaskSpec { extra: extra.as_bytes().to_vec().into(), ..TaskSpec::default() };
+        let spec = |extra: &str| TaskSpec { extra: extra.as_bytes().to_vec().into(), ..TaskSpec::idempotent() };
         let late = spec(&format!(r#"{{"name":"x","start_before":{NOW}}}"#));
         assert_eq!([NOW - 1, NOW, NOW + 1, 5].map(|now| is_over(&late, now)), [false, false, true, false]);
         assert!(!is_over(&spec(r#"{"name":"\"start_before\""}"#), NOW) && !is_over(&spec(""), NOW));

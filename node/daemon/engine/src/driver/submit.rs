@@ -7,6 +7,7 @@ use super::handle::NodeHandle;
 use super::pending::AcceptedTasks;
 use super::request::DriverRequest;
 use super::task_data::note_for_placement;
+use crate::operations::earlier_releases::with_earlier_effects;
 use crate::telemetry::otlp::of_submit;
 use rc_node_base::clock;
 use rc_node_model::conventions::blobs_read;
@@ -43,10 +44,11 @@ impl NodeHandle {
     /// # Errors
     /// See [`DriverError`]; no task was accepted then.
     pub async fn submit(&self, tasks: Vec<NewTask>, disks: Option<usize>) -> Result<AcceptedTasks, DriverError> {
+        let tasks = Box::pin(with_earlier_effects(self, tasks)).await;
         self.submit_as(tasks, disks, None).await
     }
 
-    /// The same. The tasks of an `awaited` batch [start before their blobs are copied](super::early_start).
+    /// Submits tasks exactly as they are. The tasks of an `awaited` batch [start before their blobs are copied](super::early_start).
     pub(crate) async fn submit_as(
         &self,
         mut tasks: Vec<NewTask>,

@@ -148,7 +148,7 @@ mod tests {
     const ME: DeviceId = DeviceId([1; 16]);
 
     fn submitted(payload: &str) -> Fact {
-        let spec = wire::encode_spec(&TaskSpec { task_type: "command".into(), ..TaskSpec::default() });
+        let spec = wire::encode_spec(&TaskSpec { task_type: "command".into(), ..TaskSpec::idempotent() });
         let (by_inc, payload) = (Incarnation::default(), payload.as_bytes().into());
         Fact::Submitted(SubmittedFact { by: ME, by_inc, number: 1, nonce: 1, wall_ms: 1, spec, payload })
     }

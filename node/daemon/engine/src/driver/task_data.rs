@@ -117,7 +117,7 @@ mod tests {
         let body = format!(r#"{{"blobs":{},"result":{files}}}"#, json!([a, b]));
         assert_eq!(results(body.as_bytes()), sizes([a, b]));
         let extra = br#"{"uses":["split"]}"#.as_slice().into();
-        let spec = TaskSpec { task_type: "command".to_owned(), extra, ..TaskSpec::default() };
+        let spec = TaskSpec { task_type: "command".to_owned(), extra, ..TaskSpec::idempotent() };
         let read = |payload: &str| inputs(&spec, payload.as_bytes(), &[body.as_bytes().into()]);
         assert_eq!(read(r#"{"in":"{{tasks.split.result.files}}"}"#), sizes([a, b]));
         assert_eq!(read(r#"{"in":[{"path":"x","blob":"{{tasks.split.result.files[1].blob}}"}]}"#), sizes([b]));

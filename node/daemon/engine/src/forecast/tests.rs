@@ -39,7 +39,7 @@ fn task(number: u8, task_type: &str) -> TaskReport {
         spec: Some(TaskSpec {
             task_type: task_type.to_owned(),
             timeout: TimeSpan::from_secs(50),
-            ..TaskSpec::default()
+            ..TaskSpec::idempotent()
         }),
         payload: rc_scheduler::Bytes::default(),
         status: Status::Pending,

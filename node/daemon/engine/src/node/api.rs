@@ -25,6 +25,12 @@ macro_rules! node_api {
         /// A node, as the API sees it; see [`NodeHandle`] for what each call does.
         pub trait NodeApi: Clone + Send + Sync + 'static {
             $($(#[$meta])* fn $name(&self, $($arg: $type),*) -> impl Future<Output = Result<$out, DriverError>> + Send;)+
+            /// Accepts tasks, all or none.
+            fn submit(
+                &self,
+                tasks: Vec<NewTask>,
+                disks: Option<usize>,
+            ) -> impl Future<Output = Result<AcceptedTasks, DriverError>> + Send;
             /// Stops the node.
             fn shutdown(&self) -> impl Future<Output = ()> + Send;
             /// The handle of a real node, for everything that has no function here; `None` for an imitation. The
@@ -100,6 +106,13 @@ macro_rules! node_api {
             $(fn $name(&self, $($arg: $type),*) -> impl Future<Output = Result<$out, DriverError>> + Send {
                 NodeHandle::$name(self, $($arg),*)
             })+
+            fn submit(
+                &self,
+                tasks: Vec<NewTask>,
+                disks: Option<usize>,
+            ) -> impl Future<Output = Result<AcceptedTasks, DriverError>> + Send {
+                self.submit_as(tasks, disks, None)
+            }
             fn shutdown(&self) -> impl Future<Output = ()> + Send {
                 NodeHandle::shutdown(self)
             }
@@ -111,8 +124,6 @@ macro_rules! node_api {
 }
 
 node_api! {
-    /// Accepts tasks, all or none.
-    fn submit(tasks: Vec<NewTask>, disks: Option<usize>) -> AcceptedTasks;
     /// Cancels a task.
     fn cancel(task: TaskId) -> Status;
     /// Retries a task that ended without a result.

@@ -6,7 +6,7 @@
 
 use super::ClusterOperations;
 use super::concurrently::each;
-use crate::driver::stage;
+use crate::driver::{NodeHandle, stage};
 use crate::node::api::NodeApi;
 use rc_node_model::api::{TASKS_PER_REQUEST_MAX, TaskLinks, TaskRequest};
 use rc_node_model::capabilities::PROJECTS_CAPABILITY;
@@ -14,6 +14,7 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::compat::{self, NodeRelease, RunDifference};
 use rc_node_model::request::head::BarrierMarks;
 use rc_node_model::secrets::required_secrets;
+use rc_node_model::task_types::built_in;
 use rc_scheduler::{AFTER_MAX, NewTask, Requirements, TaskId, TimeSpan};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -181,4 +182,30 @@ pub(super) async fn chosen<N: NodeApi>(
     let (usual, other) = if OldMembers::of(cluster).await.first_release { (first, tasks) } else { (tasks, first) };
     let found = exist(cluster, other.clone()).await;
     usual.into_iter().zip(other).zip(found).map(|((usual, other), found)| if found { other } else { usual }).collect()
+}
+
+/// Keeps the tasks of a Rust program working that takes `side_effects` from `TaskSpec::default()`, where it is `false` up
+/// to 0.5.0: a harmless built-in type may still be speculative, and a key still finds its task.
+pub(crate) async fn with_earlier_effects(node: &NodeHandle, mut tasks: Vec<NewTask>) -> Vec<NewTask> {
+    for NewTask { spec, .. } in &mut tasks {
+        if spec.speculative && built_in(&spec.task_type).is_some_and(|known| !known.side_effects) {
+            spec.side_effects = false;
+        }
+    }
+    if !tasks.iter().any(|task| task.spec.side_effects && task.spec.idempotency_key.is_some()) {
+        return tasks;
+    }
+
+    let mut earlier = tasks.clone();
+    for task in &mut earlier {
+        task.spec.side_effects = false;
+    }
+    let found = exist(&ClusterOperations::new(node.clone()), earlier).await;
+
+    for (task, is_found) in tasks.iter_mut().zip(found) {
+        if is_found {
+            task.spec.side_effects = false;
+        }
+    }
+    tasks
 }

@@ -184,7 +184,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             );
         }
 
-        let spec = TaskSpec { task_type: CommandPayload::TASK_TYPE.to_owned(), ..TaskSpec::default() };
+        let spec = TaskSpec { task_type: CommandPayload::TASK_TYPE.to_owned(), ..TaskSpec::idempotent() };
         Ok(node.declare_volume(name, &NewTask::new(spec, b"{}"[..].into()), VolumeAuthor::Task).await?)
     }
 

@@ -405,13 +405,13 @@ mod tests {
     #[test]
     fn the_same_key_and_tasks_give_the_same_id() {
         let id = |key: &str, payload: &str, wall_ms| {
-            let task = NewTask::new(TaskSpec::default(), payload.as_bytes().to_vec().into());
+            let task = NewTask::new(TaskSpec::idempotent(), payload.as_bytes().to_vec().into());
             new_batch_id(Some((key, &[task])), wall_ms)
         };
         assert_eq!(id("a", "1", 1), id("a", "1", 2));
         assert_ne!(id("a", "1", 1), id("b", "1", 1));
         assert_ne!(id("a", "1", 1), id("a", "2", 1));
-        let urgent = TaskSpec { priority: rc_scheduler::Priority::Urgent, ..TaskSpec::default() };
+        let urgent = TaskSpec { priority: rc_scheduler::Priority::Urgent, ..TaskSpec::idempotent() };
         let urgent = NewTask::new(urgent, b"1".to_vec().into());
         assert_ne!(id("a", "1", 1), new_batch_id(Some(("a", &[urgent])), 1));
         assert_ne!(new_batch_id(None, 1), new_batch_id(None, 1));

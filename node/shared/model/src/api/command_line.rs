@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     fn spec(task_type: &str) -> TaskSpec {
-        TaskSpec { task_type: task_type.to_owned(), ..TaskSpec::default() }
+        TaskSpec { task_type: task_type.to_owned(), ..TaskSpec::idempotent() }
     }
 
     #[test]

@@ -339,7 +339,7 @@ mod tests {
             record
         };
         let view = |records: &[rc_scheduler::DeviceRecord]| {
-            let spec = rc_scheduler::TaskSpec { task_type: "echo".to_owned(), ..rc_scheduler::TaskSpec::default() };
+            let spec = rc_scheduler::TaskSpec { task_type: "echo".to_owned(), ..rc_scheduler::TaskSpec::idempotent() };
             let candidates = records.iter().map(rc_scheduler::PlacementCandidate::new);
             let rows = rc_scheduler::explain(rc_scheduler::TaskId::default(), &spec, candidates, &[].into());
             ExplainView::new(&TaskExplanation {
@@ -374,7 +374,7 @@ mod tests {
         let mut block = |by, until| {
             record.capacity.blocked.insert(by);
             record.capacity.blocked_until_wall_ms.insert(by, until);
-            let spec = rc_scheduler::TaskSpec { task_type: "echo".to_owned(), ..rc_scheduler::TaskSpec::default() };
+            let spec = rc_scheduler::TaskSpec { task_type: "echo".to_owned(), ..rc_scheduler::TaskSpec::idempotent() };
             let candidates = [rc_scheduler::PlacementCandidate::new(&record)];
             let rows = rc_scheduler::explain(rc_scheduler::TaskId::default(), &spec, candidates, &[].into());
             ExplainRowView::new(&rows[0], rows[0].name.clone()).would_run.unwrap()

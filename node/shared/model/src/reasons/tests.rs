@@ -17,7 +17,7 @@ fn row(unmet: Vec<UnmetRequirement>) -> ExplanationRow {
     record.capacity.name = "pi".to_owned();
     record.capacity.max_concurrent_tasks = 1;
     let row =
-        explain(TaskId::default(), &TaskSpec::default(), [PlacementCandidate::new(&record)], &[].into()).remove(0);
+        explain(TaskId::default(), &TaskSpec::idempotent(), [PlacementCandidate::new(&record)], &[].into()).remove(0);
     ExplanationRow { remedies: unmet.iter().map(|unmet| unmet.remedy(&record)).collect(), unmet, ..row }
 }
 

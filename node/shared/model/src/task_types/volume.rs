@@ -114,7 +114,7 @@ pub fn volume_settings(
     settings.every_ms = every_ms.unwrap_or(millis(EVERY_SECONDS_DEFAULT));
     settings.failover_ms = payload.failover.clone().read().map(millis).or(settings.failover_ms);
     settings.is_portable = payload.portable.clone().read().unwrap_or(settings.is_portable);
-    settings.needs = TaskSpec { task_type, requirements, required_permissions, ..TaskSpec::default() };
+    settings.needs = TaskSpec { task_type, requirements, required_permissions, ..TaskSpec::idempotent() };
     settings
 }
 

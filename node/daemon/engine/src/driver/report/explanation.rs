@@ -61,7 +61,7 @@ pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEn
     let mut explained = view.plan(spec);
     explained.rows = with_notes(view, explained.rows);
     let missing = spec.after.iter().filter(|task| ended.get(*task) != Some(&Some(Status::Completed)));
-    let missing = TaskSpec { after: missing.copied().collect(), ..TaskSpec::default() };
+    let missing = TaskSpec { after: missing.copied().collect(), ..TaskSpec::idempotent() };
     let lost = missing.after.iter().find_map(|task| Some((task, ended.get(task)?)));
     let error = lost.map(|(task, end)| {
         let message = match end {

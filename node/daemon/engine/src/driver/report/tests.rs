@@ -107,7 +107,7 @@ fn an_attempt_that_ends_after_the_decision_is_late() {
 
 #[test]
 fn a_task_that_will_not_be_retried_is_not_reported_as_retrying() {
-    let spec = TaskSpec::default();
+    let spec = TaskSpec::idempotent();
     let last = |class, attempt| {
         let record = FactRecord::from_facts([submitted(), leased(1, attempt), closed(1, Some(class), 20)]);
         status_now::is_last(&record.resolve(), Some(&spec))
