@@ -97,6 +97,10 @@ mutations! {
         "holder/run.rs": "if self.awaits_cpu(task) {" => "if self.awaits_cpu(task) && !MUTANT {";
     }
 
+    "a long command holds up single commands until its end" breaks "26c" in Scene("behind-a-long-command") => {
+        "holder/cpu.rs": "(is_of_job || self.holder.holds_up_others(other, now))" => "(is_of_job || MUTANT || self.holder.holds_up_others(other, now))";
+    }
+
     "a command that sleeps keeps its core" breaks "26c" in Scene("few-cores") => {
         "holder/cpu.rs": "command.milli = Some(milli);" => "command.milli = Some(if MUTANT { CORE_MILLI } else { milli });";
     }

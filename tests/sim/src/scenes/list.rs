@@ -111,6 +111,11 @@ pub const ALL: &[Scene] = &[
     },
     Scene { name: "few-gpus", about: "more tasks want a GPU than the devices have", draw: room::few_gpus },
     Scene { name: "few-cores", about: "devices have more slots than cores", draw: jobs::few_cores },
+    Scene {
+        name: "behind-a-long-command",
+        about: "a long command has the only core",
+        draw: jobs::behind_a_long_command,
+    },
     Scene { name: "mixed-sizes", about: "tasks reserve cores and memory of unequal devices", draw: jobs::mixed_sizes },
     Scene { name: "one-large-task", about: "a task needs all memory, among small ones", draw: jobs::one_large_task },
     Scene { name: "a-large-service", about: "tasks have no room beside a service", draw: services::large },
