@@ -1,8 +1,9 @@
 //! Joins the parts of the program: runs a node together with its unix socket and HTTP port, for the command line.
 
+use crate::App;
 use futures_util::future::LocalBoxFuture;
 use rc_node_cli::launcher::{EngineError, NodeLaunchError, NodeLauncher, RunningNode};
-use rc_node_config::{DaemonConfig, LogFormat, paths};
+use rc_node_config::{DaemonConfig, LogFormat, NodeConfig, paths};
 use rc_node_engine::driver::NodeHandle;
 use rc_node_engine::node::{Node, NodeError, StartOptions};
 use rc_node_model::reports::NodeStatus;
@@ -23,7 +24,12 @@ const GOODBYE_TIME_MAX: Duration = Duration::from_secs(85);
 /// Runs the program with the process's arguments.
 #[must_use]
 pub fn main() -> ExitCode {
-    let main = || rc_node_cli::run_with(&DaemonLauncher, &BuiltInManual);
+    main_with(&STOCK_LAUNCHER)
+}
+
+/// Runs the command line, whose nodes come from `launcher`.
+pub(crate) fn main_with(launcher: &'static DaemonLauncher) -> ExitCode {
+    let main = || rc_node_cli::run_with(launcher, &BuiltInManual);
     #[cfg(windows)]
     let main = || rc_node_sandbox::windows::run_main(main);
     main()
@@ -32,11 +38,17 @@ pub fn main() -> ExitCode {
 /// Runs the agent that the node has started as a command.
 #[cfg(unix)]
 pub(crate) fn run_agent() -> ExitCode {
-    rc_node_cli::run_agent(&DaemonLauncher)
+    rc_node_cli::run_agent(&STOCK_LAUNCHER)
 }
 
+/// Starts nodes exactly as they are configured.
+pub(crate) static STOCK_LAUNCHER: DaemonLauncher = DaemonLauncher { app: App::new() };
+
+/// Starts nodes with the task types and hooks of an application.
 #[derive(Debug)]
-struct DaemonLauncher;
+pub(crate) struct DaemonLauncher {
+    pub(crate) app: App,
+}
 
 impl NodeLauncher for DaemonLauncher {
     fn start<'a>(
@@ -44,11 +56,13 @@ impl NodeLauncher for DaemonLauncher {
         settings: &'a DaemonConfig,
         socket: &'a Path,
     ) -> LocalBoxFuture<'a, Result<Box<dyn RunningNode>, NodeLaunchError>> {
-        Box::pin(async move { Ok(Box::new(NodeDaemon::start(settings, socket).await?) as Box<dyn RunningNode>) })
+        let node = self.app.added_to(settings.node.clone());
+        Box::pin(async move { Ok(Box::new(NodeDaemon::start(node, settings, socket).await?) as Box<dyn RunningNode>) })
     }
 
     fn check_settings(&self, settings: &DaemonConfig) -> Result<(), String> {
-        rc_node_engine::node::check_allowed(&settings.node).map_err(|error| error.to_string())
+        let node = self.app.added_to(settings.node.clone());
+        rc_node_engine::node::check_allowed(&node).map_err(|error| error.to_string())
     }
 
     fn check_certificate(&self, files: &[PathBuf]) -> Result<(), NodeLaunchError> {
@@ -85,9 +99,9 @@ struct NodeDaemon {
 }
 
 impl NodeDaemon {
-    async fn start(settings: &DaemonConfig, socket: &Path) -> Result<Self, NodeLaunchError> {
+    async fn start(mut node: NodeConfig, settings: &DaemonConfig, socket: &Path) -> Result<Self, NodeLaunchError> {
         paths::make_private_dir(&settings.node.data_dir).map_err(NodeLaunchError::DataDir)?;
-        let mut node = settings.node.clone();
+
         // Named, so that the node tries its workers before it offers their task types.
         node.worker_program = node.worker_program.or_else(|| rc_node_sandbox::own_executable().ok());
         let files = settings.file.iter().chain(&settings.page_cert).filter(|file| file.is_file()).cloned();

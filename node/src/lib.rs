@@ -1,47 +1,56 @@
-//! Embeds a node of an rc-node cluster in a Rust program, which can then submit tasks and add its own task types.
-//! rc-node pools laptops, phones and single-board computers into one cluster without a master.
+//! Runs your own Rust functions on a cluster of laptops, phones and single-board computers that has no master.
 //!
-//! This program starts a node, submits a task and prints its result:
+//! This program is the whole `rc-node` with one more task type. It joins stock nodes, and any of them can then run
+//! `rc-node submit fibonacci -p n=90 --wait`:
 //!
 //! ```no_run
-//! use rc_node::node::{Node, NodeConfig};
-//! use rc_scheduler::{NewTask, TaskSpec};
-//! use std::{error::Error, process::ExitCode};
+#![doc = include_str!("../../examples/fibonacci.rs")]
+//! ```
 //!
-//! fn main() -> Result<ExitCode, Box<dyn Error>> {
-//!     // The node starts its worker processes as `PROGRAM __worker KIND`.
-//!     let mut args = std::env::args().skip(1);
-//!     if args.next().as_deref() == Some("__worker") {
-//!         return Ok(rc_node::worker_main(&args.next().unwrap_or_default()));
-//!     }
+//! [`Client`] submits tasks with typed inputs and results. [`Client::local`] connects to the node that runs on this
+//! device, and [`App::start`] embeds a node in the program:
 //!
-//!     tokio::runtime::Runtime::new()?.block_on(run())?;
-//!     Ok(ExitCode::SUCCESS)
+//! ```
+//! use rc_node::{App, NodeConfig, Priority, TaskContext, TaskError};
+//!
+//! async fn square(number: u64, _: TaskContext) -> Result<u64, TaskError> {
+//!     number.checked_mul(number).ok_or_else(|| TaskError::invalid("the number is too large"))
 //! }
 //!
-//! async fn run() -> Result<(), Box<dyn Error>> {
-//!     let node = Node::start(NodeConfig::new("/var/lib/my-app", "attic")).await?;
-//!     let handle = node.handle();
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let data_dir = tempfile::tempdir()?;
+//!     let mut config = NodeConfig::new(data_dir.path(), "attic");
+//!     // This node stays alone, and works whatever the battery says.
+//!     config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse()?];
+//!     config.mdns = false;
+//!     config.policy = None;
 //!
-//!     let spec = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::default() };
-//!     let task = NewTask::new(spec, br#"{"message":"hello"}"#.to_vec().into());
-//!     let accepted = handle.submit(vec![task], None).await?;
+//!     let node = App::new().idempotent_task("square", square).start(config).await?;
+//!     let client = node.client();
 //!
-//!     if let Some(outcome) = handle.wait(accepted.tasks[0]).await?.outcome {
-//!         println!("{}", String::from_utf8_lossy(&outcome.body));
+//!     let result: u64 = client.call("square", &12).await?;
+//!     assert_eq!(result, 144);
+//!
+//!     let mut results = client.task("square").priority(Priority::Low).map(1..=3);
+//!     let mut squares: Vec<u64> = Vec::new();
+//!     while let Some(result) = results.next().await {
+//!         squares.push(result?);
 //!     }
+//!     assert_eq!(squares, [1, 4, 9]);
+//!
 //!     node.stop().await;
 //!     Ok(())
 //! }
 //! ```
 //!
-//! [`node::NodeConfig`] has the settings, and [`driver::NodeHandle`] the operations on tasks. To add a task type,
-//! implement [`handlers::TaskHandler`], as `examples/fibonacci.rs` in the repository does. To use a node that runs in
-//! another process, see [`client::ApiClient`].
+//! `rc-node help rust` is the guide. The modules below have the parts of a node, for programs that need more control:
+//! [`node::Node`] runs one without a socket, and [`driver::NodeHandle`] takes tasks without the checks of the API.
 
 #![forbid(unsafe_code)]
 
 pub mod api;
+mod app;
 pub mod config;
 mod daemon;
 pub mod flow;
@@ -52,11 +61,26 @@ pub mod parsers;
 pub mod policy;
 pub mod sandbox;
 pub mod storage;
+mod typed_client;
+
+pub use app::{App, EmbedError, EmbeddedNode};
+pub use rc_node_config::NodeConfig;
+pub use rc_node_handler::TaskContext;
+pub use rc_node_model::task_error::{ErrorClass, TaskError};
+pub use rc_scheduler::{Priority, Status};
+pub use typed_client::{CallError, Client, ResultStream, SubmittedTask, TaskBuilder, TaskProgress};
 
 use std::process::ExitCode;
 
-/// Entry point of worker processes, which the node starts as `rc-node __worker KIND`. A program that embeds a node must
-/// call it before anything else when started that way. A worker serves its parent over stdin and stdout and ends with
+/// Compiles the examples of the manual's page on Rust.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/guides/programs/rust.md")]
+struct RustGuide;
+
+/// Entry point of worker processes, which the node starts as `rc-node __worker KIND`. [`App::main`] calls it, and a program
+/// that uses [`node::Node`] must do so before anything else when started that way.
+///
+/// A worker serves its parent over stdin and stdout and ends with
 /// it. Exit code 2 means that KIND is unknown or not built in.
 pub fn worker_main(kind: &str) -> ExitCode {
     #[cfg(unix)]

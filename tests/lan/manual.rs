@@ -12,13 +12,14 @@ use rc_rig::manual;
 /// Lists in which readers look something up. They need no example.
 const LISTS: [&str; 7] = ["README", "commands", "cookbook", "figures", "glossary", "limits", "systems"];
 /// Pages whose first example needs more than three hosts, each with the test that runs it.
-const RUN_ELSEWHERE: [(&str, &str); 6] = [
+const RUN_ELSEWHERE: [(&str, &str); 7] = [
     ("images", "tests/e2e/images.rs"),
     ("away-from-home", "tests/lan/away.rs"),
     ("celery", "node/python/tests/test_celery.py"),
     ("temporal", "node/python/tests/test_temporal.py"),
     ("python", "node/python/tests/test_embedded.py"),
     ("executor", "node/python/tests/test_embedded.py"),
+    ("rust", ".ci/outside-crate"),
 ];
 
 /// The first example of each page for users, unless another test runs it.

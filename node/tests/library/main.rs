@@ -5,4 +5,5 @@ mod custom;
 mod embedded;
 mod orphans;
 mod python_eval;
+mod typed;
 mod wasm;

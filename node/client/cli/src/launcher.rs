@@ -1,5 +1,9 @@
 //! The functions that the program gives to the command line, which knows neither the engine nor the server.
 
+mod node_thread;
+
+pub use node_thread::NodeThread;
+
 use super::error::{CliError, ExitKind};
 use super::output::address as shown;
 use futures_util::future::LocalBoxFuture;
@@ -113,7 +117,7 @@ impl NodeLaunchError {
     }
 
     /// The error for the user, about the node of this data directory.
-    pub(super) fn explain(self, data_dir: &Path) -> CliError {
+    pub fn explain(self, data_dir: &Path) -> CliError {
         let dir = data_dir.display();
         let failed = |what: &str, why: String, hint: &str| CliError::new(ExitKind::Failed, what, why, hint);
         let not_started =

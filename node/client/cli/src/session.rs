@@ -3,7 +3,7 @@
 
 use super::args::GlobalFlags;
 use super::error::{CliError, ExitKind};
-use super::launcher::{EngineError, NodeLaunchError, NodeLauncher, no_runtime};
+use super::launcher::{EngineError, NodeLaunchError, NodeLauncher, NodeThread};
 use super::system;
 use crate::client::{ApiClient, ClientError};
 use crate::dialog::StderrDialog;
@@ -16,9 +16,7 @@ use serde::de::DeserializeOwned;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::JoinHandle;
 use std::time::Duration;
-use tokio::sync::oneshot;
 
 /// Another process may be starting or stopping its node in the same directory at the same moment.
 const RETRIES: u32 = 20;
@@ -56,12 +54,10 @@ impl NodePaths {
     /// Determines them from flags and environment.
     pub(super) fn of(global: &GlobalFlags, launcher: &'static dyn NodeLauncher) -> Result<Self, CliError> {
         let given = |name| env(name).filter(|v| !v.is_empty()).map(PathBuf::from);
-        let data_dir = global
-            .data_dir
-            .clone()
-            .or_else(|| given("RC_NODE_DATA_DIR"))
-            .or_else(|| paths::data_dir(&env))
-            .ok_or_else(|| CliError::usage("there is no home directory", "choose a data directory with --data-dir"))?;
+        let data_dir =
+            global.data_dir.clone().or_else(|| paths::chosen_data_dir(&env)).ok_or_else(|| {
+                CliError::usage("there is no home directory", "choose a data directory with --data-dir")
+            })?;
         let data_dir = std::path::absolute(&data_dir).map_err(|error| {
             CliError::usage(strip_os_error_code(&error), "choose another directory with --data-dir")
         })?;
@@ -163,7 +159,7 @@ pub(super) fn next(command: &str, note: &str) -> String {
 pub(super) struct NodeSession {
     pub(super) client: ApiClient,
     pub(super) data_dir: PathBuf,
-    embedded: Option<EmbeddedNode>,
+    embedded: Option<NodeThread>,
 }
 
 /// Whether a node in this process has to run commands.
@@ -171,11 +167,6 @@ pub(super) struct NodeSession {
 pub(super) enum CommandPermission {
     Needed,
     NotNeeded,
-}
-
-struct EmbeddedNode {
-    stop: oneshot::Sender<()>,
-    thread: JoinHandle<()>,
 }
 
 impl NodeSession {
@@ -232,7 +223,7 @@ impl NodeSession {
                 Err(error) => return Err(error.into()),
             }
 
-            match EmbeddedNode::start(paths, settings()?).await? {
+            match NodeThread::start(paths.launcher, settings()?, paths.socket.clone()).await {
                 Ok(embedded) => {
                     HAS_NODE.store(true, Ordering::Relaxed);
                     return Ok(Self { client, data_dir: paths.data_dir.clone(), embedded: Some(embedded) });
@@ -256,9 +247,7 @@ impl NodeSession {
     pub(super) fn close(self) {
         drop(self.client);
         if let Some(embedded) = self.embedded {
-            // The thread may have ended already.
-            let _ = embedded.stop.send(());
-            let _ = embedded.thread.join();
+            embedded.stop();
         }
     }
 }
@@ -274,54 +263,4 @@ fn embedded_settings(paths: &NodePaths, commands: CommandPermission) -> Result<D
         settings.node.allow_alone.extend(paths.software_permissions.iter().map(|name| (*name).to_owned()));
     }
     Ok(settings)
-}
-
-impl EmbeddedNode {
-    /// Starts a node on a thread of its own, because the verb's runtime has only one. The outer error is a failure of
-    /// that thread.
-    async fn start(paths: &NodePaths, settings: DaemonConfig) -> Result<Result<Self, NodeLaunchError>, CliError> {
-        let launcher = paths.launcher;
-        let socket = paths.socket.clone();
-        let (started, start) = oneshot::channel();
-        let (stop, stopped) = oneshot::channel::<()>();
-        let thread = std::thread::Builder::new()
-            .name("node".to_owned())
-            .spawn(move || run_node(launcher, &settings, &socket, started, stopped))
-            .map_err(|error| no_runtime(&error))?;
-
-        let started = start.await.map_err(|_| {
-            let hint = "run `rc-node` to see its log";
-            CliError::new(ExitKind::Failed, "the node did not start", "its thread ended unexpectedly", hint)
-        })?;
-        Ok(started.map(|()| Self { stop, thread }))
-    }
-}
-
-/// Runs a node on this thread until it is `stopped`, and reports whether it has `started`.
-fn run_node(
-    launcher: &dyn NodeLauncher,
-    settings: &DaemonConfig,
-    socket: &Path,
-    started: oneshot::Sender<Result<(), NodeLaunchError>>,
-    stopped: oneshot::Receiver<()>,
-) {
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => return drop(started.send(Err(NodeLaunchError::Threads(error)))),
-    };
-
-    runtime.block_on(async {
-        let mut node = match launcher.start(settings, socket).await {
-            Ok(node) => node,
-            Err(error) => return drop(started.send(Err(error))),
-        };
-        drop(started.send(Ok(())));
-
-        tokio::select! {
-            _ = stopped => {}
-            _ = node.stop_requested() => {}
-        }
-        node.stop().await;
-    });
-    runtime.shutdown_timeout(Duration::from_secs(2));
 }

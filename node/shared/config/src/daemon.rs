@@ -30,6 +30,12 @@ pub struct DaemonConfig {
 }
 
 impl DaemonConfig {
+    /// A node in another program: it has a socket, but no HTTP port.
+    #[must_use]
+    pub fn embedded(node: NodeConfig) -> Self {
+        Self { http: HttpSetting::Off, has_task_limit: node.has_task_limit(), ..Self::new(node) }
+    }
+
     /// Default values for everything except the node.
     pub(super) fn new(node: NodeConfig) -> Self {
         let page = PageReach::default();

@@ -39,6 +39,13 @@ pub fn data_dir(env: EnvLookup<'_>) -> Option<PathBuf> {
     Some(base.join("rc-node"))
 }
 
+/// The data directory that `RC_NODE_DATA_DIR` names, or else the [default](data_dir).
+#[must_use]
+pub fn chosen_data_dir(env: EnvLookup<'_>) -> Option<PathBuf> {
+    let named = env("RC_NODE_DATA_DIR").filter(|dir| !dir.is_empty());
+    named.map(PathBuf::from).or_else(|| data_dir(env))
+}
+
 /// `$XDG_CONFIG_HOME/rc-node/config.toml`, usually `~/.config/rc-node/config.toml`, on Windows
 /// `%APPDATA%\rc-node\config.toml`.
 #[must_use]

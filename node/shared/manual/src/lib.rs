@@ -124,11 +124,12 @@ pub static PAGES: &[ManualPage] = pages! {
     }
     "Guides: programs" in "guides/programs" {
         "python": "a client for the cluster"
+        "rust": "your own task types and a typed client"
         "executor": "a pool of processes that spans the cluster"
         "celery": "the tasks of an existing application"
         "temporal": "the activities of a workflow"
         "assistants": "let an assistant run commands on the devices"
-        "task-types": "in any language, as a WebAssembly module, in Rust"
+        "task-types": "in Python, in any language, as a WebAssembly module"
         "retire-cluster": "old calls, commands and fields, and what replaces them"
     }
     "Guides: cookbook" in "guides/cookbook" {

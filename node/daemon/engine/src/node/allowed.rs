@@ -25,13 +25,16 @@ pub(crate) fn permissions() -> impl Iterator<Item = &'static str> {
         .chain(SENSOR_KINDS)
 }
 
-/// Checks, before a node starts, that each allowed word is a permission, a built-in type or a script of the owner.
+/// Checks, before a node starts, that each allowed word is a permission, a built-in type or a type of the owner.
 ///
 /// # Errors
 /// The first word that is none of them.
 pub fn check_allowed(config: &NodeConfig) -> Result<(), NodeError> {
     let is_known = |word: &str| {
-        permissions().any(|known| known == word) || built_in(word).is_some() || config.scripts.contains_key(word)
+        permissions().any(|known| known == word)
+            || built_in(word).is_some()
+            || config.scripts.contains_key(word)
+            || config.handlers.iter().any(|handler| handler.task_type() == word)
     };
     config
         .allow

@@ -1,0 +1,182 @@
+//! Waits for one task, follows its progress, and cancels it. Every wait outlasts a restart of the node.
+
+use super::{CallError, Client};
+use rc_node_base::parse_error::json_cause;
+use rc_node_client::client::ApiClient;
+use rc_node_client::follow::{NoFitReason, NoFitTimer, OutputGaps, WaitLimits, follow_task, read_log};
+use rc_node_model::api::{LogView, ResultView};
+use rc_node_model::routes::{CANCEL, LogsQuery, RESULT};
+use rc_scheduler::{Reason, Status};
+use serde::de::DeserializeOwned;
+use std::time::Duration;
+
+/// The pause between two questions about a task that has no device yet.
+const PLACEMENT_POLL_PAUSE: Duration = Duration::from_millis(20);
+
+/// A task that the cluster has accepted. Dropping this does not cancel it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SubmittedTask {
+    client: Client,
+    id: String,
+}
+
+/// A handler's report through [`TaskContext::progress`](crate::TaskContext::progress).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TaskProgress {
+    /// From 0 to 100.
+    pub percent: u8,
+    /// The handler's text; may be empty.
+    pub text: String,
+    /// The name of the device that runs the task.
+    pub device: String,
+}
+
+impl SubmittedTask {
+    pub(super) fn new(client: Client, id: String) -> Self {
+        Self { client, id }
+    }
+
+    /// The id, as `rc-node show` and [`Client::attach`] take it.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Waits for the end of the task, and returns its result.
+    ///
+    /// # Errors
+    /// The task has failed or was cancelled, its result is not an `O`, or the node has been away for a minute.
+    pub async fn wait<O: DeserializeOwned>(&self) -> Result<O, CallError> {
+        self.wait_on(&mut self.client.connection()).await
+    }
+
+    /// Like [`wait`](Self::wait), and calls `report` for each new progress report. Quick reports may be skipped, and
+    /// the percentage begins again if the task moves to another device.
+    ///
+    /// # Errors
+    /// As [`wait`](Self::wait).
+    pub async fn wait_with_progress<O: DeserializeOwned>(
+        &self,
+        mut report: impl FnMut(&TaskProgress),
+    ) -> Result<O, CallError> {
+        let mut connection = self.client.connection();
+        let mut attempt_device = String::new();
+        let mut latest = None;
+
+        read_log(&mut connection, &self.id, LogsQuery { follow: true }, OutputGaps::Reported, |line| {
+            match line {
+                LogView::Attempt { device, .. } => attempt_device.clone_from(device),
+                LogView::Progress { percent: Some(percent), text, .. } => {
+                    let progress =
+                        TaskProgress { percent: *percent, text: text.clone(), device: attempt_device.clone() };
+                    if latest.as_ref() != Some(&progress) {
+                        report(latest.insert(progress));
+                    }
+                }
+                _ => {}
+            }
+            true
+        })
+        .await?;
+
+        self.wait_on(&mut connection).await
+    }
+
+    /// The task's status now.
+    ///
+    /// # Errors
+    /// The node does not answer, or no device has the task.
+    pub async fn status(&self) -> Result<Status, CallError> {
+        let view = self.client.connection().call_through_restart(RESULT.of(&self.id)).await?;
+        known_status(view.status(), &view.status)
+    }
+
+    /// Cancels the task, and returns its status. It is `Cancelling` until its handler has stopped and its end is
+    /// stored. A task that has ended keeps its status.
+    ///
+    /// # Errors
+    /// The node does not answer, or no device has the task.
+    pub async fn cancel(&self) -> Result<Status, CallError> {
+        let view = self.client.connection().call_through_restart(CANCEL.of(&self.id)).await?;
+        known_status(view.status(), &view.status)
+    }
+
+    pub(super) async fn wait_on<O: DeserializeOwned>(&self, connection: &mut ApiClient) -> Result<O, CallError> {
+        let followed = follow_task(connection, &self.id, WaitLimits::default()).await?;
+        read_result(followed.view)
+    }
+
+    /// Waits for the result, but cancels a task for which no device is suitable.
+    pub(super) async fn wait_unless_unfit<O: DeserializeOwned>(
+        &self,
+        connection: &mut ApiClient,
+    ) -> Result<O, CallError> {
+        let limits = WaitLimits { needs_device: true, ..WaitLimits::default() };
+        let followed = follow_task(connection, &self.id, limits).await?;
+        if followed.lacks_device {
+            return Err(self.cancel_as_unfit(&followed.view).await);
+        }
+        read_result(followed.view)
+    }
+
+    /// Returns when some device is suitable for the task, and cancels it if none turns up.
+    pub(super) async fn ensure_device(&self, connection: &mut ApiClient) -> Result<(), CallError> {
+        let mut no_fit = NoFitTimer::default();
+        loop {
+            let view = connection.call_through_restart(RESULT.of(&self.id)).await?;
+            let is_undecided = view.status() == Some(Status::Pending) && view.reason.is_none();
+            let is_unfit = view.reason() == Some(Reason::NoEligibleDevice);
+
+            if view.attempt.is_some() || !(is_undecided || is_unfit) {
+                return Ok(());
+            }
+            if no_fit.is_over(view.reason(), false) {
+                return Err(self.cancel_as_unfit(&view).await);
+            }
+            tokio::time::sleep(PLACEMENT_POLL_PAUSE).await;
+        }
+    }
+
+    async fn cancel_as_unfit(&self, view: &ResultView) -> CallError {
+        match self.cancel().await {
+            Ok(_) => CallError::NoDevice { why: NoFitReason::new(view.cause.as_ref(), view.detail.as_ref()).words },
+            Err(error) => error,
+        }
+    }
+}
+
+fn known_status(status: Option<Status>, word: &str) -> Result<Status, CallError> {
+    status.ok_or_else(|| CallError::Connection(format!("the node reports the unknown status `{word}`")))
+}
+
+/// Reads the result of a task that has ended.
+fn read_result<O: DeserializeOwned>(view: ResultView) -> Result<O, CallError> {
+    let status = view.status();
+    let task = view.task_id;
+
+    if status == Some(Status::Cancelled) {
+        return Err(CallError::Cancelled { task });
+    }
+    if status != Some(Status::Completed) {
+        return Err(match view.error {
+            Some(error) => CallError::Failed { task, class: error.class, message: error.message },
+            None => CallError::Failed { task, class: view.status, message: view.detail.unwrap_or_default() },
+        });
+    }
+    if view.cut.iter().any(|part| part == "result") {
+        let why = "it was too long to be stored; return large data as a blob".to_owned();
+        return Err(CallError::Output { task, why });
+    }
+
+    let json = view.result.as_deref().map_or("null", |result| result.get());
+    serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(json)).map_err(|error| {
+        let cause = json_cause(error.inner(), json);
+        let why = match error.path().to_string().as_str() {
+            "." => cause,
+            field => format!("`{field}`: {cause}"),
+        };
+        CallError::Output { task, why }
+    })
+}
