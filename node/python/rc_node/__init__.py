@@ -7,7 +7,7 @@
         print(client.run(["uname", "-a"]).text)
 
 If no node runs on this device, one runs for as long as the program needs it. ``AsyncClient`` is the same for asyncio,
-and ``Executor`` runs functions on other devices.
+``Executor`` runs functions on other devices, and ``Worker`` offers functions to them as task types.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -32,6 +32,7 @@ from ._results import Batch, Completed, CompletedCommand, LogLine, Result, Submi
 
 if TYPE_CHECKING:
     from ._executor import Executor
+    from ._handlers import Worker
     from ._reports import MissingModule, ProcessDied
     from .joblib import parallel_config as parallel_config
 
@@ -63,6 +64,7 @@ __all__ = [
     "TaskFailed",
     "TaskFields",
     "TaskOutcome",
+    "Worker",
     "program",
 ]
 
@@ -76,6 +78,10 @@ if not TYPE_CHECKING:
             from ._executor import Executor
 
             return Executor
+        if name == "Worker":
+            from ._handlers import Worker
+
+            return Worker
         if name == "parallel_config":
             # Not in `__all__`, because it needs joblib.
             from .joblib import parallel_config

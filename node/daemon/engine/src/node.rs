@@ -19,6 +19,7 @@ mod start;
 mod streams;
 pub(crate) mod subsystems;
 mod types;
+mod worker_handlers;
 
 use crate::driver::NodeHandle;
 pub use crate::operations::ClusterOperations;

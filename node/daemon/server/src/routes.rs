@@ -35,6 +35,7 @@ mod submit;
 mod tasks;
 mod volumes;
 mod wait;
+mod workers;
 
 use super::guard;
 use super::middleware::ApiFrontend;
@@ -42,14 +43,18 @@ use super::route_table::RouteTable;
 use super::state::AppState;
 use super::token::ApiToken;
 use axum::Router;
+use axum::body::{Body, Bytes};
 use axum::extract::Request;
+use axum::http::header;
 use axum::middleware::{self, Next};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
+use futures_util::{StreamExt, stream};
 use rc_node_engine::node::api::NodeApi;
 use rc_node_manual::ManualText;
 use rc_node_model::endpoint::RouteClass;
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::routes::{PLAN, SIMULATE, WAIT};
+use std::convert::Infallible;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -99,6 +104,7 @@ fn table<N: NodeApi>() -> RouteTable<N> {
         tasks::register,
         volumes::register,
         wait::register,
+        workers::register,
     ])
 }
 
@@ -150,6 +156,15 @@ fn common<N: NodeApi>(table: &mut RouteTable<N>) -> Router<AppState<N>> {
 
 fn finish<N: NodeApi>(router: Router<AppState<N>>, app: AppState<N>) -> ApiFrontend<N> {
     ApiFrontend::new(app, router.fallback(no_route).method_not_allowed_fallback(method))
+}
+
+/// An answer that never ends. It drops `guard` when the connection closes, however the client's program ends.
+fn open_until_closed(guard: impl Send + 'static) -> Response {
+    let text = stream::iter([Bytes::from_static(b"open\n")]).chain(stream::pending()).map(move |text| {
+        let _held = &guard;
+        Ok::<_, Infallible>(text)
+    });
+    ([(header::CONTENT_TYPE, "text/plain")], Body::from_stream(text)).into_response()
 }
 
 async fn no_route(request: Request) -> ApiProblem {

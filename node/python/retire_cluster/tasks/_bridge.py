@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 import json
-import socket
 import threading
-from contextlib import closing, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 import rc_node
 from rc_node import _calls
-from rc_node._wire import finish
+from rc_node._held_request import HeldRequest
 
 from ._model import Task
 from ._results import TaskResult
 from ._scheduler import TaskScheduler
 
 _BODY_BYTES_MAX = 64 * 1024 * 1024
-# The pause between two attempts to reach a node that has stopped.
-_RETRY_SECONDS = 0.5
 
 
 class SimpleTaskBridge:
@@ -31,7 +27,7 @@ class SimpleTaskBridge:
     def __init__(self, client: rc_node.Client) -> None:
         self._client = client
         self._server: ThreadingHTTPServer | None = None
-        self._relay: _NodeRelay | None = None
+        self._relay: HeldRequest | None = None
 
     def start_http_bridge(self, port: int | None = None) -> int:
         """Starts the server in a thread and returns its port. If the client's node has that port, as it does by
@@ -48,7 +44,8 @@ class SimpleTaskBridge:
         except OSError as error:
             server = _BridgeServer(("127.0.0.1", 0), Handler)
             try:
-                self._relay = _NodeRelay(self._client, port, server.server_port)
+                relay = _calls.post("/v1/bridge", {"port": port, "to": server.server_port})
+                self._relay = HeldRequest(self._client, relay)
             except rc_node.Error as refusal:
                 server.server_close()
                 why = f"cannot open port {port}: {error.strerror} ({refusal})"
@@ -69,43 +66,6 @@ class SimpleTaskBridge:
 class _BridgeServer(ThreadingHTTPServer):
     # With the default of 5, a burst of clients gets connections reset.
     request_queue_size = 256
-
-
-class _NodeRelay:
-    """Lets the node pass requests on. It does so while one request to it stays open, which is sent again after a
-    restart of the node."""
-
-    def __init__(self, client: rc_node.Client, port: int, to: int) -> None:
-        self._client, self._call = client, _calls.post("/v1/bridge", {"port": port, "to": to})
-        self._lock, self._closed = threading.Lock(), threading.Event()
-        self._open()
-        self._thread = threading.Thread(target=self._keep, daemon=True)
-        self._thread.start()
-
-    def _open(self) -> None:
-        self._exchange: Any = finish(self._client._wire.connect())
-        try:
-            finish(self._exchange.begin(self._call))
-        except BaseException:
-            self._exchange.connection.close()
-            raise
-
-    def _keep(self) -> None:
-        while True:
-            with closing(self._exchange.connection), suppress(OSError):
-                finish(self._exchange.body())
-            if self._closed.wait(_RETRY_SECONDS):
-                return
-            with self._lock, suppress(rc_node.Error):
-                if not self._closed.is_set():
-                    self._open()
-
-    def close(self) -> None:
-        """Returns when the node has closed its side, too, so that another bridge can start at once."""
-        with self._lock, suppress(OSError):
-            self._closed.set()
-            self._exchange.connection.sock.shutdown(socket.SHUT_WR)
-        self._thread.join(5)
 
 
 class _BridgeHandler(BaseHTTPRequestHandler):

@@ -1,11 +1,15 @@
-"""Task types of the program's own. Submitting such a task sends its handler along, so no device needs to know it; the
-device needs Python, and an owner who allows commands."""
+"""Task types of the program's own.
+
+When this program submits such a task, it sends the handler along, so no device needs to know it; the device needs
+Python, and an owner who allows commands. ``TaskExecutor.serve`` offers the handlers to all other programs instead.
+"""
 
 from __future__ import annotations
 
 import logging
 from typing import Any, Callable
 
+import rc_node
 from rc_node import Client
 
 from ._model import Task
@@ -42,6 +46,14 @@ class TaskRegistry:
 
     def list_types(self) -> list[str]:
         return sorted(self._handlers)
+
+    def add_to(self, worker: rc_node.Worker) -> None:
+        """Registers all handlers with a worker."""
+        for task_type, (handler, limits) in self._handlers.items():
+            timeout = limits.get("requirements", {}).get("timeout_seconds")
+            memory = limits.get("sandbox", {}).get("memory_limit")
+            memory_bytes = None if memory is None else int(float(memory.removesuffix("MiB")) * 2**20)
+            worker.task(task_type, timeout=timeout, memory_bytes=memory_bytes)(handler)
 
     def has_files(self, task: Task) -> bool:
         """Whether files can go into the task's directory and come out of it."""
@@ -92,8 +104,10 @@ class TaskExecutor:
         if not sandbox_enabled:
             self.logger.warning("tasks run in the sandbox nevertheless")
 
-    def register_handler(self, task_type: str, handler: Handler) -> None:
+    def register_handler(self, task_type: str, handler: Handler | BaseTaskHandler) -> None:
         """Makes a function a task type; it gets the payload and returns the result."""
+        if not callable(handler):
+            handler = handler.execute
         limits, requirements, sandbox = self.resource_limits, {}, {}
         if "execution_time" in limits:
             requirements["timeout_seconds"] = limits["execution_time"]
@@ -102,6 +116,19 @@ class TaskExecutor:
         if "memory_mb" in limits:
             sandbox["memory_limit"] = f"{limits['memory_mb']}MiB"
         task_registry.add(task_type, handler, {"requirements": requirements, "sandbox": sandbox})
+
+    def serve(self, client: Client | None = None, **options: Any) -> None:
+        """Makes this program a worker: offers all registered handlers to the cluster, until Ctrl-C.
+
+        Takes the arguments of ``rc_node.Worker``.
+        """
+        if "cpu_percent" in self.resource_limits:
+            advice = f"rc-node policy set cpu.max={self.resource_limits['cpu_percent']:g}"
+            self.logger.warning("a worker cannot set `cpu_percent` for its device; run: %s", advice)
+
+        worker = rc_node.Worker(client, **options)
+        task_registry.add_to(worker)
+        worker.serve()
 
 
 executor = TaskExecutor()

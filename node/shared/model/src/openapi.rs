@@ -98,7 +98,7 @@ fn success(method: &str, path: &str) -> (&'static str, &'static [&'static str]) 
         (_, "/" | "/docs") => ("200", &["text/html"]),
         (_, "/page/{file}") => ("200", &["text/html", "text/css", "text/javascript", "image/svg+xml"]),
         (_, "/v1/manual/{topic}") => ("200", &["text/markdown", "text/html"]),
-        (_, "/metrics" | "/v1/bridge") => ("200", &["text/plain"]),
+        (_, "/metrics" | "/v1/bridge" | "/v1/handlers") => ("200", &["text/plain"]),
         _ => ("200", &[JSON]),
     }
 }

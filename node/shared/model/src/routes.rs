@@ -17,6 +17,7 @@ mod software;
 mod stores;
 mod tasks;
 mod volumes;
+mod workers;
 
 pub use batches::*;
 pub use blobs::*;
@@ -35,6 +36,7 @@ pub use software::*;
 pub use stores::*;
 pub use tasks::*;
 pub use volumes::*;
+pub use workers::*;
 
 /// The descriptions of all routes.
 #[cfg(test)]
@@ -57,6 +59,7 @@ pub(super) fn all() -> Vec<super::openapi::RouteDescription> {
         stores::descriptions,
         tasks::descriptions,
         volumes::descriptions,
+        workers::descriptions,
     ];
     topics.into_iter().flat_map(|describe| describe()).collect()
 }

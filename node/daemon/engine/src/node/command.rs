@@ -24,56 +24,53 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Creates the sandbox and finds out how well it works here, if any programs may run.
-pub(crate) async fn shelter(config: &NodeConfig) -> Result<Option<Sandbox>, NodeError> {
-    if !config.allow.contains("command") && config.scripts.is_empty() {
-        return Ok(None);
-    }
+/// Creates the sandbox and finds out how well it works here.
+pub(crate) async fn create_sandbox(config: &NodeConfig) -> Result<Sandbox, NodeError> {
     let work_root = work_roots::work_root(&config.data_dir).map_err(NodeError::Workers)?;
     leave_former_roots(&config.data_dir, &work_root);
     // Creates it, so that it is found among the node's own files.
     work_roots::data_base(&config.data_dir, &work_root);
     let program = config.worker_program.clone().map_or_else(own_executable, Ok).map_err(NodeError::Workers)?;
-    let shelter = SandboxConfig { program, work_root, tier_max: SandboxTier::Namespaces };
-    let shelter = Sandbox::new(shelter).await.map_err(NodeError::Workers)?;
+    let sandbox = SandboxConfig { program, work_root, tier_max: SandboxTier::Namespaces };
+    let sandbox = Sandbox::new(sandbox).await.map_err(NodeError::Workers)?;
     #[cfg(target_os = "linux")]
-    let shelter = {
+    let sandbox = {
         use rc_node_sandbox::CgroupFactory;
-        let mut shelter = shelter;
+        let mut sandbox = sandbox;
         let key = blake3::hash(config.data_dir.as_os_str().as_encoded_bytes()).to_hex();
         let find = move || CgroupFactory::find(Path::new("/proc"), Path::new("/sys/fs/cgroup"), &key[..16]);
-        shelter.use_groups(tokio::task::spawn_blocking(find).await?).await;
-        shelter
+        sandbox.use_groups(tokio::task::spawn_blocking(find).await?).await;
+        sandbox
     };
-    let (isolation, own_network) = (shelter.tier().text(), shelter.own_network());
-    tracing::info!(isolation, own_network, cpu_limits = shelter.limits_cpu(), "sandbox for commands is ready");
-    let report = shelter.report();
+    let (isolation, own_network) = (sandbox.tier().text(), sandbox.own_network());
+    tracing::info!(isolation, own_network, cpu_limits = sandbox.limits_cpu(), "sandbox for commands is ready");
+    let report = sandbox.report();
     for shortfall in &report.shortfalls {
         tracing::warn!(shortfall, "the sandbox is weaker than it could be");
     }
     if let Some(advice) = report.advice {
         tracing::warn!(advice, "the sandbox can be made stronger");
     }
-    for path in config.software.iter().filter(|path| is_closed(path, shelter.other_user())) {
+    for path in config.software.iter().filter(|path| is_closed(path, sandbox.other_user())) {
         let path = path.display();
         tracing::warn!(%path, "commands cannot use this software: they run as another user, who cannot read it");
     }
-    Ok(Some(shelter))
+    Ok(sandbox)
 }
 
 /// Runs one program, unless the tests of the sandbox have done so. If that fails, it withdraws the types that run programs.
 pub(crate) async fn after_trial(
     config: &mut NodeConfig,
-    shelter: Option<Arc<Sandbox>>,
+    sandbox: Option<Arc<Sandbox>>,
     failing: &mut BTreeMap<String, WhyNot>,
 ) -> Option<Arc<Sandbox>> {
-    let Some(weak) = shelter.clone().filter(|shelter| shelter.tier() == SandboxTier::Limits) else { return shelter };
+    let Some(weak) = sandbox.clone().filter(|sandbox| sandbox.tier() == SandboxTier::Limits) else { return sandbox };
     let trial = CommandHandler::new(Arc::clone(&weak), weak.work_root().to_owned(), CommandGrants::default());
     let argv = if cfg!(windows) { ["cmd", "/c", "exit"] } else { ["sh", "-c", "exit"] };
     let error = trial.execute(TaskContext::detached("trial"), json!({ "argv": argv })).await.err();
     // A full disk has no result and passes, and a device without a shell can still run other programs.
     let lasts = |error: &TaskError| error.result.as_ref().is_some_and(|result| result["return_code"] != 127);
-    let Some(error) = error.filter(lasts) else { return shelter };
+    let Some(error) = error.filter(lasts) else { return sandbox };
     for task_type in std::mem::take(&mut config.scripts).into_keys().chain(["command".to_owned()]) {
         tracing::warn!("this device does not offer {task_type}, because a trial has failed: {}", error.message);
         config.allow.remove(&task_type);
@@ -93,10 +90,10 @@ pub(crate) async fn open_kept_dirs(config: &NodeConfig, kept: KeptDirs) -> Resul
 
 /// Opens the installed software. A node that cannot still does its other work.
 #[cfg(unix)]
-pub(crate) async fn environments(config: &mut NodeConfig, shelter: Arc<Sandbox>) -> Option<LocalEnvironments> {
+pub(crate) async fn environments(config: &mut NodeConfig, sandbox: Arc<Sandbox>) -> Option<LocalEnvironments> {
     let (bytes_max, provides) = (config.packages.bytes_max, config.packages.provides.clone());
     let settings = EnvironmentSettings { data_dir: config.data_dir.clone(), bytes_max, provides };
-    let opened = EnvironmentStore::open(settings, shelter).await;
+    let opened = EnvironmentStore::open(settings, sandbox).await;
     if let Err(error) = &opened {
         tracing::warn!(%error, "cannot make a directory for software, so none is installed");
         config.allow.remove(rc_scheduler::Capacity::SOFTWARE_PERMISSION);
@@ -149,13 +146,13 @@ fn leave_former_roots(data_dir: &Path, work_root: &Path) {
 /// Creates a task type for each program that the owner configured.
 pub(crate) fn scripts(
     config: &NodeConfig,
-    shelter: &Arc<Sandbox>,
+    sandbox: &Arc<Sandbox>,
     hardware: &Arc<HardwareGrants>,
     pool: &Arc<WarmPool>,
 ) -> Vec<Arc<dyn TaskHandler>> {
     let network = config.allow.contains(TaskPermission::NetworkAccess.as_str());
     let program = |(name, argv): (&String, &Vec<String>)| -> Arc<dyn TaskHandler> {
-        let (name, argv, shelter) = (name.clone(), argv.clone(), Arc::clone(shelter));
+        let (name, argv, sandbox) = (name.clone(), argv.clone(), Arc::clone(sandbox));
         Arc::new(OwnProgram {
             warm: config.warm_scripts.get(&name).copied(),
             pool: Arc::clone(pool),
@@ -163,7 +160,7 @@ pub(crate) fn scripts(
             argv,
             network,
             software: config.software.clone(),
-            shelter,
+            sandbox,
             hardware: Arc::clone(hardware),
         })
     };
@@ -177,7 +174,7 @@ struct OwnProgram {
     argv: Vec<String>,
     network: bool,
     software: Vec<PathBuf>,
-    shelter: Arc<Sandbox>,
+    sandbox: Arc<Sandbox>,
     hardware: Arc<HardwareGrants>,
     /// The time for which an idle process stays.
     warm: Option<Duration>,
@@ -194,7 +191,7 @@ impl OwnProgram {
         let text = |word: &String| named(word).and_then(|path| path.to_str().map(str::to_owned));
         let argv: Vec<_> = self.argv.iter().map(|word| text(word).unwrap_or_else(|| word.clone())).collect();
         let grants = CommandGrants { network: self.network, read: true, write: false, paths: files.clone() };
-        let command = CommandHandler::new(Arc::clone(&self.shelter), self.shelter.work_root().to_owned(), grants);
+        let command = CommandHandler::new(Arc::clone(&self.sandbox), self.sandbox.work_root().to_owned(), grants);
         let command = command.with_software(&self.software).with_hardware(Arc::clone(&self.hardware));
         let command = match self.warm {
             Some(time) => command.with_warm_program(Arc::clone(&self.pool), time, self.version(&files)),

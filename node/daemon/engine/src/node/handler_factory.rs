@@ -2,6 +2,7 @@
 //! software are created when they are first needed, and then kept, because running attempts use them.
 
 use super::types::{self, OfferedTypes};
+use super::worker_handlers::WorkerHandlers;
 use super::{NodeError, command, hardware, own_files};
 use crate::downloads::DownloadPermit;
 use crate::driver::{GrantedOffer, LatestSample, MemberAddresses, PublishedCapacity};
@@ -73,7 +74,8 @@ pub(crate) struct HandlerFactory {
     alone: BTreeSet<String>,
     /// Task types whose trial has failed at the start.
     failing: BTreeMap<String, WhyNot>,
-    pool: Arc<WarmPool>,
+    pub(super) workers: WorkerHandlers,
+    pub(super) pool: Arc<WarmPool>,
     /// The sandbox, and a handler without grants whose clones share their unpacked data.
     commands: Option<(Arc<Sandbox>, CommandHandler)>,
     environments: Option<LocalEnvironments>,
@@ -88,7 +90,22 @@ impl HandlerFactory {
         failing: BTreeMap<String, WhyNot>,
     ) -> Self {
         let pool = WarmPool::new(parts.hubs.warm.clone());
-        Self { parts, private, alone, failing, pool, commands: None, environments: None, sandbox: Arc::default() }
+        Self {
+            parts,
+            private,
+            alone,
+            failing,
+            workers: WorkerHandlers::default(),
+            pool,
+            commands: None,
+            environments: None,
+            sandbox: Arc::default(),
+        }
+    }
+
+    /// The sandbox, if a build has needed it and programs start in it.
+    pub(super) fn working_sandbox(&self) -> Option<&Sandbox> {
+        self.commands.as_ref().map(|(sandbox, _)| &**sandbox)
     }
 
     pub(crate) async fn build(&mut self, mut config: NodeConfig) -> Result<GrantedHandlers, NodeError> {
@@ -99,7 +116,8 @@ impl HandlerFactory {
             .retain(|word| !failing.contains_key(word) && (cfg!(unix) || word != Capacity::SOFTWARE_PERMISSION));
 
         if self.commands.is_none() {
-            let sandbox = command::shelter(&config).await?.map(Arc::new);
+            let is_needed = config.allow.contains("command") || !config.scripts.is_empty() || !self.workers.is_empty();
+            let sandbox = if is_needed { Some(Arc::new(command::create_sandbox(&config).await?)) } else { None };
             let sandbox = command::after_trial(&mut config, sandbox, &mut failing).await;
             command::open_kept_dirs(&config, self.parts.hubs.kept.clone()).await?;
             self.parts.hubs.kept.add_originals(&rc_node_sandbox::work_roots::writer_dirs(&config.data_dir));
@@ -116,6 +134,7 @@ impl HandlerFactory {
             offer.gpus = hardware.gpus.iter().map(|gpu| gpu.maker.clone()).collect();
             offer.enforces = ungranted.enforces().into_iter().map(str::to_owned).collect();
             scripts = command::scripts(&config, &sandbox, &hardware, &self.pool);
+            scripts.extend(self.workers.build(&config, &sandbox, &hardware, &self.pool));
             environments = self.environments(&mut config, sandbox).await;
 
             let granted = ungranted.with_grants(command::grants(&config)).with_hardware(hardware);

@@ -1,14 +1,17 @@
-//! Changes the owner's permissions while the node runs. Does not store them: the command line writes the configuration.
+//! Changes the owner's permissions, and the task types of the owner's workers, while the node runs. Does not store them:
+//! the command line writes the configuration.
 
 use super::handler_factory::{GrantedHandlers, HandlerFactory};
 use crate::driver::{GrantChange, NodeHandle};
+use rc_node_base::boxed;
 use rc_node_config::NodeConfig;
 use rc_node_handler::TaskPermission;
 use rc_node_model::api::InvalidRequest;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
-use rc_node_model::routes::DevicePermissions;
+use rc_node_model::routes::{DevicePermissions, HandlerOffer};
 use rc_node_sandbox::SandboxReport;
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
@@ -51,6 +54,19 @@ impl LivePermissions {
     }
 }
 
+/// Withdraws the task types of a worker when it is dropped.
+#[derive(Debug)]
+pub struct HandlerOfferGuard {
+    node: NodeHandle,
+    task_types: BTreeSet<String>,
+}
+
+impl Drop for HandlerOfferGuard {
+    fn drop(&mut self) {
+        boxed::spawn(self.node.clone().withdraw_handlers(std::mem::take(&mut self.task_types)));
+    }
+}
+
 impl NodeHandle {
     /// The permissions in effect.
     #[doc(hidden)]
@@ -65,12 +81,18 @@ impl NodeHandle {
         async { change.await.map_err(|_| DriverError::Stopping)? }
     }
 
+    /// Offers the task types of a worker until the guard is dropped.
+    #[doc(hidden)]
+    pub fn offer_handlers(&self, offer: HandlerOffer) -> impl Future<Output = Result<HandlerOfferGuard, ApiProblem>> {
+        let change = tokio::spawn(self.detached().add_handlers(offer));
+        async { change.await.map_err(|_| DriverError::Stopping)? }
+    }
+
     async fn regrant(self, permissions: DevicePermissions) -> Result<(), ApiProblem> {
         if !permissions.allowed_paths.iter().all(|path| path.is_absolute()) {
             return Err(InvalidRequest::new("allowed_paths", "must be absolute").into());
         }
-        let live = &self.subsystems.permissions;
-        let (current, factory) = &mut *live.state.lock().await;
+        let (current, factory) = &mut *self.subsystems.permissions.state.lock().await;
         let mut next = current.clone();
         next.set_permissions(permissions);
 
@@ -81,19 +103,80 @@ impl NodeHandle {
 
         let built =
             factory.build(next.clone()).await.map_err(|error| InvalidRequest::new("allow", error.to_string()))?;
-        let GrantedHandlers { config, registry, offer, download_permit, environments } = built;
-        self.subsystems.downloads.set_permit(download_permit);
-        self.software().regrant(&config, self.blobs(), environments).await.map_err(|_| DriverError::Stopping)?;
-
-        let (applied, is_applied) = oneshot::channel();
-        let change = GrantChange { offer, registry, allowed: next.allow.clone(), withdrawn, applied };
-        live.changes.send(Box::new(change)).await.map_err(|_| DriverError::Stopping)?;
-        is_applied.await.map_err(|_| DriverError::Stopping)?;
-        self.software().signals().task_arrived();
+        self.apply_handlers(built, &next, withdrawn).await?;
 
         let DevicePermissions { allow, allowed_paths, .. } = next.permissions();
         tracing::info!(?allow, ?allowed_paths, "the owner has changed the permissions");
         *current = next;
         Ok(())
     }
+
+    async fn add_handlers(self, offer: HandlerOffer) -> Result<HandlerOfferGuard, ApiProblem> {
+        let (config, factory) = &mut *self.subsystems.permissions.state.lock().await;
+        let task_types = factory.workers.add(offer, config)?;
+
+        let built = match build_with_workers(factory, config, &task_types).await {
+            Ok(built) => built,
+            Err(error) => {
+                factory.workers.remove(&task_types);
+                return Err(error.into());
+            }
+        };
+        self.apply_handlers(built, config, BTreeSet::new()).await?;
+
+        tracing::info!(?task_types, "a worker offers task types");
+        Ok(HandlerOfferGuard { node: self.clone(), task_types })
+    }
+
+    /// Gives back the running attempts of these types, and ends their idle processes.
+    async fn withdraw_handlers(self, task_types: BTreeSet<String>) {
+        let (config, factory) = &mut *self.subsystems.permissions.state.lock().await;
+        factory.workers.remove(&task_types);
+        tracing::info!(?task_types, "a worker has stopped");
+
+        match factory.build(config.clone()).await {
+            // An error means that the node is stopping.
+            Ok(built) => drop(self.apply_handlers(built, config, task_types).await),
+            Err(error) => tracing::error!(%error, "cannot withdraw the task types of a worker"),
+        }
+        factory.pool.end_idle();
+    }
+
+    /// Makes the node use handlers that were built from `config`. Attempts that need a `withdrawn` task type or
+    /// permission are given back.
+    async fn apply_handlers(
+        &self,
+        built: GrantedHandlers,
+        config: &NodeConfig,
+        withdrawn: BTreeSet<String>,
+    ) -> Result<(), DriverError> {
+        let GrantedHandlers { config: working, registry, offer, download_permit, environments } = built;
+        self.subsystems.downloads.set_permit(download_permit);
+        self.software().regrant(&working, self.blobs(), environments).await.map_err(|_| DriverError::Stopping)?;
+
+        let (applied, is_applied) = oneshot::channel();
+        let change = GrantChange { offer, registry, allowed: config.allow.clone(), withdrawn, applied };
+        self.subsystems.permissions.changes.send(Box::new(change)).await.map_err(|_| DriverError::Stopping)?;
+        is_applied.await.map_err(|_| DriverError::Stopping)?;
+
+        self.software().signals().task_arrived();
+        Ok(())
+    }
+}
+
+/// Builds all handlers, and checks that the programs of the new `task_types` can run.
+async fn build_with_workers(
+    factory: &mut HandlerFactory,
+    config: &NodeConfig,
+    task_types: &BTreeSet<String>,
+) -> Result<GrantedHandlers, InvalidRequest> {
+    let built = factory.build(config.clone()).await;
+    let built = built.map_err(|error| InvalidRequest::new("handlers", error.to_string()))?;
+
+    let Some(sandbox) = factory.working_sandbox() else {
+        let message = "cannot run, because this device cannot start programs; see `rc-node logs --node`";
+        return Err(InvalidRequest::new("handlers", message));
+    };
+    factory.workers.check_readable(task_types, sandbox)?;
+    Ok(built)
 }

@@ -7,6 +7,7 @@
 use rc_node_base::locks::{locked, unpoisoned};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use serde::Deserialize;
@@ -17,8 +18,10 @@ use rc_node_base::text::decode;
 use rc_node_model::command_payload::CommandPayload;
 
 use super::DeviceFault;
+use rc_node_base::units::show_duration;
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskInfo, TaskSink};
+use rc_node_model::routes::OfferedHandler;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_limits::TaskLimits;
 use rc_scheduler::RerunCause;
@@ -26,11 +29,16 @@ use rc_scheduler::RerunCause;
 /// Longest result, bytes.
 const RESULT_BYTES_MAX: usize = 1 << 20;
 
+/// The same for the handler of a worker, which returns values such as images and arrays.
+const WORKER_RESULT_BYTES_MAX: usize = 16 << 20;
+
 /// Longest line on stderr that can report progress, bytes.
 const LINE_BYTES_MAX: usize = 4096;
 
 /// Longest part of stderr that is quoted in an error, bytes.
 const LAST_WORDS_BYTES_MAX: usize = 300;
+/// The same for a worker's program, whose last line is the whole error, with advice.
+const WORKER_ERROR_BYTES_MAX: usize = 1_000;
 
 /// How programs say that a file or a module is missing.
 const MISSING: [&str; 3] = ["No such file", "ModuleNotFoundError", "Cannot find module"];
@@ -43,17 +51,28 @@ pub struct ScriptHandler {
     argv: Vec<String>,
     files: Vec<PathBuf>,
     runner: Arc<dyn TaskHandler>,
+    /// Set if a worker has offered the program. The `files` are then the ones that it may change.
+    offer: Option<OfferedHandler>,
 }
 
 impl ScriptHandler {
     /// The type `task_type`, which runs the program and arguments `argv` through `runner`, a handler of `command`.
     /// `files` are the files of the program itself, to which it gets access.
     pub fn new(task_type: &str, argv: &[String], files: Vec<PathBuf>, runner: Arc<dyn TaskHandler>) -> Self {
-        Self { task_type: task_type.to_owned(), argv: argv.to_vec(), files, runner }
+        Self { task_type: task_type.to_owned(), argv: argv.to_vec(), files, runner, offer: None }
     }
-}
 
-impl ScriptHandler {
+    /// Applies the variables and limits of a worker's offer, and lets the program change its `files`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_offer(self, offer: OfferedHandler) -> Self {
+        Self { offer: Some(offer), ..self }
+    }
+
+    const fn result_bytes_max(&self) -> usize {
+        if self.offer.is_some() { WORKER_RESULT_BYTES_MAX } else { RESULT_BYTES_MAX }
+    }
+
     /// The context for the program: the same attempt, but progress lines are taken out of its stderr.
     fn inside(&self, ctx: &TaskContext) -> TaskContext {
         let info = TaskInfo {
@@ -63,14 +82,79 @@ impl ScriptHandler {
             traceparent: ctx.traceparent().map(str::to_owned),
             env: ctx.env().to_vec(),
         };
-        let mut limits =
-            TaskLimits { output_bytes_max: RESULT_BYTES_MAX, stop_grace: ctx.stop_grace(), ..ctx.limits().clone() };
+
+        let mut limits = ctx.limits().clone();
+        limits.output_bytes_max = self.result_bytes_max();
+        limits.stop_grace = ctx.stop_grace();
+        if let Some(own) = self.offer.as_ref().and_then(|offer| offer.memory_bytes_max) {
+            let bytes = limits.memory_bytes_max.map_or(own, |asked| asked.min(own));
+            limits.memory_bytes_max = Some(bytes);
+            limits.sandbox.memory_bytes = Some(bytes);
+        }
         if !self.files.is_empty() {
             limits.sandbox.allow_filesystem = Some(true);
             limits.sandbox.allowed_paths.extend(self.files.iter().cloned());
+            limits.sandbox.writes |= self.offer.is_some();
         }
+
         let sink = StderrSplitter { ctx: ctx.clone(), line: Mutex::default() };
         TaskContext::new(info, limits, ctx.cancel_token().clone(), Some(Arc::new(sink))).with_suspension_of(ctx)
+    }
+
+    fn command(&self, payload: String) -> Value {
+        let mut command = CommandPayload::of_argv(self.argv.clone());
+        command.stdin.set(payload);
+
+        if let Some(offer) = &self.offer {
+            command.set_env(offer.env.clone());
+            if let Some(run_ms) = offer.run_ms_max {
+                command.timeout.set(run_ms as f64 / 1_000.0);
+            }
+        }
+        json!(command)
+    }
+
+    /// Adds the program's last words to the error of the command, and removes advice that only suits commands.
+    fn explain_failure(&self, mut error: TaskError, stderr: &[u8], ctx: &TaskContext) -> TaskError {
+        // The output is no result of this type.
+        let exit_code = error.result.take().and_then(|result| result["return_code"].as_i64());
+
+        if let Some(offer) = &self.offer {
+            if error.class == ErrorClass::TaskError
+                && exit_code == Some(1)
+                && let Some(words) = last_words(stderr, WORKER_ERROR_BYTES_MAX)
+            {
+                return TaskError::task(words);
+            }
+            // The executor replaces this message if the task's own time limit has passed.
+            if error.class == ErrorClass::TimeoutError
+                && let Some(run_ms) = offer.run_ms_max
+            {
+                let limit = show_duration(Duration::from_millis(run_ms));
+                error.message = format!("the handler did not finish within {limit} (set by its worker)");
+            }
+        }
+
+        if let Some((cause, _)) = error.message.split_once(" (").filter(|(_, advice)| advice.contains("--with")) {
+            // A task of this type cannot name software.
+            error.message = if stderr.is_empty() { format!("{cause} ({UNSEEN})") } else { cause.to_owned() };
+        }
+        if error.class != ErrorClass::TaskError {
+            return error;
+        }
+        let Some(words) = last_words(stderr, LAST_WORDS_BYTES_MAX) else { return error };
+
+        error.message = format!("{}: {words}", error.message);
+        if MISSING.iter().any(|missing| words.contains(missing)) {
+            error.message.push_str(&format!(" ({UNSEEN})"));
+            // Most likely, its interpreter did not find the program itself.
+            if self.argv.iter().skip(1).any(|word| !word.starts_with('-') && words.contains(word))
+                && ctx.settings().reruns.permits(RerunCause::SuspectedDevice, true)
+            {
+                ctx.set_rerun(RerunCause::SuspectedDevice.into());
+            }
+        }
+        error
     }
 }
 
@@ -94,45 +178,25 @@ impl TaskHandler for ScriptHandler {
             ctx.set_device_fault(Some(DeviceFault::Unable));
             return Err(TaskError::task(format!("{} is missing on this device", missing.display())));
         }
+
         let payload = ctx.written_payload().map_or_else(|| payload.to_string(), in_one_line);
-        let mut command = CommandPayload::of_argv(self.argv.clone());
-        command.stdin.set(payload);
-        let done = self.runner.execute(inner.clone(), json!(command)).await;
+        let done = self.runner.execute(inner.clone(), self.command(payload)).await;
         ctx.add_usage(inner.usage());
         ctx.set_device_fault(inner.device_fault());
         if inner.is_over_own_limit() {
             ctx.set_over_own_limit();
         }
+
         let (stdout, stderr) = inner.captured();
-        if let Err(mut error) = done {
-            // The output is no result of this type, but its last line may explain the error.
-            error.result = None;
-            if let Some((cause, _)) = error.message.split_once(" (").filter(|(_, advice)| advice.contains("--with")) {
-                // A task of this type cannot name software.
-                error.message = if stderr.bytes.is_empty() { format!("{cause} ({UNSEEN})") } else { cause.to_owned() };
-            }
-            if error.class == ErrorClass::TaskError
-                && let Some(words) = last_words(&stderr.bytes)
-            {
-                error.message = format!("{}: {words}", error.message);
-                if MISSING.iter().any(|missing| words.contains(missing)) {
-                    error.message.push_str(&format!(" ({UNSEEN})"));
-                    // Most likely, its interpreter did not find the program itself.
-                    if self.argv.iter().skip(1).any(|word| !word.starts_with('-') && words.contains(word))
-                        && ctx.settings().reruns.permits(RerunCause::SuspectedDevice, true)
-                    {
-                        ctx.set_rerun(RerunCause::SuspectedDevice.into());
-                    }
-                }
-            }
-            return Err(error);
+        if let Err(error) = done {
+            return Err(self.explain_failure(error, &stderr.bytes, &ctx));
         }
         if stdout.truncated {
-            return Err(TaskError::task(format!(
-                "`{}` printed a result longer than {RESULT_BYTES_MAX} bytes",
-                self.task_type
-            )));
+            let verb = if self.offer.is_some() { "returned" } else { "printed" };
+            let limit = self.result_bytes_max();
+            return Err(TaskError::task(format!("`{}` {verb} a result longer than {limit} bytes", self.task_type)));
         }
+
         let wrong = |error: String| {
             TaskError::task(format!("`{}` must print one JSON value to stdout: {error}", self.task_type))
         };
@@ -146,11 +210,11 @@ impl TaskHandler for ScriptHandler {
     }
 }
 
-fn last_words(stderr: &[u8]) -> Option<String> {
+fn last_words(stderr: &[u8], bytes_max: usize) -> Option<String> {
     let text = String::from_utf8_lossy(stderr);
     let line =
         text.lines().rev().map(str::trim).find(|line| !line.is_empty() && progress(line.as_bytes()).is_none())?;
-    Some(line[..line.floor_char_boundary(LAST_WORDS_BYTES_MAX)].to_owned())
+    Some(line[..line.floor_char_boundary(bytes_max)].to_owned())
 }
 
 #[derive(Deserialize)]

@@ -6,11 +6,10 @@ use crate::route_table::RouteTable;
 use crate::state::AppState;
 use crate::{body, large};
 use axum::Json;
-use axum::body::{Body, Bytes};
+use axum::body::Body;
 use axum::extract::{Path, State};
-use axum::http::{HeaderMap, header};
-use axum::response::{IntoResponse, Response};
-use futures_util::{StreamExt, stream};
+use axum::http::HeaderMap;
+use axum::response::Response;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_engine::operations::SubmitOptions;
 use rc_node_model::api::{InvalidRequest, TaskRequests, parse_json, parse_tasks};
@@ -19,7 +18,6 @@ use rc_node_model::problem::ApiProblem;
 use rc_node_model::routes::{self, BridgeRequest, LegacyCancelled, LegacySubmitStatus, LegacySubmitted, LegacyTask};
 use rc_node_model::states::StateWord;
 use rc_scheduler::Status;
-use std::convert::Infallible;
 
 pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::LEGACY_TASK, show::<N>);
@@ -28,15 +26,10 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::BRIDGE, bridge::<N>);
 }
 
-/// The answer never ends, so the bridge lasts as long as the connection, however its program ends.
 async fn bridge<N: NodeApi>(State(app): State<AppState<N>>, body: Body) -> Result<Response, ApiProblem> {
     let request: BridgeRequest = parse_json(&body::read_short(body).await?)?;
     let lease = app.bridge().attach(request.port, request.to)?;
-    let text = stream::iter([Bytes::from_static(b"open\n")]).chain(stream::pending()).map(move |text| {
-        let _held = &lease;
-        Ok::<_, Infallible>(text)
-    });
-    Ok(([(header::CONTENT_TYPE, "text/plain")], Body::from_stream(text)).into_response())
+    Ok(super::open_until_closed(lease))
 }
 
 pub(super) async fn submit<N: NodeApi>(

@@ -80,7 +80,7 @@ impl CommandHandler {
     }
 
     pub(super) fn end_idle_processes(&self) {
-        self.warm.iter().for_each(|settings| settings.pool.free_memory(None));
+        self.warm.iter().for_each(|settings| settings.pool.end_idle());
     }
 
     /// Decides whether a command runs warm, and with which others. Also frees the memory that it reserves.

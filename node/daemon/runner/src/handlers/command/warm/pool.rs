@@ -101,6 +101,11 @@ impl WarmPool {
         idle.drain(..surplus);
     }
 
+    /// Ends all idle processes.
+    pub fn end_idle(&self) {
+        self.idle().clear();
+    }
+
     /// Ends the idle processes, which have no reservation, unless the task that reserves memory can use them.
     pub(super) fn free_memory(&self, key: Option<blake3::Hash>) {
         self.idle().retain(|process| Some(process.key) == key);

@@ -1,0 +1,210 @@
+"""Offers Python functions to the cluster as task types, for as long as a worker script runs."""
+
+from __future__ import annotations
+
+import atexit
+import inspect
+import os
+import signal
+import sys
+import threading
+from collections.abc import Iterable, Mapping
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
+from typing import Any, Callable, NamedTuple, TypeVar, overload
+
+from . import _calls, _handler_process
+from ._client import Client
+from ._command import listed
+from ._errors import Error, RequestRefused
+from ._files import log
+from ._handler_process import Handler
+from ._held_request import HeldRequest
+from ._paths import AnyPath
+
+H = TypeVar("H", bound=Handler)
+
+# Windows delivers Ctrl-C only between two waits.
+_WAIT_SECONDS = 1.0 if sys.platform == "win32" else None
+
+
+class _Registration(NamedTuple):
+    handler: Handler
+    timeout: float | None
+    memory_bytes: int | None
+
+
+class Worker:
+    """Offers functions as task types, which every device of the cluster can then submit.
+
+        worker = rc_node.Worker()
+
+        @worker.task
+        def words(payload):
+            return len(payload["text"].split())
+
+        worker.serve()
+
+    The node on this device runs the handlers in its sandbox, in warm processes that each run the script up to
+    ``serve()``. They can read Python's packages, the script's directory and ``files``. They can change the
+    paths in ``writable``, and get the variables in ``env``. An idle process stays for the time ``warm``.
+    """
+
+    def __init__(
+        self,
+        client: Client | None = None,
+        *,
+        files: Iterable[AnyPath] = (),
+        writable: Iterable[AnyPath] = (),
+        env: Mapping[str, str] | None = None,
+        warm: str = "10m",
+    ) -> None:
+        self._client = client
+        self._files = _absolute_paths(files)
+        self._writable = _absolute_paths(writable)
+        self._env = dict(env or {})
+        self._warm = warm
+        self._registrations: dict[str, _Registration] = {}
+        self._stopped = threading.Event()
+        atexit.register(self._warn_if_unserved)
+
+    @overload
+    def task(self, handler: H, /) -> H: ...
+
+    @overload
+    def task(
+        self, name: str | None = None, /, *, timeout: float | None = None, memory_bytes: int | None = None
+    ) -> Callable[[H], H]: ...
+
+    def task(self, name: Any = None, /, *, timeout: float | None = None, memory_bytes: int | None = None) -> Any:
+        """A decorator that registers a function, by default under its own name.
+
+        The function takes the payload and returns the result, both as JSON values. It may be ``async``. ``timeout``
+        limits each task in seconds, and ``memory_bytes`` its process.
+        """
+        if callable(name):
+            return self.task(timeout=timeout, memory_bytes=memory_bytes)(name)
+
+        def register(handler: H) -> H:
+            task_type = name or handler.__name__
+            _check_signature(task_type, handler)
+            self._registrations[task_type] = _Registration(handler, timeout, memory_bytes)
+            return handler
+
+        return register
+
+    def serve(self) -> None:
+        """Offers the task types until Ctrl-C, SIGTERM or ``stop()``. Running tasks then move to other workers."""
+        if _handler_process.pipes is not None:
+            handlers = {name: registration.handler for name, registration in self._registrations.items()}
+            _handler_process.answer_tasks(_handler_process.pipes, handlers)
+
+        atexit.unregister(self._warn_if_unserved)
+        offer = self._offer()
+        with ExitStack() as stack, suppress(KeyboardInterrupt):
+            # A temporary node would ignore the owner's limits, such as those for the battery.
+            client = self._client or stack.enter_context(Client(start=False))
+            if threading.current_thread() is threading.main_thread():
+                stack.callback(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, signal.default_int_handler))
+            stack.enter_context(closing(_hold(client, offer)))
+
+            print(f"offering {', '.join(self._registrations)}; Ctrl-C stops", file=sys.stderr, flush=True)
+            while not self._stopped.wait(_WAIT_SECONDS):
+                pass
+
+    def stop(self) -> None:
+        """Makes ``serve()`` return. May be called from any thread."""
+        self._stopped.set()
+
+    def _warn_if_unserved(self) -> None:
+        modules = {getattr(registration.handler, "__module__", "") for registration in self._registrations.values()}
+        # Python sets `last_value` when an exception ends the program.
+        if "__main__" in modules and not hasattr(sys, "last_value"):
+            log.warning("the worker has offered nothing, because the script does not call serve()")
+
+    def _offer(self) -> dict[str, Any]:
+        named = [*self._files, *self._writable]
+        for path in named:
+            if not path.exists():
+                raise FileNotFoundError(f"{path} is among the worker's files, but does not exist")
+
+        home = Path.home()
+        links = {str(path.relative_to(home)): str(path.resolve()) for path in _outermost(named) if home in path.parents}
+        program = _own_program()
+        software = [str(path) for path in _outermost([*_python_files(), *self._files])]
+        search_path = os.pathsep.join(os.path.abspath(entry) for entry in sys.path)
+
+        handlers = {}
+        for name, registration in self._registrations.items():
+            handlers[name] = {
+                "command": _handler_process.command(name, program, links),
+                "warm": self._warm,
+                "software": software,
+                "writable": [str(path) for path in self._writable],
+                "env": {**self._env, "PYTHONPATH": search_path},
+                "run_ms_max": None if registration.timeout is None else round(1000 * registration.timeout),
+                "memory_bytes_max": registration.memory_bytes,
+            }
+        return {"handlers": handlers}
+
+
+def _absolute_paths(paths: Iterable[AnyPath]) -> list[Path]:
+    return [Path(os.path.abspath(os.path.expanduser(path))) for path in listed(paths)]
+
+
+def _check_signature(task_type: str, handler: Handler) -> None:
+    try:
+        inspect.signature(handler).bind("payload")
+    except TypeError:
+        raise TypeError(f"the handler of {task_type} must be a function with one argument, the payload") from None
+    except ValueError:
+        # Some built-in functions have no signature.
+        pass
+
+
+def _hold(client: Client, offer: dict[str, Any]) -> HeldRequest:
+    try:
+        return HeldRequest(client, _calls.post("/v1/handlers", offer))
+    except RequestRefused as refusal:
+        if refusal.code != "no_such_path":
+            raise
+        hint = "use a client without `url`, and rc-node 0.6.0 or later"
+        raise Error("this node takes no workers", code=refusal.code, hint=hint) from None
+
+
+def _own_program() -> list[str]:
+    """The arguments with which Python runs this program again."""
+    main = sys.modules["__main__"]
+    if main.__spec__ is not None and main.__spec__.name != "__main__":
+        return [_handler_process.MODULE_FLAG, main.__spec__.name, *sys.argv[1:]]
+
+    script = getattr(main, "__file__", "")
+    if not os.path.isfile(script):
+        hint = "save the handlers and the call of serve() in a file, and run that"
+        raise Error("a worker must be a script, because the node runs it again", code="no_script", hint=hint)
+    return [os.path.abspath(script), *sys.argv[1:]]
+
+
+def _python_files() -> list[Path]:
+    """The interpreter, its search path, and modules that it has loaded from elsewhere, such as editable installs."""
+    paths = [sys.executable, sys.prefix, sys.base_prefix, *sys.path]
+    for name, module in list(sys.modules.items()):
+        # Not `getattr`, which makes some modules import more.
+        fields = getattr(module, "__dict__", {})
+        file = fields.get("__file__")
+        if "." not in name and isinstance(file, str):
+            paths.append(os.path.dirname(file) if "__path__" in fields else file)
+
+    # A script in the home directory must not open all the user's files to whoever submits a task.
+    home = Path.home().resolve()
+    existing = [Path(os.path.abspath(path)) for path in paths if os.path.exists(path or ".")]
+    return [path for path in existing if not home.is_relative_to(path.resolve())]
+
+
+def _outermost(paths: Iterable[Path]) -> list[Path]:
+    """Leaves out each path that lies in another one. A link stays, because its target may lie elsewhere."""
+    kept: list[Path] = []
+    for path in sorted(set(paths)):
+        if not any(path.is_relative_to(outer) and path.resolve().is_relative_to(outer.resolve()) for outer in kept):
+            kept.append(path)
+    return kept
