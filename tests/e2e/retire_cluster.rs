@@ -52,13 +52,3 @@ fn tasks_batches_and_flows_understand_the_older_json() {
     let trace = node.json(&["ps", "--trace", accepted["trace_id"].as_str().expect("a trace")]);
     assert_eq!(trace.as_array().map(Vec::len), Some(2), "{trace}");
 }
-
-#[test]
-#[ignore = "needs python3"]
-fn the_example_for_its_interface_runs() {
-    rc_rig::needs!(Python);
-    let (trio, top) = (crate::trio::Trio::shared(), concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-    let line = format!("cd '{top}'; PYTHONPATH=node/python python3 -B examples/retire_cluster_tasks.py");
-    let printed = rc_rig::shell::Workplace::new(&trio.nodes[0]).ok(&line);
-    assert!(printed.contains("Hello") && printed.contains("4294967296"), "{printed}");
-}

@@ -29,7 +29,8 @@ fn read(path: &Path) -> String {
 fn documents() -> Vec<(PathBuf, String)> {
     let rules = fs::read_dir(root().join("scheduler/protocol")).into_iter().flatten().flatten();
     let docs = rc_rig::manual::pages(&root()).into_values().chain(rules.map(|entry| entry.path()));
-    let others = ["README.md", "CONTRIBUTING.md", "scheduler/PROTOCOL.md"].map(|name| root().join(name));
+    let others =
+        ["README.md", "CONTRIBUTING.md", "scheduler/PROTOCOL.md", "examples/README.md"].map(|name| root().join(name));
     let mut all: Vec<_> =
         docs.chain(others).filter(|path| path.exists()).map(|path| (path.clone(), read(&path))).collect();
     all.sort();
