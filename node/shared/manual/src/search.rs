@@ -180,6 +180,8 @@ mod tests {
             ("reporting BUGS", "getting-help"),
             ("stolen device", "security"),
             ("starvation", "placement"),
+            ("aging", "placement"),
+            ("autoscaling", "services"),
             ("gossipsub", "architecture"),
             ("ProcessPoolExecutor", "executor"),
         ] {
