@@ -42,14 +42,14 @@ fn a_folder_below_the_home_is_found_there() {
     let node = node_with_grant(&dir);
     let place = Workplace::new(&node);
     let run = |script: &str, line: &str| {
-        place.ok(&format!("echo '{script}' >job.sh; HOME=$(cd ../..; pwd) rc-node {line} 2>&1; cat made; rm made"))
+        place.ok(&format!("echo '{script}' >job.sh; HOME=$(cd ../..; pwd) rc-node {line} 2>../said; cat made; rm made"))
     };
 
     place.ok("echo kept >state");
     let script = "cat $(find ~/top/here -name state); echo new >~/top/here/made; ls -A";
     for line in ["exec --here -- sh job.sh", "map --here 'sh {}' job.sh"] {
-        let said = run(script, line);
-        assert!(said.contains("kept\njob.sh\nmade\nstate\n") && said.ends_with("new\n"), "{line}: {said}");
+        assert_eq!(run(script, line), "kept\njob.sh\nmade\nstate\nnew\n", "{line}");
+        let said = place.ok("cat ../said");
         assert!(!said.contains("~/top"), "{line}: {said}");
     }
 
