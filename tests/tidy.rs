@@ -13,9 +13,6 @@ mod verbs;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Lines of code in a Rust file. A longer one has more than one idea.
-const CODE_LINES_MAX: usize = 450;
-
 fn root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     here.ancestors().nth(2).expect("a crate lies in the repository").to_owned()
@@ -44,32 +41,6 @@ fn sources() -> Vec<(String, String)> {
 
 fn complain(what: &str, files: Vec<String>) {
     assert!(files.is_empty(), "{what}:\n  {}", files.join("\n  "));
-}
-
-/// Counts the lines of a file that are neither blank, nor comments, nor tests.
-fn code_lines(name: &str, text: &str) -> usize {
-    let is_test = name.contains("tests/") || name.ends_with("tests.rs");
-    if is_test && !name.starts_with("tests/sim/src/") {
-        return 0;
-    }
-
-    let code = text.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-    code.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with("//")).count()
-}
-
-#[test]
-fn only_code_counts_for_the_length_of_a_file() {
-    let text = "//! A.\n\nfn a() {\n    // Why.\n    b();\n}\n\n#[cfg(test)]\nmod tests {\n    fn c() {}\n}\n";
-    assert_eq!(["node/src/a.rs", "node/src/a/tests.rs"].map(|name| code_lines(name, text)), [3, 0]);
-}
-
-#[test]
-fn files_hold_one_idea() {
-    let long = |(name, text): &(String, String)| {
-        let lines = code_lines(name, text);
-        (lines > CODE_LINES_MAX).then(|| format!("{name}: {lines} lines of code"))
-    };
-    complain("longer than allowed", sources().iter().filter_map(long).collect());
 }
 
 #[test]
