@@ -39,7 +39,7 @@ async fn double(text: String, _: TaskContext) -> Result<String, TaskError> {
 
 fn config(dir: &Path) -> NodeConfig {
     let mut config = NodeConfig::new(dir, "attic");
-    config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().unwrap()];
+    config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")];
     config.mdns = false;
     config.internet_probe.clear();
     config.speed_percent = Some(100);
@@ -49,22 +49,22 @@ fn config(dir: &Path) -> NodeConfig {
 }
 
 async fn start() -> (TempDir, EmbeddedNode, Client) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let app = App::new()
         .idempotent_task("divide", divide)
         .task("succeed_at", succeed_at)
         .task("stop_halfway", stop_halfway)
         .task("double", double);
 
-    let node = app.start(config(dir.path())).await.unwrap();
+    let node = app.start(config(dir.path())).await.expect("the node starts");
     let client = node.client();
     (dir, node, client)
 }
 
 /// Asks the HTTP API of the node in this directory.
 async fn get(dir: &TempDir, path: &str) -> Value {
-    let socket = rc_node::config::paths::socket(dir.path(), &std::env::var_os).unwrap();
-    rc_node::client::ApiClient::new(&socket).get(path).await.unwrap()
+    let socket = rc_node::config::paths::socket(dir.path(), &std::env::var_os).expect("a place for the socket");
+    rc_node::client::ApiClient::new(&socket).get(path).await.expect("the node answers")
 }
 
 fn failure<O: std::fmt::Debug>(result: Result<O, CallError>) -> [String; 2] {
