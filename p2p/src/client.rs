@@ -335,7 +335,8 @@ impl NetworkClient {
         let (answer, answered) = oneshot::channel();
         // A failure drops the sender.
         let _ = self.command(NetworkCommand::Ports(answer));
-        let (ports, narrow) = (answered.await.unwrap_or_default(), &self.shared.paths.narrow);
+        let ports = answered.await.unwrap_or_default();
+        let narrow = &self.shared.paths.narrow;
         let remote = ports.into_iter().filter(|port| !port.ip().is_loopback());
         futures::future::join_all(remote.take(PROBED_MAX).map(|port| narrow.check(port))).await;
         narrow.hosts()

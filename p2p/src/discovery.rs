@@ -58,7 +58,8 @@ impl LookupSchedule {
         // Newcomers look for the others themselves, and a large cluster has many members that look.
         let regular = self.interval.saturating_mul((members / MEMBERS_PER_STEP).max(1) as u32);
         let pause = if std::mem::take(&mut self.second_lookup) { again } else { regular };
-        (self.due, self.last) = (Some(now + pause), Some(now));
+        self.due = Some(now + pause);
+        self.last = Some(now);
         self.running.len() < QUERIES_MAX
     }
 
@@ -97,7 +98,8 @@ mod tests {
 
     #[test]
     fn lookups_follow_new_members_and_become_rarer_as_the_cluster_grows() {
-        let (start, interval) = (Instant::now(), Duration::from_secs(300));
+        let start = Instant::now();
+        let interval = Duration::from_secs(300);
         for (members, pause) in
             [(1, Duration::ZERO), (7, Duration::ZERO), (16, SETTLE_TIME * 2), (100, SETTLE_TIME * 12)]
         {

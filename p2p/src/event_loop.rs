@@ -131,6 +131,7 @@ impl EventLoop {
         let members_changed = membership.changes();
         let mut interfaces_changed = shared.paths.interfaces.subscribe();
         interfaces_changed.mark_changed();
+
         let (ended_sender, ended) = mpsc::channel(ENDED_MAX);
         let (heard_sender, heard) = mpsc::channel(HEARD_MAX);
         let mut reachability = ReachabilityTable::new(me, config.limits.clone());
@@ -142,12 +143,14 @@ impl EventLoop {
                 reachability.learn(*peer, address, AddressSource::Saved, now);
             }
         }
+
         let mut bootstrap = BootstrapAddresses::default();
         for address in &config.peers {
             if !bootstrap.add(address, now) {
                 tracing::warn!(%address, "too many --peer addresses: this one is ignored");
             }
         }
+
         Self {
             swarm,
             membership,
@@ -227,6 +230,7 @@ impl EventLoop {
                 None => std::future::pending().await,
             }
         };
+
         tokio::select! {
             event = swarm.select_next_some() => LoopInput::Swarm(Box::new(event)),
             Some(ended) = ended.recv() => LoopInput::Ended(ended),

@@ -62,6 +62,7 @@ pub(crate) fn build(prefix: &str, gossip_bytes_max: usize) -> Result<GossipBehav
         .gossip_factor(0.0)
         .build()
         .map_err(|error| error.to_string())?;
+
     let mut behaviour = GossipBehaviour::new(MessageAuthenticity::Anonymous, config).map_err(str::to_owned)?;
     behaviour.subscribe(&IdentTopic::new("all")).map_err(|error| error.to_string())?;
     Ok(behaviour)
@@ -128,7 +129,9 @@ mod tests {
 
     #[test]
     fn waits_for_the_new_neighbour_but_not_for_ever() {
-        let (mut waiting, now, peer) = (HeldGossip::default(), Instant::now(), PeerId::random());
+        let mut waiting = HeldGossip::default();
+        let now = Instant::now();
+        let peer = PeerId::random();
         waiting.linked(peer, now);
         waiting.push(Bytes::from_static(b"1"), now).unwrap();
         assert_eq!(waiting.poll(now), None);
@@ -143,7 +146,8 @@ mod tests {
 
     #[test]
     fn a_neighbour_that_never_subscribes_is_named_once() {
-        let (mut waiting, now) = (HeldGossip::default(), Instant::now());
+        let mut waiting = HeldGossip::default();
+        let now = Instant::now();
         let [early, late, deaf, gone] = [(); 4].map(|()| PeerId::random());
         waiting.subscribed(early);
         for peer in [early, late, deaf, gone] {
@@ -159,7 +163,8 @@ mod tests {
 
     #[test]
     fn bounded() {
-        let (mut waiting, now) = (HeldGossip::default(), Instant::now());
+        let mut waiting = HeldGossip::default();
+        let now = Instant::now();
         waiting.linked(PeerId::random(), now);
         for _ in 0..WAITING_MAX {
             waiting.push(Bytes::new(), now).unwrap();

@@ -105,6 +105,7 @@ pub(crate) fn list(known: &[IpAddr]) -> Vec<LocalAddress> {
         },
         is_running: found.is_oper_up(),
     };
+
     let mut all: Vec<_> = listed.iter().map(address).collect();
     all.sort_by_key(|own| (!defaults.contains(&own.ip), Reverse(own.kind)));
     all
@@ -115,7 +116,8 @@ fn unlisted(guesses: impl Iterator<Item = IpAddr>) -> Vec<LocalAddress> {
     for ip in guesses.chain([Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()]) {
         // Only an address of this device can be bound.
         if all.iter().all(|own| own.ip != ip) && UdpSocket::bind((ip, 0)).is_ok() {
-            let (interface, kind) = (String::new(), InterfaceKind::Wired);
+            let interface = String::new();
+            let kind = InterfaceKind::Wired;
             all.push(LocalAddress { ip, prefix_bits: u8::MAX, interface, index: 0, kind, is_running: true });
         }
     }

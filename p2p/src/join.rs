@@ -138,6 +138,7 @@ pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> 
     let mut finder = Swarm::new(DummyTransport::new().boxed(), finder, me, swarm::Config::with_tokio_executor());
     let mut plan = SearchQueue::default();
     search.peers.iter().for_each(|address| plan.add(None, crate::reachability::bootstrap::without_peer(address)));
+
     let mut asked = FuturesUnordered::new();
     let mut first_addresses = BTreeMap::new();
     let began = Instant::now();
@@ -152,11 +153,13 @@ pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> 
             let ask = ask(noise.clone(), (me, search.inviter), search.words.clone(), address.clone());
             asked.push(async move { (device, (address, shown), timeout(ASK_TIME_MAX, ask).await) });
         }
+
         // All named devices have answered, or the search has found all that are there.
         let settled = !list.refused.is_empty() && (!search.peers.is_empty() || began.elapsed() > SETTLE_TIME);
         if asked.is_empty() && (!search.mdns || settled) {
             break;
         }
+
         tokio::select! {
                    event = finder.select_next_some() => {
                        let SwarmEvent::Behaviour(event) = event else { continue };
@@ -186,6 +189,7 @@ pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> 
                    () = &mut time => break,
                }
     }
+
     Err(if list.refused.is_empty() { SearchError::Nobody } else { SearchError::WrongWords(list.refused.len()) })
 }
 
@@ -208,6 +212,7 @@ fn ask(
         if inviter.is_some_and(|inviter| inviter != peer) {
             return Err(io::Error::other("another device has this address now"));
         }
+
         words::ask(&mut stream, &me, &peer, &words).await.map_err(io::Error::other)
     }
     .boxed()

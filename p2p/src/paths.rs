@@ -107,7 +107,8 @@ impl LocalPaths {
 
     /// The ends of the newest socket with this address; `None` if TCP did not connect.
     pub(crate) fn take_ends(&self, address: &Multiaddr) -> Option<SocketEnds> {
-        let (address, mut recent) = (without_peer(address), locked(&self.recent));
+        let address = without_peer(address);
+        let mut recent = locked(&self.recent);
         let at = recent.iter().position(|(known, _)| *known == address)?;
         recent.remove(at).map(|(_, ends)| ends)
     }
@@ -123,6 +124,7 @@ impl LocalPaths {
             Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => self.names.look_up(name, &own).await?,
             _ => Vec::new(),
         };
+
         ips.retain(|ip| match host {
             // Some resolvers answer so for a name that they block, and the system would connect to this host.
             _ if ip.is_unspecified() => false,
@@ -130,6 +132,7 @@ impl LocalPaths {
             Protocol::Dns6(_) => ip.is_ipv6(),
             _ => true,
         });
+
         let mut attempts = Vec::new();
         for ip in ips {
             for via in exits(&own, ip, zone.as_deref()).into_iter().take(ATTEMPTS_MAX - attempts.len()) {
@@ -144,9 +147,11 @@ impl LocalPaths {
                 attempts.push(attempt.boxed());
             }
         }
+
         if attempts.is_empty() {
             return Err(unusable());
         }
+
         let stream = select_ok(attempts).await?.0;
         self.connected(address, &stream)?;
         Ok(stream)
@@ -181,6 +186,7 @@ async fn open(mut to: SocketAddr, via: Option<&LocalAddress>, segment_bytes: Opt
         }
         (_, None) => {}
     }
+
     match segment_bytes {
         #[cfg(unix)]
         Some(bytes) => SockRef::from(&socket).set_tcp_mss(bytes)?,

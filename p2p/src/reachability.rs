@@ -244,6 +244,7 @@ impl ReachabilityTable {
         let DialState::Dialing(round) = peer.state else {
             return None;
         };
+
         self.window.ended(peer, now);
         let verdict = match outcome {
             DialFailure::NotAMember => {
@@ -286,10 +287,12 @@ impl ReachabilityTable {
                 }
             }
         };
+
         // A node that has not started yet refuses, too. The caller would ask all others about each of them.
         if !self.peers.get(&id)?.was_linked && self.is_gathering() {
             return None;
         }
+
         self.peers.get_mut(&id)?.report(verdict?)
     }
 
@@ -297,6 +300,7 @@ impl ReachabilityTable {
         let Some(peer) = self.peers.get_mut(&id) else {
             return;
         };
+
         peer.failures = peer.failures.saturating_add(1);
         peer.hang_ups = 0;
         if peer.relay.is_some_and(|(_, tried)| !tried) && !peer.is_relayed {
@@ -304,16 +308,19 @@ impl ReachabilityTable {
             peer.state = DialState::Waiting { until: now, round: DialRound::First };
             return;
         }
+
         peer.urgency = DialUrgency::Usual;
         if !peer.expected && peer.failures > STRANGER_FAILURES_MAX {
             self.peers.remove(&id);
             return;
         }
+
         let doubled = self.limits.redial_first.saturating_mul(1 << (peer.failures - 1).min(16));
         let mut pause = doubled.min(self.limits.redial_max);
         if peer.failures > SLOW_AFTER_FAILURES {
             pause *= SLOW_FACTOR;
         }
+
         peer.state = DialState::Waiting { until: now + pause, round: DialRound::First };
     }
 

@@ -124,6 +124,7 @@ pub(crate) async fn look_behind(asker: RelayQuerySender, via: PeerId, wanted: Pe
             asked = ask().await;
         }
     }
+
     match asked {
         Ok(peers) => {
             let found: Vec<_> = peers.into_iter().filter(|peer| (wanted.0)(peer)).collect();
@@ -166,7 +167,8 @@ mod tests {
 
     #[test]
     fn an_address_names_the_relay_and_the_member_behind_it() {
-        let (via, peer) = (PeerId::random(), PeerId::random());
+        let via = PeerId::random();
+        let peer = PeerId::random();
         let whole = address(via).with(Protocol::P2p(peer));
         assert_eq!(parse(&whole), Some((via, peer)));
         assert_eq!(super::via(&whole), Some(via));

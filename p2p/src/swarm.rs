@@ -54,6 +54,7 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     if limits.frame_bytes_max > u32::MAX as usize {
         return Err(StartError::Limits("the largest frame must be below 4 GiB".to_owned()));
     }
+
     let me = config.keypair.public().to_peer_id();
     let revoked = config.revoked.iter().copied();
     let membership = LocalMembership::new(&config.secret, me, revoked, limits.revoked_max);
@@ -66,9 +67,11 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     for address in config.peers.iter().filter(|address| DialTarget::parse(address).is_none()) {
         tracing::warn!(%address, "this --peer address has no effect: only a host with a TCP port can be dialled");
     }
+
     for address in &config.listen {
         wait_for_port(address).await?;
     }
+
     let now = Instant::now();
     let (listeners, mut first_events) = listen(&mut swarm, &config.listen, now)?;
     let multicast = MulticastStatus {
@@ -76,6 +79,7 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
         problem: mdns_problem.as_ref().map(ToString::to_string),
         ..MulticastStatus::default()
     };
+
     first_events.extend(mdns_problem.map(|error| NetworkEvent::NoMdns { reason: error.to_string() }));
     let bytes_max = limits.inbox_bytes_max.max(limits.frame_bytes_max);
     let (inbox, events) = EventSender::new(limits.inbox_events_max, bytes_max);
@@ -83,6 +87,7 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     let shared = Arc::new(NetworkShared::new(limits, multicast, paths));
     let (incoming, incoming_slot) = exchange::channel();
     let client = NetworkClient::new(me, commands, Arc::clone(&shared), incoming_slot, Arc::clone(&membership));
+
     let mut event_loop = EventLoop::new(
         swarm,
         membership,
@@ -96,6 +101,7 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
         &config,
         now,
     );
+
     event_loop.report(first_events);
     tokio::spawn(event_loop.run());
     Ok((client, events))
@@ -125,6 +131,7 @@ fn behaviour(config: &NetworkConfig) -> Result<(NodeBehaviour, Option<io::Error>
     let connections = u32::try_from(limits.connections_max.saturating_mul(3) / 2).unwrap_or(u32::MAX).max(1);
     let pending = u32::try_from(limits.pending_inbound_max).unwrap_or(u32::MAX);
     let mdns = protocols::mdns(me, config.mdns, limits);
+
     let behaviour = NodeBehaviour {
         limits: connection_limits::Behaviour::new(
             ConnectionLimits::default()
@@ -165,6 +172,7 @@ fn listen(
             }
         }
     }
+
     match first_problem {
         Some((address, reason)) if events.len() == addresses.len() => Err(if is_taken(&reason) {
             StartError::AddressInUse(address)

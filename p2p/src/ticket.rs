@@ -110,6 +110,7 @@ fn read<const N: usize>(version: char, text: &str) -> Result<([u8; N], Vec<Multi
     if !head.eq_ignore_ascii_case("rc") || text.len() > TEXT_BYTES_MAX {
         return Err(TicketError::NotATicket);
     }
+
     let mut rest = text[2..].chars();
     match rest.next() {
         Some(known) if known == version => {}
@@ -117,6 +118,7 @@ fn read<const N: usize>(version: char, text: &str) -> Result<([u8; N], Vec<Multi
         Some(_) => return Err(TicketError::NotATicket),
         None => return Err(TicketError::Truncated),
     }
+
     let decoded = base32::decode(rest.as_str()).map_err(|index| TicketError::Character { position: index + 4 })?;
     let bytes = decoded.bytes;
     let (length, _) = bytes.split_first_chunk::<LENGTH_BYTES>().ok_or(TicketError::Truncated)?;
@@ -125,10 +127,12 @@ fn read<const N: usize>(version: char, text: &str) -> Result<([u8; N], Vec<Multi
     if bytes.len() < expected {
         return Err(TicketError::Truncated);
     }
+
     let (sealed, checksum) = bytes.split_at(checked);
     if !decoded.canonical || bytes.len() > expected || blake3::hash(sealed).as_bytes()[..CHECKSUM_BYTES] != *checksum {
         return Err(TicketError::Checksum);
     }
+
     let (content, rest) = sealed[LENGTH_BYTES..].split_first_chunk::<N>().ok_or(TicketError::Malformed)?;
     Ok((*content, read_addresses(rest).ok_or(TicketError::Malformed)?))
 }

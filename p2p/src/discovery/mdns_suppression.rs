@@ -39,7 +39,8 @@ mod tests {
     fn the_smallest_ids_stand_in_for_the_others_until_most_of_them_are_gone() {
         let mut ids: Vec<_> = (0..20).map(|_| PeerId::random()).collect();
         ids.sort();
-        let (heard, mut stand_ins) = (|| ids.iter().copied(), MdnsSuppression::default());
+        let heard = || ids.iter().copied();
+        let mut stand_ins = MdnsSuppression::default();
         assert!(!stand_ins.update(ids[7], heard(), |_| true));
         assert!(!stand_ins.update(ids[8], heard(), |peer| *peer != ids[0]), "one belongs to another cluster");
         assert!(stand_ins.update(ids[8], heard(), |_| true));

@@ -66,6 +66,7 @@ pub(crate) fn kademlia(me: PeerId, protocol: StreamProtocol) -> KademliaBehaviou
         .set_replication_interval(None)
         .set_publication_interval(None)
         .set_provider_publication_interval(None);
+
     let mut behaviour = kad::Behaviour::with_config(me, MemoryStore::new(me), config);
     // Without a public address the node would stay in client mode, and nobody would query it.
     behaviour.set_mode(Some(kad::Mode::Server));

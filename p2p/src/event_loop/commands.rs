@@ -95,6 +95,7 @@ impl EventLoop {
         for peer in &peers {
             self.stop_link(peer, LinkStopMode::Drain);
         }
+
         let Self { swarm, ended, .. } = &mut self;
         let drained = async {
             while left > 0 {
@@ -104,14 +105,17 @@ impl EventLoop {
                 }
             }
         };
+
         if timeout(DRAIN_TIMEOUT, drained).await.is_err() {
             tracing::debug!("shut down before all queued frames were sent");
         }
+
         let connected: Vec<PeerId> = swarm.connected_peers().copied().collect();
         for peer in connected {
             // An error means that the peer has already disconnected.
             let _ = swarm.disconnect_peer_id(peer);
         }
+
         let closed = async {
             while swarm.connected_peers().next().is_some() {
                 swarm.select_next_some().await;

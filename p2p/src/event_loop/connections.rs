@@ -30,14 +30,17 @@ impl EventLoop {
                 if let Some(DialPurpose::Address(_)) = self.dials.remove(&connection_id) {
                     self.bootstrap.leads_to(endpoint.get_remote_address(), peer);
                 }
+
                 if self.membership.is_refused(&peer) {
                     // Revoked during the handshake.
                     self.swarm.close_connection(connection_id);
                     return;
                 }
+
                 if num_established.get() > 1 {
                     self.subscribe_again(peer, connection_id, &endpoint);
                 }
+
                 // Forgets older attempts to reach this peer, so that their failures do not count against later ones.
                 self.dials.retain(|_, dial| !matches!(dial, DialPurpose::Peer(other) if *other == peer));
                 let via = relay::via(&address);
@@ -45,10 +48,12 @@ impl EventLoop {
                     Some(_) => self.reachability.relayed(peer, via, now),
                     None => self.reachability.connected(peer, dialled, now),
                 }
+
                 let inbound = endpoint.is_listener();
                 if inbound {
                     self.reachability.accepted(established_in, now);
                 }
+
                 let shown = via.map_or_else(|| without_peer(&address), relay::address);
                 let actions = self.links.established(now, peer, connection_id, inbound, shown);
                 self.carry_out(actions, now);
@@ -60,6 +65,7 @@ impl EventLoop {
                 } else {
                     self.subscribe_again(peer, connection_id, &endpoint);
                 }
+
                 self.paths.closed(&peer, connection_id, num_established == 0);
                 self.openings.closed(peer, connection_id);
                 self.relay_openings.closed(peer, connection_id);

@@ -31,6 +31,7 @@ impl EventLoop {
             let opts = DialOpts::peer_id(peer).addresses(best).condition(PeerCondition::Always).build();
             self.start(DialPurpose::Renewal, opts, now);
         }
+
         while self.may_dial()
             && let Some(DialAttempt { peer, addresses }) = self.reachability.poll(now)
         {
@@ -39,6 +40,7 @@ impl EventLoop {
             let opts = DialOpts::peer_id(peer).addresses(addresses).condition(PeerCondition::Always).build();
             self.start(DialPurpose::Peer(peer), opts, now);
         }
+
         while self.may_dial()
             && let Some(address) = self.bootstrap.poll(now)
         {
@@ -48,7 +50,8 @@ impl EventLoop {
     }
 
     pub(super) fn start(&mut self, dial: DialPurpose, opts: DialOpts, now: Instant) {
-        let (id, peer) = (opts.connection_id(), opts.get_peer_id());
+        let id = opts.connection_id();
+        let peer = opts.get_peer_id();
         self.dials.insert(id, dial);
         if let Err(error) = self.swarm.dial(opts) {
             self.on_dial_failed(id, peer, &error, now);
@@ -65,9 +68,11 @@ impl EventLoop {
             // This node shut that one out, and not the other way round.
             outcome = DialFailure::Unreachable;
         }
+
         if outcome == DialFailure::NotAMember {
             count(&self.shared.counters.not_members);
         }
+
         self.path_failed(error, &outcome, now);
         match self.dials.remove(&id) {
             Some(DialPurpose::Peer(peer)) => {

@@ -74,6 +74,7 @@ impl EventLoop {
         // The last ones stay if there are too many, and a device may have a dozen temporary IPv6 addresses.
         usable.sort_by_key(|address| addresses::ip(address).map(|ip| (!addresses::is_link_local(ip), ip.is_ipv4())));
         self.paths.review(peer, now);
+
         for address in usable {
             // The peer listens on the host it connected from, so a refused connection to this port later proves that
             // its process is gone.
@@ -81,13 +82,16 @@ impl EventLoop {
             let source = if proven { AddressSource::Proven } else { AddressSource::Hearsay };
             self.reachability.learn(peer, address, source, now);
         }
+
         for address in self.reachability.addresses(&peer) {
             self.swarm.behaviour_mut().kademlia.add_address(&peer, address);
         }
+
         let changed = self.reachability.changed_addresses(&peer);
         if let Some(addresses) = changed.or_else(|| has_new_version.then(|| self.reachability.addresses(&peer))) {
             self.report([NetworkEvent::Addresses { peer, addresses }]);
         }
+
         self.lookups.linked(self.links.len(), now);
     }
 
@@ -132,6 +136,7 @@ impl EventLoop {
         if is_on == multicast.is_on {
             return;
         }
+
         let mut mdns = protocols::mdns(me, is_on, &self.limits);
         // The swarm reports each address only once.
         for addr in self.swarm.listeners() {
@@ -139,13 +144,16 @@ impl EventLoop {
             mdns.ipv4.on_swarm_event(event);
             mdns.ipv6.on_swarm_event(event);
         }
+
         *multicast = MulticastStatus {
             is_on,
             problem: mdns.problem.map(|error| error.to_string()),
             ..MulticastStatus::default()
         };
+
         let behaviour = self.swarm.behaviour_mut();
-        (behaviour.mdns_ipv4, behaviour.mdns_ipv6) = (mdns.ipv4, mdns.ipv6);
+        behaviour.mdns_ipv4 = mdns.ipv4;
+        behaviour.mdns_ipv6 = mdns.ipv6;
     }
 
     /// Asks for other members. One member's list shows whether the cluster is large, and is enough if so: a Kademlia

@@ -78,6 +78,7 @@ impl EventLoop {
             !matches!(event, NetworkEvent::Refused { peer: about } | NetworkEvent::Unreachable { peer: about }
                 if *about == peer)
         });
+
         let bytes_max = self.limits.send_queue_bytes_max.max(self.limits.frame_bytes_max);
         let (queue, frames) = SendQueue::new(self.limits.send_queue_frames_max, bytes_max);
         let (stop_sender, stop) = oneshot::channel();
@@ -95,6 +96,7 @@ impl EventLoop {
             stop,
             ended: self.ended_sender.clone(),
         };
+
         self.paths.linked(connection, queue.holds.clone(), now);
         // Registered before the task announces the link, so that a caller can send as soon as it sees `Up`.
         self.shared.link(peer, queue, address);

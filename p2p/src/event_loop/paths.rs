@@ -99,7 +99,8 @@ impl LinkPaths {
     }
 
     pub(super) fn linked(&mut self, connection: ConnectionId, holds: Arc<()>, now: Instant) {
-        (self.saved, self.guess_due) = (Vec::new(), None);
+        self.saved = Vec::new();
+        self.guess_due = None;
         if let Some(path) = self.connections.get_mut(&connection) {
             path.holds = Some(holds);
             self.reviews.insert(path.peer, now);
@@ -149,8 +150,11 @@ impl EventLoop {
             }
             DialError::Transport(attempts) => {
                 let connected = attempts.iter().filter_map(|(address, _)| self.shared.paths.take_ends(address));
-                let hung = connected.filter(|_| *outcome == DialFailure::Unreachable);
-                hung.for_each(|ends| self.shared.paths.suspect(ends.remote));
+                for ends in connected {
+                    if *outcome == DialFailure::Unreachable {
+                        self.shared.paths.suspect(ends.remote);
+                    }
+                }
             }
             _ => {}
         }
@@ -231,10 +235,12 @@ impl EventLoop {
                 self.swarm.close_connection(connection);
             }
         }
+
         let due: Vec<_> = self.paths.reviews.extract_if(.., |_, due| *due <= now).collect();
         for (peer, _) in due {
             self.move_link(peer, now);
         }
+
         if self.paths.guess_due.take_if(|due| *due <= now).is_some() {
             for (peer, guesses) in swapped::guesses(&self.paths.saved, self.membership.me(), &self.paths.interfaces) {
                 self.start(
@@ -256,20 +262,25 @@ impl EventLoop {
         if self.reachability.is_congested(now) {
             return self.paths.review(peer, now + CONGESTION_PAUSE);
         }
+
         let attempts = self.paths.attempts.entry(peer).or_default();
         if attempts.paths != paths {
             *attempts = MoveAttempts { paths: paths.clone(), ..MoveAttempts::default() };
         }
+
         if attempts.count >= ATTEMPTS_MAX {
             return;
         }
         if let Some(later) = attempts.not_before.filter(|later| *later > now) {
             return self.paths.review(peer, later);
         }
+
         let next = now + PAUSE_FIRST * (1 << attempts.count);
-        (attempts.count, attempts.not_before) = (attempts.count + 1, Some(next));
+        attempts.count += 1;
+        attempts.not_before = Some(next);
         self.paths.review(peer, next);
         tracing::debug!(%peer, ?paths, "trying a better path");
+
         let opts = DialOpts::peer_id(peer).addresses(paths).condition(PeerCondition::Always).build();
         self.start(DialPurpose::Move, opts, now);
     }

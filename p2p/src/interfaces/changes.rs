@@ -28,6 +28,7 @@ fn reported() -> io::Result<BoxStream<'static, ()>> {
     let socket =
         socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC | SocketFlags::NONBLOCK, None)?;
     bind(&socket, &SocketAddrNetlink::new(0, GROUPS))?;
+
     // Only its `recv` is used, which works on any datagram socket.
     let socket = tokio::net::UdpSocket::from_std(socket.into())?;
     let changes = stream::unfold(socket, |socket| async {

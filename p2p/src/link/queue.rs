@@ -79,6 +79,7 @@ impl SendQueue {
                 Err(mpsc::error::TrySendError::Closed(_)) => Some(SendError::NotConnected),
             }
         };
+
         if let Some(error) = refused {
             counters.queued.fetch_sub(length, Relaxed);
             if error == SendError::Full {
@@ -86,6 +87,7 @@ impl SendQueue {
             }
             return Err(error);
         }
+
         count(&counters.frames_out);
         counters.bytes_out.fetch_add(length as u64, Relaxed);
         Ok(())

@@ -134,6 +134,7 @@ impl<S> LinkTable<S> {
         if !opens {
             return Vec::new();
         }
+
         match &entry.link {
             _ if entry.opening.is_some() => Vec::new(),
             None => entry.open(peer, id),
@@ -188,15 +189,19 @@ impl<S> LinkTable<S> {
         if accepted == self.opens(&peer) {
             return Vec::new();
         }
+
         let Some(entry) = self.peers.get_mut(&peer) else {
             return Vec::new();
         };
+
         if entry.opening == Some(id) {
             entry.opening = None;
         }
+
         if !entry.connections.iter().any(|c| c.id == id) {
             return Vec::new();
         }
+
         entry.next = Some((id, stream));
         let mut actions = Vec::new();
         if !accepted {
@@ -211,6 +216,7 @@ impl<S> LinkTable<S> {
         } else if entry.link.is_some() {
             actions.push(LinkAction::Stop { peer });
         }
+
         if entry.link.is_none() {
             actions.extend(entry.start(now, peer));
         }
@@ -315,7 +321,8 @@ impl<S> LinkTableEntry<S> {
             return Vec::new();
         };
         self.link = Some(RunningLink { connection, since: now });
-        (self.had_link, self.is_silent) = (true, false);
+        self.had_link = true;
+        self.is_silent = false;
         vec![LinkAction::Start { peer, connection, address, stream }]
     }
 }

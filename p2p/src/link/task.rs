@@ -114,16 +114,19 @@ impl LinkTask {
                     }
                 }
             };
+
             // Closed so that senders fail at once instead of filling a queue that nobody reads.
             frames.close();
             drop(writer);
             if matches!(end, LinkEndCause::TooLarge) {
                 let _ = inbox.event(NetworkEvent::Rejected { address, reason: RejectReason::FrameTooLarge }).await;
             }
+
             if !matches!(end, LinkEndCause::Gone) {
                 let _ = inbox.event(NetworkEvent::Down { peer }).await;
             }
         }
+
         let _ = ended.send(LinkEnded { peer, connection }).await;
     }
 }
@@ -145,11 +148,13 @@ impl SilenceDetector<'_> {
             self.answer.due().await;
             sleep(max).await;
         };
+
         tokio::select! {
             biased;
             next = &mut next => return next,
             () = overdue => {}
         }
+
         // Without room for the report, many peers are silent, and a new connection to this one can wait.
         let _ = self.heard.try_send(LinkActivity { peer: self.peer, again: false });
         let next = next.await;
@@ -178,14 +183,17 @@ where
                 return LinkEndCause::Closed;
             }
         };
+
         silence.answer.arrived();
         if length > frame_bytes_max {
             tracing::warn!(%peer, length, frame_bytes_max, "link closed: the peer announced a frame above the limit");
             return LinkEndCause::TooLarge;
         }
+
         let Ok(room) = inbox.room(length).await else {
             return LinkEndCause::Gone;
         };
+
         let body = match frame::read_body(&mut reader, length).await {
             Ok(body) => body,
             Err(error) => {
@@ -193,6 +201,7 @@ where
                 return LinkEndCause::Closed;
             }
         };
+
         count(&counters.frames_in);
         counters.bytes_in.fetch_add(length as u64, Relaxed);
         if inbox.frame(peer, body, room).await.is_err() {
@@ -221,10 +230,12 @@ where
             } else {
                 batch.extend_from_slice(&frame);
             }
+
             if batch.len() < BATCH_BYTES {
                 next = frames.try_recv().ok();
             }
         }
+
         write_with_priority(writer, &batch).await?;
         batch.clear();
         counters.queued.fetch_sub(written, Relaxed);
@@ -232,6 +243,7 @@ where
             writer.flush().await?;
         }
     }
+
     writer.flush().await?;
     writer.close().await
 }

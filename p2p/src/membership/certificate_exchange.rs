@@ -149,7 +149,8 @@ mod tests {
     /// Whether both ends admit each other; they always agree.
     async fn meet(one: &LocalMembership, other: &LocalMembership) -> bool {
         let (left, right) = tokio::io::duplex(1 << 20);
-        let (one_me, other_me) = (one.me(), other.me());
+        let one_me = one.me();
+        let other_me = other.me();
         // Each end closes the connection when it is done.
         let initiator = async move { proof::initiate(&mut MemoryPipe(left), one, &other_me).await };
         let responder = async move { proof::respond(&mut MemoryPipe(right), other, &one_me).await };
@@ -186,7 +187,8 @@ mod tests {
             certificate(2, 0, CertifiedRights::MEMBER),
             certificate(3, 1, CertifiedRights::WORKER),
         ];
-        let (one, three) = (node(1, all.iter().cloned().chain([revocation(3, 2)])), node(3, all.clone()));
+        let one = node(1, all.iter().cloned().chain([revocation(3, 2)]));
+        let three = node(3, all.clone());
         assert!(!meet(&three, &one).await);
         assert_eq!(standing(&three, 3), Some(DeviceStanding::Revoked));
         // A thief with the key of a revoked member tells his own statements to nobody who knows.
@@ -202,7 +204,8 @@ mod tests {
     #[test]
     fn a_device_says_itself_that_it_leaves() {
         let all = [certificate(1, 0, CertifiedRights::MEMBER), certificate(2, 1, CertifiedRights::WORKER)];
-        let (one, two) = (node(1, all.clone()), node(2, all.iter().cloned().chain([revocation(2, 2)])));
+        let one = node(1, all.clone());
+        let two = node(2, all.iter().cloned().chain([revocation(2, 2)]));
         assert!(!one.hear(&two.me(), &two.tell_all()));
         assert_eq!(standing(&one, 2), Some(DeviceStanding::Revoked));
     }

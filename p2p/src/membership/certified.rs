@@ -121,14 +121,17 @@ impl LocalMembership {
         if all.root() != root {
             return false;
         }
+
         let leaves = |of: &MembershipStatement| matches!(of, MembershipStatement::Revocation { device, by, .. } if device == by && *by == key);
         let counts = |of: &MembershipStatement| of.by() == root || leaves(of);
         let certain = told.iter().filter(|signed| counts(signed.statement())).cloned().collect();
         all.merge(told.iter().cloned());
+
         let is_in = matches!(all.view().standing(key), DeviceStanding::In(_));
         if is_in && self.certify(all) {
             return true;
         }
+
         self.learn(if is_in { told } else { certain });
         is_in
     }

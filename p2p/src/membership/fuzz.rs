@@ -48,10 +48,8 @@ fn member(certified: bool) -> LocalMembership {
 /// The handle of device 1 in that cluster, without any network.
 #[must_use]
 pub fn client() -> NetworkClient {
-    let (shared, (_, incoming)) = (
-        NetworkShared::new(&NetworkLimits::default(), MulticastStatus::default(), Arc::default()),
-        exchange::channel(),
-    );
+    let shared = NetworkShared::new(&NetworkLimits::default(), MulticastStatus::default(), Arc::default());
+    let (_, incoming) = exchange::channel();
     NetworkClient::new(peer(1), mpsc::channel(1).0, Arc::new(shared), incoming, Arc::new(member(true)))
 }
 
@@ -75,7 +73,8 @@ pub(crate) fn secret_proof(bytes: &[u8]) {
 pub(crate) fn certified(bytes: &[u8]) {
     let peer = peer(9);
     for initiates in [false, true] {
-        let (membership, mut stream) = (member(true), FuzzStream(bytes));
+        let membership = member(true);
+        let mut stream = FuzzStream(bytes);
         let admitted = if initiates {
             finish_now(certificate_exchange::initiate(&mut stream, &membership, &peer))
         } else {
@@ -88,7 +87,8 @@ pub(crate) fn certified(bytes: &[u8]) {
 /// The handshake of an invitation, in both roles. Only the words must let a device in.
 pub(crate) fn invitation(bytes: &[u8]) {
     const WORDS: &str = "canal ozone lizard";
-    let (membership, peer) = (member(true), peer(9));
+    let membership = member(true);
+    let peer = peer(9);
     let mut guests = membership.invite(WORDS.to_owned());
     // An error means that the bytes were too few.
     let _ = finish_now(words::answer(&mut FuzzStream(bytes), &membership, &peer));

@@ -106,10 +106,12 @@ pub(super) async fn initiate<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let (key, me) = (&membership.key, &membership.me);
+    let key = &membership.key;
+    let me = &membership.me;
     if membership.is_revoked(peer) {
         return Err(AdmissionError::NotAMember(*peer));
     }
+
     let certified = membership.is_certified();
     let mine = random()?;
     send_hello(stream, if certified { CERTIFIED } else { PLAIN }, &mine).await?;
@@ -120,17 +122,20 @@ where
         CERTIFIED => certified || membership.promised().is_some(),
         _ => false,
     };
+
     let theirs = receive_nonce(stream).await?;
     if !expected {
         // An outsider is answered in this way, too.
         return Err(if certified { AdmissionError::NotAMember(*peer) } else { AdmissionError::Version(version) });
     }
+
     let hellos = (version, &mine, &theirs);
     send(stream, proof(key, HandshakeRole::Initiator, me, peer, hellos).as_bytes()).await?;
     // Comparing two `blake3::Hash` values takes constant time.
     if receive_proof(stream).await? != proof(key, HandshakeRole::Responder, peer, me, hellos) {
         return Err(AdmissionError::NotAMember(*peer));
     }
+
     if version == CERTIFIED { certificate_exchange::initiate(stream, membership, peer).await } else { Ok(()) }
 }
 
@@ -143,7 +148,8 @@ pub(super) async fn respond<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let (key, me) = (&membership.key, &membership.me);
+    let key = &membership.key;
+    let me = &membership.me;
     let certified = membership.is_certified();
     let version = match receive_version(stream).await? {
         words::VERSION => {
@@ -156,6 +162,7 @@ where
         CERTIFIED if certified => CERTIFIED,
         other => return Err(AdmissionError::Version(other)),
     };
+
     let theirs = receive_nonce(stream).await?;
     let mine = random()?;
     send_hello(stream, version, &mine).await?;
@@ -166,6 +173,7 @@ where
         stream.close().await?;
         return Err(AdmissionError::NotAMember(*peer));
     }
+
     send(stream, proof(key, HandshakeRole::Responder, me, peer, hellos).as_bytes()).await?;
     if version == CERTIFIED { certificate_exchange::respond(stream, membership, peer).await } else { Ok(()) }
 }
@@ -185,7 +193,8 @@ mod tests {
         b: &LocalMembership,
     ) -> (Result<(), AdmissionError>, Result<(), AdmissionError>) {
         let (left, right) = tokio::io::duplex(256);
-        let (mut left, mut right) = (MemoryPipe(left), MemoryPipe(right));
+        let mut left = MemoryPipe(left);
+        let mut right = MemoryPipe(right);
         tokio::join!(initiate(&mut left, a, &b.me), respond(&mut right, b, &a.me))
     }
 
@@ -204,7 +213,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_revoked_member_is_an_outsider() {
-        let (a, b) = (member(1), member(1));
+        let a = member(1);
+        let b = member(1);
         assert!(b.revoke(a.me));
         let (a, b) = run_proof(&a, &b).await;
         assert!(matches!((a, b), (Err(AdmissionError::NotAMember(_)), Err(AdmissionError::NotAMember(_)))));
@@ -213,8 +223,10 @@ mod tests {
     #[test]
     fn a_proof_is_bound_to_role_ids_and_nonces() {
         let key = [7; 32];
-        let (a, b) = (PeerId::random(), PeerId::random());
-        let (m, n) = ([1; 32], [2; 32]);
+        let a = PeerId::random();
+        let b = PeerId::random();
+        let m = [1; 32];
+        let n = [2; 32];
         let base = proof(&key, HandshakeRole::Initiator, &a, &b, (PLAIN, &m, &n));
         for other in [
             proof(&[8; 32], HandshakeRole::Initiator, &a, &b, (PLAIN, &m, &n)),

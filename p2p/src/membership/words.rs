@@ -197,10 +197,12 @@ where
 {
     let theirs: [u8; MESSAGE_BYTES] = receive(stream).await?;
     let (password, guests) = membership.password()?;
-    let (joiner, inviter) = (peer.to_bytes(), membership.me().to_bytes());
+    let joiner = peer.to_bytes();
+    let inviter = membership.me().to_bytes();
     let (state, mine) =
         Spake2::<Ed25519Group>::start_b(&Password::new(&password), &Identity::new(&joiner), &Identity::new(&inviter));
     send(stream, &mine).await?;
+
     let proven = blake3::Hash::from_bytes(receive(stream).await?);
     // An invalid message is a wrong guess.
     let key = state.finish(&theirs).ok();
@@ -213,6 +215,7 @@ where
         stream.close().await?;
         return Ok(());
     };
+
     send(stream, confirmation(&key, HandshakeRole::Responder, (&theirs, &mine)).as_bytes()).await?;
     let (answer, answered) = oneshot::channel();
     // An error means that the invitation has just ended; the joiner then sees the connection close.
@@ -224,6 +227,7 @@ where
             send(stream, &[&length.to_be_bytes(), part].concat()).await?;
         }
     }
+
     stream.close().await?;
     Ok(())
 }
@@ -239,10 +243,12 @@ pub(crate) async fn ask<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let (joiner, inviter) = (me.to_bytes(), peer.to_bytes());
+    let joiner = me.to_bytes();
+    let inviter = peer.to_bytes();
     let password = Password::new(words.as_bytes());
     let (state, mine) = Spake2::<Ed25519Group>::start_a(&password, &Identity::new(&joiner), &Identity::new(&inviter));
     send(stream, &[&[VERSION], mine.as_slice()].concat()).await?;
+
     let theirs: [u8; MESSAGE_BYTES] = receive(stream).await?;
     let key = state.finish(&theirs).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
     send(stream, confirmation(&key, HandshakeRole::Initiator, (&mine, &theirs)).as_bytes()).await?;
@@ -250,11 +256,13 @@ where
     if proven != confirmation(&key, HandshakeRole::Responder, (&mine, &theirs)) {
         return Ok(None);
     }
+
     let ticket = match receive_part(stream, TICKET_BYTES_MAX).await {
         // The words are right, but the invitation was for others.
         Err(AdmissionError::Io(error)) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
         ticket => ticket?,
     };
+
     let statements = receive_part(stream, PART_BYTES_MAX).await?;
     let ticket = String::from_utf8_lossy(&ticket).parse::<JoinTicket>();
     let ticket = ticket.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
@@ -274,8 +282,10 @@ mod tests {
     /// Tries these words at a node.
     async fn attempt(inviter: &LocalMembership, words: &str) -> Option<JoinCredentials> {
         let (left, right) = tokio::io::duplex(256);
-        let (mut left, mut right) = (MemoryPipe(left), MemoryPipe(right));
-        let (me, host) = (PeerId::random(), inviter.me());
+        let mut left = MemoryPipe(left);
+        let mut right = MemoryPipe(right);
+        let me = PeerId::random();
+        let host = inviter.me();
         let (asked, answered) =
             tokio::join!(ask(&mut left, &me, &host, words), proof::respond(&mut right, inviter, &me));
         assert!(matches!(answered, Err(AdmissionError::Guest)), "a guest is no member yet: {answered:?}");
@@ -299,10 +309,12 @@ mod tests {
     /// The lengths of the answers to a device that does not know the words.
     async fn overheard(inviter: &LocalMembership) -> (usize, usize) {
         let (left, right) = tokio::io::duplex(256);
-        let (me, host) = (PeerId::random(), inviter.me());
+        let me = PeerId::random();
+        let host = inviter.me();
         let guess = async move {
             let mut stream = MemoryPipe(left);
-            let (joiner, host) = (me.to_bytes(), host.to_bytes());
+            let joiner = me.to_bytes();
+            let host = host.to_bytes();
             let (_, mine) =
                 Spake2::<Ed25519Group>::start_a(&Password::new(b"zoo"), &Identity::new(&joiner), &Identity::new(&host));
             send(&mut stream, &[&[VERSION], mine.as_slice()].concat()).await.expect("it listens");

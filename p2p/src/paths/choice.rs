@@ -30,6 +30,7 @@ pub(crate) fn better_paths(
     if is_here(link.remote.ip()) {
         return Vec::new();
     }
+
     let routed = |to: IpAddr| source(to).and_then(find).map(|own| own.index);
     let rank = |own: &LocalAddress, to: IpAddr, routed: Option<u32>| {
         (own.kind, is_link_local(to) || routed == Some(own.index), !is_link_local(to))
@@ -38,8 +39,10 @@ pub(crate) fn better_paths(
     let current = used.filter(|own| own.is_running && !is_silent);
     let current = current.map(|own| rank(own, link.remote.ip(), routed(link.remote.ip())));
     let mut found = Vec::new();
+
     for to in peer.iter().filter(|to| !is_here(to.ip())) {
-        let (ip, routed) = (to.ip(), routed(to.ip()));
+        let ip = to.ip();
+        let routed = routed(to.ip());
         // Behind a router, only the address in use is known to be the peer's, unless there is nothing to lose.
         let may_route = current.is_none() || ip == link.remote.ip();
         for own in all.iter().filter(|own| own.is_running && own.index != 0) {
@@ -52,6 +55,7 @@ pub(crate) fn better_paths(
             }
         }
     }
+
     found.sort();
     found.dedup();
     found.into_iter().take(CANDIDATES_MAX).map(|(_, address)| address).collect()
@@ -64,7 +68,9 @@ mod tests {
 
     #[test]
     fn the_better_path_is_chosen() {
-        let (air, cable, pulled) = ("wlan0 10.0.0.3/24", "eth0 10.0.0.2/24", "eth0 10.0.0.2/24 down");
+        let air = "wlan0 10.0.0.3/24";
+        let cable = "eth0 10.0.0.2/24";
+        let pulled = "eth0 10.0.0.2/24 down";
         // The interfaces, of which the first has the routes; the link's ends; the peer's addresses; the better paths.
         let cases: [(&[&str], &str, &str, &str); 12] = [
             (&[cable, air], "10.0.0.3 10.0.0.1", "10.0.0.1", "eth0 10.0.0.1"),
@@ -82,7 +88,8 @@ mod tests {
             (&["eth0 fd00::3/64", "eth0 fd00::2/64"], "fd00::2 fd00::1", "fd00::1", ""),
         ];
         for (interfaces, link, peer, expected) in cases {
-            let (all, ends) = (table(interfaces), link.split(' ').collect::<Vec<_>>());
+            let all = table(interfaces);
+            let ends = link.split(' ').collect::<Vec<_>>();
             let socket = |ip: &str| SocketAddr::new(ip.parse().unwrap(), 1);
             let used = SocketEnds { local: socket(ends[0]).ip(), remote: socket(ends[1]) };
             let peer: Vec<_> = peer.split(' ').map(socket).collect();

@@ -63,6 +63,7 @@ impl NarrowPaths {
             }
             Some(true) | None => return,
         }
+
         // Side by side, so that an outage or a busy peer affects all alike. Twice in full size, because packets are
         // also lost by chance.
         let sizes = [None, None].into_iter().chain(SEGMENT_BYTES.map(Some));
@@ -71,6 +72,7 @@ impl NarrowPaths {
         let Some(bytes) = small.iter().position(|answer| *answer == Some(true)).map(|at| SEGMENT_BYTES[at]) else {
             return;
         };
+
         let mut segments = locked(&self.segments);
         if segments.len() < NARROW_MAX && segments.insert(host, bytes).is_none() {
             tracing::warn!(

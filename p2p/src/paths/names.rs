@@ -52,6 +52,7 @@ impl HostResolver {
             let ask = |own| ask_neighbours(plain, own).map(|found| found.map_err(|error| error.to_string())).boxed();
             lookups.extend(own.iter().filter(is_used).map(ask));
         }
+
         let found = select_ok(lookups).await.map(|(found, _)| found);
         let mut failed = locked(&self.failed);
         match &found {
@@ -61,12 +62,14 @@ impl HostResolver {
             }
             Err(_) => {}
         }
+
         found.map_err(|error| io::Error::new(io::ErrorKind::NotFound, format!("cannot look up {name}: {error}")))
     }
 
     async fn ask_system(&self, name: &str) -> LookupResult {
         let start = || {
-            let ((answer, answered), name) = (oneshot::channel(), name.to_owned());
+            let (answer, answered) = oneshot::channel();
+            let name = name.to_owned();
             let look_up = move || {
                 let found = look_up_host(&name, 0).map(|found| found.iter().map(SocketAddr::ip).collect());
                 drop(answer.send(found.map_err(|error| error.to_string())));
@@ -99,6 +102,7 @@ async fn ask_neighbours(name: &str, own: &LocalAddress) -> io::Result<Vec<IpAddr
             (UdpSocket::bind(SocketAddrV6::new(ip, 0, 0, own.index)).await?, group.into())
         }
     };
+
     let mut packet = vec![0; 1500];
     for _ in 0..QUESTIONS {
         socket.send_to(&question, group).await?;
@@ -109,6 +113,7 @@ async fn ask_neighbours(name: &str, own: &LocalAddress) -> io::Result<Vec<IpAddr
             }
         }
     }
+
     Err(io::Error::other("no device on the local network answers to it"))
 }
 

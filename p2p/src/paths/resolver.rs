@@ -55,7 +55,8 @@ fn word(answer: &mut impl Read) -> io::Result<[u8; 4]> {
 }
 
 fn counted_bytes(answer: &mut impl Read) -> io::Result<Vec<u8>> {
-    let (count, mut bytes) = (u32::from_be_bytes(word(answer)?), Vec::new());
+    let count = u32::from_be_bytes(word(answer)?);
+    let mut bytes = Vec::new();
     answer.take(count.into()).read_to_end(&mut bytes).map(|_| bytes)
 }
 

@@ -166,9 +166,12 @@ impl ReachabilityTable {
         if dialing.len() >= DIALS_MAX {
             return None;
         }
-        let (is_large, window) = (self.is_large(), &self.window);
+
+        let is_large = self.is_large();
+        let window = &self.window;
         dialing.retain(|peer| is_paced(peer, is_large));
         dialing.sort_unstable_by_key(|peer| peer.dialled_at);
+
         let leaves = |peer: &KnownPeer| {
             let is_congested = self.is_congested(peer.dialled_at + SLOW);
             peer.dialled_at + if is_congested { self.limits.dial_timeout * CROWD_PATIENCE } else { SLOW }

@@ -102,6 +102,7 @@ impl KnownPeer {
             }
             None => {}
         }
+
         let at = if proven { 0 } else { self.addresses.iter().take_while(|a| a.proven).count() };
         self.addresses.insert(at, KnownAddress { address, proven });
         known.is_none()
@@ -152,7 +153,10 @@ impl KnownPeer {
 
     /// The relay to try beside the addresses.
     pub(super) fn choose_relay(&mut self) -> Option<PeerId> {
-        let (via, tried) = self.relay.as_mut().filter(|_| !self.is_relayed)?;
+        let (via, tried) = self.relay.as_mut()?;
+        if self.is_relayed {
+            return None;
+        }
         *tried = true;
         Some(*via)
     }

@@ -60,7 +60,9 @@ mod tests {
 
     #[test]
     fn a_silent_peer_is_tried_often_until_it_is_heard_or_lost() {
-        let (one, other, now) = (PeerId::random(), PeerId::random(), Instant::now());
+        let one = PeerId::random();
+        let other = PeerId::random();
+        let now = Instant::now();
         let mut renewals = ConnectionRenewals::default();
         renewals.begin(one, now);
         renewals.begin(one, now + PAUSE / 2);

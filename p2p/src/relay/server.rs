@@ -101,7 +101,8 @@ impl RelayServer {
                 wire::in_time(wire::write_ready(&mut stream, joined.is_ok())).await?;
                 let (_circuit, far) = joined?;
                 tracing::debug!(%peer, %target, "relaying a connection");
-                let ((near_in, near_out), (far_in, far_out)) = (stream.split(), far.split());
+                let (near_in, near_out) = stream.split();
+                let (far_in, far_out) = far.split();
                 try_join(pump(near_in, far_out), pump(far_in, near_out)).await.map(drop)
             }
             RelayRequest::From(origin) => {

@@ -118,6 +118,7 @@ pub(crate) async fn read_list<R: AsyncRead + Unpin>(stream: &mut R) -> io::Resul
         if count > ADDRESSES_MAX {
             return Err(invalid("too many addresses"));
         }
+
         for _ in 0..count {
             let mut address = vec![0; read_byte(stream).await?.into()];
             stream.read_exact(&mut address).await?;
@@ -185,7 +186,8 @@ mod tests {
 
     #[test]
     fn requests_and_lists_arrive_as_sent_and_nonsense_is_refused() {
-        let (one, two) = (PeerId::random(), PeerId::random());
+        let one = PeerId::random();
+        let two = PeerId::random();
         for request in [RelayRequest::Neighbours, RelayRequest::List, RelayRequest::To(one), RelayRequest::From(two)] {
             let mut sent = Vec::new();
             finish_now(request.write(&mut sent)).unwrap();
@@ -206,7 +208,8 @@ mod tests {
         let short: Multiaddr = "/ip4/192.0.2.1/tcp/1".parse().unwrap();
         let long = format!("/dns/{}/tcp/1", "a".repeat(255)).parse().unwrap();
         let list = |addrs| [addrs, Vec::new()].map(|addrs| PeerInfo { peer_id: PeerId::random(), addrs });
-        let (mut list, mut sent) = (list([vec![long], vec![short.clone(); 20]].concat()), Vec::new());
+        let mut list = list([vec![long], vec![short.clone(); 20]].concat());
+        let mut sent = Vec::new();
         finish_now(write_list(&mut sent, &list)).unwrap();
         list[0].addrs = vec![short.clone(); ADDRESSES_MAX.into()];
         assert_eq!(finish_now(read_list(&mut &sent[..])).unwrap(), list);

@@ -70,36 +70,45 @@ impl TcpTransport {
     fn refresh(&mut self, seen: Option<IpAddr>) {
         let all = self.paths.refresh(seen);
         for listener in &mut self.listeners {
-            let (listener_id, bound) = (listener.id, listener.address);
+            let listener_id = listener.id;
+            let bound = listener.address;
             let mut now = if bound.ip().is_unspecified() { interfaces::announced(&all) } else { vec![bound.ip()] };
             now.retain(|ip| ip.is_ipv4() == bound.is_ipv4());
+
             let missing = |from: &[IpAddr], to: &[IpAddr]| -> Vec<Multiaddr> {
                 from.iter().filter(|ip| !to.contains(ip)).map(|ip| addresses::of((*ip, bound.port()).into())).collect()
             };
             for listen_addr in missing(&listener.announced, &now) {
                 self.events.push_back(TransportEvent::AddressExpired { listener_id, listen_addr });
             }
+
             for listen_addr in missing(&now, &listener.announced) {
                 self.events.push_back(TransportEvent::NewAddress { listener_id, listen_addr });
             }
+
             listener.announced = now;
         }
     }
 
     fn accepted(&mut self, listener_id: ListenerId, stream: tokio::net::TcpStream) -> io::Result<TcpEvent> {
-        let (to, from) = (stream.local_addr()?, stream.peer_addr()?);
+        let to = stream.local_addr()?;
+        let from = stream.peer_addr()?;
         // Without a list of interfaces, this finds addresses that no route shows, e.g. that of a phone's hotspot.
         if !to.ip().is_loopback() && self.paths.interfaces.borrow().iter().all(|own| own.ip != to.ip()) {
             self.refresh(Some(to.ip()));
         }
-        let (paths, send_back_addr) = (Arc::clone(&self.paths), addresses::of(from));
+
+        let paths = Arc::clone(&self.paths);
+        let send_back_addr = addresses::of(from);
         let upgrade = async move {
             stream.set_nodelay(true)?;
             let stream = large_packets::answer(stream).await?;
             paths.connected(&addresses::of(from), &stream)?;
             Ok(ShortQueueSocket::new(stream))
         };
-        let (upgrade, local_addr) = (upgrade.boxed(), addresses::of(to));
+
+        let upgrade = upgrade.boxed();
+        let local_addr = addresses::of(to);
         Ok(TransportEvent::Incoming { listener_id, upgrade, local_addr, send_back_addr })
     }
 }
