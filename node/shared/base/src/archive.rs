@@ -59,6 +59,7 @@ impl ArchiveEntry {
             if number(&block[148..156]) != Some(sum(&block)) {
                 return Err(damaged());
             }
+
             let bytes = number(&block[124..136]).ok_or_else(damaged)?;
             match block[156] {
                 b'L' if bytes <= NAME_BYTES_MAX => {
@@ -110,17 +111,20 @@ fn block(name: &[u8], kind: u8, mode: u32, bytes: u64, modified_ns: i64) -> [u8;
     // The owner and the group.
     octal(&mut block[108..116], 0);
     octal(&mut block[116..124], 0);
+
     if bytes < OCTAL_END {
         octal(&mut block[124..136], bytes);
     } else {
         block[124] = 0x80;
         block[128..136].copy_from_slice(&bytes.to_be_bytes());
     }
+
     let modified_ns = u64::try_from(modified_ns).unwrap_or(0);
     octal(&mut block[136..148], (modified_ns / SECOND_NS).min(OCTAL_END - 1));
     octal(&mut block[NANOSECONDS], modified_ns % SECOND_NS);
     block[156] = kind;
     block[257..265].copy_from_slice(b"ustar  \0");
+
     let sum = sum(&block);
     octal(&mut block[148..155], sum);
     block[155] = b' ';

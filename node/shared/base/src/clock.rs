@@ -55,7 +55,8 @@ pub async fn confirmed() {
 
 /// Other devices have told the time.
 fn compare(told: &[u64]) {
-    let (at, own_ms) = (reading(), Some(system_ms()).filter(|ms| *ms >= SET_MS));
+    let at = reading();
+    let own_ms = Some(system_ms()).filter(|ms| *ms >= SET_MS);
     CONFIRMATION.compare(own_ms, told);
     match agreed(own_ms, told) {
         Some(real_ms) => {

@@ -26,6 +26,7 @@ pub fn sync(path: &Path) -> io::Result<()> {
     if !(path.is_file() || cfg!(unix) && path.is_dir()) {
         return Ok(());
     }
+
     let harmless = [
         ErrorKind::NotFound,
         ErrorKind::PermissionDenied,
@@ -33,6 +34,7 @@ pub fn sync(path: &Path) -> io::Result<()> {
         ErrorKind::Unsupported,
         ErrorKind::ReadOnlyFilesystem,
     ];
+
     let mut options = File::options();
     // A running program may have put a pipe there meanwhile.
     #[cfg(unix)]

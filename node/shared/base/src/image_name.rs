@@ -61,7 +61,7 @@ impl ImageName {
 
     /// The blob of an archive.
     pub fn archive(&self) -> Option<&str> {
-        self.version.strip_prefix('@').filter(|_| self.repository.is_empty())
+        if self.repository.is_empty() { self.version.strip_prefix('@') } else { None }
     }
 
     /// The registry as `docker login` takes it; empty for the usual one.

@@ -46,7 +46,8 @@ pub fn rejoined(mut parts: &[String], known: &[&str]) -> Vec<String> {
     while !parts.is_empty() {
         let fits = |name: &&str| {
             let count = name.split(',').count();
-            let (typed, name) = (folded(&parts.get(..count)?.join(",")), folded(name));
+            let typed = folded(&parts.get(..count)?.join(","));
+            let name = folded(name);
             (typed == name).then_some(count)
         };
         let (name, rest) = parts.split_at(known.iter().filter_map(fits).max().unwrap_or(1));

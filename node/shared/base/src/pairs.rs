@@ -31,7 +31,8 @@ impl<'de> Deserialize<'de> for OrderedFields<'de> {
 /// JSON text in one line and without spaces, with its numbers as they were written.
 #[must_use]
 pub fn in_one_line(json: &str) -> String {
-    let (mut in_text, mut is_escaped) = (false, false);
+    let mut in_text = false;
+    let mut is_escaped = false;
     let is_kept = |c: &char| {
         let is_space = !in_text && c.is_ascii_whitespace();
         in_text ^= *c == '"' && !is_escaped;
@@ -43,7 +44,8 @@ pub fn in_one_line(json: &str) -> String {
 
 /// The text with slices of it replaced, which are given in its order; `None` if there are none.
 pub fn spliced<'a>(text: &'a str, edits: impl IntoIterator<Item = (&'a str, String)>) -> Option<String> {
-    let (mut out, mut done) = (String::new(), 0);
+    let mut out = String::new();
+    let mut done = 0;
     for (old, new) in edits {
         let begin = (old.as_ptr() as usize).checked_sub(text.as_ptr() as usize)?;
         out.push_str(text.get(done..begin)?);

@@ -21,7 +21,8 @@ pub fn reworded(message: &str, object: &str) -> String {
         let starts = ["invalid type: ", "invalid value: ", "invalid length "];
         let (before, rest) = starts.iter().find_map(|start| message.split_once(start))?;
         let (given, expected) = rest.rsplit_once(", expected ")?;
-        let (expected, given) = (expected_words(expected, object), given_words(given, object));
+        let expected = expected_words(expected, object);
+        let given = given_words(given, object);
         let is_word = given.starts_with(|c: char| c.is_ascii_digit() || c == '-') || ["true", "false"].contains(&given);
         let advice = if expected == "text" && is_word { format!("; write \"{given}\"") } else { String::new() };
         let kind = if given.starts_with('"') { "the text " } else { "" };
@@ -92,6 +93,7 @@ pub fn json_cause(error: &serde_json::Error, text: &str) -> String {
     if error.is_data() {
         return reworded(said, "an object");
     }
+
     let line: usize = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
     let (before, rest) = text.split_at(text.floor_char_boundary(line + error.column().saturating_sub(1)));
     let cause = match said {
@@ -116,7 +118,8 @@ pub fn json_cause(error: &serde_json::Error, text: &str) -> String {
 
 /// A sentence about this JSON text without its subject: `is not JSON: …` with line and column, or `must be …`.
 pub fn json_fault(error: &serde_json::Error, text: &str) -> String {
-    let (cause, (line, column)) = (json_cause(error, text), place_of(error, text));
+    let cause = json_cause(error, text);
+    let (line, column) = place_of(error, text);
     if error.is_data() { cause } else { format!("is not JSON: {cause} at line {line} column {column}") }
 }
 

@@ -18,7 +18,9 @@ pub fn parse_past_time(text: &str, now: &ZonedDateTime) -> Result<Timestamp, Str
         }
         // A number alone could be seconds, an hour or a snapshot.
         let has_unit = text.ends_with(char::is_alphabetic);
-        if let Some(ago) = parse_duration(text.trim_end_matches("ago").trim()).ok().filter(|_| has_unit) {
+        if let Ok(ago) = parse_duration(text.trim_end_matches("ago").trim())
+            && has_unit
+        {
             return now.timestamp().checked_sub(ago).ok().map(|at| (at, at));
         }
 
@@ -42,6 +44,7 @@ pub fn parse_past_time(text: &str, now: &ZonedDateTime) -> Result<Timestamp, Str
         };
         at(start * 1000).zip(at((start + length) * 1000 - 1))
     };
+
     match read() {
         Some((start, _)) if start > now.timestamp() => Err(format!("{text:?} is in the future")),
         Some((_, end)) => Ok(end),

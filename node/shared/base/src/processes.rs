@@ -31,6 +31,7 @@ pub fn below(proc: &Path, root: i32) -> BTreeSet<i32> {
         found.insert(root);
         return found;
     }
+
     let mut found = BTreeSet::new();
     let mut open = vec![root];
     while let Some(pid) = open.pop() {
@@ -72,6 +73,7 @@ impl ProcessStat {
         // utime, stime, cutime, cstime: fields 14 to 17, counted from 1.
         let ticks = (11..15).map(number).sum::<Option<u64>>()?;
         let id = |at: usize| fields[at].parse().ok();
+
         Some(Self {
             parent: id(1)?,
             group: id(2)?,

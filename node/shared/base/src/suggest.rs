@@ -7,7 +7,8 @@ pub fn nearest<'a>(typed: &str, known: impl IntoIterator<Item = &'a str>) -> Opt
     let close = |word: &&str| digits(word) == digits(typed);
     let measured = known.into_iter().filter(close).map(|word| (distance(typed, word), word));
     let (errors, word) = measured.min()?;
-    let (one, other) = (word.chars().count(), typed.chars().count());
+    let one = word.chars().count();
+    let other = typed.chars().count();
     // One error in a short word, two in a long one. `now` and `low` are different words, not one with an error.
     let most = match one.min(other) {
         _ if one.max(other) < 4 => 0,

@@ -32,13 +32,16 @@ pub fn parse_time(text: &str) -> Result<u16, String> {
             (_, Some(digits)) => (digits.trim_end(), Some(true)),
             _ => (lower.as_str(), None),
         };
+
         let digits = digits.strip_suffix(":00").filter(|short| short.contains(':')).unwrap_or(digits);
         let (hours, minutes) = digits.split_once([':', '.']).unwrap_or((digits, "00"));
         let is_digits = hours.bytes().chain(minutes.bytes()).all(|byte| byte.is_ascii_digit());
         if !is_digits || hours.len() > 2 || minutes.len() != 2 {
             return None;
         }
-        let (hours, minutes) = (hours.parse::<u16>().ok()?, minutes.parse::<u16>().ok()?);
+
+        let hours = hours.parse::<u16>().ok()?;
+        let minutes = minutes.parse::<u16>().ok()?;
         let hours = match after_noon {
             None => hours,
             Some(after_noon) => (1..=12).contains(&hours).then_some(hours % 12 + u16::from(after_noon) * 12)?,

@@ -47,12 +47,14 @@ impl TunnelClient {
                 {
                     waiting = request;
                 }
+
                 if waiting.is_some()
                     && let Poll::Ready(stream) = connection.poll_new_outbound(cx)
                 {
                     waiting.take().zip(stream.ok()).into_iter().for_each(|(caller, stream)| drop(caller.send(stream)));
                     continue;
                 }
+
                 // This moves the bytes of all streams. The node opens none.
                 return connection.poll_next_inbound(cx).map(drop);
             }

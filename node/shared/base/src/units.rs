@@ -27,11 +27,13 @@ fn duration_advice(text: &str) -> String {
         if typed.to_ascii_lowercase().starts_with("mo") || typed.starts_with(['y', 'Y']) {
             return Some("months and years differ in length; write days, such as 30d".to_owned());
         }
+
         // The last number of `1h30` has no unit.
         let mut completed = DURATIONS[..5].iter().map(|(unit, ..)| format!("{text}{unit}"));
         if let Some(meant) = completed.find(|meant| text.ends_with(char::is_numeric) && milliseconds(meant).is_some()) {
             return Some(format!("did you mean {meant}?"));
         }
+
         let near = nearest(typed.trim_end_matches('s'), DURATIONS.iter().map(|(.., names)| names[0]))?;
         let (unit, ..) = DURATIONS.iter().find(|(.., names)| names[0] == near)?;
         Some(format!("did you mean {number}{unit}?"))
@@ -51,7 +53,10 @@ fn size_advice(text: &str) -> String {
 /// The question about a comma that may separate thousands or decimals, as in `1,500`.
 fn comma_advice(text: &str) -> Option<String> {
     let text = text.trim();
-    let (whole, rest) = text.split_once(',').filter(|_| split(text).is_none())?;
+    let (whole, rest) = text.split_once(',')?;
+    if split(text).is_some() {
+        return None;
+    }
     let is_number = whole.parse::<u64>().is_ok() && rest.starts_with(|c: char| c.is_ascii_digit());
     match rest.contains([',', '.']) {
         _ if !is_number => None,
@@ -104,8 +109,11 @@ fn milliseconds(text: &str) -> Option<f64> {
         (_, "M") => return None,
         _ => {}
     }
+
     let lower = text.to_ascii_lowercase();
-    let (mut rest, mut sum, mut units) = (lower.trim(), 0.0, DURATIONS.iter());
+    let mut rest = lower.trim();
+    let mut sum = 0.0;
+    let mut units = DURATIONS.iter();
     while !rest.is_empty() {
         let (number, after) = split(rest)?;
         let (unit, after) = after.split_at(after.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(after.len()));
@@ -153,6 +161,7 @@ pub fn parse_size_in(text: &str, unit_bytes: f64) -> Result<u64, UnitError> {
         "ti" | "tib" => 1_099_511_627_776.0,
         _ => return Err(error()),
     };
+
     let bytes = number * scale;
     if bytes > SIZE_MAX {
         return Err(error());

@@ -44,7 +44,8 @@ pub fn learn(network: Weak<dyn PeerNetwork>, has_members: bool) -> impl Future<O
 }
 
 async fn ask_repeatedly(network: Weak<dyn PeerNetwork>) {
-    let (mut pause, mut again) = (PAUSE_FIRST, AGAIN.into_iter());
+    let mut pause = PAUSE_FIRST;
+    let mut again = AGAIN.into_iter();
     loop {
         let Some(network) = network.upgrade() else { return };
         let is_alone = network.linked().is_empty();

@@ -40,7 +40,8 @@ mod tests {
 
     #[test]
     fn tasks_wait_until_the_time_is_certain_but_not_for_long() {
-        let (now, wrong) = (1_800_000_000_000, 1_790_000_000_000);
+        let now = 1_800_000_000_000;
+        let wrong = 1_790_000_000_000;
         for (own, told, is_clear) in [
             (Some(now), &[][..], false),
             (Some(now), &[now + 1_000], true),

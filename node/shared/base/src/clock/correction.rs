@@ -152,7 +152,9 @@ mod tests {
 
     #[test]
     fn most_clocks_decide_and_of_two_the_later_one() {
-        let (late, early, odd) = (NOW_MS + 4 * MONTH_MS, NOW_MS - 4 * MONTH_MS, NOW_MS + 60_000);
+        let late = NOW_MS + 4 * MONTH_MS;
+        let early = NOW_MS - 4 * MONTH_MS;
+        let odd = NOW_MS + 60_000;
         for (own, told, expected) in [
             (Some(NOW_MS), &[][..], None),
             (Some(NOW_MS), &[odd], None),

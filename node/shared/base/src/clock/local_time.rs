@@ -42,7 +42,8 @@ impl PolicyTime {
     /// Formats a later time for users: `22:14`, `sat 22:14`, or with the number of days.
     #[doc(hidden)]
     pub fn say(&self, wall_ms: u64) -> String {
-        let (now, then) = (self.at(self.wall_ms), self.at(wall_ms));
+        let now = self.at(self.wall_ms);
+        let then = self.at(wall_ms);
         let clock = clock(then.minute);
         match then.day - now.day {
             0 => clock,

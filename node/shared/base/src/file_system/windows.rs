@@ -69,13 +69,15 @@ pub const fn file_id(_: &Metadata) -> Option<super::FileId> {
 
 /// The files that a word with `*` or `?` means, or else the word. Shells on Windows leave that to programs.
 pub fn expanded(word: OsString) -> Vec<OsString> {
-    let (mut found, mut has_pattern) = (vec![PathBuf::new()], false);
+    let mut found = vec![PathBuf::new()];
+    let mut has_pattern = false;
     for part in Path::new(&word).components() {
         let text = part.as_os_str().to_string_lossy().to_lowercase();
         if !matches!(part, Component::Normal(_)) || !text.contains(['*', '?']) {
             found.iter_mut().for_each(|path| path.push(part));
             continue;
         }
+
         let escaped = |byte: u8| if b"*?".contains(&byte) { vec![byte] } else { glob_escaped(&[byte]) };
         let pattern: Vec<u8> = text.bytes().flat_map(escaped).collect();
         let matches = |name: &OsString| {
@@ -86,8 +88,10 @@ pub fn expanded(word: OsString) -> Vec<OsString> {
             let entries = Path::new(".").join(&dir).read_dir().into_iter().flatten().flatten();
             entries.map(|entry| entry.file_name()).filter(matches).map(move |name| dir.join(name))
         };
-        (found, has_pattern) = (found.into_iter().flat_map(below).collect(), true);
+        found = found.into_iter().flat_map(below).collect();
+        has_pattern = true;
     }
+
     found.retain(|path| has_pattern && path.exists());
     found.sort_unstable();
     if found.is_empty() { vec![word] } else { found.into_iter().map(PathBuf::into_os_string).collect() }

@@ -96,7 +96,8 @@ impl ShellNeeds {
         self.functions.extend(functions.map(str::to_owned));
 
         let line = ShellLine::plain(text);
-        let (mut commands, mut values) = (BTreeMap::<usize, Vec<&str>>::new(), Vec::new());
+        let mut commands = BTreeMap::<usize, Vec<&str>>::new();
+        let mut values = Vec::new();
         for word in &line.words {
             let start = if let [WordPiece::Text(text), ..] = &word.pieces[..] { text.as_str() } else { "" };
             let value = start.rsplit('=').next().unwrap_or_default();
@@ -147,6 +148,7 @@ impl ShellNeeds {
             if !takes_line(word, "-c") {
                 continue;
             }
+
             // The options of a shell end with its line or its script. `-o` takes a value.
             let is_option =
                 |pair: &&[&str]| pair[1].starts_with('-') || pair[0].starts_with('-') && pair[0].ends_with('o');

@@ -92,14 +92,17 @@ pub(super) fn read<T: Copy>(
     text: &str,
     mut find: impl FnMut(usize, ShellQuoting) -> Option<(T, usize)>,
 ) -> ShellLine<T> {
-    let (variables, operators) = (BTreeSet::new(), BTreeSet::new());
+    let variables = BTreeSet::new();
+    let operators = BTreeSet::new();
     let links = vec![CommandLink { from: 0, operator: Some(";") }];
     let line =
         ShellLine { words: Vec::new(), placeholders: Vec::new(), variables, operators, needs_bash: false, links };
     let frame = NestingFrame::new(ShellNesting::Line, 0);
     let mut reader = ShellParser { line, frame, outer: Vec::new(), delimiters: Vec::new() };
+
     // The here-documents end at `documents_end`.
-    let (mut at, mut documents_end) = (0, 0);
+    let mut at = 0;
+    let mut documents_end = 0;
     while let Some(c) = text[at..].chars().next() {
         let quoting = if at < documents_end { ShellQuoting::Document } else { reader.frame.quoting };
         if let Some((value, length)) = find(at, quoting) {
@@ -118,6 +121,7 @@ pub(super) fn read<T: Copy>(
             }
         }
     }
+
     reader.end_word();
     while !reader.outer.is_empty() {
         reader.leave();
@@ -128,7 +132,8 @@ pub(super) fn read<T: Copy>(
 
 /// The length of the here-documents that a text begins with.
 fn documents_length(text: &str, delimiters: Vec<String>) -> usize {
-    let (mut lines, mut length) = (text.split_inclusive('\n'), 0);
+    let mut lines = text.split_inclusive('\n');
+    let mut length = 0;
     for delimiter in delimiters {
         for line in lines.by_ref() {
             length += line.len();
@@ -184,6 +189,7 @@ impl<T: Copy> ShellParser<T> {
             self.operator(operator);
             return operator.len();
         }
+
         let frame = &mut self.frame;
         match c {
             ' ' | '\t' => self.end_word(),
@@ -219,6 +225,7 @@ impl<T: Copy> ShellParser<T> {
             self.substitute(if rest.starts_with("((") { ShellNesting::Arithmetic } else { ShellNesting::Parentheses });
             return 1;
         }
+
         if let Some(inner) = rest.strip_prefix('{').filter(|inner| !inner.starts_with(['}', '.', '/'])) {
             let name = name_at(inner);
             let form = &inner[name.len()..];
@@ -227,6 +234,7 @@ impl<T: Copy> ShellParser<T> {
             self.variable(name);
             return 1 + name.len() + usize::from(form.starts_with('}'));
         }
+
         match name_at(rest) {
             "" if rest.starts_with(['@', '*', '#', '?', '$', '!', '-']) => {
                 self.variable("");
@@ -267,11 +275,13 @@ impl<T: Copy> ShellParser<T> {
             "<<<" => ShellRedirection::Text,
             _ => return self.end_command(operator),
         };
+
         // The 2 of `2>` is no word.
         let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         if !operator.starts_with('&') && matches!(&self.frame.pieces[..], [WordPiece::Text(text)] if is_number(text)) {
             self.frame.pieces.clear();
         }
+
         self.end_word();
         self.frame.redirection = Some(redirection);
     }
@@ -308,8 +318,10 @@ impl<T: Copy> ShellParser<T> {
 
     fn end_word(&mut self) {
         let frame = &mut self.frame;
-        let (pieces, is_pattern) = (std::mem::take(&mut frame.pieces), std::mem::take(&mut frame.is_pattern));
-        (frame.has_bracket, frame.brace) = (false, None);
+        let pieces = std::mem::take(&mut frame.pieces);
+        let is_pattern = std::mem::take(&mut frame.is_pattern);
+        frame.has_bracket = false;
+        frame.brace = None;
         if pieces.is_empty() || frame.nesting == ShellNesting::Arithmetic {
             return;
         }
@@ -337,6 +349,7 @@ impl<T: Copy> ShellParser<T> {
             Some(ShellRedirection::Text) => return None,
             None => {}
         }
+
         if let Some(program) = &self.frame.program {
             self.line.needs_bash |= match program.as_str() {
                 "echo" => ["-e", "-E", "-ne", "-en"].contains(&text),
@@ -346,6 +359,7 @@ impl<T: Copy> ShellParser<T> {
             };
             return Some(WordRole::Argument);
         }
+
         if let WordPiece::Text(first) = &word.pieces[0]
             && let name @ 1.. = name_at(first).len()
             && (first[name..].starts_with('=') || first[name..].starts_with("+="))
@@ -353,10 +367,12 @@ impl<T: Copy> ShellParser<T> {
             self.line.needs_bash |= first[name..].starts_with('+');
             return Some(WordRole::Assignment);
         }
+
         self.line.needs_bash |= BASH_PROGRAMS.contains(&text);
         if KEYWORDS.contains(&text) {
             return Some(WordRole::Keyword);
         }
+
         self.frame.program = Some(text.to_owned());
         Some(WordRole::Program)
     }
