@@ -59,6 +59,7 @@ impl ConfigText {
                 vec![[&text[..line], comments.as_str(), rest.as_str()].concat()]
             }
         };
+
         let is_right = |text: &String| {
             DeTable::parse(text).is_ok_and(|root| find(root.get_ref(), &key.path).is_some() == value.is_some())
         };
@@ -96,16 +97,19 @@ fn insertions(text: &str, root: &DeTable<'_>, path: &[String], value: &str, newl
         table.iter().filter(|(_, value)| !value.get_ref().is_table()).map(|(_, value)| value.span().end).max()
     };
     let mut texts = Vec::new();
+
     for depth in (1..path.len()).rev() {
         let header = find(root, &path[..depth]).filter(|table| text[table.span()].starts_with('['));
         if let Some((header, table)) = header.and_then(|header| Some((header, header.get_ref().as_table()?))) {
             texts.push(insert(next_line(last_value(table).unwrap_or(header.span().end)), line(depth)));
         }
     }
+
     if path.len() > 1 {
         let gap = if text.is_empty() { "" } else { newline };
         texts.push(insert(text.len(), format!("{gap}[{}]{newline}{}", path[0], line(1))));
     }
+
     let without_values = if root.is_empty() { text.len() } else { 0 };
     texts.push(insert(last_value(root).map_or(without_values, next_line), line(0)));
     texts

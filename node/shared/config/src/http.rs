@@ -69,11 +69,13 @@ impl HttpSetting {
                 (address.map_err(|_| "write ADDR:PORT, e.g. 127.0.0.1:8081, or off")?, true)
             }
         };
+
         if page == PageReach::Lan && address.ip().is_loopback() {
             return Err(
                 "`--page lan` needs an address that other devices can reach; give --http only a port, e.g. --http 8081",
             );
         }
+
         Ok(Self::On { address, chosen })
     }
 }

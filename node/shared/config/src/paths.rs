@@ -78,11 +78,13 @@ pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
     /// Longest path of a unix socket that all supported systems accept, including its closing zero.
     const SOCKET_PATH_BYTES_MAX: usize = 100;
     const ROOT_DIR: &str = "/var/run/rc-node-sockets";
+
     let whole = std::path::absolute(data_dir)?;
     let direct = whole.join(SOCKET_FILE);
     if direct.as_os_str().len() <= SOCKET_PATH_BYTES_MAX {
         return Ok(direct);
     }
+
     // Different ways to write the same directory must give the same socket.
     let name = format!("{}.sock", hash(&std::fs::canonicalize(&whole).unwrap_or(whole)));
     let uid = rustix::process::geteuid().as_raw();
@@ -99,12 +101,14 @@ pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
         }
         _ => PathBuf::from(format!("/tmp/rc-node-{uid}")),
     };
+
     make_private_dir(&base)?;
     let meta = std::fs::symlink_metadata(&base)?;
     if !meta.is_dir() || meta.uid() != uid {
         let why = format!("{} belongs to another user", base.display());
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
     }
+
     if meta.mode() & 0o077 != 0 {
         set_mode(&base, 0o700)?;
     }

@@ -36,12 +36,14 @@ pub fn load_config(
     // A binary built for Linux also runs in Termux, so the environment tells whether this is a phone.
     let phone = env("ANDROID_ROOT").is_some_and(|root| !root.is_empty());
     let guess = SettingsLayer { role: phone.then(|| "mobile".to_owned()), ..SettingsLayer::default() };
+
     let name_from = match (&flags.name, &vars.name, &file.name) {
         (Some(_), ..) => Some("the option --name".to_owned()),
         (_, Some(_), _) => Some("the variable RC_NODE_NAME".to_owned()),
         (.., Some(_)) => path.as_ref().map(|path| path.display().to_string()),
         _ => None,
     };
+
     let mut config = flags.over(vars).over(file).over(guess).resolve(data_dir, host.map(str::to_owned))?;
     config.node.name_from = name_from;
     config.file = path;

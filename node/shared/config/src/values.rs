@@ -68,7 +68,8 @@ pub(super) fn duration(setting: &'static str, text: &str) -> Result<Duration, Se
 
 pub(super) fn size(setting: &'static str, text: &str, range: RangeInclusive<u64>) -> Result<u64, SettingsError> {
     Some(quantity(setting, text, parse_size)?).filter(|size| range.contains(size)).ok_or_else(|| {
-        let (from, to) = (show_size(*range.start()), show_size(*range.end()));
+        let from = show_size(*range.start());
+        let to = show_size(*range.end());
         SettingsError::new(setting, text, format!("a size from {from} to {to}, e.g. 512MiB"))
     })
 }
@@ -122,6 +123,7 @@ pub fn multiaddrs(setting: &'static str, texts: &[String]) -> Result<Vec<Multiad
     } else {
         "write a host and a port, e.g. 192.168.1.7:4001, [fd00::7]:4001 or nas.local:4001, or a multiaddr"
     };
+
     let mut all = Vec::new();
     for text in texts.iter().map(|text| text.trim()) {
         let spelt = match text.parse::<u16>() {
@@ -146,15 +148,24 @@ fn spell_address(text: &str, is_listen: bool) -> Option<String> {
         let family = if address.is_ipv4() { "ip4" } else { "ip6" };
         return Some(format!("/{family}/{}/tcp/{}", address.ip(), address.port()));
     }
-    let (host, port) = text.rsplit_once(':').filter(|_| !is_listen)?;
+
+    let (host, port) = text.rsplit_once(':')?;
+    if is_listen {
+        return None;
+    }
+
     let port = port.parse::<std::num::NonZeroU16>().ok()?;
     let is_label = |label: &str| {
         (1..64).contains(&label.len()) && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
     };
     if let Some((ip, zone)) = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')?.split_once('%')) {
-        let ip = ip.parse::<std::net::Ipv6Addr>().ok().filter(|_| zone.split('.').all(is_label))?;
+        let ip = ip.parse::<std::net::Ipv6Addr>().ok()?;
+        if !zone.split('.').all(is_label) {
+            return None;
+        }
         return Some(format!("/ip6zone/{zone}/ip6/{ip}/tcp/{port}"));
     }
+
     let name = host.strip_suffix('.').unwrap_or(host);
     // A number at the end is a mistyped IP address.
     let is_number = name.rsplit('.').next()?.chars().all(|c| c.is_ascii_digit());
@@ -238,7 +249,8 @@ pub(super) fn retention(text: &str) -> Result<Duration, SettingsError> {
 }
 
 pub(super) fn log_format(text: &str) -> Result<LogFormat, SettingsError> {
-    let (text, all) = (text.trim().to_ascii_lowercase(), [LogFormat::Text, LogFormat::Json]);
+    let text = text.trim().to_ascii_lowercase();
+    let all = [LogFormat::Text, LogFormat::Json];
     let unknown = || SettingsError::new("log-format", &text, did_you_mean(&text, &all.map(LogFormat::word)));
     all.into_iter().find(|format| format.word() == text).ok_or_else(unknown)
 }

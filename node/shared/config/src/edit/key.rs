@@ -37,9 +37,11 @@ impl SettingKey {
             let path = std::iter::once("policy").chain(limit.split('.')).map(str::to_owned).collect();
             return Ok(Self { path, flag: format!("--policy={limit}"), kind: ValueKind::Limit });
         }
+
         let flags = SettingsLayer::augment_args(Command::new("run"));
         let flags = || flags.get_arguments().filter(|flag| flag.get_id() != "policy");
-        let (key, long) = (name.replace('-', "_"), name.replace('_', "-"));
+        let key = name.replace('-', "_");
+        let long = name.replace('_', "-");
         let Some(flag) = flags().find(|flag| flag.get_id() == key.as_str() || flag.get_long() == Some(long.as_str()))
         else {
             return Err(match (name.split('.').next(), nearest(&key, flags().map(|flag| flag.get_id().as_str()))) {
@@ -49,6 +51,7 @@ impl SettingKey {
                 (_, None) => format!("there is no setting {name:?}"),
             });
         };
+
         let kind = match flag.get_value_parser().type_id() {
             _ if matches!(flag.get_action(), ArgAction::Append) => ValueKind::List,
             id if id == TypeId::of::<u32>() => ValueKind::Number,
