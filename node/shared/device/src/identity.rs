@@ -196,6 +196,7 @@ pub fn join_certified(data_dir: &Path, ticket: &JoinTicket, certified: Option<&S
     if current.is_some() && is_new && members > 1 {
         return Err(JoinError::AlreadyMember { members });
     }
+
     let seeds: Vec<_> = ticket.addresses().iter().map(ToString::to_string).collect();
     let mut batch = WriteBatch::new();
     // A ticket has few addresses of bounded length, so they fit; without them, mDNS still finds the cluster.
@@ -204,13 +205,16 @@ pub fn join_certified(data_dir: &Path, ticket: &JoinTicket, certified: Option<&S
     if is_new || certified.is_some() {
         statements::clear(&log, &mut batch).map_err(JoinError::TooMany)?;
     }
+
     if let Some(certified) = certified {
         statements::write(&mut batch, None, certified).map_err(JoinError::TooMany)?;
     }
+
     log.commit(&batch)?;
     if is_new {
         write(&data_dir.join(CLUSTER_FILE), ticket.secret().as_bytes())?;
     }
+
     pending::discard(data_dir);
     Ok(())
 }

@@ -103,21 +103,26 @@ fn gpus_below(roots: &SystemDirs) -> Vec<GpuFiles> {
     found.extend(entries(&nvidia).iter().filter_map(on_bus).map(|device| ("nvidia".to_owned(), device)));
     found.sort_by_key(|(maker, device)| (maker == "intel", maker != "nvidia", device.clone()));
     found.dedup();
+
     let gpu = |(maker, device): (String, PathBuf)| {
         let mut files = HardwareFiles::default();
         if let Some(minor) = nvidia_minor(&nvidia.join(name_of(&device))) {
             let nodes = [&format!("nvidia{minor}"), "nvidiactl", "nvidia-uvm", "nvidia-uvm-tools"];
             files.add(roots, &nodes, &["module/nvidia", "module/nvidia_uvm", "devices/system/memory"]);
         }
+
         for node in entries(device.join("drm")).iter().filter(|node| name_of(node).starts_with("renderD")) {
             files.add(roots, &[&format!("dri/{}", name_of(node))], &["class/drm"]);
         }
+
         if files.nodes.is_empty() {
             return None;
         }
+
         if maker == "amd" {
             files.add(roots, &["kfd"], &["class/kfd", "devices/virtual/kfd", "module/amdgpu"]);
         }
+
         files.add(roots, &[], &SYS_INDEXES);
         files.add(roots, &[], &["devices/system/node"]);
         files.read.extend(DRIVER_LISTS.iter().filter_map(|list| roots.etc.join(list).canonicalize().ok()));

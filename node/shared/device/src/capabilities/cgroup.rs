@@ -39,16 +39,19 @@ pub(super) fn memory_limit(roots: &SystemDirs) -> Option<MemoryLimit> {
         let (Some(controllers), Some(path)) = (parts.next(), parts.next()) else {
             continue;
         };
+
         let (names, mount) = match controllers {
             "" => (&V2, mounts.clone()),
             list if list.split(',').any(|name| name == "memory") => (&V1, mounts.join("memory")),
             _ => continue,
         };
+
         // Inside a container this path may belong to the host and not exist here, but the mount always does.
         let path = path.trim_start_matches('/');
         if path.split('/').any(|part| part == "..") {
             continue;
         }
+
         let group = mount.join(path);
         for group in group.ancestors().take_while(|group| group.starts_with(&mount)).take(DEPTH_MAX) {
             let limit = read_number::<u64>(group.join(names.limit)).filter(|limit| *limit < LIMIT_BYTES_MAX);
@@ -59,6 +62,7 @@ pub(super) fn memory_limit(roots: &SystemDirs) -> Option<MemoryLimit> {
                 let reclaimable = stat.lines().find_map(|line| line.strip_prefix(names.reclaimable)?.parse().ok());
                 Some(used.saturating_sub(reclaimable.unwrap_or(0)))
             };
+
             let available = used().map(|used| limit.saturating_sub(used));
             let least = |a: Option<u64>, b: Option<u64>| a.into_iter().chain(b).min();
             tightest = Some(match tightest {

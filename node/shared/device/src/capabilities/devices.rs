@@ -103,9 +103,11 @@ fn other_systems_programs_are_understood() {
         } else {
             continue;
         };
+
         let battery = battery.unwrap_or_else(|| panic!("{} was not understood", device.file.display()));
         device.expect(&serde_json::json!({"battery": battery, "gpu": gpu}));
         seen += 1;
     }
+
     assert!(seen >= 4, "{seen}");
 }

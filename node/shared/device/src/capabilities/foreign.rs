@@ -57,7 +57,8 @@ impl SysinfoSampler {
             return;
         };
         system.refresh_memory();
-        let (total, available) = (system.total_memory(), system.available_memory());
+        let total = system.total_memory();
+        let available = system.available_memory();
         now.memory_total_bytes = Some(total).filter(|bytes| *bytes > 0);
         now.memory_available_bytes = Some(available).filter(|bytes| *bytes > 0 && *bytes <= total);
         // Windows has no load average.

@@ -11,6 +11,7 @@ pub(super) fn battery(text: &str) -> Option<Option<BatteryState>> {
         "Battery Power" => Some(false),
         _ => None,
     };
+
     // ` -InternalBattery-0 (id=4653155)\t95%; discharging; 5:42 remaining present: true`
     let is_there = |line: &&str| {
         line.trim_start().starts_with("-InternalBattery")
@@ -18,9 +19,11 @@ pub(super) fn battery(text: &str) -> Option<Option<BatteryState>> {
             // A battery that is empty although the Mac runs on its adapter is dead.
             && !(on_power == Some(true) && line.contains("\t0%;"))
     };
+
     let Some(line) = text.lines().find(is_there) else {
         return Some(None);
     };
+
     let mut parts = line.split(';').map(str::trim);
     let level = parts.next().and_then(|first| first.rsplit([' ', '\t', ')']).next()?.strip_suffix('%')?.parse().ok());
     let rest: Vec<_> = parts.collect();
@@ -32,6 +35,7 @@ pub(super) fn battery(text: &str) -> Option<Option<BatteryState>> {
     } else {
         None
     };
+
     Some(Some(BatteryState {
         level_percent: level.filter(|level| *level <= 100),
         charging: if says("discharging") { Some(false) } else { on_power },

@@ -41,6 +41,7 @@ pub(super) fn battery(roots: &SystemDirs) -> Option<BatteryState> {
     if batteries.is_empty() {
         return None;
     }
+
     let levels: Option<Vec<(u64, u64)>> = batteries.iter().map(|dir| charge(dir)).collect();
     let level = levels.and_then(|levels| {
         let (now, full) = levels
@@ -48,6 +49,7 @@ pub(super) fn battery(roots: &SystemDirs) -> Option<BatteryState> {
             .try_fold((0u64, 0u64), |(n, f), (now, full)| Some((n.checked_add(*now)?, f.checked_add(*full)?)))?;
         u8::try_from(now.checked_mul(100)?.checked_div(full)?.min(100)).ok()
     });
+
     let temperature = batteries.iter().filter_map(|dir| read_number::<i64>(dir.join("temp")));
     Some(BatteryState {
         level_percent: level,
@@ -68,7 +70,8 @@ fn is_dead(dir: &Path) -> bool {
 /// The current and the full charge, in any unit. If a battery reports only percent, it counts as 100 units.
 fn charge(dir: &Path) -> Option<(u64, u64)> {
     let pair = |now: &str, full: &str| {
-        let (now, full): (u64, u64) = (read_number(dir.join(now))?, read_number(dir.join(full))?);
+        let now: u64 = read_number(dir.join(now))?;
+        let full: u64 = read_number(dir.join(full))?;
         (full > 0 && now <= full.saturating_mul(2)).then_some((now.min(full), full))
     };
     let percent = || read_number::<u64>(dir.join("capacity")).filter(|n| *n <= 100).map(|n| (n, 100));
@@ -120,6 +123,7 @@ pub(super) fn termux_battery(json: &str) -> Option<BatteryState> {
         (_, Some("DISCHARGING")) => Some(false),
         _ => None,
     };
+
     let degrees = value.get("temperature").and_then(serde_json::Value::as_f64);
     let temperature_milli_c =
         degrees.and_then(|degrees| plausible((degrees * 1000.0).round() as i64, &BATTERY_MILLI_C));
@@ -128,11 +132,13 @@ pub(super) fn termux_battery(json: &str) -> Option<BatteryState> {
         Some("CHARGING" | "DISCHARGING") => Some(false),
         _ => None,
     };
+
     let missing = value.get("present") == Some(&false.into()) || text("health") == Some("DEAD") || level == Some(0);
     if missing && charging == Some(true) {
         // Such a phone runs on its charger alone, like one whose battery is full.
         return Some(BatteryState { level_percent: None, charging, full: Some(true), temperature_milli_c: None });
     }
+
     let battery = BatteryState { level_percent: level, charging, full, temperature_milli_c };
     // The helper answers `{"error": …}` if its companion app is missing.
     (battery != BatteryState::default()).then_some(battery)

@@ -54,7 +54,10 @@ pub(super) fn memory(meminfo: &str) -> (Option<u64>, Option<u64>) {
 pub(super) fn load(loadavg: &str) -> Option<u32> {
     let (whole, fraction) = loadavg.split_whitespace().next()?.split_once('.')?;
     let whole: u32 = whole.parse().ok()?;
-    let hundredths: u32 = fraction.parse().ok().filter(|_| fraction.len() == 2)?;
+    let hundredths: u32 = fraction.parse().ok()?;
+    if fraction.len() != 2 {
+        return None;
+    }
     whole.checked_mul(1000)?.checked_add(hundredths * 10)
 }
 
@@ -74,15 +77,18 @@ pub(super) fn default_route(v4: Option<&str>, v6: Option<&str>) -> Option<bool> 
         // The fields are interface, destination, gateway, flags, …, with the mask in the eighth place.
         up && fields.get(1) == Some(&"00000000") && fields.get(7) == Some(&"00000000")
     };
+
     let v6_default = |line: &str| {
         let fields: Vec<_> = line.split_whitespace().collect();
         let gateway = fields.get(4).is_some_and(|hop| hop.bytes().any(|b| b != b'0'));
         // The kernel keeps a default route on `lo` that rejects everything; a real one has a gateway.
         gateway && fields.first().is_some_and(|to| to.bytes().all(|b| b == b'0')) && fields.get(1) == Some(&"00")
     };
+
     if v4.is_none() && v6.is_none() {
         return None;
     }
+
     let any = |text: Option<&str>, is_default: &dyn Fn(&str) -> bool| text.unwrap_or("").lines().any(is_default);
     Some(any(v4, &v4_default) || any(v6, &v6_default))
 }

@@ -47,6 +47,7 @@ impl DeviceSampler {
             sensors: hardware::sensors(&roots),
             ..DeviceCapabilities::default()
         };
+
         let mut sampler = Self {
             roots,
             data_dir: data_dir.to_owned(),
@@ -61,6 +62,7 @@ impl DeviceSampler {
             #[cfg(not(any(target_os = "linux", target_os = "android")))]
             foreign: super::foreign::SysinfoSampler::new(),
         };
+
         sampler.identify();
         sampler.sample_power(true);
         sampler.sample_slow();
@@ -135,13 +137,16 @@ impl DeviceSampler {
             (Some(cpu), Some(before)) => {
                 // If two samples follow too quickly, the previous value stays.
                 if let Some(usage) = cpu.usage_permille(before) {
-                    (self.now.cpu_usage_permille, self.cpu) = (Some(usage), Some(cpu));
+                    self.now.cpu_usage_permille = Some(usage);
+                    self.cpu = Some(cpu);
                 } else if cpu.total < before.total {
-                    (self.now.cpu_usage_permille, self.cpu) = (None, Some(cpu));
+                    self.now.cpu_usage_permille = None;
+                    self.cpu = Some(cpu);
                 }
             }
             (cpu, _) => (self.now.cpu_usage_permille, self.cpu) = (None, cpu),
         }
+
         let load = read_text(self.roots.proc.join("loadavg")).and_then(|text| proc::load(&text));
         self.now.load_1m_milli = load.or_else(|| self.roots.asks_system().then(proc::load_from_system));
         self.memory();
@@ -185,6 +190,7 @@ impl DeviceSampler {
                 self.now.sensors = Some(all.into_iter().collect());
             }
         }
+
         // A phone has a battery even if it does not report one.
         let reports = self.now.platform != "android" && power::is_reported(&self.roots);
         self.now.no_battery = self.now.battery.is_none() && reports;
@@ -195,7 +201,8 @@ impl DeviceSampler {
     pub fn sample_slow(&mut self) {
         self.storage();
         let net = self.roots.proc.join("net");
-        let (v4, v6) = (read_text(net.join("route")), read_text(net.join("ipv6_route")));
+        let v4 = read_text(net.join("route"));
+        let v6 = read_text(net.join("ipv6_route"));
         self.now.bandwidth_kbps = network::bandwidth_kbps(&self.roots).or(self.termux.link_kbps);
         // A missing route proves that the Internet is unreachable; an existing one proves nothing.
         self.now.internet = proc::default_route(v4.as_deref(), v6.as_deref()).filter(|route| !route);

@@ -42,6 +42,7 @@ impl SleepLocks {
             *self = Self { was_busy: busy, has_warned: self.has_warned, ..Self::default() };
             return;
         }
+
         #[cfg(windows)]
         if let Err(error) = self
             .request
@@ -50,6 +51,7 @@ impl SleepLocks {
         {
             tracing::warn!(%error, "the system does not let this node keep it from sleeping; see `rc-node help laptop`");
         }
+
         let held = self.held.get_or_insert_with(|| {
             let here =
                 INHIBITORS.iter().filter(|(sign, ..)| roots.bin.is_some() || std::path::Path::new(sign).exists());
@@ -58,6 +60,7 @@ impl SleepLocks {
             })
             .collect()
         });
+
         held.retain_mut(|(args, process)| {
             let has_ended = process.wait(Duration::ZERO).is_ready();
             if has_ended && args[0] == "--what=sleep" && !std::mem::replace(&mut self.has_warned, true) {

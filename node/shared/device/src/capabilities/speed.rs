@@ -56,7 +56,8 @@ impl SpeedMeter {
     /// Measures again, and blocks meanwhile.
     #[must_use]
     pub fn repeat(self, now: MonoTime) -> Self {
-        let (permille, repeats_left) = (self.permille.max(measure(self.pin)), self.repeats_left.saturating_sub(1));
+        let permille = self.permille.max(measure(self.pin));
+        let repeats_left = self.repeats_left.saturating_sub(1);
         Self { permille, repeats_left, next: now + REPEAT_AFTER, ..self }
     }
 }
@@ -101,14 +102,18 @@ fn sample() -> Duration {
 
 /// Takes samples until they are steady. Rounds to a hundredth of the ordinary speed.
 fn permille_of(mut sample: impl FnMut() -> Duration) -> u32 {
-    let (mut best, mut steady, mut total) = (Duration::MAX, Duration::ZERO, Duration::ZERO);
+    let mut best = Duration::MAX;
+    let mut steady = Duration::ZERO;
+    let mut total = Duration::ZERO;
     let mut mark = Duration::MAX;
     while steady < STEADY && total < MEASUREMENT_MAX {
         let took = sample().max(Duration::from_micros(1));
         best = best.min(took);
-        (steady, total) = (steady + took.min(SAMPLE_MAX), total + took.min(SAMPLE_MAX));
+        steady += took.min(SAMPLE_MAX);
+        total += took.min(SAMPLE_MAX);
         if took.saturating_add(took / 20) < mark {
-            (mark, steady) = (took, Duration::ZERO);
+            mark = took;
+            steady = Duration::ZERO;
         }
     }
     10 * u32::try_from(100 * SAMPLE_ORDINARY.as_nanos() / best.as_nanos()).unwrap_or(1).max(1)
@@ -173,7 +178,8 @@ mod tests {
 
     #[test]
     fn a_measurement_is_repeated_rarely_and_never_lowers_the_speed() {
-        let (mut meter, mut times) = (SpeedMeter { permille: 999_999, ..SpeedMeter::measure(|_| false) }, Vec::new());
+        let mut meter = SpeedMeter { permille: 999_999, ..SpeedMeter::measure(|_| false) };
+        let mut times = Vec::new();
         for minute in 0..10_000 {
             let now = MonoTime(minute * 60_000_000);
             if meter.is_due(now) {

@@ -82,21 +82,25 @@ impl TermuxSampler {
                 }
             }
         }
+
         let began = Instant::now();
         for question in [Battery, Sensors, Cameras, Link] {
             if !self.is_due(question, needs, now) {
                 continue;
             }
+
             let (program, args): (_, &[&str]) = match question {
                 Battery => ("termux-battery-status", &[]),
                 Sensors => ("termux-sensor", &["-l"]),
                 Cameras => ("termux-camera-info", &[]),
                 Link => ("termux-wifi-connectioninfo", &[]),
             };
+
             let Some(mut call) = HelperProcess::start(roots, program, args, Stdio::null()) else {
                 self.store(question, now, None);
                 continue;
             };
+
             match call.wait(patience.saturating_sub(began.elapsed())) {
                 Poll::Ready(answer) => self.store(question, now, answer.as_deref()),
                 Poll::Pending => {
@@ -141,9 +145,11 @@ impl TermuxSampler {
             }
             TermuxQuestion::Link => self.link_kbps = json.and_then(link_kbps),
         }
+
         if let Some(sensors) = sensors {
             self.sensors.get_or_insert_default().extend(sensors);
         }
+
         let failures = if is_answered { 0 } else { history.failures.saturating_add(1) };
         *history = CallHistory { ended: Some(now), failures };
     }
@@ -181,7 +187,8 @@ mod tests {
         let slow = "until [ -e \"$0.go\" ]; do sleep 0.02; done; echo '{\"percentage\": 50}'";
         fixture.script("termux-battery-status", slow);
         fixture.program("termux-sensor", r#"{"sensors": ["LSM6DSR Accelerometer"]}"#);
-        let (mut termux, start) = (TermuxSampler::default(), Instant::now());
+        let mut termux = TermuxSampler::default();
+        let start = Instant::now();
         let later = start + Duration::from_secs(70);
         for now in [start, later] {
             termux.refresh_at(&fixture.roots(), BUSY, now, Duration::ZERO);
@@ -205,7 +212,8 @@ mod tests {
             std::fs::read(entry.join("cmdline")).is_ok_and(|line| line == format!("sleep\0{marker}\0").as_bytes())
         };
         let runs = || std::fs::read_dir("/proc").unwrap().flatten().any(|entry| ours(&entry.path()));
-        let (mut termux, start) = (TermuxSampler::default(), Instant::now());
+        let mut termux = TermuxSampler::default();
+        let start = Instant::now();
         termux.refresh_at(&fixture.roots(), BUSY, start, Duration::ZERO);
         until("the helper's child starts", runs);
         termux.refresh_at(&fixture.roots(), BUSY, start + CALL_TIME_MAX, Duration::ZERO);
@@ -214,7 +222,8 @@ mod tests {
 
     #[test]
     fn the_app_is_called_rarely_and_a_failed_call_is_repeated_soon() {
-        let (start, mut asked) = (Instant::now(), 0);
+        let start = Instant::now();
+        let mut asked = 0;
         let mut termux = TermuxSampler::default();
         let mut at = |seconds, busy, json: Option<&str>| {
             let now = start + Duration::from_secs(seconds);

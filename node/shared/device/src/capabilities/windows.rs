@@ -27,7 +27,8 @@ pub(super) fn battery([mains, flags, level]: [u8; 3]) -> Option<Option<BatterySt
     if flags & ABSENT != 0 || (mains, flags & CHARGES, level) == (1, 0, 0) {
         return Some(None);
     }
-    let (level_percent, charging) = ((level <= 100).then_some(level), (mains <= 1).then_some(mains == 1));
+    let level_percent = (level <= 100).then_some(level);
+    let charging = (mains <= 1).then_some(mains == 1);
     let full = level_percent.map(|level| level == 100 && mains == 1);
     Some(Some(BatteryState { level_percent, charging, full, temperature_milli_c: None }))
 }

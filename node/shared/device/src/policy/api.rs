@@ -10,13 +10,15 @@ use std::collections::BTreeMap;
 
 impl From<PolicyReport> for PolicyView {
     fn from(report: PolicyReport) -> Self {
-        let (paused, draining) = (report.order.pause.is_some(), report.order.drain);
+        let paused = report.order.pause.is_some();
+        let draining = report.order.drain;
         let only_drains = draining && report.reasons.len() == 1;
         let state = match report.reasons.is_empty() {
             true => DeviceState::Working,
             false if only_drains => DeviceState::Draining,
             false => DeviceState::Paused,
         };
+
         let celsius = |milli: i32| f64::from(milli) / 1000.0;
         let percent = |permille: u32| f64::from(permille) / 10.0;
         let readings = report.readings;
@@ -24,11 +26,13 @@ impl From<PolicyReport> for PolicyView {
             PowerSource::Battery(battery) => Some(battery),
             PowerSource::Mains => None,
         };
+
         let limits = report.limits.iter().map(|limit| LimitView {
             name: limit.key.word().to_owned(),
             value: limit.value.clone(),
             source: limit.source.word().to_owned(),
         });
+
         let reasons = report.reasons.iter();
         Self {
             state: state.word().to_owned(),
@@ -76,6 +80,7 @@ pub fn parse_limits(body: &[u8]) -> Result<BTreeMap<LimitKey, Option<String>>, I
     if object.is_empty() {
         return Err(InvalidRequest::new("body", "name at least one limit, e.g. {\"battery.min\": 30}"));
     }
+
     let limit = |(name, value): (String, Value)| {
         let short = || name.chars().take(64).collect::<String>();
         let key = LimitKey::from_word(&name)

@@ -31,6 +31,7 @@ impl BatteryRule {
             self.blocks &= !full;
             return self.blocks.then(|| format!("battery level unknown {until}"));
         };
+
         let enough = (level >= resume && !falling) || (full && level >= min);
         self.blocks = if self.blocks { !enough } else { level < min };
         self.alive |= self.dead_at.is_some_and(|dead_at| level < dead_at);
@@ -40,9 +41,11 @@ impl BatteryRule {
         if !self.blocks {
             self.alive = false;
         }
+
         if !self.blocks || is_dead {
             return None;
         }
+
         Some(match level >= resume {
             true => format!("battery {level} % and falling (min {min} %), resumes when it stops falling"),
             false => format!("battery {level} % {until}"),

@@ -16,7 +16,9 @@ impl CeilingRule {
     /// points below it. `used` is in 1/1000. `fresh` is set once for each sample.
     pub(super) fn judge(&mut self, what: &str, max: u8, slack: u8, used: Option<u32>, fresh: bool) -> Option<String> {
         let resume = max.saturating_sub(slack);
-        if let Some(used) = used.filter(|_| fresh) {
+        if let Some(used) = used
+            && fresh
+        {
             let limit = u32::from(if self.blocks { resume } else { max }) * 10;
             let otherwise = if self.blocks { used <= limit } else { used > limit };
             self.against = if otherwise { self.against + 1 } else { 0 };
@@ -30,6 +32,7 @@ impl CeilingRule {
 
     /// Resets the rule, because it is off.
     pub(super) const fn reset(&mut self) {
-        (self.blocks, self.against) = (false, 0);
+        self.blocks = false;
+        self.against = 0;
     }
 }

@@ -32,11 +32,13 @@ impl ChargeRule {
             }
             Some(true) => {}
         }
+
         let level = match battery.level_percent {
             Some(level) if battery.full != Some(true) => level,
             // The charger has stopped, often at 80 %, and the level may vary by a point.
             Some(level) => {
-                (self.peak, self.low) = (level, None);
+                self.peak = level;
+                self.low = None;
                 return None;
             }
             // There is no battery that the tasks could drain.
@@ -46,6 +48,7 @@ impl ChargeRule {
             }
             None => return self.low.map(|_| "charging too slowly (charge_only)".to_owned()),
         };
+
         self.peak = self.peak.max(level);
         match &mut self.low {
             None if level.saturating_add(FALL_POINTS) <= self.peak => self.low = Some(level),
@@ -53,8 +56,10 @@ impl ChargeRule {
             Some(low) if level >= low.saturating_add(RISE_POINTS) => (self.peak, self.low) = (level, None),
             Some(low) => *low = level.min(*low),
         }
+
         let low = self.low?;
-        let (peak, rises) = (self.peak, low.saturating_add(RISE_POINTS));
+        let peak = self.peak;
+        let rises = low.saturating_add(RISE_POINTS);
         Some(format!("charging too slowly: fell from {peak} % to {level} % (charge_only), resumes at {rises} %"))
     }
 
@@ -70,6 +75,7 @@ impl ChargeRule {
 
     /// Resets the rule: it is off, the charger is disconnected, or there is no battery.
     pub(super) const fn reset(&mut self) {
-        (self.peak, self.low) = (0, None);
+        self.peak = 0;
+        self.low = None;
     }
 }

@@ -218,6 +218,7 @@ impl PolicyController {
         let remembered = LatchedRules::read(data_dir);
         let mut policy = OwnerPolicy::new(rules, order, now);
         policy.remember(remembered);
+
         Ok(Self {
             policy,
             remembered,
@@ -274,6 +275,7 @@ impl PolicyController {
                 false => tracing::info!(why = texts.join("; "), "accepting no work"),
             }
         }
+
         self.again = verdict.again;
         self.reasons = verdict.reasons;
         self.keep_remembered();
@@ -282,7 +284,10 @@ impl PolicyController {
     /// Usually only a comparison: the state of the rules changes a few times a day.
     fn keep_remembered(&mut self) {
         let remembered = self.policy.remembered();
-        let Some(data_dir) = self.data_dir.as_ref().filter(|_| remembered != self.remembered) else { return };
+        let Some(data_dir) = self.data_dir.as_ref() else { return };
+        if remembered == self.remembered {
+            return;
+        }
         if let Err(error) = remembered.write(data_dir) {
             tracing::warn!(%error, "cannot save the state of the policy's rules for the next start");
         }
@@ -353,6 +358,7 @@ impl PolicyController {
                 self.policy.drain(drain);
             }
         }
+
         self.judge_again(now);
         Ok(self.report(now))
     }
@@ -361,6 +367,7 @@ impl PolicyController {
         if let Some(fixed) = changes.keys().find(|key| self.flags.contains_key(key)) {
             return Err(PolicyError::Fixed(*fixed));
         }
+
         let mut set = self.set.clone();
         let mut said = LimitStrings::new();
         for (key, value) in changes {
@@ -372,6 +379,7 @@ impl PolicyController {
                 None => drop(set.remove(&key)),
             }
         }
+
         // The new limits are also checked on their own: if two of them contradict each other, the change is refused; if
         // one contradicts an earlier setting, that setting is dropped.
         let mut rules = Self::rules_of(&self.base, &self.file, &set, &self.flags);
@@ -383,12 +391,15 @@ impl PolicyController {
                 LimitKey::TempResume => Some(LimitKey::TempMax),
                 _ => None,
             };
+
             self.base.with(&said)?;
             for other in said.keys().filter_map(|key| pair(*key)).filter(|key| !said.contains_key(key)) {
                 set.remove(&other);
             }
+
             rules = Self::rules_of(&self.base, &self.file, &set, &self.flags);
         }
+
         let rules = rules?;
         self.keep(&set, self.policy.order(now))?;
         self.set = set;

@@ -156,6 +156,7 @@ impl OwnerPolicy {
         if self.paused.is_some_and(|paused| paused.is_over(now)) {
             self.paused = None;
         }
+
         let mut reasons = Vec::new();
         let mut add_until = |by, gives_up, text: Option<String>, until_wall_ms| {
             reasons.extend(text.map(|text| BlockReason { by, text, gives_up, until_wall_ms }));
@@ -163,15 +164,18 @@ impl OwnerPolicy {
         let until = |paused: ActivePause| paused.pause.until_wall_ms.map(|until| format!("until {}", now.say(until)));
         let pause = self.paused.map(|paused| until(paused).unwrap_or_default());
         add_until(Blocked::Paused, true, pause, self.paused.and_then(|paused| paused.pause.until_wall_ms));
+
         let (hours, opens) = self.rules.windows.as_ref().and_then(|windows| windows.judge(now.local())).unzip();
         add_until(Blocked::Policy, true, hours, opens.flatten().map(|minutes| now.minutes_on(minutes)));
         let mut add = |by, gives_up, text: Option<String>| add_until(by, gives_up, text, None);
         add(Blocked::Draining, false, self.drain.then(String::new));
+
         let rules = &self.rules;
         match readings.power {
             PowerSource::Battery(battery) => {
                 self.trend.note(battery.level_percent, now.mono);
-                let (falling, steady) = (self.trend.is_falling(), self.trend.is_steady(now.mono));
+                let falling = self.trend.is_falling();
+                let steady = self.trend.is_steady(now.mono);
                 match rules.battery_min {
                     Some(min) => {
                         let blocks = self.battery.judge(min, rules.battery_resume, &battery, falling, steady);
@@ -179,6 +183,7 @@ impl OwnerPolicy {
                     }
                     None => self.battery.reset(),
                 }
+
                 match rules.charge_only {
                     true => add(Blocked::Policy, true, self.charge.judge(&battery)),
                     false => self.charge.reset(),
@@ -189,6 +194,7 @@ impl OwnerPolicy {
                 self.charge.reset();
             }
         }
+
         match rules.temp_max {
             Some(max) => {
                 let blocks = self.temperature.judge(max, rules.temp_resume, rules.temp_chosen, readings, now.mono);
@@ -196,6 +202,7 @@ impl OwnerPolicy {
             }
             None => self.temperature.reset(),
         }
+
         let ceilings = [
             ("processor use", rules.cpu_max, CPU_SLACK, readings.cpu_permille, &mut self.cpu),
             ("memory use", rules.mem_max, MEM_SLACK, readings.memory_permille, &mut self.memory),
@@ -206,6 +213,7 @@ impl OwnerPolicy {
                 None => ceiling.reset(),
             }
         }
+
         PolicyVerdict { reasons, again: self.paused.and_then(|paused| paused.until()) }
     }
 }

@@ -34,6 +34,7 @@ impl SensorReadings {
             None if now.platform == "android" => PowerSource::Battery(BatteryState::default()),
             None => PowerSource::Mains,
         };
+
         let used = |total: u64, available: u64| {
             let used = u128::from(total.saturating_sub(available)) * 1000;
             u32::try_from(used.checked_div(u128::from(total))?).ok()

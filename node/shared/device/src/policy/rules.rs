@@ -202,6 +202,7 @@ impl PolicyRules {
         for (key, value) in limits {
             rules.set(*key, value.trim())?;
         }
+
         let said = |key| limits.contains_key(&key);
         if let Some(min) = rules.battery_min.filter(|min| *min > rules.battery_resume) {
             match (said(LimitKey::BatteryMin), said(LimitKey::BatteryResume)) {
@@ -212,6 +213,7 @@ impl PolicyRules {
                 (_, false) => rules.battery_resume = min,
             }
         }
+
         if let Some(max) = rules.temp_max.filter(|max| *max < rules.temp_resume || !said(LimitKey::TempResume)) {
             match (said(LimitKey::TempMax), said(LimitKey::TempResume)) {
                 (true, true) => return Err(RulesError::Order { resume: LimitKey::TempResume, max: LimitKey::TempMax }),
@@ -227,13 +229,15 @@ impl PolicyRules {
     fn set(&mut self, key: LimitKey, text: &str) -> Result<(), RulesError> {
         let error = || RulesError::Value { key, value: text.chars().take(VALUE_CHARS_SHOWN).collect() };
         // Beside a capital, a small b stands for bits.
-        let (off, text) = (is_off(text), text.replace("Mb/s", "Mbit/s").replace("Gb/s", "Gbit/s").to_lowercase());
+        let off = is_off(text);
+        let text = text.replace("Mb/s", "Mbit/s").replace("Gb/s", "Gbit/s").to_lowercase();
         let number = |unit: &str, range: std::ops::RangeInclusive<u32>| {
             let digits = text.strip_suffix(unit).unwrap_or(&text).trim_end_matches([' ', '°']);
             digits.parse().ok().filter(|number| range.contains(number)).ok_or_else(error)
         };
         let percent = |range| number("%", range).map(|percent| percent as u8);
         let degrees = || number("c", 1..=125).map(|degrees| degrees as u8);
+
         match key {
             LimitKey::BatteryMin => self.battery_min = if off { None } else { Some(percent(0..=100)?) },
             LimitKey::BatteryResume => self.battery_resume = percent(0..=100)?,

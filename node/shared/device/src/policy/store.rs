@@ -58,6 +58,7 @@ pub(super) fn read(data_dir: &Path) -> Result<SavedPolicy, StoreError> {
         Ok(None) => return Ok(SavedPolicy::default()),
         Err(source) => return Err(StoreError::Io { path, source }),
     };
+
     let malformed = |why: String| StoreError::Malformed { path: path.clone(), why };
     let file: PolicyFile = serde_json::from_slice(&bytes)
         .map_err(|error| malformed(json_fault(&error, &String::from_utf8_lossy(&bytes))))?;
@@ -67,6 +68,7 @@ pub(super) fn read(data_dir: &Path) -> Result<SavedPolicy, StoreError> {
             file.version
         )));
     }
+
     let limit = |(key, value): (String, String)| Ok((LimitKey::from_word(&key)?, value));
     let limits: Result<LimitStrings, super::RulesError> = file.limits.into_iter().map(limit).collect();
     Ok(SavedPolicy { limits: limits.map_err(|error| malformed(error.to_string()))?, order: file.order })

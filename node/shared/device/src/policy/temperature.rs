@@ -32,12 +32,14 @@ impl TemperatureRule {
         };
         let device = || readings.temperature_milli_c.filter(|_| chosen).map(|milli| ("device", milli));
         let until = format!("(max {max} °C), resumes at {resume} °C");
+
         let Some((what, milli_c)) = battery.or_else(device) else {
             let since = *self.unknown_since.get_or_insert(now);
             let has_no_battery = matches!(readings.power, PowerSource::Mains) && !chosen;
             self.blocks &= !has_no_battery && now < since + UNKNOWN_MAX;
             return self.blocks.then(|| format!("temperature unknown {until}"));
         };
+
         self.unknown_since = None;
         let limit = if self.blocks { resume } else { max };
         self.blocks = milli_c > i32::from(limit) * 1000;

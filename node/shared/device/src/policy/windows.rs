@@ -47,11 +47,13 @@ impl WorkingHours {
         if self.0.iter().any(|window| window.contains(now)) {
             return None;
         }
+
         let opens = |ahead: u16| {
             let weekday = ((u16::from(now.weekday()) + ahead) % 7) as u8;
             let today = self.0.iter().filter(move |window| window.begins_on(weekday));
             today.map(move |window| (ahead * DAY + window.from, weekday, window.from))
         };
+
         // Windows that open later today or on one of the next seven days.
         let next = (0..=7).flat_map(opens).filter(|(at, ..)| *at > now.minute).min();
         let until = next.map_or_else(String::new, |(at, weekday, from)| {
@@ -90,7 +92,8 @@ impl WorkingHours {
     /// Parses windows with commas between them. Days without hours share those of the next days, and are whole days at
     /// the end. The error names the cause.
     pub(super) fn read(text: &str) -> Result<Self, String> {
-        let (mut windows, mut days) = (Vec::new(), Vec::<(u8, u8)>::new());
+        let mut windows = Vec::new();
+        let mut days = Vec::<(u8, u8)>::new();
         let text = with_plain_dashes(text).replace(" and ", ",");
         for part in text.split([',', ';']).map(str::trim).filter(|part| !part.is_empty()) {
             let starts = [part.find(|c: char| c.is_ascii_digit()), part.find("noon"), part.find("midnight")];
@@ -100,11 +103,13 @@ impl WorkingHours {
                     "a comma stands between days and {hours}; remove it, or give the days their hours"
                 ));
             }
+
             let (first, last) = if named.is_empty() { (0, 6) } else { parse_days(named.trim_end_matches([' ', ':']))? };
             match days.last_mut() {
                 Some((begin, end)) if *begin <= *end && *end + 1 == first && first <= last => *end = last,
                 _ => days.push((first, last)),
             }
+
             if !hours.is_empty() {
                 let (from, to) = parse_hours(hours)?;
                 // A window without length is a mistake and does not mean a whole day.
@@ -114,6 +119,7 @@ impl WorkingHours {
                 windows.extend(days.drain(..).map(|days| TimeWindow { days, from, to }));
             }
         }
+
         windows.extend(days.into_iter().map(|days| TimeWindow { days, from: 0, to: DAY }));
         match windows.len() {
             0 => Err("it is empty".to_owned()),
