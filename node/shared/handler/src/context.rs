@@ -128,7 +128,9 @@ impl TaskContext {
     pub fn new(info: TaskInfo, limits: TaskLimits, cancel: CancellationToken, sink: Option<Arc<dyn TaskSink>>) -> Self {
         let unknown = || AtomicU64::new(UNKNOWN);
         let stop_grace_ms = AtomicU64::new(millis(limits.stop_grace));
-        let (output, cpu_micros, memory_bytes) = (Mutex::default(), unknown(), unknown());
+        let output = Mutex::default();
+        let cpu_micros = unknown();
+        let memory_bytes = unknown();
         let shared = TaskContextInner {
             info,
             limits,

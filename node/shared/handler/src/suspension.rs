@@ -82,6 +82,7 @@ impl SuspensionState {
                 }
                 suspended = wanted;
             }
+
             if wishes.changed().await.is_err() {
                 return std::future::pending().await;
             }
