@@ -52,7 +52,9 @@ fn sections_of(page: &'static ManualPage, markdown: &'static str) -> Vec<PageSec
 
 /// The Markdown of the section with this anchor, up to the next heading that is not below it.
 pub fn section_text<'a>(markdown: &'a str, wanted: &str) -> Option<&'a str> {
-    let (mut is_code, mut at, mut found) = (false, 0, None);
+    let mut is_code = false;
+    let mut at = 0;
+    let mut found = None;
     for line in markdown.split_inclusive('\n') {
         is_code ^= line.trim_start().starts_with("```");
         let level = if is_code { 0 } else { line.len() - line.trim_start_matches('#').len() };

@@ -21,6 +21,7 @@ pub fn to_terminal(html: &str, columns: usize, has_colour: bool) -> String {
             // The first attribute of a link is its address, and that of a list its first number.
             None => page.start(name, &unescape(attributes.split('"').nth(1).unwrap_or_default())),
         }
+
         let text = unescape(text);
         match name {
             "code" if page.is_in_code_block => page.text = text,
@@ -28,6 +29,7 @@ pub fn to_terminal(html: &str, columns: usize, has_colour: bool) -> String {
             _ => page.push(&text.replace('\n', " "), page.style()),
         }
     }
+
     page.done.trim_end().replace(KEPT_SPACE, " ") + "\n"
 }
 
