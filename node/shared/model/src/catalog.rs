@@ -283,7 +283,7 @@ pub fn newest_entries<'a, K: CatalogKind>(reports: impl Iterator<Item = &'a Task
 }
 
 fn open_spec(report: &TaskReport) -> Option<&TaskSpec> {
-    report.spec.as_ref().filter(|_| matches!(report.status, Status::Pending | Status::Queued))
+    if matches!(report.status, Status::Pending | Status::Queued) { report.spec.as_ref() } else { None }
 }
 
 /// An entry to store.
@@ -313,6 +313,7 @@ impl<K: CatalogKind> NewEntry<'_, K> {
             payload: Option<Box<RawValue>>,
             blobs: &'a [String],
         }
+
         let unless_unit = |json: Box<RawValue>| Some(json).filter(|json| json.get() != "null");
         let write = || {
             serde_json::to_vec(&EntryRequest {
@@ -359,7 +360,8 @@ mod tests {
             let (name, version) = version_of(TaskId::default(), &spec.task_type, &spec.extra).unwrap();
             (name, version.stamps, version.is_removal, TaskMetadata::of(&spec).name.read().is_some())
         };
-        let (flow, stamps) = (to_raw_value(&[1]).unwrap(), EntryStamps { defined: 1, revision: 2, set: 3 });
+        let flow = to_raw_value(&[1]).unwrap();
+        let stamps = EntryStamps { defined: 1, revision: 2, set: 3 };
         let template = NewEntry::<TemplateKind> { name: "a", metadata: &(), payload: &flow, blobs: &[] };
         assert_eq!(read(template.task_request(Some(stamps)).unwrap()), ("a".to_owned(), stamps, false, true));
         assert_eq!(read(removal_request(TEMPLATE_KEPT_AS, "a", stamps)), ("a".to_owned(), stamps, true, false));

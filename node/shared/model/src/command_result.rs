@@ -206,7 +206,8 @@ mod tests {
     fn a_result_has_only_the_fields_that_are_set() {
         let mut result = CommandResult::new(3, "out".to_owned(), String::new());
         assert_eq!(result.to_value(), json!({ "return_code": 3, "stdout": "out", "stderr": "" }));
-        (result.files.listed, result.files.omitted) = (Some(Vec::new()), Some(true));
+        result.files.listed = Some(Vec::new());
+        result.files.omitted = Some(true);
         result.files.archive = Some(ResultArchive { blob: "b".to_owned(), bytes: 1024, files: 2 });
         let written = result.to_value();
         assert_eq!((&written["files"], &written["files_omitted"]), (&json!([]), &json!(true)));

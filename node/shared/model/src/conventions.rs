@@ -20,7 +20,8 @@ pub const PURE_TASK_TYPES: [&str; pure()] = names(false);
 
 /// The number of built-in types without side effects.
 const fn pure() -> usize {
-    let (mut at, mut count) = (0, 0);
+    let mut at = 0;
+    let mut count = 0;
     while at < BUILT_IN.len() {
         count += !BUILT_IN[at].side_effects as usize;
         at += 1;
@@ -30,7 +31,9 @@ const fn pure() -> usize {
 
 /// The names of all built-in types, or of those without side effects.
 const fn names<const N: usize>(all: bool) -> [&'static str; N] {
-    let (mut names, mut at, mut next) = ([""; N], 0, 0);
+    let mut names = [""; N];
+    let mut at = 0;
+    let mut next = 0;
     while at < BUILT_IN.len() {
         if all || !BUILT_IN[at].side_effects {
             names[next] = BUILT_IN[at].name;
@@ -97,11 +100,13 @@ fn blobs_in(task_type: &str, payload: &[u8], skips_placeholders: impl Fn() -> bo
         env_blob: Option<BlobHash>,
         inline: Option<BTreeMap<BlobHash, IgnoredAny>>,
     }
+
     let may_have = match task_type {
         "command" | "file_operation" => mentions(payload, b"blob\"") || mentions(payload, b"archive"),
         "wasm" => true,
         _ => false,
     };
+
     let without_placeholders = || {
         let mut fields: serde_json::Value = serde_json::from_slice(payload).ok()?;
         fields.as_object_mut()?.retain(|_, value| value.as_str().is_none_or(|text| !text.contains("{{")));
@@ -113,6 +118,7 @@ fn blobs_in(task_type: &str, payload: &[u8], skips_placeholders: impl Fn() -> bo
         }
         BlobPayload::deserialize(fields).ok().filter(|_| skips_placeholders())
     };
+
     let read = || serde_json::from_slice(payload).ok().or_else(without_placeholders);
     let payload: BlobPayload = may_have.then(read).flatten().unwrap_or_default();
     let details = payload.env[DETAILS_VARIABLE].as_str().and_then(|json| serde_json::from_str(json).ok());
@@ -279,7 +285,8 @@ mod tests {
         let inline = json!({ a.to_string(): "", b.to_string(): "" });
         let files = json!([{ "blob": b }, { "blob": c }]);
         assert_eq!(read("command", json!({ "in": files, "stdin_blob": a, "inline": inline })), [c]);
-        let (files, data) = (json!([{ "blob": a, "directory": true }]), json!([{ "blob": b }]));
+        let files = json!([{ "blob": a, "directory": true }]);
+        let data = json!([{ "blob": b }]);
         assert_eq!(read("command", json!({ "in": files, "data": data, "inline": inline })), [a, b]);
         let passed = "{{tasks.a.result.files}}";
         assert_eq!(read("command", json!({ "in": passed, "data": [{ "blob": a }] })), [a]);
@@ -292,7 +299,8 @@ mod tests {
 
     #[test]
     fn a_placeholder_hides_no_other_blob() {
-        let (own, passed) = (BlobHash([1; 32]), "{{tasks.a.result.stdout_blob}}");
+        let own = BlobHash([1; 32]);
+        let passed = "{{tasks.a.result.stdout_blob}}";
         for (payload, is_named) in [
             (json!({ "stdin_blob": passed, "data": [{ "blob": own }] }), true),
             (json!({ "stdin_blob": passed, "in": [{ "blob": own, "directory": true }] }), true),

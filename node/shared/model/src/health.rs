@@ -55,7 +55,8 @@ impl TroubleView {
 /// The troubles of a device.
 #[must_use]
 pub fn of_device(peer: &PeerView) -> Vec<TroubleView> {
-    let (name, word) = (peer.shown_name(), shell_word(peer.shown_name()));
+    let name = peer.shown_name();
+    let word = shell_word(peer.shown_name());
     let about = |kind, severity| TroubleView { device_id: Some(peer.id.clone()), ..trouble(kind, severity, name) };
     let is_offline = peer.state() == Some(DeviceState::Offline);
     let mut found = Vec::new();
@@ -90,7 +91,8 @@ pub fn of_device(peer: &PeerView) -> Vec<TroubleView> {
 /// The trouble of a device whose log cannot be written.
 #[must_use]
 pub fn unhealthy_disk(name: &str) -> TroubleView {
-    let (cause, advice) = ("it accepts no new records, and may also be broken", "free some space, and check the disk");
+    let cause = "it accepts no new records, and may also be broken";
+    let advice = "free some space, and check the disk";
     let disk = trouble(TroubleKind::DiskUnhealthy, TroubleSeverity::Failure, name);
     disk.saying(format!("the disk of {name} is full"), cause, advice)
 }
@@ -109,7 +111,8 @@ pub fn of_store(store: &StoreView) -> Option<TroubleView> {
         let advice = format!("{FREE_RESULTS}; or raise --blobs-max-bytes on {name}");
         Some(about(TroubleKind::StoreFull).saying(format!("the blob store of {name} is full"), &cause, advice))
     } else if store.is_disk_full() {
-        let (free, kept) = (show_size(store.disk_free_bytes?), show_size(store.kept()));
+        let free = show_size(store.disk_free_bytes?);
+        let kept = show_size(store.kept());
         let cause = format!("{free} are free, and the blob store keeps {kept}");
         let advice = format!("{FREE_RESULTS}; or delete other files on {name}");
         Some(about(TroubleKind::DiskFull).saying(format!("the disk of {name} is full"), &cause, advice))
@@ -138,7 +141,8 @@ pub fn of_schedule(schedule: &ScheduleView) -> Option<TroubleView> {
         _ => (TroubleKind::RunFailed, TroubleSeverity::Failure),
     };
 
-    let (name, word) = (&schedule.name, shell_word(&schedule.name));
+    let name = &schedule.name;
+    let word = shell_word(&schedule.name);
     let cause = device.map_or_else(|| detail.clone(), |device| format!("{detail} (on {device})"));
     let advice = format!("see `rc-node schedule history {word}`; `rc-node schedule run {word}` tries again now");
     let at = due_at.or_else(|| schedule.last.as_ref()?.at.clone());
@@ -218,6 +222,7 @@ pub fn of_volume(volume: &VolumeView) -> Vec<TroubleView> {
                 None if volume.copies.is_empty() => "bring it back; no other device has a snapshot".to_owned(),
                 None => "bring it back, or start another device that can run its command".to_owned(),
             };
+
             let away = TroubleView {
                 at: volume.copied_at.clone(),
                 remedy_device: successor.cloned(),

@@ -32,7 +32,8 @@ pub(crate) fn hash_of(content: &[u8]) -> BlobHash {
 
 /// Decodes the content of a hash; `None` if it is not base64 or has another hash.
 pub(crate) fn decoded(hash: &str, base64: &str) -> Option<(BlobHash, Vec<u8>)> {
-    let (hash, content) = (hash.parse().ok()?, BASE64.decode(base64.as_bytes()).ok()?);
+    let hash = hash.parse().ok()?;
+    let content = BASE64.decode(base64.as_bytes()).ok()?;
     (hash_of(&content) == hash).then_some((hash, content))
 }
 
@@ -92,6 +93,7 @@ pub(crate) fn with_table(task_type: &str, payload: &RawValue) -> Result<Option<B
         let table = fields.get(INPUTS_FIELD).map_or(Ok(None), |table| serde_json::from_str(table.get())).ok()?;
         entries.iter().any(|entry| entry.get("base64").is_some()).then_some((fields, entries, table))
     };
+
     let may_have = task_type == CommandPayload::TASK_TYPE && mentions(payload.get().as_bytes(), b"\"base64\"");
     let Some((fields, mut entries, table)) = may_have.then(read).flatten() else { return Ok(None) };
     let mut table: InlineFiles = Option::unwrap_or_default(table);
@@ -104,8 +106,10 @@ pub(crate) fn with_table(task_type: &str, payload: &RawValue) -> Result<Option<B
             return Err(wrong("give `blob` or `base64`, not both"));
         }
     }
+
     let written = || {
-        let (entries, table) = (to_raw_value(&entries)?, to_raw_value(&table)?);
+        let entries = to_raw_value(&entries)?;
+        let table = to_raw_value(&table)?;
         let mut fields = fields.clone();
         fields.extend([("in".to_owned(), &*entries), (INPUTS_FIELD.to_owned(), &*table)]);
         to_raw_value(&fields)
@@ -197,7 +201,8 @@ mod tests {
     #[test]
     fn content_in_an_entry_moves_to_the_table() {
         let moved = |json: &str| with_table("command", &RawValue::from_string(json.to_owned()).unwrap());
-        let (given, hash) = (r#"{"timeout":1.50,"in":["{{x}}",{"base64":"YWJj"}]}"#, hash_of(b"abc"));
+        let given = r#"{"timeout":1.50,"in":["{{x}}",{"base64":"YWJj"}]}"#;
+        let hash = hash_of(b"abc");
         let expected =
             format!(r#"{{"in":["{{{{x}}}}",{{"blob":"{hash}"}}],"inline":{{"{hash}":"YWJj"}},"timeout":1.50}}"#);
         assert_eq!(moved(given).unwrap().unwrap().get(), expected);

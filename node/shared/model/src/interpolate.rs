@@ -56,7 +56,8 @@ fn texts(json: &str) -> Vec<std::ops::Range<usize>> {
     let bytes = json.as_bytes();
     // A brace may also be written as `\u007b`.
     let has_braces = |text: &[u8]| mentions(text, b"{{") || mentions(text, b"\\u007");
-    let (mut found, mut at) = (Vec::new(), if has_braces(bytes) { 0 } else { bytes.len() });
+    let mut found = Vec::new();
+    let mut at = if has_braces(bytes) { 0 } else { bytes.len() };
     while let Some(begin) = bytes[at..].iter().position(|byte| *byte == b'"').map(|next| at + next) {
         let mut end = begin + 1;
         while end < bytes.len() && bytes[end] != b'"' {
@@ -77,7 +78,8 @@ fn texts(json: &str) -> Vec<std::ops::Range<usize>> {
 /// # Errors
 /// The text refers to a result but also has an invalid placeholder.
 pub fn references(json: &str) -> Result<Vec<ResultReference>, InterpolationError> {
-    let (mut all, mut wrong) = (Vec::new(), None);
+    let mut all = Vec::new();
+    let mut wrong = None;
     for range in texts(json) {
         match text(&json[range]).and_then(|text| Ok(parts(&text)?)) {
             Ok(parts) => {
@@ -92,6 +94,7 @@ pub fn references(json: &str) -> Result<Vec<ResultReference>, InterpolationError
             Err(error) => wrong = wrong.or(Some(error)),
         }
     }
+
     match wrong {
         Some(error) if !all.is_empty() => Err(error),
         _ => Ok(all),
@@ -107,7 +110,8 @@ fn text(json: &str) -> Result<String, InterpolationError> {
 /// # Errors
 /// Names the placeholder that cannot be filled, and why. The result may have at most `bytes_max` bytes.
 pub fn fill(json: &str, left: &BTreeMap<String, String>, bytes_max: usize) -> Result<String, InterpolationError> {
-    let (mut out, mut done) = (String::with_capacity(json.len()), 0);
+    let mut out = String::with_capacity(json.len());
+    let mut done = 0;
     for range in texts(json) {
         out.push_str(&json[done..range.start]);
         done = range.end;
@@ -126,15 +130,18 @@ pub fn fill(json: &str, left: &BTreeMap<String, String>, bytes_max: usize) -> Re
                         return Err(InterpolationError::TooLong(bytes_max));
                     }
                 }
+
                 out.push_str(
                     &serde_json::to_string(&whole).map_err(|error| InterpolationError::Json(error.to_string()))?,
                 );
             }
         }
+
         if out.len() > bytes_max {
             return Err(InterpolationError::TooLong(bytes_max));
         }
     }
+
     out.push_str(&json[done..]);
     if out.len() > bytes_max { Err(InterpolationError::TooLong(bytes_max)) } else { Ok(out) }
 }
@@ -224,6 +231,7 @@ fn value<'a>(
     if output.touches(&reference.path, &|name| output.is_cut(name)) {
         return Err(InterpolationError::Cut(reference.clone()));
     }
+
     if output.touches(&reference.path, &|name| output.is_binary(name)) {
         let task = &reference.task;
         return Err(missing(format!(
@@ -231,6 +239,7 @@ fn value<'a>(
              name the file in `out` (--out), and use `{{{{tasks.{task}.result.files[0].blob}}}}`, e.g. as `stdin_blob`"
         )));
     }
+
     let mut seen = "the task's output".to_owned();
     for step in &reference.path {
         let object = value;
@@ -311,6 +320,7 @@ fn step_into<'a>(value: &'a RawValue, step: &PathStep) -> Result<&'a RawValue, S
         PathStep::Place(place) => Some(*place),
         PathStep::Field(name) => name.parse().ok(),
     };
+
     match (value.get().as_bytes().first(), step) {
         (Some(b'{'), PathStep::Field(name)) => {
             let fields: BTreeMap<String, &RawValue> =

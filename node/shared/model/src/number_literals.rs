@@ -33,9 +33,11 @@ pub fn keep_spelling(task_type: &str, payload: &str) -> Option<String> {
                 .collect(),
             _ => vec![value],
         };
+
         let stays = |text: &str| NUMBERS_TOO.contains(&&**name) && !is_respelled(text);
         found.extend(parts.into_iter().map(RawValue::get).filter(|text| is_scalar(text) && !stays(text)));
     }
+
     spliced(payload, found.into_iter().map(|text| (text, format!("\"{text}\""))))
 }
 

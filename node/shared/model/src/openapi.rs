@@ -117,6 +117,7 @@ fn part(name: &str, path: &str) -> Value {
         "topic" => ("the name of a page", "tasks"),
         other => panic!("say what {{{other}}} is"),
     };
+
     let mut part =
         json!({"name": name, "in": "path", "required": true, "description": about, "schema": {"type": "string"}});
     if !example.is_empty() {
@@ -166,12 +167,14 @@ fn operation(
     requests: &mut SchemaGenerator,
     answers: &mut SchemaGenerator,
 ) -> Value {
-    let (method, path) = (row.method.as_str(), row.path);
+    let method = row.method.as_str();
+    let path = row.path;
     let mut parameters: Vec<_> = path.split(['{', '}']).skip(1).step_by(2).map(|name| part(name, path)).collect();
     parameters.extend(row.query.iter().flat_map(|shape| query(&shape(queries))));
     // These routes share the query of single tasks, and refuse this part of it.
     parameters.retain(|field| field["name"] != "wait" || !matches!(path, "/v1/batches" | "/v1/flows"));
     parameters.extend(headers(method, path));
+
     let (status, kinds) = success(method, path);
     let answer = (row.answer)(answers).to_value();
     let content: Map<_, _> = kinds.iter().map(|kind| ((*kind).to_owned(), media(kind, answer.clone()))).collect();
@@ -186,6 +189,7 @@ fn operation(
             "default": {"$ref": "#/components/responses/Problem"},
         },
     });
+
     if let Some(body) = row.body {
         let schema = body(requests);
         let kind = if schema == shape::<Vec<u8>>(requests) { BYTES } else { JSON };
@@ -224,8 +228,8 @@ fn document() -> Value {
         settings.meta_schema = None;
     });
     let mut queries = settings.clone().with(|settings| settings.inline_subschemas = true).into_generator();
-    let (mut requests, mut answers) =
-        (settings.clone().for_deserialize().into_generator(), settings.for_serialize().into_generator());
+    let mut requests = settings.clone().for_deserialize().into_generator();
+    let mut answers = settings.for_serialize().into_generator();
     let mut paths = json!({});
     for row in routes::all() {
         let mut operation = operation(&row, &mut queries, &mut requests, &mut answers);
@@ -243,8 +247,8 @@ fn document() -> Value {
     let json = |paths: &mut Value, path: &str, method: &str, status: &str| {
         std::mem::take(&mut paths[path][method]["responses"][status]["content"][JSON]["schema"])
     };
-    let (mut accepted, mut planned) =
-        (json(&mut paths, "/v1/tasks", "post", "202"), json(&mut paths, "/v1/plan", "post", "200"));
+    let mut accepted = json(&mut paths, "/v1/tasks", "post", "202");
+    let mut planned = json(&mut paths, "/v1/plan", "post", "200");
     or_list(&mut accepted);
     or_list(&mut planned);
     let unreported = answers.subschema_for::<UnreportedTask>().to_value();
@@ -321,11 +325,13 @@ fn lines(value: &Value, depth: usize) -> String {
 
 #[test]
 fn the_document_describes_the_routes_as_they_are() {
-    let (document, file) = (document(), concat!(env!("CARGO_MANIFEST_DIR"), "/../../daemon/server/src/openapi.json"));
+    let document = document();
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../daemon/server/src/openapi.json");
     if std::env::var_os("UPDATE_OPENAPI").is_some() {
         fs::write(file, lines(&document, 0) + "\n").expect("a writable file");
         return;
     }
+
     let served: Value = serde_json::from_str(&fs::read_to_string(file).expect("a readable file")).expect("JSON");
     let differs = |at: &str, name: &&String| {
         served.pointer(at).and_then(|all| all.get(name)) != document.pointer(at).and_then(|all| all.get(name))

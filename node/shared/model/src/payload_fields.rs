@@ -26,6 +26,7 @@ impl<'a> PayloadFields<'a> {
                 return Err(TaskError::invalid(format!("payload must be an object, not {}", kind(other))));
             }
         };
+
         if let Some(name) = map.keys().find(|name| !known.contains(&name.as_str())) {
             let short: String = name.chars().take(64).collect();
             let hint = match (known, nearest(&short, known.iter().copied())) {
@@ -35,6 +36,7 @@ impl<'a> PayloadFields<'a> {
             };
             return Err(TaskError::invalid(format!("unknown payload field `{short}`; {hint}")));
         }
+
         Ok(Self { map: Some(map) })
     }
 

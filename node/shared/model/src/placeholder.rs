@@ -72,7 +72,9 @@ const CLOSE: &str = "}}";
 /// # Errors
 /// A placeholder is not closed or not valid.
 pub fn parts(text: &str) -> Result<Vec<StringPart>, MalformedPlaceholder> {
-    let (mut parts, mut plain, mut rest) = (Vec::new(), String::new(), text);
+    let mut parts = Vec::new();
+    let mut plain = String::new();
+    let mut rest = text;
     while let Some(at) = rest.find(OPEN) {
         plain.push_str(&rest[..at]);
         rest = &rest[at + OPEN.len()..];
@@ -81,18 +83,22 @@ pub fn parts(text: &str) -> Result<Vec<StringPart>, MalformedPlaceholder> {
             rest = after;
             continue;
         }
+
         let end = rest.find(CLOSE).ok_or_else(|| {
             let shown: String = rest.chars().take(24).collect();
             MalformedPlaceholder(format!(
                 "`{{{{{shown}` has no closing `}}}}` (write `{{{{{{{{` for two literal braces)"
             ))
         })?;
+
         if !plain.is_empty() {
             parts.push(StringPart::Text(std::mem::take(&mut plain)));
         }
+
         parts.push(placeholder(rest[..end].trim())?);
         rest = &rest[end + CLOSE.len()..];
     }
+
     plain.push_str(rest);
     if !plain.is_empty() || parts.is_empty() {
         parts.push(StringPart::Text(plain));
@@ -166,6 +172,7 @@ fn placeholder(inside: &str) -> Result<StringPart, MalformedPlaceholder> {
         }
         return Err(bad("is neither a variable nor `tasks.NAME.result` (write `{{{{` for two literal braces)"));
     };
+
     let (task, path) = rest
         .split_once('.')
         .ok_or_else(|| bad("add `.result`, `.stdout`, `.stderr` or `.blobs` after the task's name"))?;
@@ -178,6 +185,7 @@ fn placeholder(inside: &str) -> Result<StringPart, MalformedPlaceholder> {
     if path.len() > STEPS_MAX {
         return Err(bad(&format!("the path has more than {STEPS_MAX} steps")));
     }
+
     Ok(StringPart::Result(ResultReference { task: original(&task), path }))
 }
 

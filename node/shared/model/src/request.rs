@@ -259,11 +259,13 @@ impl TaskRequest {
         if let Some(payload) = completed(&self.task_type, &self.payload) {
             self.payload = payload;
         }
+
         self.payload = crate::inline_files::with_table(&self.task_type, &self.payload)?.unwrap_or(self.payload);
         let spelled = keep_spelling(&self.task_type, self.payload.get());
         let payload = spelled.and_then(|text| RawValue::from_string(text).ok()).unwrap_or(self.payload);
         exact("payload", payload.get())?;
         payload::check(&self.task_type, &payload)?;
+
         let mut blobs = self.blobs;
         let keep_files = self.keep_files.filter(|keep| !keep);
         // A long payload becomes a blob, and a store would not see the files in it. A key must keep its task.
@@ -271,6 +273,7 @@ impl TaskRequest {
         if self.task_type == CommandPayload::TASK_TYPE && (keep_files.is_none() || is_opaque) {
             blobs.extend(BlobRequest::of_command(&payload, &blobs));
         }
+
         count("blobs", blobs.len(), BLOBS_PER_TASK_MAX)?;
         let priority = self.priority.as_ref().map_or(Ok(Priority::Normal), PriorityRequest::read)?;
         let task_type = task_type(self.task_type)?;
@@ -279,40 +282,50 @@ impl TaskRequest {
         let key = self.idempotency_key.map(|key| text("idempotency_key", key, WORD_BYTES_MAX)).transpose()?;
         let mut permissions = permissions(self.required_permissions)?;
         permissions.extend(self.sandbox.iter().flat_map(SandboxRequest::permissions).map(str::to_owned));
+
         let mut capabilities = crate::capabilities::required(&task_type, payload.get().as_bytes());
         if self.meaning == Some(crate::compat::NodeRelease::V0_2) {
             // Each checkpoint was a directory.
             capabilities.retain(|name| *name != crate::capabilities::VOLUME_CAPABILITY);
         }
+
         let mut granted = self.sandbox.iter().flat_map(|sandbox| &sandbox.allowed_paths);
         if task_type == CommandPayload::TASK_TYPE && granted.any(|entry| split_granted(entry.as_ref()).1.is_some()) {
             capabilities.push(crate::capabilities::PLACES_CAPABILITY);
         }
+
         let mut needs_mounts = capabilities.contains(&crate::capabilities::PLACES_CAPABILITY);
         if capabilities.contains(&crate::capabilities::VOLUME_CAPABILITY) {
             let volume = crate::task_types::volume::VolumeUse::of(&CommandPayload::decode(payload.get().as_bytes()));
             needs_mounts |= volume.iter().flat_map(|volume| volume.dirs()).any(|dir| dir.has_root());
             permissions.extend(volume.map(|volume| volume.permission()));
         }
+
         if capabilities.contains(&crate::capabilities::SERVICE_CAPABILITY) {
             let service = CommandPayload::decode(payload.get().as_bytes()).service.read();
             permissions.extend(service.map(|name| crate::serve::replica_permission(&name)));
         }
+
         if capabilities.contains(&crate::capabilities::HERE_CAPABILITY) && self.requirements.only_devices.is_empty() {
             capabilities.push(crate::capabilities::PRIVATE_FILES_CAPABILITY);
         }
+
         let connects = capabilities.contains(&crate::capabilities::CONNECT_CAPABILITY);
         permissions.extend(capabilities.into_iter().map(str::to_owned));
-        let (name, labels) = (word_of("name", self.name)?, labels(self.labels)?);
+        let name = word_of("name", self.name)?;
+        let labels = labels(self.labels)?;
         if labels.contains_key(crate::conventions::LANE_LABEL) {
             permissions.insert(rc_scheduler::Capacity::LANES_CAPABILITY.to_owned());
         }
-        let (metadata, batch_id) = (metadata(self.metadata)?, word_of("batch_id", self.batch_id)?);
+
+        let metadata = metadata(self.metadata)?;
+        let batch_id = word_of("batch_id", self.batch_id)?;
         let sandbox = self.sandbox.map(SandboxRequest::checked).transpose()?;
         let needs = sandbox.as_ref().map(SandboxOptions::needs).unwrap_or_default();
         // Both come with sandbox level 2.
         let needs_own_network =
             needs_mounts || connects && sandbox.as_ref().is_none_or(|it| it.allow_network != Some(true));
+
         let extra = TaskMetadata {
             cores_milli: self.requirements.cores_milli()?.into(),
             name: name.into(),
@@ -330,16 +343,19 @@ impl TaskRequest {
             barriers: self.marks.barriers.into(),
             ..TaskMetadata::default()
         };
+
         let mut requirements = self.requirements.resolve(device)?;
         requirements.enforced = match enforced(&task_type, &needs) {
             Err(_) if self.tolerates_limits => BTreeSet::new(),
             enforced => enforced?,
         };
         requirements.enforced.extend(needs_own_network.then(|| crate::serve::OWN_NETWORK.to_owned()));
+
         let side_effects = !self.idempotent && built_in(&task_type).is_none_or(|known| known.side_effects);
         if self.speculative {
             check_speculative(&task_type, side_effects, requirements.exclusive)?;
         }
+
         let spec = TaskSpec {
             side_effects,
             speculative: self.speculative,
@@ -358,6 +374,7 @@ impl TaskRequest {
             batch: None,
             submitter: word_of("submitter", self.submitter)?,
         };
+
         let payload = String::from(Box::<str>::from(payload)).into_bytes();
         Ok(NewTask { after_new: self.links.new, ..NewTask::new(spec, payload.into()) })
     }

@@ -187,12 +187,14 @@ fn cron(text: &str) -> Result<Cron, InvalidRequest> {
     if text.starts_with('@') && !NAMES.contains(&text.to_ascii_lowercase().as_str()) {
         return Err(InvalidRequest::new("when", format!("{text:?} is not a schedule; {}", did_you_mean(text, &NAMES))));
     }
+
     let parser = CronParser::builder()
         .seconds(Seconds::Disallowed)
         .year(Year::Disallowed)
         // As other crons do: only `*` and `/` mean that real time counts, not the time on the clock.
         .fixed_time_rule(FixedTimeRule::NoWildcard)
         .build();
+
     parser.parse(text).map_err(|error| {
         let why = match error {
             CronError::InvalidPattern(why) | CronError::IllegalCharacters(why) | CronError::ComponentError(why) => why,

@@ -305,7 +305,8 @@ impl<'a> ReplicaNote<'a> {
     /// Reads that text. An earlier version has only two words.
     pub fn decode(text: &'a str) -> Option<Self> {
         let mut words = text.splitn(4, ' ');
-        let (word, task) = (words.next()?, words.next()?);
+        let word = words.next()?;
+        let task = words.next()?;
         Some(Self {
             phase: ReplicaPhase::from_word(word)?,
             task,

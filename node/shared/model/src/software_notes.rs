@@ -25,12 +25,14 @@ pub fn software_wait(rows: &[ExplanationRow]) -> Option<ReasonKind> {
         let only = unmet.next().filter(|first| first.awaited_software().is_some() && unmet.next().is_none())?;
         Some((if row.name.is_empty() { row.device.to_string() } else { row.name.clone() }, SoftwareNote::of(only)))
     });
+
     let (device, note) = waiting.min_by_key(|(_, note)| match note {
         Some(SoftwareNote::Preparing(_)) => 0,
         None => 1,
         Some(SoftwareNote::Failed(_)) => 2,
         Some(SoftwareNote::Lacks(_)) => 3,
     })?;
+
     Some(match note {
         Some(SoftwareNote::Preparing(step)) => ReasonKind::PreparingSoftware { device, step },
         None => ReasonKind::PreparingSoftware { device, step: "able to install the software".to_owned() },
@@ -66,7 +68,8 @@ impl SoftwareNote {
             return text;
         }
         let half = (TEXT_BYTES_MAX - '…'.len_utf8()) / 2;
-        let (head, tail) = (text.floor_char_boundary(half), text.ceil_char_boundary(text.len() - half));
+        let head = text.floor_char_boundary(half);
+        let tail = text.ceil_char_boundary(text.len() - half);
         format!("{}…{}", &text[..head], &text[tail..])
     }
 

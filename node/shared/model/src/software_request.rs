@@ -69,18 +69,23 @@ impl SoftwareRequest {
             let entry = entry.as_ref().trim();
             request.add(entry).map_err(|why| InvalidSoftware::of_entry(entry, &why))?;
         }
+
         for list in [&mut request.conda, &mut request.pip, &mut request.constraints, &mut request.files] {
             list.sort_unstable();
             list.dedup();
         }
+
         if request.pip.is_empty() && request.files.is_empty() {
             request.constraints.clear();
         }
+
         let entries = request.entries();
         if request.has_image() && entries.len() > 1 + usize::from(request.is_for_gpu) {
             return Err(InvalidSoftware("an image is a whole system, so no package can be added to it".to_owned()));
         }
-        let (count, bytes) = (entries.len(), entries.iter().map(String::len).sum::<usize>());
+
+        let count = entries.len();
+        let bytes = entries.iter().map(String::len).sum::<usize>();
         if count > ENTRIES_MAX || bytes > BYTES_MAX {
             let limit = format!("the limit is {ENTRIES_MAX} packages with {BYTES_MAX} bytes");
             return Err(InvalidSoftware(format!("{count} packages are named with {bytes} bytes; {limit}")));
@@ -116,6 +121,7 @@ impl SoftwareRequest {
         if entry.contains("{{") {
             return Err("software must be known when the task is submitted, so it cannot be a placeholder".to_owned());
         }
+
         match (entry.strip_prefix(PIP), entry.strip_prefix(CONSTRAINT)) {
             (Some(requirement), _) => self.pip.push(pip::normalised(requirement)?),
             (_, Some(constraint)) => self.constraints.push(pip::constraint(constraint)?),

@@ -81,6 +81,7 @@ fn note(spec: &mut TaskSpec, key: &str, value: &serde_json::Value) {
     if spec.idempotency_key.is_some() || mentions(&spec.extra, key.as_bytes()) {
         return;
     }
+
     // The cores must stay the first field, and the trace the last one.
     let extra = if spec.extra.is_empty() { b"{}" } else { &spec.extra[..] };
     let (at, field) = match extra.strip_prefix(CORES_FIELD.as_bytes()) {
@@ -105,7 +106,8 @@ pub fn job_place(spec: &TaskSpec) -> Option<JobPlace> {
     let mut place = JobPlace::default();
     // A label would change the ids of its tasks, so all runs of `watch` count as one job.
     if is_of_watch(spec) {
-        (place.is_endless, place.may_repeat) = (true, true);
+        place.is_endless = true;
+        place.may_repeat = true;
         return Some(place);
     }
 
@@ -155,14 +157,16 @@ mod tests {
     #[test]
     fn only_large_inputs_of_a_task_without_a_key_are_noted() {
         let noted = |extra: &str, key: Option<&str>, bytes| {
-            let (extra, idempotency_key) = (extra.as_bytes().into(), key.map(str::to_owned));
+            let extra = extra.as_bytes().into();
+            let idempotency_key = key.map(str::to_owned);
             let mut spec = TaskSpec { extra, idempotency_key, ..TaskSpec::idempotent() };
             note_input_sizes(&mut spec, &[(7, bytes)].into());
             (String::from_utf8(spec.extra.to_vec()).unwrap(), input_sizes(&spec, b"{}").get(&7).copied())
         };
         let large = 5_000_000;
         assert_eq!(noted("", None, large), (r#"{"input_bytes":{"7":5000000}}"#.to_owned(), Some(large)));
-        let (traced, with_sizes) = (r#"{"trace":"x"}"#, r#"{"input_bytes":{"7":5000000},"trace":"x"}"#);
+        let traced = r#"{"trace":"x"}"#;
+        let with_sizes = r#"{"input_bytes":{"7":5000000},"trace":"x"}"#;
         assert_eq!(noted(traced, None, large), (with_sizes.to_owned(), Some(large)));
         assert_eq!(noted(r#"{"cores_milli":20}"#, None, large).0, r#"{"cores_milli":20,"input_bytes":{"7":5000000}}"#);
         for (extra, key, bytes) in [(traced, Some("k"), large), (traced, None, 1_000), ("[1]", None, large)] {

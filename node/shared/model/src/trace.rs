@@ -47,7 +47,7 @@ impl TaskTrace {
     /// The trace in a specification: the one that it names or, with an idempotency key, that of its batch or label.
     #[must_use]
     pub fn from_spec(spec: &TaskSpec) -> Option<Self> {
-        let batch = spec.batch.filter(|_| spec.idempotency_key.is_some());
+        let batch = if spec.idempotency_key.is_some() { spec.batch } else { None };
         named(&spec.extra).or_else(|| Some(Self::new(TraceId::of_batch(batch?.batch)))).or_else(|| labelled(spec))
     }
 

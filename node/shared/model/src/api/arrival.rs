@@ -60,7 +60,8 @@ impl ArrivalView {
     /// `peer` is the name and the id of the device, unless it is this one.
     #[must_use]
     pub fn new(peer: Option<(String, String)>, arrival: BlobArrival) -> Self {
-        let ((device, device_id), BlobArrival { bytes_done, bytes, is_complete, .. }) = (peer.unzip(), arrival);
+        let (device, device_id) = peer.unzip();
+        let BlobArrival { bytes_done, bytes, is_complete, .. } = arrival;
         Self { device, device_id, bytes_done, bytes, is_complete }
     }
 }

@@ -254,7 +254,11 @@ impl BatchView {
     ) -> Self {
         let all_answered = silent.is_empty();
         let mut by_status = BTreeMap::new();
-        let (mut completed, mut failed, mut cancelled, mut forgotten) = (0, 0, 0, 0);
+        let mut completed = 0;
+        let mut failed = 0;
+        let mut cancelled = 0;
+        let mut forgotten = 0;
+
         for status in &found.statuses {
             let word = match status {
                 Some(Status::Pending | Status::Queued) => WAITING,
@@ -268,6 +272,7 @@ impl BatchView {
             cancelled += usize::from(*status == Some(Status::Cancelled));
             forgotten += usize::from(status.is_none() && all_answered);
         }
+
         let total = found.statuses.len();
         Self {
             batch_id: found.batch.to_string(),
@@ -341,6 +346,7 @@ pub fn new_batch_id(keyed: Option<(&str, &[NewTask])>, wall_ms: u64) -> BatchId 
             let _ = getrandom::fill(&mut id[6..]);
         }
     }
+
     // One id in millions would look like that of a large batch.
     id[11] ^= u8::from(BatchId(id).part().is_some());
     BatchId(id)
@@ -359,7 +365,9 @@ mod tests {
 
     #[test]
     fn tasks_are_counted_by_status_and_the_time_left_is_estimated() {
-        let (done, failed, open) = (Some(Status::Completed), Some(Status::Timeout), Some(Status::Running));
+        let done = Some(Status::Completed);
+        let failed = Some(Status::Timeout);
+        let open = Some(Status::Running);
         let batch = new_batch_id(None, 1_700_000_000_000);
         assert_eq!(batch_wall_ms(batch), 1_700_000_000_000);
         let found =
@@ -390,7 +398,8 @@ mod tests {
 
     #[test]
     fn only_retried_tasks_set_the_pace_of_a_retry() {
-        let (done, open) = (Some(Status::Completed), Some(Status::Running));
+        let done = Some(Status::Completed);
+        let open = Some(Status::Running);
         let tasks = vec![(0, TaskId([1; 16])), (2, TaskId([3; 16]))];
         let statuses = vec![done, done, done, open, open];
         let found = BatchFound { batch: BatchId([1; 16]), statuses, rounds: vec![0, 0, 1, 1, 1], tasks };

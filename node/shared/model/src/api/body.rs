@@ -31,6 +31,7 @@ pub fn parse_tasks(bytes: &[u8]) -> Result<TaskRequests, InvalidRequest> {
     if bytes.iter().all(u8::is_ascii_whitespace) {
         return Err(InvalidRequest::new("body", "is empty; a task is a JSON object"));
     }
+
     let objects = check_payloads(bytes, 2)?;
     if bytes.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'[') {
         check_count("body", objects)?;
@@ -38,6 +39,7 @@ pub fn parse_tasks(bytes: &[u8]) -> Result<TaskRequests, InvalidRequest> {
         if tasks.is_empty() {
             return Err(InvalidRequest::new("body", "is an array without tasks"));
         }
+
         TaskLinker::default().link(&mut tasks, &InvalidRequest::at)?;
         let count = dependencies(&tasks);
         if count > DEPENDENCIES_MAX {
@@ -45,8 +47,10 @@ pub fn parse_tasks(bytes: &[u8]) -> Result<TaskRequests, InvalidRequest> {
                 format!("has {count} dependencies; the limit is {DEPENDENCIES_MAX}, but a batch or flow has none");
             return Err(InvalidRequest::new("body", why));
         }
+
         return Ok(TaskRequests::Many(tasks));
     }
+
     let mut task: TaskRequest = parse_json(bytes)?;
     TaskLinker::default().link(std::slice::from_mut(&mut task), &|error, _| error)?;
     Ok(TaskRequests::One(Box::new(task)))
@@ -106,10 +110,13 @@ pub fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, InvalidRequest
 /// being parsed here. Returns the number of objects and lists at the depth of the tasks.
 fn check_payloads(bytes: &[u8], tasks_depth: usize) -> Result<usize, InvalidRequest> {
     let mut tasks = 0;
-    let (mut depth, mut in_string, mut escaped) = (0usize, false, false);
+    let mut depth = 0usize;
+    let mut in_string = false;
+    let mut escaped = false;
     // The second half of a character that was written as two escapes.
     let mut second_half = 0;
     let mut rest = bytes.iter().enumerate();
+
     loop {
         let text = &bytes[bytes.len() - rest.len()..];
         let plain = if in_string && !escaped { memchr::memchr2(b'"', b'\\', text).unwrap_or(text.len()) } else { 0 };
@@ -136,6 +143,7 @@ fn check_payloads(bytes: &[u8], tasks_depth: usize) -> Result<usize, InvalidRequ
             }
             continue;
         }
+
         match byte {
             b'"' => in_string = true,
             b'{' | b'[' => {
@@ -145,6 +153,7 @@ fn check_payloads(bytes: &[u8], tasks_depth: usize) -> Result<usize, InvalidRequ
             b'}' | b']' => depth = depth.saturating_sub(1),
             _ => {}
         }
+
         if depth > JSON_DEPTH_MAX {
             return Err(InvalidRequest::new("body", format!("nests deeper than {JSON_DEPTH_MAX} brackets")));
         }

@@ -257,9 +257,11 @@ impl PeerView {
             drops_large_packets: report.drops_large_packets,
             ..Self::default()
         };
+
         let Some(record) = &report.record else {
             return seen;
         };
+
         let gb = |bytes: u64| (bytes as f64 / GB_BYTES * 1_000.0).round() / 1_000.0;
         let percent = |ppm: u32| f64::from(ppm / 1_000) / 10.0;
         let capacity = &record.capacity;

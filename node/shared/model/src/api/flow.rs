@@ -89,6 +89,7 @@ pub(super) fn request(plan: &FlowPlan, task: &PlannedTask) -> Result<TaskRequest
         let refused = task.refused(&error.field, &said(&error.message));
         (error.field, refused)
     };
+
     let parse = || {
         let bytes = task.request_json().map_err(|error| InvalidRequest::new("task", error.to_string()))?;
         match parse_tasks(&bytes)? {
@@ -96,6 +97,7 @@ pub(super) fn request(plan: &FlowPlan, task: &PlannedTask) -> Result<TaskRequest
             TaskRequests::Many(_) => Err(InvalidRequest::new("task", "is a list")),
         }
     };
+
     parse().and_then(|request: TaskRequest| request.into_task(&unseen_device)).map_err(refused)?;
     let mut request = parse().map_err(refused)?;
     let place = |at: usize| u32::try_from(at).unwrap_or(u32::MAX);

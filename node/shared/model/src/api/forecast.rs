@@ -102,6 +102,7 @@ impl ExtraRequest {
             task_types: offered(true).map(str::to_owned).collect(),
             ..Capacity::default()
         });
+
         has.cpu_usage_ppm = Some(0);
         has.blocked.clear();
         has.blocked_until_wall_ms.clear();
@@ -110,49 +111,64 @@ impl ExtraRequest {
             None if has.name.is_empty() => "another".to_owned(),
             None => format!("{}+", has.name),
         };
+
         let words = |field: &str, values: Vec<String>| texts::<BTreeSet<_>>(field, values, CHANGES_MAX);
         if let Some(cores) = scaled_u32("add.cpu_cores", self.cpu_cores, 4_096.0, 1_000.0)? {
             has.cpu_cores_milli = Some(cores);
         }
+
         if let Some(bytes) = scaled("add.memory_gb", self.memory_gb, 1_048_576.0, GB_BYTES)? {
-            (has.memory_total_bytes, has.memory_available_bytes) = (Some(bytes), Some(bytes));
+            has.memory_total_bytes = Some(bytes);
+            has.memory_available_bytes = Some(bytes);
         }
+
         if let Some(bytes) = scaled("add.storage_gb", self.storage_gb, 1_048_576.0, GB_BYTES)? {
-            (has.storage_total_bytes, has.storage_available_bytes) = (Some(bytes), Some(bytes));
+            has.storage_total_bytes = Some(bytes);
+            has.storage_available_bytes = Some(bytes);
         }
+
         if let Some(slots) = self.max_concurrent_tasks {
             if !(1..=SLOTS_MAX).contains(&slots) {
                 return Err(InvalidRequest::new("add.max_concurrent_tasks", format!("must be 1 to {SLOTS_MAX}")));
             }
             has.max_concurrent_tasks = slots;
         }
+
         if let Some(role) = self.role {
             has.role = Some(word("add.role", &role, Role::ALL, Role::from_word, Role::word)?);
         }
+
         if let Some(name) = self.platform {
             has.platform = platform("add.platform", name)?;
         }
+
         if let Some(name) = self.arch {
             has.arch = arch("add.arch", name)?;
         }
+
         has.gpu = self.gpu.or(has.gpu);
         has.internet = self.internet.or(has.internet);
         if let Some(kbps) = scaled("add.bandwidth_mbps", self.bandwidth_mbps, MBPS_MAX, 1_000.0)? {
             has.bandwidth_kbps = Some(kbps);
         }
+
         if let Some(sensors) = self.sensors {
             has.sensors = Some(words("add.sensors", sensors)?);
         }
+
         if let Some(tags) = self.tags {
             has.tags = words("add.tags", tags)?;
         }
+
         if let Some(types) = self.task_types {
             has.task_types = words("add.task_types", types)?;
         }
+
         if let Some(permissions) = self.permissions {
             has.permissions = words("add.permissions", permissions)?;
             has.permissions.extend(crate::capabilities::all().map(str::to_owned));
         }
+
         Ok(AddedDevice { capacity: has, like })
     }
 }
@@ -240,6 +256,7 @@ impl ForecastView {
                 },
             })
             .collect();
+
         let waits: Vec<_> = tasks.iter().filter_map(|task| Some((task.starts? - task.submitted).max(0.0))).collect();
         let wait_mean = if waits.is_empty() { 0.0 } else { waits.iter().sum::<f64>() / waits.len() as f64 };
         Self { makespan: seconds(forecast.makespan_ms), wait_mean, fit: waits.len(), tasks }

@@ -28,7 +28,8 @@ impl TimelineView {
     /// `None` until a device has begun.
     #[must_use]
     pub fn find_limit(&self) -> Option<JobLimit> {
-        let (mut spans, mut ends) = (Vec::new(), Vec::new());
+        let mut spans = Vec::new();
+        let mut ends = Vec::new();
         let [mut transfers, mut software, mut failures, mut runs, mut count] = [0.0; 5];
         for lane in &self.lanes {
             let mut own = Vec::from_iter(
@@ -36,17 +37,22 @@ impl TimelineView {
             );
             software += own.iter().map(|[from, to]| to - from).sum::<f64>();
             for attempt in &lane.attempts {
-                let (weight, from) = (attempt.weight as f64, attempt.from_ms.saturating_sub(attempt.fetch_ms) as f64);
+                let weight = attempt.weight as f64;
+                let from = attempt.from_ms.saturating_sub(attempt.fetch_ms) as f64;
                 let moved = weight * (attempt.fetch_ms as f64 + attempt.store_ms as f64);
                 let run = weight * attempt.run_ms().max(1) as f64;
-                (transfers, count) = (transfers + moved, count + weight);
+                transfers += moved;
+                count += weight;
+
                 match attempt.state {
                     TimelineState::Fetching => transfers += run,
                     TimelineState::Failed | TimelineState::Lost => failures += run,
                     _ => runs += run,
                 }
+
                 own.push([from, from + moved + run]);
             }
+
             ends.extend(own.iter().map(|[_, to]| *to).reduce(f64::max).map(|end| (end, &lane.device)));
             spans.extend(own);
         }
@@ -56,8 +62,8 @@ impl TimelineView {
         let (covered, _) =
             spans.iter().fold((0.0, 0.0), |(sum, end), [from, to]| (sum + (to - from.max(end)).max(0.0), to.max(end)));
 
-        let (length, all) =
-            (self.to_ms.saturating_sub(self.from_ms).max(1) as f64, transfers + software + failures + runs);
+        let length = self.to_ms.saturating_sub(self.from_ms).max(1) as f64;
+        let all = transfers + software + failures + runs;
         let (idle, idle_text) = if runs < count * SHORT_MS && length < count * 10.0 * SHORT_MS {
             ("starts", "the start of each task")
         } else {

@@ -109,6 +109,7 @@ impl LogLines {
             }
             _ => lines.extend(self.flush()),
         }
+
         lines.push(match event {
             LogEvent::Attempt { epoch, attempt, device } => {
                 let (device, device_id) = (names.name(device), device.to_string());

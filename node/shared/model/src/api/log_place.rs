@@ -57,17 +57,22 @@ impl LogPlace {
         if epoch > self.epoch || matches!(line, LogView::Ended { .. } | LogView::Broken { .. }) {
             return Some(line);
         }
+
         let LogView::Output { stream, offset, text, .. } = &line else {
             // Progress is the current state, all else is history.
             return (epoch == self.epoch && matches!(line, LogView::Progress { .. })).then_some(line);
         };
+
         let has = self.bytes[usize::from(stream == "stderr")];
         let bytes = line.bytes();
         if epoch < self.epoch || has >= offset + bytes.len() as u64 {
             return None;
         }
+
         let known = usize::try_from(has.saturating_sub(*offset)).unwrap_or(usize::MAX);
-        let (offset, stream, rest) = (offset + known as u64, stream.clone(), &bytes[known..]);
+        let offset = offset + known as u64;
+        let stream = stream.clone();
+        let rest = &bytes[known..];
         let (text, base64) = match (text, std::str::from_utf8(rest)) {
             (Some(_), Ok(text)) => (Some(text.to_owned()), None),
             _ => (None, Some(BASE64.encode(rest))),

@@ -21,12 +21,14 @@ pub fn matching(devices: &[(DeviceId, &str)], text: &str) -> Vec<DeviceId> {
     if let Ok(id) = text.parse() {
         return vec![id];
     }
+
     let lower = text.to_ascii_lowercase();
     let starts = |id: &DeviceId, start: &str| !start.is_empty() && id.to_string().starts_with(start);
     let by = |matches: DeviceMatcher<'_>| -> Vec<DeviceId> {
         devices.iter().filter(|(id, name)| matches(id, name)).map(|(id, _)| *id).collect()
     };
     let alike = composed(text).to_lowercase();
+
     let ways: [DeviceMatcher<'_>; 4] = [
         &|_, name| !name.is_empty() && is_same(name, text),
         &|id, name| {
@@ -51,7 +53,10 @@ mod tests {
             id[..3].copy_from_slice(&bytes);
             DeviceId(id)
         };
-        let (one, two, three, nameless) = (id([1, 0, 0]), id([2, 0, 0]), id([2, 0, 1]), id([9, 0, 0]));
+        let one = id([1, 0, 0]);
+        let two = id([2, 0, 0]);
+        let three = id([2, 0, 1]);
+        let nameless = id([9, 0, 0]);
         let devices = [(one, "attic"), (two, "pi"), (three, "pi"), (nameless, "")];
         let names = distinct(devices);
         assert_eq!((names[&one].as_str(), names.len()), ("attic", 3));

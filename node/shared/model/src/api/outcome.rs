@@ -140,6 +140,7 @@ impl ResultView {
         let started = outcome.map_or_else(|| counts.and_then(|a| a.started_wall_ms), |o| Some(o.started_wall_ms));
         let finished = outcome.map_or_else(|| counts.and_then(|a| a.finished_wall_ms), |o| Some(o.finished_wall_ms));
         let error = report.error.as_ref().or_else(|| outcome.and_then(|outcome| outcome.error.as_ref()));
+
         Self {
             task_id: report.id.to_string(),
             task_type: report.spec.as_ref().map(|spec| spec.task_type.clone()),

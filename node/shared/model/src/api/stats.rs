@@ -124,6 +124,7 @@ impl StatsView {
                 }
             }
         };
+
         let mut rows: Vec<_> = report.counts.by.iter().map(row).collect();
         rows.sort_by_key(|row| std::cmp::Reverse(row.total));
         let named = |devices: &[DeviceId]| devices.iter().map(|device| names.name(*device)).collect();

@@ -233,6 +233,7 @@ impl ExplainRowView {
         if let [(_, UnmetRequirement::Blocked { by: Blocked::Paused, .. })] = timed.collect::<Vec<_>>()[..] {
             would_run.get_or_insert_default().sooner = Some(format!("rc-node peers resume {}", shell_word(&name)));
         }
+
         let mut view = Self {
             device: name,
             device_id: row.device.to_string(),
@@ -252,9 +253,11 @@ impl ExplainRowView {
             max_concurrent_tasks: row.max_concurrent_tasks,
             chosen: false,
         };
+
         if view.is_full() {
             view.would_run.get_or_insert_default().when.push("a task there has ended".to_owned());
         }
+
         if let Some(would_run) = &mut view.would_run {
             would_run.remedies = CodedReason::remedies(row);
         }
@@ -278,6 +281,7 @@ impl ExplainView {
             row.device.clone()
         });
         let runner_up = open.next().map(|row| row.device.clone());
+
         let placed = |placed: &crate::explanation::DecidedPlacement| DecidedView {
             device: names.name(placed.device),
             device_id: placed.device.to_string(),
@@ -289,6 +293,7 @@ impl ExplainView {
             outcome: placed.outcome.clone(),
             cause: CodedReason::of_outcome(&placed.outcome),
         };
+
         let error = explanation.error.as_ref();
         Self {
             task: ExplainedView {

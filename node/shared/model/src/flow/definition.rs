@@ -59,12 +59,14 @@ impl FlowDefinition {
                 format!("a flow must be a table with `tasks`, not {}", root.word()),
             ));
         }
+
         known(root.fields(), &TOP_FIELDS, "a flow")?;
         let mut defaults = Vec::new();
         if let Some(node) = given(root, "defaults") {
             defaults = current(table(node, "defaults")?.iter());
             known(&defaults, &common_task_fields(), "`defaults`")?;
         }
+
         let mut variables = BTreeMap::new();
         for field in given(root, "variables").map_or(Ok(&[][..]), |node| table(node, "variables"))? {
             let name = checked_name(&field.name, VARIABLE_SIGNS, field.place, "a variable")?;
@@ -73,6 +75,7 @@ impl FlowDefinition {
             }
             variables.insert(name, field.value.clone());
         }
+
         let mut this = Self {
             name: given(root, "name").map(|node| text(node, "name")).transpose()?,
             description: given(root, "description").map(|node| text(node, "description")).transpose()?,
@@ -82,6 +85,7 @@ impl FlowDefinition {
             groups: BTreeMap::new(),
             chains: Vec::new(),
         };
+
         for field in given(root, "groups").map_or(Ok(&[][..]), |node| table(node, "groups"))? {
             let name = checked_name(&field.name, TASK_SIGNS, field.place, "a group")?;
             if this.tasks.iter().any(|task| task.name == name) {
@@ -89,9 +93,11 @@ impl FlowDefinition {
             }
             this.groups.insert(name, names(&field.value, "a group")?);
         }
+
         if let Some(node) = given(root, "chains") {
             this.chains = chains(node)?;
         }
+
         if is_nameless(root) {
             this.chains.push(this.tasks.iter().map(|task| (task.name.clone(), task.place)).collect());
         }
@@ -129,10 +135,12 @@ fn tasks(root: &DocumentNode) -> Result<Vec<TaskDefinition>, FlowFileError> {
         }
         _ => return Err(FlowFileError::new(node.place, format!("`tasks` must be a table, not {}", node.word()))),
     }
+
     let mut seen = std::collections::BTreeSet::new();
     if let Some(twice) = tasks.iter().find(|task| !seen.insert(&task.name)) {
         return Err(FlowFileError::new(twice.place, format!("there are two tasks named `{}`", twice.name)));
     }
+
     if tasks.is_empty() { Err(none()) } else { Ok(tasks) }
 }
 

@@ -31,11 +31,14 @@ fn text(plan: &FlowPlan) -> String {
     for (at, task) in plan.tasks.iter().enumerate() {
         step[at] = task.after.iter().map(|dep| step[*dep] + 1).max().unwrap_or(0);
     }
+
     let wide = |of: &dyn Fn(&super::PlannedTask) -> usize| plan.tasks.iter().map(of).max().unwrap_or(0);
-    let (names, types) = (wide(&|task| task.name.width()), wide(&|task| task.task_type().len()));
+    let names = wide(&|task| task.name.width());
+    let types = wide(&|task| task.task_type().len());
     let mut out = String::new();
     let mut by_step: Vec<_> = plan.tasks.iter().enumerate().collect();
     by_step.sort_by_key(|(at, _)| step[*at]);
+
     for together in by_step.chunk_by(|(a, _), (b, _)| step[*a] == step[*b]) {
         let mut number = (step[together[0].0] + 1).to_string();
         for (_, task) in together {
@@ -50,6 +53,7 @@ fn text(plan: &FlowPlan) -> String {
             number.clear();
         }
     }
+
     if plan.tasks.iter().any(|task| !task.uses.is_empty()) {
         out.push_str("* its result is used\n");
     }

@@ -79,6 +79,7 @@ fn keep(mut root: DocumentNode, by_hand: bool) -> (DocumentNode, TypedVariables)
             _ => {}
         }
     }
+
     for field in fields_of(&mut root).iter_mut().filter(|field| field.name == "variables") {
         for variable in fields_of(&mut field.value) {
             typed.keep(&composed(&variable.name), &mut variable.value, by_hand);
@@ -110,12 +111,14 @@ fn keep_task(task: &mut DocumentNode, default_type: Option<&str>, by_hand: bool,
         if field.name == "metadata" {
             codes_to_text(&mut field.value);
         }
+
         if field.name != "payload" || !matches!(field.value.kind, DocumentValue::Map(_)) {
             let is_any = field.name == "payload" && takes_anything;
             find_typed(&field.value, if is_any { &mut own.any } else { &mut own.numbers });
             find_parts(&field.value, &mut own.texts);
             continue;
         }
+
         for part in fields_of(&mut field.value) {
             find_parts(&part.value, &mut own.texts);
             if holds_text(&task_type, &part.name) {
@@ -133,6 +136,7 @@ fn keep_task(task: &mut DocumentNode, default_type: Option<&str>, by_hand: bool,
             }
         }
     }
+
     // The items of `each` are used in the same ways as the variable that stands for one of them.
     if let Some(each) = fields_of(task).iter_mut().find(|field| field.name == "each") {
         own.keep("item", &mut each.value, by_hand);
@@ -142,9 +146,11 @@ fn keep_task(task: &mut DocumentNode, default_type: Option<&str>, by_hand: bool,
             }
         }
     }
+
     for found in [&mut own.numbers, &mut own.any, &mut own.texts] {
         found.remove("item");
     }
+
     typed.numbers.append(&mut own.numbers);
     typed.any.append(&mut own.any);
     typed.texts.append(&mut own.texts);

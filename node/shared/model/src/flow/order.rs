@@ -16,6 +16,7 @@ pub(super) fn order(after: &[Vec<usize>], barriers_from: usize) -> Result<Vec<us
             before[*dep].push(task);
         }
     }
+
     let rank = |task: usize| (task < barriers_from, task);
     let mut ready: BTreeSet<_> = (0..after.len()).filter(|task| open[*task] == 0).map(rank).collect();
     let mut order = Vec::with_capacity(after.len());
@@ -28,12 +29,14 @@ pub(super) fn order(after: &[Vec<usize>], barriers_from: usize) -> Result<Vec<us
             }
         }
     }
+
     if order.len() == after.len() { Ok(order) } else { Err(cycle(after, &open)) }
 }
 
 /// Every remaining task waits for another remaining one, so following them must lead into a cycle.
 fn cycle(after: &[Vec<usize>], open: &[usize]) -> Vec<usize> {
-    let (mut path, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut path = Vec::new();
+    let mut seen = BTreeSet::new();
     let mut at = open.iter().position(|left| *left > 0).unwrap_or(0);
     while seen.insert(at) {
         path.push(at);

@@ -97,10 +97,12 @@ impl PlannedTask {
     /// An error in a field of the request, with its position in the file as far as it is known.
     #[must_use]
     pub fn refused(&self, field: &str, message: &str) -> FlowFileError {
-        let (mut node, mut place) = (&self.request, self.place);
+        let mut node = &self.request;
+        let mut place = self.place;
         for part in field.split(['.', '[', ']']).filter(|part| !part.is_empty()) {
             let Some(next) = node.fields().iter().find(|field| field.name == part) else { break };
-            (node, place) = (&next.value, next.place);
+            node = &next.value;
+            place = next.place;
         }
         FlowFileError::new(place, format!("task `{}`: `{field}`: {message}", self.name))
     }
@@ -215,6 +217,7 @@ impl<'a> FlowPlanner<'a> {
                 filled.push(self.fill(task, task.name.clone(), None)?);
                 continue;
             };
+
             let each = self.node(each, &BTreeMap::new())?;
             let items = match each.kind {
                 DocumentValue::List(items) => items,
@@ -224,14 +227,17 @@ impl<'a> FlowPlanner<'a> {
                 }
                 _ => return Err(FlowFileError::new(each.place, format!("`each` must be a list, not {}", each.word()))),
             };
+
             check_count(filled.len() + items.len(), each.place)?;
             let mut members = Vec::new();
             for (index, item) in items.into_iter().enumerate() {
                 members.push(filled.len());
                 filled.push(self.fill(task, format!("{}-{index}", task.name), Some((item, index)))?);
             }
+
             groups.insert(task.name.clone(), members);
         }
+
         check_count(filled.len(), SourcePosition { line: 1, column: 1 })?;
         let mut names = FlowNames { tasks: BTreeMap::new(), groups };
         for (at, task) in filled.iter().enumerate() {
@@ -239,6 +245,7 @@ impl<'a> FlowPlanner<'a> {
                 return Err(FlowFileError::new(task.task.place, format!("there are two tasks named `{}`", task.name)));
             }
         }
+
         for (group, members) in &self.definition.groups {
             let mut all = BTreeSet::new();
             for member in members {
@@ -246,6 +253,7 @@ impl<'a> FlowPlanner<'a> {
             }
             names.groups.insert(group.clone(), Vec::from_iter(all));
         }
+
         self.ordered(self.graph(filled, &names)?, &names.tasks)
     }
 
@@ -259,6 +267,7 @@ impl<'a> FlowPlanner<'a> {
             let place = cycle.first().map_or(SourcePosition::default(), |at| filled[*at].task.place);
             FlowFileError::new(place, format!("these tasks wait for each other: {}", way.join(" after ")))
         })?;
+
         let mut place = vec![0; filled.len()];
         order.iter().enumerate().for_each(|(at, task)| place[*task] = at);
         let sorted = |tasks: BTreeSet<usize>| Vec::from_iter(tasks);
@@ -275,6 +284,7 @@ impl<'a> FlowPlanner<'a> {
             };
             (planned, place[at])
         };
+
         let mut tasks: Vec<_> = filled.into_iter().enumerate().map(planned).collect();
         tasks.sort_unstable_by_key(|(_, place)| *place);
         Ok(FlowPlan {
@@ -297,9 +307,11 @@ impl<'a> FlowPlanner<'a> {
             }
             None => BTreeMap::new(),
         };
+
         let missing = |field: &&DocumentField| !task.fields.iter().any(|own| own.name == field.name);
         let inherited = self.definition.defaults.iter().filter(missing);
-        let (mut fields, mut uses) = (Vec::new(), Vec::new());
+        let mut fields = Vec::new();
+        let mut uses = Vec::new();
         for field in task.fields.iter().chain(inherited) {
             let value = if field.name == "payload" {
                 collect_results(&field.value, &mut uses)?;
@@ -324,9 +336,11 @@ impl<'a> FlowPlanner<'a> {
             };
             fields.push(DocumentField { place: field.place, name: field.name.clone(), value });
         }
+
         if !fields.iter().any(|field| field.name == "task_type") {
             return Err(FlowFileError::new(task.place, format!("task `{}` has no `task_type`", task.name)));
         }
+
         let name_node = DocumentNode::at(task.place, Value::String(name.clone()));
         fields.push(DocumentField { place: task.place, name: "name".to_owned(), value: name_node });
         let mut request = DocumentNode { place: task.place, kind: DocumentValue::Map(fields) };

@@ -14,10 +14,12 @@ impl IntoResponse for ApiProblem {
         let mut response = (status, kind, body).into_response();
         // `ApiFrontend::answer` may add a hint; see `routes::hints`.
         response.extensions_mut().insert(self);
+
         let headers = response.headers_mut();
         if status == StatusCode::TOO_MANY_REQUESTS {
             headers.insert(header::RETRY_AFTER, header::HeaderValue::from_static("5"));
         }
+
         if status == StatusCode::UNAUTHORIZED {
             // The scheme needs a parameter (RFC 6750, section 3).
             let challenge = header::HeaderValue::from_static("Bearer realm=\"rc-node\"");

@@ -28,6 +28,7 @@ pub(super) fn held_up(device: &str, step: DelayedStep, seconds: u64, grant: Opti
         DelayedStep::Run => format!("has run it for {time}, longer than the job's other commands took"),
         DelayedStep::Results => format!("has been sending the results for {time}"),
     };
+
     let why = match grant {
         Some(grant) => format!("a second run could repeat its effects ({grant})"),
         None => "a second run needs sandboxes or --idempotent, and no GPU, sensor or --exclusive".to_owned(),

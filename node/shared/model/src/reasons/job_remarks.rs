@@ -21,7 +21,8 @@ impl JobRemarks {
         repeated.iter().for_each(|it| it.clone().add_to(&mut self.repeated));
         if let Some((device, has_errors)) = success {
             let [all, with_errors] = self.successes.entry(device.clone()).or_default();
-            (*all, *with_errors) = (*all + 1, *with_errors + u32::from(has_errors));
+            *all += 1;
+            *with_errors += u32::from(has_errors);
         }
     }
 

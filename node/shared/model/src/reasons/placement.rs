@@ -36,7 +36,9 @@ impl CodedReason {
     /// The changes that would let a task run on a device, except for the passing of time.
     #[must_use]
     pub fn remedies(row: &ExplanationRow) -> Vec<Self> {
-        let (mut waits, mut allow, mut others) = (Vec::new(), Vec::new(), Vec::new());
+        let mut waits = Vec::new();
+        let mut allow = Vec::new();
+        let mut others = Vec::new();
         for (unmet, remedy) in row.unmet.iter().zip(&row.remedies) {
             match (remedy, unmet) {
                 (PlacementRemedy::At(_) | PlacementRemedy::Never, _) => {}
@@ -60,6 +62,7 @@ impl CodedReason {
                     if is_worker_only(missing) {
                         others.push(ReasonKind::WithFlag { flag: format!("--only-devices {}", shell_word(&row.name)) });
                     }
+
                     let share = |name| format!("rc-node secret share {name} --for {}", shell_word(&row.name));
                     let bring = |name| format!("rc-node volume move {name} {}", shell_word(&row.name));
                     let volumes = missing.iter().filter_map(|name| name.strip_prefix(VOLUME_PREFIX));
@@ -75,9 +78,11 @@ impl CodedReason {
                 }
             }
         }
+
         if row.active_tasks >= row.max_concurrent_tasks {
             waits.push(ReasonKind::WhenSlotIsFree);
         }
+
         // One command can grant all permissions.
         let allow = (!allow.is_empty()).then_some(ReasonKind::OnceAllowed { allow });
         waits.into_iter().chain(allow).chain(others).map(Self::from).collect()

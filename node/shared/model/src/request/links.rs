@@ -73,7 +73,9 @@ impl TaskLinker {
 }
 
 fn of(task: &TaskRequest, earlier: &BTreeMap<String, Option<u32>>) -> Result<TaskLinks, InvalidRequest> {
-    let (mut links, mut ids, mut new) = (TaskLinks::default(), Vec::new(), Vec::new());
+    let mut links = TaskLinks::default();
+    let mut ids = Vec::new();
+    let mut new = Vec::new();
     for (n, text) in task.after.iter().map(|text| composed(text)).enumerate() {
         match (earlier.get(&text), text.parse()) {
             (Some(Some(place)), _) => {
@@ -96,6 +98,7 @@ fn of(task: &TaskRequest, earlier: &BTreeMap<String, Option<u32>>) -> Result<Tas
             }
         }
     }
+
     let mut names: Vec<String> = ids.into_iter().chain(new).collect();
     let wrong = |message: String| InvalidRequest::new("payload", message);
     let references = match interpolate::references(task.payload.get()) {
@@ -103,13 +106,16 @@ fn of(task: &TaskRequest, earlier: &BTreeMap<String, Option<u32>>) -> Result<Tas
         Err(_) if names.is_empty() => return Ok(links),
         references => references.map_err(|error| wrong(error.to_string()))?,
     };
+
     if names.is_empty() && references.iter().all(|reference| !earlier.contains_key(&reference.task)) {
         return Ok(links);
     }
+
     for reference in references {
         if links.names.contains(&reference.task) {
             continue;
         }
+
         let at = names.iter().position(|name| *name == reference.task);
         // A task waits for the earlier ones whose results it uses, as in a flow.
         let at = at.or_else(|| {
@@ -117,6 +123,7 @@ fn of(task: &TaskRequest, earlier: &BTreeMap<String, Option<u32>>) -> Result<Tas
             names.push(reference.task.clone());
             Some(names.len() - 1)
         });
+
         let place = at.and_then(|at| u32::try_from(at).ok());
         let place = place.ok_or_else(|| {
             wrong(format!("`{{{{{reference}}}}}`: no single earlier task has this name, and `after` does not list it"))

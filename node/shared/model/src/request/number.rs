@@ -104,6 +104,7 @@ pub(crate) fn exact(field: &str, json: &str) -> Result<(), InvalidRequest> {
             rest = text.match_indices('"').map(|(at, _)| at).find(is_end).map_or("", |end| &text[end + 1..]);
             continue;
         }
+
         let end = rest.find(|c: char| !c.is_ascii_digit() && !"+-.eE".contains(c)).unwrap_or(rest.len());
         let number;
         (number, rest) = rest.split_at(end);
@@ -111,6 +112,7 @@ pub(crate) fn exact(field: &str, json: &str) -> Result<(), InvalidRequest> {
         if is_whole && number.len() < DIGITS_SAFE {
             continue;
         }
+
         let read = serde_json::from_str::<serde_json::Number>(number);
         if !read.is_ok_and(|read| !is_whole || read.is_i64() || read.is_u64()) {
             return Err(InvalidRequest::new(

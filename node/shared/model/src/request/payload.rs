@@ -23,15 +23,18 @@ pub(crate) fn completed(task_type: &str, payload: &RawValue) -> Option<Box<RawVa
         #[serde(default)]
         argv: Option<Value>,
     }
+
     let text = payload.get();
     // Most commands have none, and need not be read.
     if task_type != "command" || !text.contains("\"command\"") {
         return None;
     }
+
     let read: CommandLine = serde_json::from_str(text).ok()?;
     if read.shell.is_some() || read.argv.is_some() {
         return None;
     }
+
     // The last of two fields with the same name counts, so this also replaces `"shell": null`.
     RawValue::from_string(format!("{},\"shell\":true}}", text.strip_suffix('}')?)).ok()
 }

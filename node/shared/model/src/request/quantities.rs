@@ -75,18 +75,21 @@ impl<'a> JsonEdits<'a> {
         if depth > DEPTH_MAX {
             return Ok(());
         }
+
         // Counting takes no memory.
         let is_list = serde_json::from_str::<Vec<IgnoredAny>>(json).is_ok_and(|items| items.len() <= ITEMS_MAX);
         let items: Vec<&RawValue> = if is_list { serde_json::from_str(json).unwrap_or_default() } else { Vec::new() };
         for (index, item) in items.into_iter().enumerate() {
             self.request(item.get(), &format!("{path}[{index}]"), task_type, depth + 1)?;
         }
+
         let Ok(OrderedFields(fields)) = serde_json::from_str(json) else { return Ok(()) };
         let own_type = type_in(&fields).or_else(|| {
             let (_, defaults) = fields.iter().find(|(name, _)| name == "defaults")?;
             type_in(&serde_json::from_str::<OrderedFields<'_>>(defaults.get()).ok()?.0)
         });
         let task_type = own_type.as_deref().unwrap_or(task_type);
+
         for (name, value) in &fields {
             let inner = if path.is_empty() { name.to_string() } else { format!("{path}.{name}") };
             let is_task = path == "tasks" || path == "flow.tasks";
@@ -111,6 +114,7 @@ impl<'a> JsonEdits<'a> {
         if !known.iter().any(|(name, _)| json.contains(name)) {
             return Ok(());
         }
+
         let Ok(OrderedFields(fields)) = serde_json::from_str(json) else { return Ok(()) };
         for (name, value) in fields {
             if let Some((_, quantity)) = known.iter().find(|(known, _)| *known == name) {

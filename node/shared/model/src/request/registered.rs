@@ -75,6 +75,7 @@ impl TaskRequest {
                 let args: Vec<Box<RawValue>> = registered.params.iter().map(value).collect::<Result<_, _>>()?;
                 payload.insert("args", raw(&args)?);
             }
+
             if let Some(other) = fields.keys().next() {
                 let params: Vec<_> = registered.params.iter().map(String::as_str).collect();
                 let known = if params.is_empty() { &["args"][..] } else { &params };
@@ -87,11 +88,13 @@ impl TaskRequest {
         } else {
             payload.insert("stdin", raw(self.payload.get())?);
         }
+
         let payload = raw(&payload)?;
         let no_module = |_| InvalidRequest::new("task_type", "is registered with an invalid module");
         let blob = registered.module.parse().map(BlobRequest::Hash).map_err(no_module)?;
         self.payload = payload;
         self.blobs.push(blob);
+
         let name = std::mem::replace(&mut self.task_type, "wasm".to_owned());
         self.name.get_or_insert(name);
         Ok(())

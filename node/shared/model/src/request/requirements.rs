@@ -272,12 +272,14 @@ impl RequirementsRequest {
             let why = "lists only devices that `exclude_devices` excludes, so the task could never run";
             return Err(InvalidRequest::new("requirements.only_devices", why));
         }
+
         let platform = |name| platform("requirements.required_platform", name);
         let arch = |name| arch("requirements.required_arch", name);
         let maker =
             self.gpu_maker.map(|maker| text("requirements.gpu_maker", maker.trim().to_lowercase(), WORD_BYTES_MAX));
         let maker = maker.transpose()?.map(|maker| format!("{}{maker}", rc_scheduler::Capacity::GPU_MAKER_TAG));
         let requires_gpu = self.requires_gpu || self.gpu_required == Some(true) || maker.is_some();
+
         Ok(Requirements {
             min_cpu_cores_milli: scaled_u32("requirements.min_cpu_cores", self.min_cpu_cores, CORES_MAX, 1_000.0)?
                 .max(cores),
@@ -303,11 +305,14 @@ impl RequirementsRequest {
 
     /// Converts the scheduler's requirements back into the form of a request.
     pub(crate) fn describe(spec: &TaskSpec, name: &dyn Fn(DeviceId) -> String) -> Self {
-        let (requirements, timeout, reserved) = (&spec.requirements, spec.timeout, Reservation::of(spec).cores_milli);
+        let requirements = &spec.requirements;
+        let timeout = spec.timeout;
+        let reserved = Reservation::of(spec).cores_milli;
         let percent = |ppm: u32| f64::from(ppm) / PPM_OF_PERCENT;
         let gb = |bytes: u64| bytes as f64 / GB_BYTES;
         let list = |words: &BTreeSet<String>| words.iter().cloned().collect();
         let devices = |ids: &BTreeSet<DeviceId>| ids.iter().map(|id| name(*id)).collect();
+
         Self {
             cores: (reserved > 0).then(|| reserved as f64 / 1_000.0),
             min_cpu_cores: requirements

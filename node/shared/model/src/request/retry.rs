@@ -48,12 +48,14 @@ pub(super) fn retry(asked: RetryRequest, of_requirements: Option<u32>) -> Result
         }
         (one, other) => one.or(other).unwrap_or(RETRIES_DEFAULT),
     };
+
     if max_retries > RETRIES_MAX {
         return Err(InvalidRequest::new(
             "max_retries",
             format!("{max_retries} is out of range; it must be 0 to {RETRIES_MAX}"),
         ));
     }
+
     let backoff = asked.backoff_strategy.map_or(Ok(default.backoff), |strategy| {
         word("retry.backoff_strategy", &strategy, Backoff::ALL, Backoff::from_word, Backoff::word)
     })?;
@@ -66,6 +68,7 @@ pub(super) fn retry(asked: RetryRequest, of_requirements: Option<u32>) -> Result
             classes.iter().map(class).collect::<Result<_, _>>()
         })
         .transpose()?;
+
     Ok(RetryPolicy {
         max_retries,
         backoff,

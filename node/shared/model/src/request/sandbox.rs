@@ -71,26 +71,31 @@ impl SandboxRequest {
         for path in &self.allowed_paths {
             text("sandbox.allowed_paths", path.clone(), PATH_BYTES_MAX)?;
         }
+
         scaled("sandbox.max_execution_time", self.max_execution_time, SECONDS_MAX, 1.0)?;
         scaled("sandbox.cpu_limit", self.cpu_limit, CPU_PERCENT_MAX, 1.0)?;
         if let Some(percent) = self.cpu_limit.filter(|percent| *percent < CPU_PERCENT_MIN) {
             let why = format!("{percent} % of one core is too little for any program; 50 is half a core");
             return Err(InvalidRequest::new("sandbox.cpu_limit", why));
         }
+
         if self.allow_filesystem == Some(false) && !self.allowed_paths.is_empty() {
             return Err(InvalidRequest::new(
                 "sandbox.allowed_paths",
                 "lists paths, but `allow_filesystem` is false; remove one of them",
             ));
         }
+
         if let Some(path) = self.allowed_paths.iter().find(|path| !path.starts_with('/')) {
             return Err(InvalidRequest::new("sandbox.allowed_paths", format!("{path:?} is not an absolute path")));
         }
+
         let file_bytes = bytes("sandbox.max_file_size", self.max_file_size)?;
         if let Some(bytes @ 1..FILE_BYTES_MIN) = file_bytes {
             let why = format!("{bytes} bytes are too few for most files; did you mean {bytes}MB?");
             return Err(InvalidRequest::new("sandbox.max_file_size", why));
         }
+
         let memory_bytes = bytes("sandbox.memory_limit", self.memory_limit)?;
         if let Some(bytes @ ..MEMORY_BYTES_MIN) = memory_bytes {
             let why = match bytes {
@@ -99,6 +104,7 @@ impl SandboxRequest {
             };
             return Err(InvalidRequest::new("sandbox.memory_limit", why));
         }
+
         Ok(SandboxOptions {
             allow_network: self.allow_network,
             allow_filesystem: self.allow_filesystem,

@@ -99,6 +99,7 @@ fn padded(text: &str) -> Result<String, String> {
     if at(text, &TimeZone::UTC).is_ok() {
         return Ok(text.to_owned());
     }
+
     let (date, time) = text.split_once([' ', 'T']).unwrap_or((text, "0:00"));
     let parts: Vec<_> = date.trim_end_matches(',').split(['-', '/', '.']).collect();
     let date = match parts[..] {
@@ -108,6 +109,7 @@ fn padded(text: &str) -> Result<String, String> {
     if date.parse::<DateTime>().is_err() {
         return Err(format!("the calendar has no day {date}; write year, month and day in this order"));
     }
+
     let time = time.trim().trim_start_matches("at ");
     let (time, offset) = time.split_at(time.find(['+', '-', 'Z']).unwrap_or(time.len()));
     match parse_time(time)? {
@@ -130,16 +132,19 @@ fn cron(text: &str) -> Result<String, String> {
             return Err(format!("cron counts {name} only up to {count}, so {field} cannot step by {step}{advice}"));
         }
     }
+
     let is_any = |field: &str| matches!(field, "*" | "?");
     let is_stepped = |field: &str| field.starts_with("*/") || field.starts_with("?/");
     if !is_any(day) && !is_any(weekday) && !weekday.starts_with('+') && (is_stepped(day) || is_stepped(weekday)) {
-        let (days, weekdays) = (day.replacen(['*', '?'], "1-31", 1), weekday.replacen(['*', '?'], "0-7", 1));
+        let days = day.replacen(['*', '?'], "1-31", 1);
+        let weekdays = weekday.replacen(['*', '?'], "0-7", 1);
         return Err(format!(
             "cron programs disagree about {day} as the day of the month beside {weekday} as the weekday; write \
              '{minute} {hour} {day} {month} +{weekday}' for days that match both, as in Debian's cron, or \
              '{minute} {hour} {days} {month} {weekdays}' for days that match either"
         ));
     }
+
     let short = |part: &str| {
         let name = part.trim_end_matches([',', '-']);
         match parse_day(name) {
@@ -147,6 +152,7 @@ fn cron(text: &str) -> Result<String, String> {
             _ => part.to_owned(),
         }
     };
+
     let weekdays: String = weekday.split_inclusive([',', '-']).map(short).collect();
     Ok(format!("{}{weekdays}", text.strip_suffix(weekday).unwrap_or(text)))
 }

@@ -83,7 +83,8 @@ pub fn task_digest(spec: &TaskSpec, payload: &[u8], used: &[&String]) -> String 
     let is_covered =
         |name: &&String| name.starts_with(Capacity::SOFTWARE_PREFIX) || COVERED_PERMISSIONS.contains(&name.as_str());
     let permissions: Vec<_> = spec.required_permissions.iter().filter(is_covered).collect();
-    let (payload, sandbox) = (blake3::hash(payload).to_string(), SandboxOptions::of(&spec.extra));
+    let payload = blake3::hash(payload).to_string();
+    let sandbox = SandboxOptions::of(&spec.extra);
     let all = serde_json::json!([spec.task_type, payload, permissions, sandbox, used_names(spec), used]);
     blake3::Hash::from(blake3::derive_key("rc-node task digest 1", all.to_string().as_bytes())).to_string()
 }
@@ -118,10 +119,12 @@ pub fn approve(
         let own = named(&tasks[index]).map_err(refused)?;
         let NewTask { spec, after_new, .. } = &mut tasks[index];
         spec.required_permissions.extend(own.iter().map(|secret| format!("{SECRET_PREFIX}{}", secret.name)));
+
         let required: Vec<_> = required_secrets(spec).map(|name| format!("{SECRET_PREFIX}{name}")).collect();
         if required.is_empty() {
             continue;
         }
+
         let place = |used: &u32| {
             let in_batch = *after_new.get((*used as usize).checked_sub(spec.after.len())?)? as usize;
             in_batch.checked_sub(first).filter(|place| *place < index)
@@ -132,6 +135,7 @@ pub fn approve(
         used.iter().for_each(|place| tasks[*place].spec.required_permissions.extend(required.iter().cloned()));
         covered.push((index, own, used));
     }
+
     let mut digests = BTreeMap::new();
     for (index, own, used) in covered.into_iter().rev() {
         let NewTask { spec, payload, .. } = &mut tasks[index];

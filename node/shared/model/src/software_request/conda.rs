@@ -28,6 +28,7 @@ pub fn normalised(entry: &str) -> Result<String, String> {
     if !name.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_') || is_file_name(name) {
         return Err("it must begin with the name of a package, as in ffmpeg, python=3.13 or pip:pillow".to_owned());
     }
+
     match rest.chars().next() {
         None => Ok(name.to_ascii_lowercase()),
         Some(first) if OPERATORS.contains(&first) => match versions(rest) {
@@ -46,22 +47,27 @@ pub fn normalised(entry: &str) -> Result<String, String> {
 fn versions(text: &str) -> Option<String> {
     let is_word =
         |word: &str| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "._*+!".contains(c));
-    let (mut written, mut has_build) = (String::new(), false);
+    let mut written = String::new();
+    let mut has_build = false;
     for part in text.split_inclusive([',', '|']) {
         let (comparison, joint) = part.split_at(part.strip_suffix([',', '|']).unwrap_or(part).len());
         let comparison = comparison.trim();
         let rest = comparison.trim_start_matches(OPERATORS);
-        let (operator, rest) = (&comparison[..comparison.len() - rest.len()], rest.trim_start());
+        let operator = &comparison[..comparison.len() - rest.len()];
+        let rest = rest.trim_start();
         let (version, build) = rest.split_once('=').map_or((rest, None), |(version, build)| (version, Some(build)));
         let is_operator = ["", "=", "==", "!=", "<", "<=", ">", ">=", "~="].contains(&operator);
+
         // Without an operator, a word is more likely the next package.
         let is_version =
             is_word(version) && (!operator.is_empty() || version.starts_with(|c: char| c.is_ascii_digit()));
         if has_build || !is_operator || !is_version || !build.is_none_or(is_word) {
             return None;
         }
+
         has_build = build.is_some();
         written.extend([operator, rest, joint]);
     }
+
     (!written.ends_with([',', '|'])).then_some(written)
 }

@@ -33,6 +33,7 @@ pub fn normalised(text: &str) -> Result<String, String> {
     if text.contains(['/', '\\', '@']) || name.starts_with('.') || is_file_name(name) {
         return Err(NAMES_ONLY.to_owned());
     }
+
     let mut written = canonical(name).ok_or("it must begin with the name of a package, as in pillow>=10")?;
     let mut rest = rest.trim_start();
     if let Some(list) = rest.strip_prefix('[') {
@@ -44,6 +45,7 @@ pub fn normalised(text: &str) -> Result<String, String> {
         }
         rest = after.trim_start();
     }
+
     written += &versions(rest.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')).unwrap_or(rest))?;
     if let Some(marker) = marker.filter(|marker| !marker.trim().is_empty()) {
         let example = "the marker after `;` is not valid; write e.g. python_version < \"3.12\"";
@@ -87,12 +89,15 @@ pub fn versions(text: &str) -> Result<String, String> {
                 _ => "versions follow an operator, as in ==1.2 or >=1.2,<2".to_owned(),
             });
         };
+
         let version = version.trim_start().to_ascii_lowercase();
         if !is_version(operator, &version) {
             return Err(format!("{version:?} is not a version that can follow {operator}"));
         }
+
         comparisons.insert(format!("{operator}{version}"));
     }
+
     Ok(Vec::from_iter(comparisons).join(","))
 }
 
@@ -113,6 +118,7 @@ fn is_version(operator: &str, version: &str) -> bool {
     if operator == "===" {
         return !version.is_empty() && version.chars().all(|c| c.is_ascii_alphanumeric() || "._-+!*".contains(c));
     }
+
     let is_match = matches!(operator, "==" | "!=");
     let version = version.strip_prefix('v').unwrap_or(version);
     let release = after_number(version).and_then(|rest| rest.strip_prefix('!')).unwrap_or(version);
@@ -120,12 +126,15 @@ fn is_version(operator: &str, version: &str) -> bool {
     if operator == "~=" && rest.strip_prefix('.').and_then(after_number).is_none() {
         return false;
     }
+
     while let Some(after) = rest.strip_prefix('.').and_then(after_number) {
         rest = after;
     }
+
     if rest == ".*" {
         return is_match;
     }
+
     let rest = after_part(rest, &["alpha", "beta", "preview", "pre", "rc", "a", "b", "c"]);
     let rest = rest.strip_prefix('-').and_then(after_number).unwrap_or_else(|| after_part(rest, &["post", "rev", "r"]));
     let rest = after_part(rest, &["dev"]);
@@ -135,21 +144,31 @@ fn is_version(operator: &str, version: &str) -> bool {
 
 /// The marker with single spaces and double quotes.
 fn normalised_marker(marker: &str) -> Option<String> {
-    let (mut rest, mut written, mut depth) = (marker.trim(), String::new(), 0);
+    let mut rest = marker.trim();
+    let mut written = String::new();
+    let mut depth = 0;
     loop {
-        while let Some(after) = rest.strip_prefix('(').filter(|_| depth < DEPTH_MAX) {
-            (rest, depth) = (after.trim_start(), depth + 1);
+        while let Some(after) = rest.strip_prefix('(')
+            && depth < DEPTH_MAX
+        {
+            rest = after.trim_start();
+            depth += 1;
             written.push('(');
         }
-        let (left, operator, right) = (operand(&mut rest)?, comparison(&mut rest)?, operand(&mut rest)?);
+
+        let left = operand(&mut rest)?;
+        let operator = comparison(&mut rest)?;
+        let right = operand(&mut rest)?;
         written.extend([&left, " ", operator, " ", &right]);
         while let Some(after) = rest.strip_prefix(')') {
             (rest, depth) = (after.trim_start(), depth.checked_sub(1)?);
             written.push(')');
         }
+
         if rest.is_empty() {
             return (depth == 0).then_some(written);
         }
+
         written.extend([" ", Some(word(&mut rest)).filter(|word| ["and", "or"].contains(word))?, " "]);
     }
 }

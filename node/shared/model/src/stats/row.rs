@@ -37,6 +37,7 @@ impl EndedRow {
         if !state.is_reportable() {
             return None;
         }
+
         let submitted = state.submitted.map_or(0, |submitted| submitted.wall_ms);
         let device = record.decided_lease().map(|lease| lease.to);
         let busy: Vec<_> = record
@@ -54,6 +55,7 @@ impl EndedRow {
                 (by, ended.saturating_sub(outcome.run.as_ms()), ended)
             })
             .collect();
+
         let run = state.outcome.map(|outcome| outcome.run.0);
         let delay = state.outcome.filter(|outcome| are_comparable(outcome.started_wall_ms, submitted));
         let delay = delay.map(|outcome| outcome.started_wall_ms.saturating_sub(submitted).saturating_mul(1_000));

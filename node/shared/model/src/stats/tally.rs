@@ -121,9 +121,11 @@ impl PeriodCounts {
                 own.busy_ms = own.busy_ms.saturating_add(busy);
             }
         }
+
         if !(from..=to).contains(&row.ended_wall_ms) {
             return;
         }
+
         self.all.add(row);
         let key = match by {
             GroupBy::Device => row.device.map_or_else(|| NO_DEVICE.to_owned(), |device| device.to_string()),
@@ -185,7 +187,8 @@ mod tests {
     }
 
     fn task(facts: impl IntoIterator<Item = Fact>, verdict: TaskVerdict) -> EndedRow {
-        let (spec, payload) = (Bytes::default(), Bytes::default());
+        let spec = Bytes::default();
+        let payload = Bytes::default();
         let submitted = SubmittedFact { by: ACCEPTOR, by_inc: INC, number: 1, nonce: 1, wall_ms: 1_000, spec, payload };
         let settled = SettledFact { round: 0, term: 1, by: ACCEPTOR, by_inc: INC, verdict };
         let committed = CommittedFact { round: 0, term: 1, by: ACCEPTOR, disks: 2 };
@@ -247,7 +250,8 @@ mod tests {
     #[test]
     fn counts_of_several_devices_add_up_and_stay_bounded() {
         let row = task(attempt(1, FIRST, None, 1_100, 100), TaskVerdict::Result(Epoch::new(1, 1, 0)));
-        let (mut one, mut other) = (PeriodCounts::default(), PeriodCounts::default());
+        let mut one = PeriodCounts::default();
+        let mut other = PeriodCounts::default();
         for n in 0..1_000 {
             let row = EndedRow { task_type: format!("t{n}"), ..row.clone() };
             (if n % 2 == 0 { &mut one } else { &mut other }).add(&row, GroupBy::Type, 0, 10_000);

@@ -63,6 +63,7 @@ pub(super) fn checkpoint(
         let alone = "`checkpoint_every` needs `checkpoint` (--checkpoint DIR) or `volume` (--volume NAME:DIR)";
         return every.filter(|_| fields.value("volume").is_none()).map_or(Ok(None), |_| Err(TaskError::invalid(alone)));
     };
+
     let shown: String = text.chars().take(64).collect();
     let wrong = |why: &str| TaskError::invalid(format!("`checkpoint`: {shown:?} {why}"));
     let dir = relative_path(text.trim_start_matches("./").trim_end_matches('/'));
@@ -74,6 +75,7 @@ pub(super) fn checkpoint(
     if fields.value("terminal").is_some() {
         return Err(TaskError::invalid("`checkpoint` does not go with a terminal (-t), whose command runs only once"));
     }
+
     let is_file = names_file(&CommandPayload::decode(payload.to_string().as_bytes()));
     Ok(Some(CheckpointOptions { dir, is_file, every: every.unwrap_or(EVERY_DEFAULT) }))
 }

@@ -213,9 +213,11 @@ impl CheckedCommand {
             }
             (None, Some(argv)) => argv,
         };
+
         if argv.first().is_none_or(|program| program.is_empty()) {
             return Err(TaskError::invalid("`argv` must begin with a program"));
         }
+
         let mut env = fields.word_map("env")?;
         let wrong = |why: &str| TaskError::invalid(format!("`env.{DETAILS_VARIABLE}` is not valid: {why}"));
         let details = env.iter().position(|(name, _)| *name == DETAILS_VARIABLE).map(|at| env.remove(at).1);
@@ -231,6 +233,7 @@ impl CheckedCommand {
         let data = data_inputs(fields.value("data"), &input_files, &input_trees, &details.data_origins)?;
         directories.retain(|(dir, _)| !data.iter().any(|data| dir.starts_with(&data.path)));
         directories.sort_unstable();
+
         let links = details.links.into_iter().map(|link| Some((path_below(&link.path.0)?, link.target.0)));
         let links = links.collect::<Option<_>>().ok_or_else(outside)?;
         let archive = details.archive.map(|hash| hash.parse().map_err(|_| wrong("`archive` is not a hash")));
@@ -239,9 +242,11 @@ impl CheckedCommand {
                 return Err(TaskError::invalid(format!("`{field}` has {entries} entries; the limit is {ENTRIES_MAX}")));
             }
         }
+
         if argv.iter().any(|arg| arg.contains('\0')) {
             return Err(TaskError::invalid("an argument contains a NUL character"));
         }
+
         env.iter().try_for_each(|(name, value)| check_variable(name, value))?;
         let stdin = input(&fields, &inline)?;
         let command = Self {
@@ -276,6 +281,7 @@ impl CheckedCommand {
                 .map_err(|error| TaskError::invalid(format!("`with`: {error}")))?,
             output_globs: output_globs(fields.strings("out")?.unwrap_or_default())?,
         };
+
         let command = Self { folder: folder_of(&fields, &command, details.folder)?, ..command };
         let command = Self { caches: caches_of(&fields.strings("cache")?.unwrap_or_default(), &command)?, ..command };
         let command = Self { volume: volume_of(&fields, &command)?, ..command };
@@ -377,6 +383,7 @@ fn inputs(
         #[serde(default, rename = "bytes")]
         _bytes: IgnoredAny,
     }
+
     let Some(list) = list else { return Ok(Default::default()) };
     let entries = Vec::<PayloadFileEntry>::deserialize(list).map_err(|error| {
         TaskError::invalid(format!("`in` must be a list of {{path, blob, executable}}: {}", json_cause(&error, "")))
@@ -386,13 +393,17 @@ fn inputs(
         let why = format!("more than {SINGLE_FILES_MAX} files in `in` (--in); send their directory instead");
         return Err(TaskError::invalid(why));
     }
-    let (mut files, mut trees) = (Vec::<InputFile>::new(), Vec::<InputTree>::new());
-    let (mut details, mut listed) = (details.into_iter(), Vec::<(PathBuf, bool)>::new());
+
+    let mut files = Vec::<InputFile>::new();
+    let mut trees = Vec::<InputTree>::new();
+    let mut details = details.into_iter();
+    let mut listed = Vec::<(PathBuf, bool)>::new();
     for PayloadFileEntry { path: text, blob, executable, directory, .. } in entries {
         let shown: String = text.chars().take(64).collect();
         let bad = |what: &str| TaskError::invalid(format!("`in`: {shown:?} {what}"));
         let rule = || format!("must be a path below the work directory, without `..`, of 1 to {PATH_BYTES_MAX} bytes");
         check_name(text.as_bytes()).map_err(|why| bad(&format!("cannot be used: {why}")))?;
+
         let path = if directory && text == "." { Some(PathBuf::new()) } else { relative_path(&text) };
         let path = path.ok_or_else(|| bad(&rule()))?;
         let blob = blob.parse().map_err(|_| bad("needs the hash of a blob"))?;
@@ -402,12 +413,14 @@ fn inputs(
         if listed.iter().any(collides) {
             return Err(bad("is used twice, or is both a file and a directory"));
         }
+
         listed.push((path.clone(), directory));
         let details = details.next().unwrap_or_default();
         if directory {
             trees.push(InputTree { path, root: blob });
             continue;
         }
+
         let outside = || {
             let why = "it has a path that leads outside of the work directory";
             TaskError::invalid(format!("`env.{DETAILS_VARIABLE}` is not valid: {why}"))
@@ -415,6 +428,7 @@ fn inputs(
         let path = details.path.as_ref().map_or(Some(path), |path| path_below(&path.0)).ok_or_else(outside)?;
         files.push(InputFile { path, blob, inline: inline.get(&blob).cloned(), executable, details });
     }
+
     trees.sort_by_key(|tree| std::cmp::Reverse(tree.path.components().count()));
     Ok((files, trees))
 }

@@ -65,6 +65,7 @@ pub(super) fn data_inputs(
         let why = format!("more than {ENTRIES_MAX} entries in `data` (--data); put the files into a directory");
         return Err(TaskError::invalid(why));
     }
+
     let mut inputs: Vec<DataInput> = Vec::with_capacity(entries.len());
     for entry in entries {
         let shown: String = entry.path.chars().take(64).collect();
@@ -73,28 +74,33 @@ pub(super) fn data_inputs(
             || format!("must be absolute or below the work directory, without `..`, of 1 to {PATH_BYTES_MAX} bytes");
         let path = relative_path(&entry.path).or_else(|| absolute_path(&entry.path)).ok_or_else(|| bad(&rule()))?;
         let is_directory = entry.directory == Some(true);
+
         let blob = match (&entry.blob, &entry.url) {
             (Some(hash), None) => Some(hash.parse().map_err(|_| bad("needs the hash of a blob"))?),
             (None, Some(_)) if is_directory => return Err(bad("has a `url`, which is always a file")),
             (None, Some(_)) => None,
             _ => return Err(bad("needs either `blob` or `url`")),
         };
+
         #[cfg(feature = "http")]
         if let Some(url) = &entry.url {
             super::http::DataUrl::read(url)
                 .map_err(|error| bad(&format!("cannot be downloaded: {}", error.message)))?;
         }
+
         let mut taken = inputs.iter().map(|other| &other.path).chain(files.iter().map(|file| &file.path));
         if taken.any(|other| other.starts_with(&path) || path.starts_with(other))
             || trees.iter().any(|tree| tree.path.starts_with(&path))
         {
             return Err(bad("is used twice, or one path of `in` or `data` is inside another"));
         }
+
         let kind = match entry.executable.unwrap_or(blob.is_none()) {
             _ if is_directory => DataKind::Directory,
             true => DataKind::Program,
             false => DataKind::File,
         };
+
         let origin = origins.iter().find(|origin| origin.path.0 == entry.path.as_bytes());
         let origin = origin.and_then(|origin| absolute_path(str::from_utf8(&origin.target.0).ok()?));
         inputs.push(DataInput { path, blob, kind, origin });
@@ -109,7 +115,8 @@ mod tests {
 
     #[test]
     fn refusals_name_what_is_wrong() {
-        let (blob, url) = ("ab".repeat(32), "https://example.org/a");
+        let blob = "ab".repeat(32);
+        let url = "https://example.org/a";
         for (data, expected) in [
             (json!("a"), "`data` must be a list"),
             (json!([{"path": "a"}]), "needs either `blob` or `url`"),

@@ -88,6 +88,7 @@ impl FilePayload {
         let name = fields.string("operation")?.ok_or_else(|| missing("operation"))?;
         // Rejects fields of other operations: `recursive` on a read is a mistake.
         PayloadFields::new(payload, operation_fields(payload))?;
+
         let flag = |name| fields.boolean(name).map(Option::unwrap_or_default);
         let to = || fields.string("destination")?.map(str::to_owned).ok_or_else(|| missing("destination"));
         let operation = match name {
@@ -104,6 +105,7 @@ impl FilePayload {
             "hash" => FileAction::Hash,
             _ => return Err(TaskError::invalid(format!("`operation` must be one of {}", OPERATIONS.join(", ")))),
         };
+
         let path = fields.string("path")?.ok_or_else(|| missing("path"))?;
         Ok(Self { operation, path: path.to_owned() })
     }

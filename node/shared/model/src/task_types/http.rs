@@ -65,11 +65,13 @@ impl HttpPayload {
         if let Some(kind) = kind {
             headers.entry(CONTENT_TYPE).or_insert(HeaderValue::from_static(kind));
         }
+
         let default = if body.is_some() { Method::POST } else { Method::GET };
         let timeout = fields.seconds("timeout", TIMEOUT_SECONDS_MAX)?;
         if timeout == Some(0.0) {
             return Err(TaskError::invalid("`timeout` must be more than 0 seconds"));
         }
+
         Ok(Self {
             url: target(fields.string("url")?.ok_or_else(|| missing("url"))?)?,
             method: fields.string("method")?.map_or(Ok(default), method)?,
@@ -174,6 +176,7 @@ fn headers(pairs: &[(&str, &str)]) -> Result<HeaderMap, TaskError> {
             "`headers` has more than {HEADERS_MAX} entries or {HEADER_BYTES_MAX} bytes"
         )));
     }
+
     let mut map = HeaderMap::new();
     for (name, value) in pairs {
         let shown: String = name.chars().take(64).collect();

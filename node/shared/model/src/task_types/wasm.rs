@@ -80,6 +80,7 @@ impl WasmPayload {
                 WasmCall::Program(args)
             }
         };
+
         let env: Vec<_> =
             fields.string_map("env")?.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         check("env", env.len(), env.iter().map(|(name, value)| name.len() + value.len()).sum())?;
@@ -91,10 +92,12 @@ impl WasmPayload {
         if env.iter().any(|(name, _)| name.is_empty() || name.contains('=')) {
             return Err(TaskError::invalid("`env` has an invalid variable name"));
         }
+
         let stdin = fields.string("stdin")?.unwrap_or_default().as_bytes().to_vec();
         if stdin.len() > STDIN_BYTES_MAX {
             return Err(TaskError::invalid(format!("`stdin` is longer than {STDIN_BYTES_MAX} bytes")));
         }
+
         let fuel = match fields.value("fuel") {
             None => None,
             Some(fuel) => Some(fuel.as_u64().ok_or_else(|| TaskError::invalid("`fuel` must be a whole number"))?),
@@ -135,6 +138,7 @@ fn source(module: &Value) -> Result<ModuleSource, TaskError> {
             return Err(TaskError::invalid(format!("`module` must be {forms}")));
         }
     };
+
     if let Ok(hash) = text.parse() {
         return Ok(ModuleSource::Blob(hash));
     }
@@ -145,6 +149,7 @@ fn source(module: &Value) -> Result<ModuleSource, TaskError> {
     if text.is_empty() || text.len() > 4096 || text.contains('\0') {
         return Err(TaskError::invalid("`module` is not a valid path"));
     }
+
     Ok(ModuleSource::File(text.clone()))
 }
 

@@ -100,7 +100,8 @@ impl fmt::Display for SpanId {
 
 impl fmt::Display for TraceContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (trace, span) = (self.trace.0.get().to_be_bytes(), self.span.0.get().to_be_bytes());
+        let trace = self.trace.0.get().to_be_bytes();
+        let span = self.span.0.get().to_be_bytes();
         let mut text = [b'-'; CHARS];
         for (at, bytes) in [(0, &[0][..]), (3, &trace), (36, &span), (53, &[u8::from(self.sampled)])] {
             HEXLOWER.encode_mut(bytes, &mut text[at..at + 2 * bytes.len()]);
@@ -141,7 +142,10 @@ impl FromStr for TraceContext {
     fn from_str(text: &str) -> Result<Self, BadTraceparent> {
         let mut parts = text.split('-');
         let mut part = || parts.next().ok_or(BadTraceparent);
-        let (version, trace, span, flags) = (part()?, part()?, part()?, part()?);
+        let version = part()?;
+        let trace = part()?;
+        let span = part()?;
+        let flags = part()?;
         // Later versions may be longer, but start with the same fields.
         let longer = text.len() > CHARS;
         match digits(version, 2)? {

@@ -56,12 +56,14 @@ impl<'a> FlowPlanner<'a> {
             waits.insert(key, SharedWait { earlier, later: later.to_vec() });
             Ok::<_, FlowFileError>(())
         };
+
         let mut first = 0;
         // The tasks that `each` has made of one.
         for alike in tasks.chunk_by_mut(|a, b| std::ptr::eq(a.task, b.task)) {
             let later: Vec<_> = (first..first + alike.len()).collect();
             first += alike.len();
-            let (mut ids, mut singles) = (Vec::new(), Vec::new());
+            let mut ids = Vec::new();
+            let mut singles = Vec::new();
             for named in &alike[0].task.after {
                 match named.0.parse::<TaskId>() {
                     Ok(id) if !names.tasks.contains_key(&named.0) => ids.push(id),
@@ -69,6 +71,7 @@ impl<'a> FlowPlanner<'a> {
                     _ => singles.push(named),
                 }
             }
+
             wait(&singles, &later, "`after`")?;
             if ids.len() > AFTER_MAX {
                 let task = alike[0].task;
@@ -76,21 +79,27 @@ impl<'a> FlowPlanner<'a> {
                     format!("task `{}` waits for {} task ids; the limit is {AFTER_MAX}", task.name, ids.len());
                 return Err(FlowFileError::new(task.place, message));
             }
+
             alike.iter_mut().for_each(|task| task.ids.clone_from(&ids));
         }
+
         for pair in self.definition.chains.iter().flat_map(|chain| chain.windows(2)) {
             wait(&[&pair[0]], self.tasks_named(&pair[1], names, "the chain")?, "the chain")?;
         }
+
         let used: Vec<_> = tasks.iter().map(|task| self.used(task, &tasks, names)).collect::<Result<_, _>>()?;
         let mut graph = FlowGraph { barriers_from: tasks.len(), after: vec![BTreeSet::new(); tasks.len()], tasks };
         for (key, SharedWait { mut earlier, later }) in waits {
             let is_many = earlier.len() > 1 && earlier.len() * later.len() > PAIRS_MAX;
-            if let Some(model) = later.first().filter(|_| is_many || earlier.len() > AFTER_MAX) {
+            if let Some(model) = later.first()
+                && (is_many || earlier.len() > AFTER_MAX)
+            {
                 let name = if let [one] = key[..] { one.to_owned() } else { format!("{} and others", key[0]) };
                 earlier = [graph.barrier(&name, &Vec::from_iter(earlier), *model)].into();
             }
             later.into_iter().for_each(|task| graph.after[task].extend(&earlier));
         }
+
         for (at, used) in used.into_iter().enumerate() {
             if graph.after[at].union(&used).count() + graph.tasks[at].ids.len() > AFTER_MAX && graph.after[at].len() > 1
             {
@@ -121,6 +130,7 @@ impl<'a> FlowPlanner<'a> {
             }
             used.extend(self.tasks_named(named, names, "a placeholder")?);
         }
+
         if used.len() > USES_MAX {
             let message =
                 format!("task `{}` uses the results of {} tasks; the limit is {USES_MAX}", task.name, used.len());
@@ -156,6 +166,7 @@ impl FlowGraph<'_> {
             let shares: Vec<_> = (1..).zip(earlier.chunks(BARRIER_AFTER_MAX)).map(share).collect();
             return self.barrier(name, &shares, model);
         }
+
         let InterpolatedTask { task, request, .. } = &self.tasks[model];
         let place = task.place;
         let own = [("task_type", "echo"), ("name", name)];
@@ -164,6 +175,7 @@ impl FlowGraph<'_> {
             name: field.to_owned(),
             value: DocumentNode::at(place, text.into()),
         });
+
         let inherited = request.fields().iter().filter(|field| INHERITED.contains(&field.name.as_str()));
         let request =
             DocumentNode { place, kind: DocumentValue::Map(own.into_iter().chain(inherited.cloned()).collect()) };

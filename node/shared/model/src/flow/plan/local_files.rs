@@ -115,8 +115,10 @@ impl PlannedTask {
         if self.names(list).next().is_none() {
             return Ok(());
         }
+
         let mut items = self.items(list).to_vec();
-        let (mut details, mut blobs) = (vec![FileDetails::default(); items.len()], BTreeSet::new());
+        let mut details = vec![FileDetails::default(); items.len()];
+        let mut blobs = BTreeSet::new();
         let mut moved = Vec::new();
         for (at, name) in self.names(list) {
             let mut entry = match (DataEntry::is_url(&name.text), table.get(name.text.as_str())) {
@@ -131,17 +133,20 @@ impl PlannedTask {
                     )));
                 }
             };
+
             let wrong = || name.refused(&format!("`{FILES_FIELD}` has no valid entry for {:?}", name.text));
             let fields = entry.as_object_mut().ok_or_else(wrong)?;
             if fields.remove(MOVED_FIELD).is_some() {
                 moved.extend(fields.get("path").and_then(Value::as_str).and_then(|path| name.moved_to(path)));
             }
+
             let own = DETAILS.into_iter().filter_map(|field| fields.remove_entry(field)).collect();
             details[at] = serde_json::from_value(Value::Object(own)).map_err(|_| wrong())?;
             blobs.extend(entry["blob"].as_str().map(str::to_owned));
             let entry = DocumentNode::at(name.place, entry);
             items[at] = if self.uses.is_empty() { entry } else { escape_all(entry) };
         }
+
         // The blobs of a list with placeholders are not found in the payload, and the task has to keep them.
         if let Some(DocumentNode { place, kind: DocumentValue::List(named) }) =
             field_of(&mut self.request, "blobs", json!([]))
@@ -150,15 +155,18 @@ impl PlannedTask {
             let new = blobs.into_iter().map(Value::String).filter(|blob| !known.contains(blob));
             named.extend(new.map(|blob| DocumentNode::at(*place, blob)));
         }
+
         let Some(payload) = field_of(&mut self.request, "payload", Value::Null) else { return Ok(()) };
         if let Some(node) = field_of(payload, list, Value::Null) {
             node.kind = DocumentValue::List(items);
         }
+
         for (word, _) in words_of(payload) {
             if let DocumentValue::Text(text) = &mut word.kind {
                 moved.iter().for_each(|moved| *text = moved.redirected(text));
             }
         }
+
         if list == "in"
             && details.iter().any(|file| *file != FileDetails::default())
             && let Some(env) = field_of(payload, "env", json!({}))

@@ -34,7 +34,8 @@ impl FlowPlanner<'_> {
                 items.iter().map(|item| self.value(item, own, escape, results)).collect::<Result<_, _>>()?,
             ),
             DocumentValue::Map(fields) => {
-                let (mut filled, mut names) = (Vec::with_capacity(fields.len()), BTreeSet::new());
+                let mut filled = Vec::with_capacity(fields.len());
+                let mut names = BTreeSet::new();
                 for field in fields {
                     let name = self.key(field, own)?;
                     if !names.insert(name.clone()) {
@@ -44,6 +45,7 @@ impl FlowPlanner<'_> {
                     let value = self.value(&field.value, own, escape, results)?;
                     filled.push(DocumentField { place: field.place, name, value });
                 }
+
                 DocumentValue::Map(filled)
             }
             DocumentValue::Text(text) => return self.text(node.place, text, own, escape, results),
@@ -77,7 +79,9 @@ impl FlowPlanner<'_> {
             let value = if escape { escape_all(value) } else { value };
             return Ok(DocumentNode { place, ..value });
         }
-        let (mut whole, mut paid) = (String::new(), 0);
+
+        let mut whole = String::new();
+        let mut paid = 0;
         for part in parts {
             self.spend(place, whole.len() - std::mem::replace(&mut paid, whole.len()))?;
             match part {
@@ -94,6 +98,7 @@ impl FlowPlanner<'_> {
                 }
             }
         }
+
         self.spend(place, whole.len() - paid)?;
         Ok(DocumentNode { place, kind: DocumentValue::Text(whole) })
     }

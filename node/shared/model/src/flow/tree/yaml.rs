@@ -31,16 +31,21 @@ pub(super) fn read(text: &str) -> Result<DocumentNode, FlowFileError> {
             _ => return Err(FlowFileError::new(place(&span.start), "is not YAML")),
         }
     }
+
     document.ok_or_else(|| FlowFileError::new(SourcePosition { line: 1, column: 1 }, "the file is empty"))
 }
 
 /// The anchors that aliases refer to, without their values. Measures what the aliases repeat before any of it is built.
 fn used_anchors(text: &str) -> Result<BTreeMap<usize, Option<DocumentNode>>, FlowFileError> {
-    let (mut used, mut sizes, mut open) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-    let (mut bytes, mut repeated) = (0, 0);
+    let mut used = BTreeMap::new();
+    let mut sizes = BTreeMap::new();
+    let mut open = Vec::new();
+    let mut bytes = 0;
+    let mut repeated = 0;
     if !text.contains('&') {
         return Ok(used);
     }
+
     // The reader reports errors of the syntax.
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
         let ended = match event {
@@ -57,12 +62,14 @@ fn used_anchors(text: &str) -> Result<BTreeMap<usize, Option<DocumentNode>>, Flo
             }
             Event::Alias(anchor) => {
                 let size: usize = sizes.get(&anchor).copied().unwrap_or(0);
-                (bytes, repeated) = (bytes + size, repeated + size);
+                bytes += size;
+                repeated += size;
                 used.insert(anchor, None);
                 None
             }
             _ => None,
         };
+
         sizes.extend(ended.filter(|(anchor, _)| *anchor > 0).map(|(anchor, before)| (anchor, bytes - before)));
         if repeated > REPEATED_BYTES_MAX {
             let why = format!("with its aliases expanded, the file is larger than {} MiB", REPEATED_BYTES_MAX >> 20);
@@ -150,6 +157,7 @@ impl<'a> YamlReader<'a> {
             }
             _ => return Err(FlowFileError::new(at, "is not YAML")),
         };
+
         let node = DocumentNode { place: at, kind };
         if let Some(used) = self.anchors.get_mut(&anchor) {
             *used = Some(node.clone());
@@ -158,7 +166,8 @@ impl<'a> YamlReader<'a> {
     }
 
     fn map(&mut self, depth: usize) -> Result<DocumentValue, FlowFileError> {
-        let (mut fields, mut inherited) = (Vec::new(), Vec::new());
+        let mut fields = Vec::new();
+        let mut inherited = Vec::new();
         loop {
             let (event, span) = self.next()?;
             let at = place(&span.start);
@@ -178,10 +187,12 @@ impl<'a> YamlReader<'a> {
                 }
                 _ => return Err(FlowFileError::new(at, "field names must be strings")),
             };
+
             let value = self.next()?;
             let value = self.node(value, depth + 1)?;
             fields.push(DocumentField { place: at, name, value });
         }
+
         check_duplicates(&fields)?;
         if !inherited.is_empty() {
             // The table's own fields count first, then those of the first merged table.
@@ -189,6 +200,7 @@ impl<'a> YamlReader<'a> {
             inherited.retain(|field| names.insert(field.name.clone()));
             fields.splice(..0, inherited);
         }
+
         Ok(DocumentValue::Map(fields))
     }
 
@@ -228,6 +240,7 @@ fn number(text: &str) -> Option<Value> {
     if let Some(digits) = text.strip_prefix("0x") {
         return radix(digits, 16).map(Value::from);
     }
+
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     if !unsigned.starts_with(|c: char| c.is_ascii_digit() || c == '.') {
         return None;
@@ -235,7 +248,12 @@ fn number(text: &str) -> Option<Value> {
     if !unsigned.is_empty() && unsigned.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse::<i64>().map(Value::from).or_else(|_| text.parse::<u64>().map(Value::from)).ok();
     }
+
     let float = unsigned.bytes().all(|byte| byte.is_ascii_digit() || b".eE+-".contains(&byte));
-    let parsed = text.parse::<f64>().ok().filter(|_| float)?;
+    let parsed = text.parse::<f64>().ok()?;
+    if !float {
+        return None;
+    }
+
     serde_json::Number::from_f64(parsed).map(Value::Number)
 }
