@@ -23,6 +23,7 @@ pub(super) fn render(markdown: &str, depth: usize) -> String {
         }
         Some(event)
     });
+
     let mut html = String::new();
     pulldown_cmark::html::push_html(&mut html, rewritten);
     html
