@@ -174,12 +174,14 @@ impl TaskProcesses {
     /// Stops the processes, and returns when none of them is in a system call any more. `None` if that takes too long.
     pub fn freeze(&self) -> Option<FreezeGuard> {
         self.reasons().freezes += 1;
-        let (guard, until) = (FreezeGuard(self.clone()), Instant::now() + FREEZE_TIME_MAX);
+        let guard = FreezeGuard(self.clone());
+        let until = Instant::now() + FREEZE_TIME_MAX;
         if !Self::are_visible() {
             self.signal_group(Signal::STOP);
             std::thread::sleep(BLIND_PAUSE);
             return Some(guard);
         }
+
         let mut earlier = None;
         loop {
             let pids = self.pids(&self.reasons());
@@ -188,6 +190,7 @@ impl TaskProcesses {
             if running.is_empty() && earlier.as_ref() == Some(&pids) {
                 return Some(guard);
             }
+
             // Parents first: after `vfork`, a parent cannot stop before its child has started its program.
             let parent = |pid: &i32| state_of(&proc().join(pid.to_string())).map_or(0, |(_, parent)| parent);
             let mut stopping: Vec<_> = running.iter().copied().filter(|pid| !running.contains(&parent(pid))).collect();
@@ -196,6 +199,7 @@ impl TaskProcesses {
                 std::thread::sleep(POLL_PAUSE);
                 stopping.retain(|pid| is_running(*pid));
             }
+
             if Instant::now() >= until {
                 return None;
             }
@@ -261,11 +265,13 @@ impl TaskProcesses {
         } else {
             self.signal_group(Signal::TERM);
         }
+
         let mut reasons = self.reasons();
         let pids = self.pids(&reasons);
         if self.tier == SandboxTier::Namespaces && !pids.is_empty() {
             send(self.leader, Signal::STOP);
         }
+
         let group = |pid: &i32| ProcessStat::read(&proc().join(pid.to_string())).map(|stat| stat.group);
         let is_missed =
             |pid: &&i32| self.tier == SandboxTier::Namespaces || group(pid).is_some_and(|it| it != self.leader);
@@ -303,6 +309,7 @@ fn written_by(pid: i32, below: &Path, files: &mut Vec<WrittenFile>) -> io::Resul
     let Some(dir) = threads.find(|dir| state_of(dir).is_some_and(|(state, _)| !b"ZX".contains(&state))) else {
         return Ok(());
     };
+
     let status = String::from_utf8_lossy(&fs::read(dir.join("status"))?).into_owned();
     let has_sigterm = |name| field(&status, name, 16).is_some_and(|mask| mask >> (libc::SIGTERM - 1) & 1 == 1);
     let survives_sigterm = ["SigCgt:", "SigIgn:", "SigBlk:"].into_iter().any(has_sigterm);
@@ -313,6 +320,7 @@ fn written_by(pid: i32, below: &Path, files: &mut Vec<WrittenFile>) -> io::Resul
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             path => path?,
         };
+
         let info = path.starts_with(below).then(|| fs::read_to_string(dir.join("fdinfo").join(&name)).ok()).flatten();
         let Some(flags) = info.and_then(|info| i32::try_from(field(&info, "flags:", 8)?).ok()) else { continue };
         let access = match flags & (libc::O_WRONLY | libc::O_RDWR) {
@@ -323,6 +331,7 @@ fn written_by(pid: i32, below: &Path, files: &mut Vec<WrittenFile>) -> io::Resul
         };
         files.push(WrittenFile { path, access, survives_sigterm });
     }
+
     for line in fs::read(dir.join("maps"))?.split(|byte| *byte == b'\n') {
         // Columns: addresses, permissions, offset, device, inode, path.
         let columns: Vec<_> = line.splitn(6, |byte| *byte == b' ').collect();

@@ -70,17 +70,24 @@ impl Sandbox {
         let root = config.work_root.clone();
         let plain = tokio::task::spawn_blocking(move || PlainLauncher::for_programs(&root)).await;
         let plain = Arc::new(plain.map_err(io::Error::other)??);
-        let (tier, shortfalls, spawners) = (SandboxTier::Limits, Vec::new(), Mutex::default());
-        let (user, counted) = (task_user(), Mutex::default());
-        let (own_network, groups, own_paths) = (false, None, Mutex::default());
+        let tier = SandboxTier::Limits;
+        let shortfalls = Vec::new();
+        let spawners = Mutex::default();
+        let user = task_user();
+        let counted = Mutex::default();
+        let own_network = false;
+        let groups = None;
+        let own_paths = Mutex::default();
         let mut shelter =
             Self { config, plain, tier, shortfalls, own_network, user, spawners, counted, groups, own_paths };
         if user.uid == 0 {
             shelter.shortfalls.push(root_shortfall());
         }
+
         if shelter.config.tier_max == SandboxTier::Limits {
             return Ok(shelter);
         }
+
         match shelter.spawner(false).await {
             Err(error) => shelter.shortfalls.push(format!("cannot start the spawner process: {error}")),
             Ok(spawner) => {
@@ -100,9 +107,11 @@ impl Sandbox {
                 }
             }
         }
+
         if shelter.tier == SandboxTier::Limits {
             *shelter.spawners() = SpawnerPair::default();
         }
+
         if shelter.tier == SandboxTier::Filters && !shelter.guards_signals() {
             let why = "filters: a command can end other programs of its user; Linux 6.12 and newer prevent that";
             shelter.shortfalls.push(why.to_owned());
@@ -113,7 +122,8 @@ impl Sandbox {
     /// Tests which limits control groups can enforce, and uses those from then on. Does nothing on
     /// [`SandboxTier::Limits`].
     pub async fn use_groups(&mut self, groups: CgroupFactory) {
-        let (cpu, memory) = (groups.has(CgroupController::Cpu), groups.has(CgroupController::Memory));
+        let cpu = groups.has(CgroupController::Cpu);
+        let memory = groups.has(CgroupController::Memory);
         if self.tier == SandboxTier::Limits || !(cpu || memory) {
             return;
         }

@@ -32,17 +32,20 @@ pub(super) fn confine(
         // SAFETY: plain integers. The other user opens its pipes again as `/dev/stdout` and `/dev/stderr`.
         unsafe { libc::fchmod(stream, 0o666) };
     }
+
     // Before the others, because a change of user resets the tie to the parent.
     user.map_or(Ok(()), drop_root)?;
     die_with(parent)?;
     set(libc::RLIMIT_CORE as RlimitResource, Some(0))?;
     set(libc::RLIMIT_FSIZE as RlimitResource, limits.file_bytes)?;
     set_open_files(limits.open_files)?;
+
     match set(libc::RLIMIT_DATA as RlimitResource, limits.memory_bytes) {
         // macOS 12 and later compare it with the whole address space, and refuse a limit that is exceeded already.
         Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {}
         other => other?,
     }
+
     set(libc::RLIMIT_STACK as RlimitResource, limits.stack_bytes)?;
     // Commands have a tag, and the node's own workers none.
     if let Some(tag) = tag {
@@ -50,6 +53,7 @@ pub(super) fn confine(
         // Without the tag, processes left behind are harder to find, but the program can run.
         let _ = set_tag(tag);
     }
+
     // SAFETY: umask cannot fail and touches nothing but this process.
     unsafe { libc::umask(umask as libc::mode_t) };
     Ok(())
@@ -127,6 +131,7 @@ fn set_with_soft_max(resource: RlimitResource, wanted: Option<u64>, soft_max: li
     if unsafe { libc::getrlimit(resource as _, &mut limit) } != 0 {
         return Err(io::Error::last_os_error());
     }
+
     // Where limits have 32 bits, no process can have more than they can express.
     #[cfg(target_pointer_width = "32")]
     let wanted = libc::rlim_t::try_from(wanted).unwrap_or(libc::rlim_t::MAX);

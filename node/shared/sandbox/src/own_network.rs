@@ -73,6 +73,7 @@ impl SourceChannel {
                 _ => None,
             }))
         };
+
         let socket = self.stream.async_io(Interest::READABLE, read).await?;
         self.is_answer_due = false;
         Ok(socket)

@@ -53,7 +53,9 @@ pub struct OwnPaths {
 /// The place that a path leads to, and the directories and links on the way. Nothing of it has to exist.
 pub fn trace(path: &Path) -> (PathBuf, Vec<PathBuf>) {
     let mut rest = std::path::absolute(path).unwrap_or_default();
-    let (mut real, mut way, mut links) = (PathBuf::new(), Vec::new(), 0);
+    let mut real = PathBuf::new();
+    let mut way = Vec::new();
+    let mut links = 0;
     loop {
         let mut parts = rest.components();
         match parts.next() {
@@ -65,7 +67,9 @@ pub fn trace(path: &Path) -> (PathBuf, Vec<PathBuf>) {
         rest = parts.as_path().to_owned();
         way.push(real.clone());
 
-        if let Some(target) = real.read_link().ok().filter(|_| links < LINKS_MAX) {
+        if let Ok(target) = real.read_link()
+            && links < LINKS_MAX
+        {
             links += 1;
             real.pop();
             rest = target.join(rest);

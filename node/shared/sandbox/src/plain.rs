@@ -114,7 +114,8 @@ impl PlainLauncher {
     ) -> Result<SandboxedProcess, LaunchError> {
         let name = program.program.to_string_lossy().into_owned();
         let (reply, answer) = oneshot::channel();
-        let (requests, runtime) = (self.requests.clone(), tokio::runtime::Handle::current());
+        let requests = self.requests.clone();
+        let runtime = tokio::runtime::Handle::current();
         let launch = PlainLaunch { program, user, tag, umask, terminal, lock, reply, requests, runtime };
         let request = LauncherRequest::Launch(Box::new(launch));
         self.requests.send(request).map_err(|_| LaunchError::Gone)?;
@@ -140,6 +141,7 @@ fn serve(queue: &mpsc::Receiver<LauncherRequest>) {
         } else {
             queue.recv_timeout(REAP_INTERVAL)
         };
+
         match request {
             Ok(LauncherRequest::Launch(launch)) => {
                 let PlainLaunch { program, user, tag, umask, terminal, lock, reply, requests, runtime } = *launch;
@@ -175,10 +177,12 @@ fn spawn(
     if let (Some(slave), Some(user)) = (&slave, user) {
         std::os::unix::fs::fchown(slave, Some(user.uid), None)?;
     }
+
     let parent = rustix::process::getpid().as_raw_nonzero().get();
     if rc_node_base::android::is_android() {
         super::termux::relocate(&mut program);
     }
+
     let mut command = Command::new(&program.program);
     command
         .args(&program.args)
@@ -188,6 +192,7 @@ fn spawn(
         .stdin(if program.stdin { Stdio::piped() } else { Stdio::null() })
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
+
     let limits = program.limits;
     // SAFETY: `confine` only makes system calls and does not allocate, whether it succeeds or fails.
     unsafe { command.pre_exec(move || confine(&limits, user, tag, umask, parent)) };
@@ -197,6 +202,7 @@ fn spawn(
         // SAFETY: this makes one system call.
         unsafe { command.pre_exec(move || Ok(rustix::io::fcntl_setfd(&copy, rustix::io::FdFlags::empty())?)) };
     }
+
     match slave.as_ref().map(AsRawFd::as_raw_fd) {
         // SAFETY: the same holds for `adopt`, and the slave stays open until the child has started.
         Some(slave) => unsafe { command.pre_exec(move || pty::adopt(slave)) },

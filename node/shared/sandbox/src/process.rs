@@ -106,7 +106,8 @@ impl SandboxedProcess {
     ) -> io::Result<Self> {
         let pid = Pid::from_raw(pid).ok_or_else(|| io::Error::other("the program has no process id"))?;
         let parent = ProcessParent::Spawner(program);
-        let (stdout, stderr) = (Some(stdout), Some(stderr));
+        let stdout = Some(stdout);
+        let stderr = Some(stderr);
         Ok(Self {
             pid,
             tier,
@@ -131,9 +132,12 @@ impl SandboxedProcess {
     ) -> io::Result<Self> {
         let raw = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
         let pid = raw.ok_or_else(|| io::Error::other("the child has no process id"))?;
-        let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+        let stdin = child.stdin.take();
+        let stdout = child.stdout.take();
+        let stderr = child.stderr.take();
         // From here on, an error drops `process`, which kills the group.
         let parent = ProcessParent::Node(reaper, tag);
+
         let mut process = Self {
             pid,
             tier: SandboxTier::Limits,
@@ -148,9 +152,11 @@ impl SandboxedProcess {
             stdout: None,
             stderr: None,
         };
+
         if !TaskProcesses::are_visible() {
             process.lifeline = Some(GroupLifeline::new(process.id())?);
         }
+
         process.stdin = stdin.map(ChildStdin::from_std).transpose()?;
         process.stdout = stdout.map(ChildStdout::from_std).transpose()?;
         process.stderr = stderr.map(ChildStderr::from_std).transpose()?;
@@ -189,7 +195,9 @@ impl SandboxedProcess {
     /// Returns a function that kills the processes of the task. Do not call it after [`wait`](Self::wait) has returned.
     #[doc(hidden)]
     pub fn killer(&self) -> impl FnOnce() + Send + use<> {
-        let (pid, tier, claim) = (self.id(), self.tier, self.spawned().map(SpawnedProgram::claimer));
+        let pid = self.id();
+        let tier = self.tier;
+        let claim = self.spawned().map(SpawnedProgram::claimer);
         move || {
             if claim.is_none_or(|claim| claim()) {
                 tree::signal(Path::new("/proc"), pid, tier, Signal::KILL);
@@ -256,7 +264,9 @@ impl SandboxedProcess {
         for signal in [SPARE_GROUP, libc::SIGTERM, libc::SIGCONT] {
             spawned.inspect(|program| program.signal(signal));
         }
-        let (by_spawner, processes, signal) = (spawned.is_some(), processes.clone(), self.stop_signal);
+        let by_spawner = spawned.is_some();
+        let processes = processes.clone();
+        let signal = self.stop_signal;
         // An error means that the runtime is shutting down.
         let _ = spawn_blocking(move || processes.terminate(by_spawner, signal)).await;
     }
@@ -286,7 +296,9 @@ impl SandboxedProcess {
     pub async fn stop(&mut self, processes: &TaskProcesses, marks: Vec<String>, grace: Duration) {
         let until = tokio::time::Instant::now() + grace;
         let mut unfinished = KillOnDrop(Some(processes.clone()));
-        let (found, tag, searched) = (processes.clone(), self.tag(), marks.clone());
+        let found = processes.clone();
+        let tag = self.tag();
+        let searched = marks.clone();
         drop(spawn_blocking(move || found.prepare_stop(tag, &searched)).await);
 
         self.terminate(processes).await;
@@ -378,6 +390,7 @@ impl SandboxedProcess {
                 drop(spawn_blocking(move || family.kill()).await);
             }
         }
+
         let leader = self.id();
         // Walking /proc takes a millisecond or more, too long for a runtime thread.
         let walk = spawn_blocking(move || (rc_node_base::processes::descendants(Path::new("/proc"), leader), marks));

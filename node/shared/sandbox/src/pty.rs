@@ -11,7 +11,8 @@ use super::sys::check;
 /// Opens a pseudo-terminal, and returns its master and its slave.
 pub(super) fn open(size: WindowSize) -> io::Result<(OwnedFd, OwnedFd)> {
     let mut size = libc::winsize { ws_row: size.rows, ws_col: size.columns, ws_xpixel: 0, ws_ypixel: 0 };
-    let (mut master, mut slave) = (-1, -1);
+    let mut master = -1;
+    let mut slave = -1;
     // SAFETY: the pointers are null or to plain data that outlives the calls. Nothing else owns the new files.
     let (master, slave) = unsafe {
         check(libc::openpty(&mut master, &mut slave, std::ptr::null_mut(), std::ptr::null_mut(), &raw mut size))?;
@@ -23,6 +24,7 @@ pub(super) fn open(size: WindowSize) -> io::Result<(OwnedFd, OwnedFd)> {
         }
         (OwnedFd::from_raw_fd(master), OwnedFd::from_raw_fd(slave))
     };
+
     fcntl_setfd(&master, FdFlags::CLOEXEC)?;
     fcntl_setfd(&slave, FdFlags::CLOEXEC)?;
     Ok((master, slave))

@@ -107,11 +107,13 @@ impl DeepTreeRemover<'_> {
                     self.take(dir, name, entry.file_type(), depth)?;
                 }
             }
+
             if !left {
                 return Ok(());
             }
             entries.rewind();
         }
+
         Err(io::Error::from(io::ErrorKind::DirectoryNotEmpty))
     }
 
@@ -166,7 +168,8 @@ mod tests {
     fn a_deep_tree_is_removed_and_nothing_outside() {
         // In memory where possible: some disks take half a minute to make and remove so many directories.
         let place = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-        let (tree, beside) = (place.path().join("tree"), place.path().join("beside"));
+        let tree = place.path().join("tree");
+        let beside = place.path().join("beside");
         fs::create_dir_all(tree.join("a/b/c")).unwrap();
         fs::create_dir_all(&beside).unwrap();
         fs::write(beside.join("kept"), "kept").unwrap();

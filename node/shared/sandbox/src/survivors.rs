@@ -145,8 +145,10 @@ mod tests {
         process("14", "");
         process("self", "Max realtime timeout      1073741825           1073741825           us        \n");
         assert_eq!(tagged(dir.path(), |tag| tag == 1_073_741_825), [10, 11].into());
-        let (own, other) = (ProcessTags::of(b"own"), ProcessTags::of(b"other"));
-        let (one, two) = (own.next(), own.next());
+        let own = ProcessTags::of(b"own");
+        let other = ProcessTags::of(b"other");
+        let one = own.next();
+        let two = own.next();
         assert!(one != two && (TAG_BIT..2 * TAG_BIT).contains(&one));
         assert!(own.has(one) && own.has(two) && !other.has(one) && ProcessTags::of(b"own").has(one));
         (0..1 << COUNTER_BITS).for_each(|_| assert!(own.has(own.next())));

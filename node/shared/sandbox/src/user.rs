@@ -53,7 +53,8 @@ pub fn task_user() -> TaskUser {
     let accounts = read_list("/etc/passwd");
     let named = |name: &str| accounts.lines().find_map(|line| account(line, name));
     let map = |name: &str| std::fs::read_to_string(name).unwrap_or_default();
-    let (users, groups) = (map("/proc/self/uid_map"), map("/proc/self/gid_map"));
+    let users = map("/proc/self/uid_map");
+    let groups = map("/proc/self/gid_map");
     let exists = |user: &TaskUser| is_mapped(&users, user.uid) && is_mapped(&groups, user.gid);
     OWN_GROUPS.get_or_init(|| {
         read_list("/etc/group").lines().filter_map(own_group).filter(|gid| is_mapped(&groups, *gid)).collect()
@@ -106,7 +107,8 @@ fn account(line: &str, name: &str) -> Option<TaskUser> {
     if fields.next() != Some(name) {
         return None;
     }
-    let (uid, gid) = (fields.nth(1)?.parse().ok()?, fields.next()?.parse().ok()?);
+    let uid = fields.nth(1)?.parse().ok()?;
+    let gid = fields.next()?.parse().ok()?;
     (uid != 0 && gid != 0).then_some(TaskUser { uid, gid })
 }
 
@@ -150,6 +152,7 @@ pub(super) fn drop_root(user: TaskUser) -> io::Result<()> {
     if user.uid == 0 {
         return give_up_capabilities();
     }
+
     // SAFETY: plain integers, and a list with its length. For root, each call changes the real, effective and saved
     // id.
     unsafe {
@@ -157,6 +160,7 @@ pub(super) fn drop_root(user: TaskUser) -> io::Result<()> {
         check(libc::setgid(user.gid))?;
         check(libc::setuid(user.uid))?;
     }
+
     if rustix::process::geteuid().is_root() || rustix::process::getuid().is_root() {
         return Err(io::Error::from_raw_os_error(libc::EPERM));
     }
@@ -195,7 +199,8 @@ pub(super) fn give_up_capabilities() -> io::Result<()> {
         pid: i32,
     }
     const VERSION_3: u32 = 0x2008_0522;
-    let (header, none) = (CapabilityHeader { version: VERSION_3, pid: 0 }, [0_u32; 6]);
+    let header = CapabilityHeader { version: VERSION_3, pid: 0 };
+    let none = [0_u32; 6];
     // SAFETY: structures of version 3, alive for the call.
     check(unsafe { libc::syscall(libc::SYS_capset, &raw const header, none.as_ptr()) }).map(drop)
 }

@@ -51,7 +51,8 @@ impl UserThreads {
             return Some(self.count);
         }
 
-        let (before, now) = (self.total?, total_threads(proc)?);
+        let before = self.total?;
+        let now = total_threads(proc)?;
         let is_calm = age < CALM_AGE_MAX && before.abs_diff(now) <= TOTAL_CHANGE_MAX;
         is_calm.then_some(self.count + now.saturating_sub(before))
     }

@@ -166,16 +166,19 @@ fn make_own(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
     }
+
     if !is_own(path)? {
         return Err(io::Error::other(format!(
             "{} belongs to another user: remove it, or start the node with another TMPDIR",
             path.display()
         )));
     }
+
     // Setting the same mode again would write to the disk.
     if path.metadata()?.mode() & 0o7777 == 0o711 {
         return Ok(());
     }
+
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o711))
 }
 
@@ -187,7 +190,8 @@ mod tests {
     #[test]
     fn a_work_root_of_another_kind_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let (root, file) = (dir.path().join("root"), dir.path().join("file"));
+        let root = dir.path().join("root");
+        let file = dir.path().join("file");
         make_own(&root).unwrap();
         make_own(&root).unwrap();
         assert_eq!(std::fs::metadata(&root).unwrap().permissions().mode() & 0o777, 0o711);

@@ -66,6 +66,7 @@ fn sweep(parent: &Path, proc: &Path, key: &str) {
         if own || (!other.starts_with(key) && proc.join(pid).exists()) {
             continue;
         }
+
         for below in dirs(&dir).chain([dir.clone()]) {
             // Another node that starts may have been faster.
             if let Err(error) = fs::remove_dir(&below)
@@ -88,7 +89,8 @@ impl Drop for CgroupParent {
 fn lines(text: &str) -> impl Iterator<Item = (Vec<&str>, &str)> {
     text.lines().filter_map(|line| {
         let mut parts = line.splitn(3, ':').skip(1);
-        let (controllers, path) = (parts.next()?, parts.next()?);
+        let controllers = parts.next()?;
+        let path = parts.next()?;
         Some((controllers.split(',').filter(|name| !name.is_empty()).collect(), path))
     })
 }
@@ -153,6 +155,7 @@ fn version_two(own: &Path, mount: &Path, key: &str) -> Result<CgroupParent, Stri
     if wanted.is_empty() {
         return Err(format!("{} has none of the needed controllers", own.display()));
     }
+
     let failed = |what: &str, error: io::Error| format!("{what} {}: {error}", own.display());
     let dir = own.join(name(key));
     make(&dir).map_err(|error| failed("cannot create a group in", error))?;
@@ -162,6 +165,7 @@ fn version_two(own: &Path, mount: &Path, key: &str) -> Result<CgroupParent, Stri
         if pids.split_whitespace().count() > OWN_PROCESSES_MAX || !only_own_processes(&pids) {
             return Err(format!("other processes use {}", own.display()));
         }
+
         let node_group = own.join(format!("{}-self", name(key)));
         make(&node_group).map_err(|error| failed("cannot create a group in", error))?;
         for pid in pids.split_whitespace() {
@@ -171,6 +175,7 @@ fn version_two(own: &Path, mount: &Path, key: &str) -> Result<CgroupParent, Stri
             }
         }
     }
+
     for controller in wanted {
         let on = format!("+{}", controller.name());
         let enabled = |dir: &Path| fs::write(dir.join("cgroup.subtree_control"), &on);
@@ -178,6 +183,7 @@ fn version_two(own: &Path, mount: &Path, key: &str) -> Result<CgroupParent, Stri
             place.controllers.push(controller);
         }
     }
+
     if place.controllers.is_empty() {
         return Err(format!("cannot enable controllers in {}", own.display()));
     }

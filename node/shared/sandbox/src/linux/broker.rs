@@ -128,10 +128,13 @@ impl CallBroker {
     fn answer(&self, thread: u32, call: &HeldCall) -> Option<CallReply> {
         let tmp = self.tmp.as_ref().ok();
         if let HeldCall::Open(path, _) | HeldCall::Unlink(path) = call
-            && let Some(tmp) = tmp.filter(|_| self.is_nested && self.is_missing_in_tmp(path))
+            && let Some(tmp) = tmp
+            && self.is_nested
+            && self.is_missing_in_tmp(path)
         {
             drop(openat(tmp, NO_TMP_MARK, OFlags::CREATE | SAFE_FLAGS, Mode::RUSR));
         }
+
         let done = match call {
             HeldCall::Open(path, flags) => return Some(self.open(thread, path, *flags)?.map(Some)),
             HeldCall::Schedule(id) if *id == 0 || self.family.has(format!("/proc/{id}").as_ref()) => return None,

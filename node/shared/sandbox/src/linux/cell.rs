@@ -93,6 +93,7 @@ pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStre
         let program = cell.start(&start).unwrap_or_else(|error| start.fail(&(LaunchStep::Fork, error)));
         // From here on, the pipes close when the program closes them.
         cell.sockets = start.sockets.take();
+
         let is_spared = start.launch.is_spared;
         drop(start);
         let report = cell.wait(program, is_spared);
@@ -100,12 +101,14 @@ pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStre
         if !is_spared && cell.tmp.take().is_some_and(|tmp| tmp.unmount().is_err()) {
             cell.reuse = None;
         }
+
         report.send(&cell.socket);
         if is_spared {
             // SAFETY: no status is asked for. Fails when no process is left.
             while unsafe { libc::waitpid(-1, std::ptr::null_mut(), libc::__WALL) } > 0 {}
             break;
         }
+
         next = cell.next_program();
     }
     // SAFETY: ends this process at once.
@@ -130,25 +133,29 @@ impl<'a> SandboxCell<'a> {
                 loopback::add_stranger_addresses();
             }
         }
+
         // A file that is replaced loses the mount on it.
         let guarded = first.guards.iter().map(|(path, _)| root::path_of(path));
         let grants = root::granted(first).map(|(path, _)| path).chain(guarded).map(PathStamp::of_identity).collect();
         let last_pid = File::options().write(true).open("/proc/sys/kernel/ns_last_pid").ok();
         let outer = File::open("/proc/self/ns/mnt");
         let ipc = if first.is_spared { libc::CLONE_NEWIPC } else { 0 };
+
         // SAFETY: a plain integer; this process has one thread.
         check(unsafe { libc::unshare(libc::CLONE_NEWNS | ipc) }).map_err(at(LaunchStep::Root))?;
         let built = root::build(site, first)?;
         let mut shm = ShmMount::default();
         shm.prepare(first).map_err(at(LaunchStep::Root))?;
         site.own_tmp = !built.tmp_dirs.is_empty();
+
         let tmp = disk_tmp(site, first).map_err(at(LaunchStep::Root))?;
         // A grant in the work directory would leave with it.
         let is_lasting = built.hides_init
             && first.shares_cell()
             && root::granted(first).all(|(_, seen)| !seen.starts_with(WORK) && !seen.starts_with(first.mount_point()));
         let reuse = device_mounts.filter(|_| is_lasting).and_then(|device_mounts| {
-            let (outer, inner) = (outer.ok()?, File::open("/proc/self/ns/mnt").ok()?);
+            let outer = outer.ok()?;
+            let inner = File::open("/proc/self/ns/mnt").ok()?;
             let network = loopback.then(NetworkRecords::read).transpose().ok()?;
             Some(ReuseState {
                 device_mounts,
@@ -162,6 +169,7 @@ impl<'a> SandboxCell<'a> {
                 last_pid,
             })
         });
+
         let ended = signal_file(libc::SIGCHLD).map_err(at(LaunchStep::Limits))?;
         forward_terminations();
         hide_memory().and_then(|()| no_new_privileges()).map_err(at(LaunchStep::Limits))?;
@@ -198,7 +206,9 @@ impl<'a> SandboxCell<'a> {
 
     /// Collects processes until the program has ended, and then kills and collects the rest, unless that is spared.
     fn wait(&mut self, program: libc::pid_t, is_spared: bool) -> ProgramReport {
-        let (mut ended, mut cpu_micros, mut memory_bytes) = (None, 0, 0);
+        let mut ended = None;
+        let mut cpu_micros = 0;
+        let mut memory_bytes = 0;
         loop {
             let mut status = 0;
             // SAFETY: plain data to fill in.
@@ -207,6 +217,7 @@ impl<'a> SandboxCell<'a> {
                 (libc::wait4(-1, &mut status, libc::WNOHANG | libc::__WALL, &mut usage), convert(&usage))
             };
             let done = ProgramReport::Done { status: ended.unwrap_or(libc::SIGKILL), cpu_micros, memory_bytes };
+
             match pid {
                 -1 => return done,
                 0 if is_spared && ended.is_some() => return done,
@@ -254,6 +265,7 @@ impl<'a> SandboxCell<'a> {
         let start = PreparedLaunch::new(launch, files).ok()?;
         enter_mounts(&reuse.outer)?;
         (self.site.view.is_current() && reuse.grants.iter().all(PathStamp::holds)).then_some(())?;
+
         let work = root::detached_mount(root::path_of(&start.launch.work)).ok()?;
         let identity = |dir| rustix::fs::fstat(dir).ok().map(|dir| (dir.st_dev, dir.st_ino));
         (identity(&work)? == identity(start.work.as_ref()?)?).then_some(())?;
@@ -322,6 +334,7 @@ fn forward_terminations() {
         for inherited in [libc::SIGSEGV, libc::SIGBUS] {
             libc::signal(inherited, libc::SIG_DFL);
         }
+
         let mut blocked: libc::sigset_t = std::mem::zeroed();
         libc::sigemptyset(&mut blocked);
         libc::sigaddset(&mut blocked, libc::SIGCHLD);

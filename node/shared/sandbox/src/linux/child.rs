@@ -77,13 +77,18 @@ impl PreparedLaunch {
     pub(super) fn new(launch: LaunchMessage, files: Vec<OwnedFd>) -> io::Result<Self> {
         let mut files = files.into_iter();
         let mut next = || files.next().ok_or_else(|| io::Error::other("a file is missing"));
-        let (exec_pipe, stdout, stderr, work) = (next()?, next()?, next()?, Some(next()?));
+        let exec_pipe = next()?;
+        let stdout = next()?;
+        let stderr = next()?;
+        let work = Some(next()?);
         let stdin = (launch.stdin || launch.terminal.is_some()).then(&mut next).transpose()?;
         let sockets = launch.sockets.then(&mut next).transpose()?;
         let broker = launch.has_detours.then(next).transpose()?.map(UnixStream::from);
-        let (argv, env) = (StringList::new(&launch.argv)?, StringList::new(&launch.env)?);
+        let argv = StringList::new(&launch.argv)?;
+        let env = StringList::new(&launch.env)?;
         let program = launch.argv.first().ok_or_else(|| io::Error::other("no program"))?;
         let candidates = candidates(program, &launch.env)?;
+
         Ok(Self {
             launch,
             exec_pipe,
@@ -130,6 +135,7 @@ impl PreparedLaunch {
         for group in &self.groups {
             rustix::io::write(group, b"0").map_err(|error| (LaunchStep::ControlGroup, error.into()))?;
         }
+
         self.enter_directory().map_err(at(LaunchStep::Directory))?;
         let nothing;
         let stdin = if let Some(stdin) = &self.stdin {
@@ -140,27 +146,32 @@ impl PreparedLaunch {
             nothing = opened.map_err(|error| (LaunchStep::Limits, error.into()))?;
             &nothing
         };
+
         for (from, to) in [(stdin, 0), (&self.stdout, 1), (&self.stderr, 2)] {
             // SAFETY: both are numbers of open files; the copy stays open across the exec.
             check(unsafe { libc::dup2(from.as_raw_fd(), to) }).map_err(at(LaunchStep::Limits))?;
         }
+
         match launch.terminal {
             Some(size) => open_terminal(stdin, size).map_err(at(LaunchStep::Terminal))?,
             // SAFETY: plain integers; this process does not lead a group yet.
             None => drop(check(unsafe { libc::setpgid(0, 0) }).map_err(at(LaunchStep::Limits))?),
         }
+
         default_signals().map_err(at(LaunchStep::Limits))?;
         no_new_privileges().map_err(at(LaunchStep::Limits))?;
         if site.user.uid == 0 || launch.is_installing {
             // Id 0 would keep them.
             give_up_capabilities().map_err(at(LaunchStep::Limits))?;
         }
+
         let is_confined = launch.namespaces && (launch.is_spared || launch.joins);
         let enforced = if is_confined { LandlockSupport::default() } else { self.confine(site)? };
         if !launch.namespaces && !enforced.changes {
             // Neither namespaces nor landlock would isolate the program.
             return Err((LaunchStep::Landlock, io::Error::from_raw_os_error(libc::EOPNOTSUPP)));
         }
+
         let filter = if launch.namespaces {
             if let Some(node) = &self.broker {
                 let sent = hold_socket_calls().and_then(|it| send(&mut node.try_clone()?, &(), &[it.as_fd()]));
@@ -176,6 +187,7 @@ impl PreparedLaunch {
                 has_broker: self.connect_broker().map_err(at(LaunchStep::Filter))?,
             }
         };
+
         install(filter).map_err(at(LaunchStep::Filter))?;
         // Last, because the steps before need memory and open files.
         limit(&launch.limits).map_err(at(LaunchStep::Limits))
@@ -214,7 +226,8 @@ impl PreparedLaunch {
     pub(super) fn granted(&self, site: &LaunchSite) -> (Vec<PathBuf>, Vec<PathBuf>) {
         let paths =
             |texts: &[OsBytes]| texts.iter().map(|text| OsStr::from_bytes(text).into()).collect::<Vec<PathBuf>>();
-        let (mut read, mut write) = (paths(&self.launch.read), paths(&self.launch.write));
+        let mut read = paths(&self.launch.read);
+        let mut write = paths(&self.launch.write);
         if self.launch.namespaces {
             // Its file system contains nothing else.
             read.push("/".into());
@@ -265,6 +278,7 @@ impl PreparedLaunch {
                 _ => return error,
             }
         }
+
         refused.unwrap_or_else(|| io::Error::from_raw_os_error(libc::ENOENT))
     }
 }

@@ -63,6 +63,7 @@ impl SpawnerClient {
             .stdin(Stdio::from(OwnedFd::from(theirs)))
             .stdout(Stdio::null())
             .spawn()?;
+
         let hello = (|| {
             ours.set_read_timeout(Some(time_limit))?;
             ours.set_write_timeout(Some(time_limit))?;
@@ -75,6 +76,7 @@ impl SpawnerClient {
                 None => Ok(hello),
             }
         })();
+
         let hello = match hello {
             Ok(hello) => hello,
             Err(error) => {
@@ -85,6 +87,7 @@ impl SpawnerClient {
                 return Err(if was_killed { io::ErrorKind::TimedOut.into() } else { error });
             }
         };
+
         let (orders, queue) = mpsc::channel();
         std::thread::Builder::new().name("spawner".to_owned()).spawn(move || forward(ours, child, &queue))?;
         Ok(Self { orders, next: AtomicU64::new(1), own_network: hello.own_network, cells: Arc::default() })
@@ -134,6 +137,7 @@ impl SpawnerClient {
         let work = work.map_err(|error| LaunchError::Hold(format!("cannot open the work directory: {error}")))?;
         let bytes = |path: &PathBuf| OsBytes::from(path.as_os_str().as_bytes());
         let mounts = mounts.iter().map(|(source, target)| (bytes(source), bytes(target))).collect();
+
         let launch = LaunchMessage {
             terminal,
             sockets,
@@ -156,16 +160,19 @@ impl SpawnerClient {
             guards: guards.iter().map(|(path, guard)| (bytes(path), *guard)).collect(),
             ..launch_message(id, program, hold, tier, processes_max, umask)
         };
+
         loop {
             let ProgramPipes { mut exec_pipe, stdout, stderr, stdin, mut theirs } =
                 ProgramPipes::make(launch.stdin && terminal.is_none()).map_err(failed)?;
             let (master_socket, their_socket) =
                 terminal.map(|_| UnixStream::pair()).transpose().map_err(failed)?.unzip();
             theirs.extend(their_socket.map(OwnedFd::from));
+
             let (source, their_source) = sockets.then(UnixStream::pair).transpose().map_err(failed)?.unzip();
             theirs.extend(their_source.map(OwnedFd::from));
             let (calls, their_calls) = launch.has_detours.then(UnixStream::pair).transpose().map_err(failed)?.unzip();
             theirs.extend(their_calls.map(OwnedFd::from));
+
             let mut files: Vec<_> = theirs.iter().chain(&hold.groups).map(AsFd::as_fd).collect();
             files.insert(3, work.as_fd());
             let idle = self.cells.take(&launch);
@@ -178,6 +185,7 @@ impl SpawnerClient {
                 },
                 None => self.order(&launch, &files, joins.as_ref()).map_err(failed)?.ok_or(LaunchError::Gone)?,
             };
+
             drop(theirs);
             // From here on, dropping `spawned` kills the program.
             let mut spawned = SpawnedProgram::new(cell, self, launch.joins).map_err(failed)?;
@@ -185,6 +193,7 @@ impl SpawnerClient {
                 // Its cell may still have processes after the end, so no other program gets it.
                 spawned.claimer()();
             }
+
             match tokio::time::timeout(START_TIME_MAX, started(&mut exec_pipe)).await {
                 Err(_) => return Err(failed(io::Error::from(io::ErrorKind::TimedOut))),
                 Ok(Err(error)) => return Err(failed(error)),
@@ -198,15 +207,18 @@ impl SpawnerClient {
                     return Err(LaunchError::Hold(format!("cannot {}: {error}", step.text())));
                 }
             }
+
             // A cell that has ended, or that is not fit for this program, has not started it.
             if is_further && !spawned.is_accepted().await {
                 continue;
             }
+
             let pid =
                 spawned.pid().await.map_err(|error| if launch.joins { failed(error) } else { LaunchError::Gone })?;
             if let Some(calls) = calls {
                 receive_file(calls).and_then(|listener| super::detours::serve(listener, detours)).map_err(failed)?;
             }
+
             let master = master_socket.map(receive_file).transpose().map_err(failed)?;
             let mut process =
                 SandboxedProcess::from_spawner(pid, tier, spawned, stdin, stdout, stderr).map_err(failed)?;
@@ -273,6 +285,7 @@ fn launch_message(
         line.push(value);
         text(&line)
     };
+
     LaunchMessage {
         id,
         namespaces: tier == SandboxTier::Namespaces,
@@ -350,6 +363,7 @@ impl SpawnedProgram {
             orders: client.orders.clone(),
             cells: Arc::clone(&client.cells),
         };
+
         // An error drops `program`, which kills it.
         // SAFETY: the handle owns its socket and never replaces it.
         program.cell = Some(unsafe { AsyncFd::register_with_interest(cell, Interest::READABLE) }?);
@@ -380,7 +394,9 @@ impl SpawnedProgram {
     }
 
     async fn pid(&mut self) -> io::Result<i32> {
-        if let Some(cell) = self.cell.as_mut().map(AsyncFd::get_mut).filter(|_| self.is_joined) {
+        if let Some(cell) = self.cell.as_mut().map(AsyncFd::get_mut)
+            && self.is_joined
+        {
             cell.pid = Some(super::joined::receive_pid(&mut cell.socket)?);
         }
         loop {
@@ -418,6 +434,7 @@ impl SpawnedProgram {
             Ok(0) | Err(_) => return Err(gone()),
             Ok(n) => self.read.extend_from_slice(&bytes[..n]),
         }
+
         while let Some(&record) = self.read.first_chunk() {
             self.read.drain(..RECORD_BYTES);
             let record = ProgramReport::decode(record);

@@ -39,9 +39,12 @@ impl DiskTmp {
         let own = covered.metadata()?;
         for entry in covered.read_dir()? {
             let name = entry?.file_name();
-            let (source, path) = (covered.join(&name), below.join(&name));
-            let (found, target) = (source.symlink_metadata()?, Path::new(TMP).join(&path));
+            let source = covered.join(&name);
+            let path = below.join(&name);
+            let found = source.symlink_metadata()?;
+            let target = Path::new(TMP).join(&path);
             self.made.push(path.clone());
+
             if found.is_symlink() {
                 symlink(source.read_link()?, target)?;
             } else if found.is_dir() && found.dev() == own.dev() {
@@ -52,6 +55,7 @@ impl DiskTmp {
                 root::bind(source.as_os_str(), &target, libc::MS_REC)?;
             }
         }
+
         fs::set_permissions(Path::new(TMP).join(below), own.permissions())
     }
 

@@ -67,7 +67,10 @@ fn wait(program: libc::pid_t, [children, termination]: &[OwnedFd; 2], node: &Uni
         events: libc::POLLIN,
         revents: 0,
     });
-    let (mut ended, mut cpu_micros, mut memory_bytes) = (None, 0, 0);
+
+    let mut ended = None;
+    let mut cpu_micros = 0;
+    let mut memory_bytes = 0;
     loop {
         let mut status = 0;
         // SAFETY: plain data to fill in.

@@ -46,6 +46,7 @@ pub(super) fn confine<'a>(
             ))?
             .restrict_self()
     })();
+
     let status = restricted.map_err(io::Error::other)?.landlock;
     let LandlockStatus::Available { effective_abi, .. } = status else { return Ok(LandlockSupport::default()) };
     Ok(LandlockSupport {

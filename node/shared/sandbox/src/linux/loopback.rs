@@ -91,7 +91,8 @@ pub(super) struct NetworkRecords {
 impl NetworkRecords {
     /// Reads the records of this process's namespace.
     pub(super) fn read() -> io::Result<Self> {
-        let (mut records, mut buffer) = (Vec::new(), vec![0; RECORD_BYTES_MAX]);
+        let mut records = Vec::new();
+        let mut buffer = vec![0; RECORD_BYTES_MAX];
         for (name, first_line) in RECORDS {
             let file = match File::open(format!("/proc/self/net/{name}")) {
                 // A kernel without IPv6.

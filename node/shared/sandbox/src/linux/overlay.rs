@@ -58,7 +58,8 @@ pub(super) fn make_room<'a>(mut granted: impl Iterator<Item = &'a PathBuf>) -> i
 pub(super) fn add_settings(generated: &Path, network: bool) -> io::Result<()> {
     let own = |path: &str| fs::read(generated.join(path.trim_start_matches("/etc/")));
     for path in ACCOUNTS {
-        let (line, mut known) = (own(path)?, Vec::new());
+        let line = own(path)?;
+        let mut known = Vec::new();
         if staged(path).symlink_metadata().is_ok_and(|about| about.is_file()) {
             File::open(staged(path))?.take(ACCOUNTS_BYTES_MAX).read_to_end(&mut known)?;
         }

@@ -59,9 +59,11 @@ impl OpenSystem {
                 }
             }
         }
+
         for (dir, path) in dirs.iter().filter_map(|dir| Some((dir, self.directory(dir)?))) {
             show(dir, &VisiblePath::Real { path, is_dir: true })?;
         }
+
         MERGED.iter().try_for_each(|name| show(name.as_ref(), &VisiblePath::Link(Path::new("usr").join(name))))?;
         let cpus = Path::new(CPUS).is_dir().then(|| VisiblePath::Real { path: CPUS.into(), is_dir: true });
         cpus.map_or(Ok(()), |cpus| show(CPUS.as_ref(), &cpus))

@@ -31,10 +31,12 @@ impl ProgramPipes {
         } else {
             None
         };
+
         for stream in &theirs[1..] {
             // A program that runs as another user opens its streams again as `/dev/stdout` and so on.
             let _ = rustix::fs::fchmod(stream, Mode::from_raw_mode(0o666));
         }
+
         Ok(Self {
             exec_pipe: Receiver::from_owned_fd(exec_pipe)?,
             stdout: ChildStdout::from_std(stdout.into())?,

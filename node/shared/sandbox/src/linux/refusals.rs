@@ -51,6 +51,7 @@ unsafe fn repeat(machine: &libc::mcontext_t) -> Option<i32> {
     use libc::{SYS_chown, SYS_lchown};
     #[cfg(target_arch = "arm")]
     use libc::{SYS_chown32 as SYS_chown, SYS_lchown32 as SYS_lchown};
+
     #[cfg(target_arch = "arm")]
     let registers =
         [machine.arm_r7, machine.arm_r0, machine.arm_r1, machine.arm_r2, machine.arm_r3].map(u32::cast_signed);
@@ -59,6 +60,7 @@ unsafe fn repeat(machine: &libc::mcontext_t) -> Option<i32> {
     let registers = [13, 8, 9, 12, 2].map(|index| machine.gregs[index]);
     let [call, a, b, c, ..] = registers;
     let here = c_long::from(libc::AT_FDCWD);
+
     let newer = match call {
         libc::SYS_rmdir => [libc::SYS_unlinkat, here, a, c_long::from(libc::AT_REMOVEDIR), 0, 0],
         libc::SYS_chmod => [libc::SYS_fchmodat, here, a, b, 0, 0],
@@ -75,6 +77,7 @@ unsafe fn repeat(machine: &libc::mcontext_t) -> Option<i32> {
         libc::SYS_recv => [libc::SYS_recvfrom, a, b, c, registers[4], 0],
         _ => return None,
     };
+
     // SAFETY: the newer call does with the arguments what the thread has asked for. The thread's errno is put back.
     unsafe {
         let errno = libc::__errno_location();
@@ -102,6 +105,7 @@ fn set_result(context: &mut libc::ucontext_t, result: i32) {
     {
         machine.gregs[11] = result;
     }
+
     #[cfg(target_arch = "aarch64")]
     {
         machine.regs[0] = i64::from(result) as _;
@@ -110,6 +114,7 @@ fn set_result(context: &mut libc::ucontext_t, result: i32) {
     {
         machine.arm_r0 = result as _;
     }
+
     #[cfg(target_arch = "riscv64")]
     {
         machine.__gregs[10] = i64::from(result) as _;

@@ -55,7 +55,8 @@ fn mounts(list: &[u8]) -> BTreeMap<PathBuf, libc::c_ulong> {
     let mount = |line: &[u8]| {
         // Fields: id, parent, device, root, mount point, options.
         let mut fields = line.split(|byte| *byte == b' ').skip(4);
-        let (point, options) = (fields.next()?, fields.next()?);
+        let point = fields.next()?;
+        let options = fields.next()?;
         let has = |name: &[u8]| options.split(|byte| *byte == b',').any(|option| option == name);
         let flags = FLAGS.iter().filter(|(name, _)| has(name)).fold(0, |flags, (_, flag)| flags | flag);
         Some((PathBuf::from(OsString::from_vec(unescape(point))), flags))

@@ -68,14 +68,18 @@ pub(super) fn build(site: &LaunchSite, launch: &LaunchMessage) -> Result<BuiltRo
         }
         (sources, _) => assemble(site, launch, sources, own_tmp),
     };
+
     assembled.map_err(at(LaunchStep::Root))?;
     let placed = places::prepare(launch, own_tmp).map_err(at(LaunchStep::Place))?;
-    let (proc, flags) = (staged("/proc"), libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC);
+    let proc = staged("/proc");
+    let flags = libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC;
     make_dir(&proc).map_err(at(LaunchStep::Proc))?;
+
     let hides_init = mount(c"proc", &proc, Some(c"proc"), flags, Some(c"hidepid=ptraceable")).is_ok();
     if !hides_init {
         mount(c"proc", &proc, Some(c"proc"), flags, None).map_err(at(LaunchStep::Proc))?;
     }
+
     enter(launch).map_err(at(LaunchStep::Root))?;
     places::mount(launch, &placed).map_err(at(LaunchStep::Place))?;
     let tmp_dirs = if own_tmp { open_tmp(launch).map_err(at(LaunchStep::Root))? } else { Vec::new() };
@@ -311,11 +315,13 @@ fn make_devices() -> io::Result<()> {
     let _ = mount(c"devpts", &staged("/dev/pts"), Some(c"devpts"), libc::MS_NOSUID | libc::MS_NOEXEC, Some(TERMINALS));
     // `/dev/tty` is a process's controlling terminal, which must not be the node's.
     let has_none = rustix::fs::open("/dev/tty", OFlags::CLOEXEC, Mode::empty()).err() == Some(rustix::io::Errno::NXIO);
+
     for path in view::DEVICES.into_iter().chain(has_none.then_some("/dev/tty")) {
         let target = staged(path);
         fs::File::create(&target)?;
         bind(OsStr::new(path), &target, 0)?;
     }
+
     for (target, name) in [
         ("/proc/self/fd", "/dev/fd"),
         ("/proc/self/fd/0", "/dev/stdin"),
@@ -342,21 +348,26 @@ fn enter(launch: &LaunchMessage) -> io::Result<()> {
     if launch.is_installing {
         own_system::installed_mounts().try_for_each(|path| set_attributes(&path, 0, ATTR_RDONLY, false))?;
     }
+
     if launch.overlay.is_some() {
         set_attributes(Path::new("/"), 0, ATTR_RDONLY, false)?;
         overlay::make_mount_points(launch)?;
     }
+
     if launch.writes_proc {
         set_attributes(Path::new("/proc"), 0, ATTR_RDONLY, false)?;
     }
+
     for path in launch.write.iter().map(path_of).map(mounted_at) {
         if !is_system(&path) {
             set_attributes(&path, 0, ATTR_RDONLY, true)?;
         }
     }
+
     for (path, guard) in guards(launch).filter(|(_, guard)| *guard != PathGuard::Pinned) {
         unless_closed(launch, set_attributes(path, ATTR_RDONLY, 0, guard == PathGuard::ReadOnly))?;
     }
+
     mount_in_work(launch)?;
     // SAFETY: a text and its length.
     check(unsafe { libc::sethostname(HOST_NAME.as_ptr().cast(), HOST_NAME.len()) })?;
@@ -394,7 +405,8 @@ pub(super) fn detached_mount(dir: &Path) -> io::Result<OwnedFd> {
 pub(super) fn attach_work(tree: &OwnedFd, launch: &LaunchMessage) -> io::Result<()> {
     /// From `linux/mount.h`.
     const MOVE_MOUNT_F_EMPTY_PATH: libc::c_int = 4;
-    let (from, work) = (tree.as_raw_fd(), CString::new(launch.mount_point())?);
+    let from = tree.as_raw_fd();
+    let work = CString::new(launch.mount_point())?;
     // SAFETY: an open file and NUL-terminated strings.
     check(unsafe {
         libc::syscall(libc::SYS_move_mount, from, c"".as_ptr(), libc::AT_FDCWD, work.as_ptr(), MOVE_MOUNT_F_EMPTY_PATH)
@@ -521,6 +533,7 @@ fn set_attributes(path: &Path, on: u64, off: u64, below_too: bool) -> io::Result
         propagation: u64,
         user_namespace: u64,
     }
+
     let name = CString::new(path.as_os_str().as_bytes())?;
     let attributes = MountAttributes { on, off, propagation: 0, user_namespace: 0 };
     let flags = if below_too { libc::AT_RECURSIVE } else { 0 };
@@ -535,6 +548,7 @@ fn set_attributes(path: &Path, on: u64, off: u64, below_too: bool) -> io::Result
             size_of::<MountAttributes>(),
         )
     });
+
     match set {
         Err(error) if error.raw_os_error() == Some(libc::ENOSYS) => {
             remount(path, on as libc::c_ulong, off as libc::c_ulong, below_too)

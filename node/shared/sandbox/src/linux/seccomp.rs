@@ -169,11 +169,13 @@ fn build(filter: SeccompProfile) -> Vec<sock_filter> {
                 // -1 stands for every process that the user has.
                 out.refuse_first_argument(libc::SYS_kill, u32::MAX);
             }
+
             if !is_marked {
                 out.refuse_all(&[libc::SYS_setpgid, libc::SYS_setsid], libc::EPERM);
             } else if !own_session {
                 out.only_new_groups();
             }
+
             out.keep_family_mark();
             out.refuse_all(SHARED_RESOURCES, libc::EPERM);
             out.refuse_all(SHARED_MEMORY, libc::EPERM);
@@ -211,12 +213,14 @@ fn build(filter: SeccompProfile) -> Vec<sock_filter> {
                 out.refuse_all(FILES, libc::EACCES);
                 out.refuse_all(FILES_ARCH, libc::EACCES);
             }
+
             // Allows new threads, but no new processes.
             out.clone_without(NAMESPACES, libc::CLONE_THREAD as u32);
             #[cfg(any(target_arch = "x86_64", target_arch = "x86", target_arch = "arm"))]
             out.refuse_all(&[libc::SYS_fork, libc::SYS_vfork], libc::EACCES);
         }
     }
+
     out.answer(libc::SECCOMP_RET_ALLOW);
     out.0
 }
@@ -350,9 +354,11 @@ impl BpfProgram {
         if internet {
             families.extend([libc::AF_INET, libc::AF_INET6]);
         }
+
         if local {
             families.push(libc::AF_UNIX);
         }
+
         self.if_equal(libc::SYS_socket as u32, |out| {
             out.load(argument(0));
             for family in &families {
@@ -366,6 +372,7 @@ impl BpfProgram {
             }
             out.refuse(libc::EACCES);
         });
+
         // Most programs for 32-bit PCs create sockets with this call, whose second argument, a place in memory, has the
         // family. So with the network they can also create local sockets, and without it none.
         #[cfg(target_arch = "x86")]

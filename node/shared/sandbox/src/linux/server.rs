@@ -74,10 +74,12 @@ fn begin() -> io::Result<SpawnerServer> {
         check(libc::dup2(nothing.as_raw_fd(), 1))?;
         OwnedFd::from_raw_fd(socket)
     };
+
     let mut socket = UnixStream::from(socket);
     let Some((SpawnerMessage::Configure { network }, _)) = receive(&mut socket)? else {
         return Err(io::Error::other("the first message is not the configuration"));
     };
+
     let user = task_user();
     let (hello, user) = set_up(user, network);
     send(&mut socket, &hello, &[])?;
@@ -119,6 +121,7 @@ fn set_up(user: TaskUser, network: bool) -> (SpawnerHello, TaskUser) {
         if user.uid != 0 {
             drop_root(user)?;
         }
+
         // Else there is only root, whose rights it takes to map root into a namespace. Each program drops them.
         // SAFETY: plain integers. `DUMPABLE` gives this process access to its own files in /proc again, which it lost
         // by changing its user. As subreaper it collects the processes that programs leave behind.
@@ -127,15 +130,18 @@ fn set_up(user: TaskUser, network: bool) -> (SpawnerHello, TaskUser) {
             check(libc::prctl(libc::PR_SET_DUMPABLE, 1 as libc::c_ulong, 0, 0, 0))?;
             check(libc::prctl(libc::PR_SET_CHILD_SUBREAPER, 1 as libc::c_ulong, 0, 0, 0))?;
         }
+
         rustix::process::chdir("/")?;
         io::Result::Ok(())
     })();
+
     if let Err(error) = prepared {
         return (SpawnerHello { own_network: false, trouble: Some(error.to_string()) }, user);
     }
     if network {
         return (SpawnerHello { own_network: false, trouble: None }, user);
     }
+
     // Programs outside of cells share this network namespace, in which they get no sockets.
     let own_network = can_enter_empty_network(user) && enter_empty_network(user).is_ok();
     (SpawnerHello { own_network, trouble: None }, if own_network { user.within_namespace() } else { user })
@@ -263,15 +269,18 @@ impl SpawnerServer {
                 }
                 info.si_pid()
             };
+
             if pid == 0 {
                 return;
             }
+
             let child = self.children.remove(&pid);
             match child.as_ref().filter(|child| !child.namespaces) {
                 Some(child) if child.is_spared => drop(self.spared.insert(child.id, ProcessFamily::of(pid))),
                 Some(_) => self.kill_rest(pid),
                 None => {}
             }
+
             let mut status = 0;
             // SAFETY: a child of this process that has ended, and plain data to fill in.
             let usage = unsafe {
@@ -279,10 +288,12 @@ impl SpawnerServer {
                 libc::wait4(pid, &mut status, libc::WNOHANG, &mut usage);
                 convert(&usage)
             };
+
             if let Some(child) = child {
                 // The usage of a cell is that of its earlier programs.
                 let own = |used: Option<u64>| used.filter(|_| !child.namespaces).unwrap_or(0);
-                let (cpu_micros, memory_bytes) = (own(usage.cpu_micros), own(usage.memory_bytes_max));
+                let cpu_micros = own(usage.cpu_micros);
+                let memory_bytes = own(usage.memory_bytes_max);
                 ProgramReport::Over { status, cpu_micros, memory_bytes }.send(&child.report);
             }
         }
@@ -361,7 +372,8 @@ mod tests {
     #[test]
     fn a_program_gets_a_signal_once() {
         // Real-time signals are queued, so they can be counted; the one with the lower number arrives first.
-        let (counted, last) = (libc::SIGRTMIN(), libc::SIGRTMIN() + 1);
+        let counted = libc::SIGRTMIN();
+        let last = libc::SIGRTMIN() + 1;
         for leads_group in [true, false] {
             let mut status = 0;
             // SAFETY: plain data and integers; the child only makes system calls, and is collected here.
@@ -373,7 +385,8 @@ mod tests {
                 libc::pthread_sigmask(libc::SIG_BLOCK, &both, std::ptr::null_mut());
                 let pid = libc::fork();
                 if pid == 0 {
-                    let (mut count, mut signal) = (0, 0);
+                    let mut count = 0;
+                    let mut signal = 0;
                     while libc::sigwait(&both, &mut signal) == 0 && signal == counted {
                         count += 1;
                     }

@@ -134,7 +134,8 @@ pub(super) fn device_hosts_with(host: &str) -> String {
 }
 
 fn piece(path: &Path) -> Option<VisiblePath> {
-    let (seen, real) = (fs::symlink_metadata(path).ok()?, fs::canonicalize(path).ok()?);
+    let seen = fs::symlink_metadata(path).ok()?;
+    let real = fs::canonicalize(path).ok()?;
     if seen.is_symlink() && is_system(&real) {
         return fs::read_link(path).ok().map(VisiblePath::Link);
     }

@@ -182,17 +182,20 @@ pub(super) fn receive<T: for<'de> Deserialize<'de>>(socket: &mut UnixStream) -> 
     if read == 0 {
         return Ok(None);
     }
+
     let mut files = Vec::new();
     for message in beside.drain() {
         if let RecvAncillaryMessage::ScmRights(rights) = message {
             files.extend(rights);
         }
     }
+
     socket.read_exact(&mut header[read..])?;
     let length = usize::try_from(u64::from_le_bytes(header)).unwrap_or(usize::MAX);
     if length > BODY_BYTES_MAX {
         return Err(io::Error::other("the message is too long"));
     }
+
     let mut body = vec![0; length];
     socket.read_exact(&mut body)?;
     let message = ciborium::from_reader(body.as_slice()).map_err(io::Error::other)?;

@@ -27,19 +27,23 @@ pub fn restrict_worker(grants: &WorkerGrants) -> io::Result<WorkerRestrictions> 
     die_with_parent()?;
     no_new_privileges()?;
     hide_memory()?;
-    let (read, write) = (grants.read.iter().map(PathBuf::as_path), grants.write.iter().map(PathBuf::as_path));
+
+    let read = grants.read.iter().map(PathBuf::as_path);
+    let write = grants.write.iter().map(PathBuf::as_path);
     let named = !grants.read.is_empty() || !grants.write.is_empty();
     // A kernel without landlock is no error here: the system call filter then refuses all files.
     let landlocked = confine(read, write)?.files;
     if named && !landlocked {
         return Err(io::Error::other("this kernel cannot restrict a worker to the files it was granted (no landlock)"));
     }
+
     if grants.write.is_empty() {
         // Not set at the start: glibc reads `/proc/self/maps` before `main`, for which QEMU's emulation writes a file,
         // and SIGXFSZ ends the process. No real kernel does that, on any CPU: the limit is for files on a file
         // system (`generic_write_checks` in Linux), not for pipes.
         set(libc::RLIMIT_FSIZE as RlimitResource, Some(0))?;
     }
+
     let calls = match install(SeccompProfile::Worker { files: named }) {
         Ok(()) => true,
         Err(error) if matches!(error.raw_os_error(), Some(libc::ENOSYS | libc::EINVAL)) => false,

@@ -31,7 +31,8 @@ fn token(access: u32) -> io::Result<OwnedHandle> {
 
 /// Reads a property of this process's token that takes at most `bytes`.
 fn ask(class: TOKEN_INFORMATION_CLASS, answer: &mut TokenAnswer, bytes: usize) -> io::Result<()> {
-    let (token, bytes) = (token(TOKEN_QUERY)?, bytes.min(size_of::<TokenAnswer>()) as u32);
+    let token = token(TOKEN_QUERY)?;
+    let bytes = bytes.min(size_of::<TokenAnswer>()) as u32;
     // SAFETY: the call writes no more than `answer` holds.
     check(unsafe { GetTokenInformation(token.as_raw_handle(), class, answer.as_mut_ptr().cast(), bytes, &mut 0) })
 }
@@ -71,7 +72,8 @@ pub fn user_sid() -> io::Result<String> {
 pub(super) fn own_new_objects() -> io::Result<()> {
     let token = token(TOKEN_ADJUST_DEFAULT)?;
     with_user(|sid| {
-        let (owner, bytes) = (TOKEN_OWNER { Owner: sid }, size_of::<TOKEN_OWNER>() as u32);
+        let owner = TOKEN_OWNER { Owner: sid };
+        let bytes = size_of::<TOKEN_OWNER>() as u32;
         // SAFETY: the call copies a value of the type that it expects.
         check(unsafe { SetTokenInformation(token.as_raw_handle(), TokenOwner, (&raw const owner).cast(), bytes) })
     })
@@ -85,7 +87,8 @@ pub fn make_private(dir: &Path) -> io::Result<()> {
     let rules = format!("D:P(A;OICI;FA;;;{})(A;OICI;FA;;;SY)(A;OICI;FA;;;BA)", user_sid()?);
     let rules: Vec<u16> = rules.encode_utf16().chain([0]).collect();
     let dir: Vec<u16> = dir.as_os_str().encode_wide().chain([0]).collect();
-    let (mut descriptor, parts) = (null_mut(), DACL_SECURITY_INFORMATION | PROTECTED_DACL_SECURITY_INFORMATION);
+    let mut descriptor = null_mut();
+    let parts = DACL_SECURITY_INFORMATION | PROTECTED_DACL_SECURITY_INFORMATION;
     // SAFETY: both texts end with a zero. The first call stores a new descriptor, which is freed after its use.
     unsafe {
         let convert = ConvertStringSecurityDescriptorToSecurityDescriptorW;

@@ -28,13 +28,16 @@ fn open(path: &Path, access: u32) -> io::Result<File> {
 impl FileStatus {
     /// The status of an open file.
     pub fn of(file: &File) -> io::Result<Self> {
-        let (mut about, mut times) = (BY_HANDLE_FILE_INFORMATION::default(), FILE_BASIC_INFO::default());
-        let (handle, size) = (file.as_raw_handle(), size_of_val(&times) as u32);
+        let mut about = BY_HANDLE_FILE_INFORMATION::default();
+        let mut times = FILE_BASIC_INFO::default();
+        let handle = file.as_raw_handle();
+        let size = size_of_val(&times) as u32;
         // SAFETY: the handle is open, and each call fills in a value of the type that it expects.
         unsafe {
             check(GetFileInformationByHandle(handle, &raw mut about))?;
             check(GetFileInformationByHandleEx(handle, FileBasicInfo, (&raw mut times).cast(), size))?;
         }
+
         let joined = |high: u32, low: u32| u64::from(high) << 32 | u64::from(low);
         Ok(Self {
             kind: match file.metadata()?.file_type() {

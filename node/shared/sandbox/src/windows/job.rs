@@ -103,14 +103,16 @@ impl JobObject {
     }
 
     fn set<T>(&self, class: JOBOBJECTINFOCLASS, value: &T) -> io::Result<()> {
-        let (job, value) = (self.handle.as_raw_handle(), std::ptr::from_ref(value).cast());
+        let job = self.handle.as_raw_handle();
+        let value = std::ptr::from_ref(value).cast();
         // SAFETY: the call reads no more than the value has.
         check(unsafe { SetInformationJobObject(job, class, value, size_of::<T>() as u32) })
     }
 
     /// Reads a structure that consists of numbers. It keeps its zeros if the system does not tell.
     fn get<T>(&self, class: JOBOBJECTINFOCLASS, mut value: T) -> T {
-        let (job, room) = (self.handle.as_raw_handle(), (&raw mut value).cast());
+        let job = self.handle.as_raw_handle();
+        let room = (&raw mut value).cast();
         // SAFETY: the call writes no more than the value holds, and all bytes are valid numbers.
         unsafe { QueryInformationJobObject(job, class, room, size_of::<T>() as u32, null_mut()) };
         value
@@ -152,7 +154,8 @@ impl JobObject {
     fn members(&self, access: u32) -> Vec<(u32, OwnedHandle)> {
         let list = self.get(JobObjectBasicProcessIdList, ProcessIdList { assigned: 0, listed: 0, ids: [0; _] });
         let open = |id: &usize| {
-            let (id, mut is_member) = (u32::try_from(*id).ok()?, 0);
+            let id = u32::try_from(*id).ok()?;
+            let mut is_member = 0;
             // SAFETY: the first call returns a new handle, and the second one stores a number.
             unsafe {
                 let process = owned(OpenProcess(access | PROCESS_QUERY_INFORMATION, 0, id)).ok()?;
@@ -167,7 +170,8 @@ impl JobObject {
     /// Measures the processes; `None` if none is left.
     pub(super) fn usage(&self) -> Option<TreeUsage> {
         let private = |(_, process): &(u32, OwnedHandle)| memory_of(process.as_raw_handle()).PagefileUsage as u64;
-        let (members, cpu_micros) = (self.members(0), self.total_usage().cpu_micros.unwrap_or(0));
+        let members = self.members(0);
+        let cpu_micros = self.total_usage().cpu_micros.unwrap_or(0);
         let memory_bytes = members.iter().map(private).sum();
         (!members.is_empty()).then_some(TreeUsage { processes: members.len() as u32, cpu_micros, memory_bytes })
     }
@@ -183,6 +187,7 @@ impl JobObject {
             suspended.clear();
             return true;
         }
+
         (0..ROUNDS_MAX).any(|_| {
             let mut new = self.members(PROCESS_SUSPEND_RESUME);
             new.retain(|(id, _)| !suspended.contains_key(id));

@@ -109,7 +109,9 @@ impl SandboxedProcess {
     pub(super) fn new(mut child: Child, job: JobObject) -> io::Result<Self> {
         let (id, handle) = child.id().zip(child.raw_handle()).ok_or(io::ErrorKind::NotFound)?;
         job.adopt(handle).inspect_err(|_| drop(child.start_kill()))?;
-        let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+        let stdin = child.stdin.take();
+        let stdout = child.stdout.take();
+        let stderr = child.stderr.take();
         Ok(Self { id, child, job: Arc::new(job), stdin, stdout, stderr })
     }
 

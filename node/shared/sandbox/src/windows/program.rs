@@ -43,12 +43,14 @@ fn find(spec: &ProgramSpec) -> io::Result<PathBuf> {
             Path::new(&dir.as_os_str().to_ascii_lowercase()).starts_with(system.to_ascii_lowercase())
         })
     };
+
     let dirs = path.flat_map(|(_, path)| std::env::split_paths(path)).filter(|dir| !is_skipped(dir));
     let files = |dir: PathBuf| {
         let file = spec.cwd.join(dir).join(name);
         let named = is_one_of(name.extension(), &EXTENSIONS).then(|| file.clone());
         named.into_iter().chain(EXTENSIONS.map(|extension| file.with_added_extension(extension)))
     };
+
     // The programs of the Microsoft Store are links that cannot be followed.
     let is_file = |file: &PathBuf| file.symlink_metadata().is_ok_and(|about| !about.is_dir());
     match dirs.chain([PathBuf::new()]).flat_map(files).find(is_file) {
@@ -73,6 +75,7 @@ fn cmd_line(words: &[OsString]) -> io::Result<String> {
     if let [line] = &words[..] {
         return Ok(line.to_string());
     }
+
     let quoted = |word: &str| {
         let is_plain = !word.is_empty() && !word.contains(|c| " \t\"&|<>^(),;".contains(c));
         if is_plain || OPERATORS.contains(&word) {
