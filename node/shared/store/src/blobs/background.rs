@@ -101,7 +101,8 @@ impl BackgroundFetches {
     /// Notes the findings of the latest surveys.
     pub(super) fn set_findings(&self, short: HashSet<BlobHash>, kept: HashSet<BlobHash>) {
         let mut state = locked(&self.state);
-        (state.short, state.kept) = (short, kept);
+        state.short = short;
+        state.kept = kept;
     }
 }
 
@@ -127,23 +128,28 @@ impl BlobRepository {
 
     /// Starts the fetches that are due. Returns when to look again, unless something happens before.
     pub(super) async fn fetch_missing(&self, watch: &mut CopyWatch) -> Option<Instant> {
-        let (background, missing) = (&self.inner().background, self.wanted_by_task(true));
+        let background = &self.inner().background;
+        let missing = self.wanted_by_task(true);
         let hashes: HashSet<_> = missing.iter().map(|(_, blob)| blob.hash).collect();
         {
             let FetchQueue { waiting, taken, failed, .. } = &mut *locked(&background.state);
             failed.retain(|hash, _| hashes.contains(hash));
             waiting.retain(|(blob, _)| hashes.contains(&blob.hash) || !taken.remove(&blob.hash));
         }
+
         let mut bytes = HashMap::<TaskId, u64>::new();
         for (task, blob) in &missing {
             let sum = bytes.entry(*task).or_default();
             *sum = sum.saturating_add(self.sum_bytes([blob]));
         }
+
         let rest = REST_PER_BLOB.saturating_mul(u32::try_from(missing.len()).unwrap_or(u32::MAX));
         // The short blobs of a batch add up, and their further copies would take the link from its commands.
         let is_large = |task: &TaskId| bytes[task] > SHORT_BYTES_MAX || self.inner().store.is_of_batch(*task);
         let (large, short): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(task, _)| is_large(task));
-        let (now, mut retries) = (Instant::now(), Vec::new());
+        let now = Instant::now();
+        let mut retries = Vec::new();
+
         for (_, blob) in short {
             match background.retry_at(&blob.hash).filter(|at| *at > now) {
                 Some(at) => retries.push(at),
@@ -151,10 +157,12 @@ impl BlobRepository {
                 None => self.enqueue(blob, self.total_bytes(&blob.hash).is_some()),
             }
         }
+
         retries.extend(watch.pass(self, large).await);
         if rest >= Duration::from_millis(1) {
             sleep(rest).await;
         }
+
         retries.into_iter().min()
     }
 
@@ -178,12 +186,14 @@ impl BlobRepository {
             state.workers -= usize::from(next.is_none());
             next
         };
+
         while let Some((BlobRef { hash, bytes }, with_members)) = next() {
             let fetched = if with_members {
                 self.ensure_with_members(hash, Some(bytes)).await
             } else {
                 self.ensure_for_task(hash, Some(bytes)).await
             };
+
             let mut state = locked(state);
             state.taken.remove(&hash);
             let before = state.failed.remove(&hash);
@@ -192,6 +202,7 @@ impl BlobRepository {
                 let pause = before.map_or(PAUSE_FIRST, |(_, pause)| (pause * 2).min(PAUSE_MAX));
                 state.failed.insert(hash, (Instant::now() + pause, pause));
             }
+
             self.inner().wake.notify_one();
         }
     }

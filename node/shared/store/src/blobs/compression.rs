@@ -92,7 +92,8 @@ pub(super) fn inflate(deflated: &[u8], length: usize) -> Option<Vec<u8>> {
 
 /// The compressed length in percent of some bytes from `offset` on.
 fn sampled_percent(path: &Path, offset: u64) -> io::Result<u64> {
-    let (mut file, mut sample) = (File::open(path)?, Vec::new());
+    let mut file = File::open(path)?;
+    let mut sample = Vec::new();
     file.seek(SeekFrom::Start(offset))?;
     file.take(SAMPLE_BYTES).read_to_end(&mut sample)?;
     if sample.is_empty() || looks_random(&sample) {
@@ -113,7 +114,8 @@ impl BlobRepository {
     /// way to every peer.
     #[doc(hidden)]
     pub async fn compressed_bytes(&self, hash: BlobHash) -> Option<u64> {
-        let (compression, linked) = (&self.inner().compression, self.inner().network.linked());
+        let compression = &self.inner().compression;
+        let linked = self.inner().network.linked();
         if linked.is_empty() || !linked.iter().all(|peer| locked(&compression.peers).contains(peer)) {
             return None;
         }

@@ -103,7 +103,9 @@ impl BlobRepository {
         candidates.retain(|peer| untried.remove(peer));
         candidates.sort_by_key(|peer| self.inner().uptakes.was_overtaken(*peer));
         let mut candidates = VecDeque::from(candidates);
-        let (mut under_way, mut asked, mut holders) = (FuturesUnordered::new(), Vec::new(), BTreeSet::new());
+        let mut under_way = FuturesUnordered::new();
+        let mut asked = Vec::new();
+        let mut holders = BTreeSet::new();
         let mut stand_in_pause = Duration::ZERO;
 
         while holders.len() < copies {
@@ -203,6 +205,7 @@ impl BlobRepository {
             Some(DisconnectReason::Stopped) => false,
             None => true,
         };
+
         let mut held = pin!(async {
             let mut has_answered = false;
             loop {
@@ -214,6 +217,7 @@ impl BlobRepository {
                 sleep(ASK_PAUSE).await;
             }
         });
+
         let mut deadline = began + within;
         loop {
             match timeout_at(deadline, &mut held).await {
@@ -235,18 +239,21 @@ impl BlobRepository {
     ) -> io::Result<BlobWireStatus> {
         // The semaphore is never closed.
         let _turn = self.inner().asking.acquire().await;
-        let (mut stream, list) = (self.inner().network.open(peer).await?, encode_list(blobs));
+        let mut stream = self.inner().network.open(peer).await?;
+        let list = encode_list(blobs);
         let ask = async {
             wire::send_request(&mut stream, BlobWireRequest::HoldAll { bytes: list.len() as u64, purpose }).await?;
             stream.write_all(&list).await?;
             stream.flush().await?;
             wire::read_status(&mut stream).await
         };
+
         let asked = ask.await;
         if asked.is_err() && !blobs.iter().any(|blob| self.is_list(*blob)) {
             *has_answered = true;
             return self.ask_older_version(peer, blobs).await;
         }
+
         asked?;
         *has_answered = true;
         // This side decides when to give up, by closing the stream.
@@ -287,12 +294,14 @@ impl BlobRepository {
         let fetch = |blob: BlobRef| async move {
             self.fetch_with_members(blob.hash, Some(blob.bytes), Some(peer), DROPOUT_MAX).await.map(drop)
         };
+
         let mut held = pin!(async {
             // The semaphore is never closed.
             let _turn = self.inner().holding.acquire().await;
             stream::iter(blobs.to_vec()).map(fetch).buffer_unordered(BLOBS_AHEAD).try_collect::<()>().await?;
             Ok(self.keep_copies(blobs, purpose).await)
         });
+
         let bytes_in = || self.inner().counters.bytes_in.load(Ordering::Relaxed);
         let mut reported = bytes_in();
         let held = loop {
@@ -306,6 +315,7 @@ impl BlobRepository {
                 wire::send_status(stream, BlobWireStatus::Busy).await?;
             }
         };
+
         let status = match held {
             Ok(status) => status,
             Err(FetchError { error, .. }) => {

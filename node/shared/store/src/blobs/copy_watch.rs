@@ -76,7 +76,8 @@ impl WatchedBlob {
         is_ahead: impl Fn(DeviceId) -> bool,
     ) -> WatchStep {
         let with = |wanted| answers.iter().filter(move |(_, standing)| *standing == wanted).map(|(peer, _)| *peer);
-        let (was_kept, was_short) = (self.is_kept(), std::mem::take(&mut self.is_short));
+        let was_kept = self.is_kept();
+        let was_short = std::mem::take(&mut self.is_short);
         self.keepers = with(CopyStanding::Keeps).chain(absent).collect();
         if self.is_kept() {
             self.invited.clear();
@@ -89,15 +90,18 @@ impl WatchedBlob {
         if with(CopyStanding::Owes).next().is_some() {
             return WatchStep::Wait;
         }
+
         let lacking = KEEPERS - self.keepers.len();
         let having: Vec<_> =
             with(CopyStanding::Has).filter(|peer| !self.invited.contains(peer)).take(lacking).collect();
         self.invited.extend(&having);
+
         let lacking = lacking.saturating_sub(having.len() + with(CopyStanding::Coming).count());
         self.is_short = lacking > 0;
         if self.is_short && !was_short {
             self.pause = PAUSE_FIRST;
         }
+
         let ahead = with(CopyStanding::Ready).filter(|peer| is_ahead(*peer)).count();
         if was_short && ahead < lacking { WatchStep::Fetch } else { WatchStep::Wait }
     }
@@ -127,11 +131,13 @@ impl CopyWatch {
     /// Takes the large blobs that are missing now, and acts on those that are due. Returns when the next one is.
     pub(super) async fn pass(&mut self, blobs: &BlobRepository, missing: Vec<(TaskId, BlobRef)>) -> Option<Instant> {
         let background = &blobs.inner().background;
-        let (now, departed) = (Instant::now(), locked(&background.news).departed.clone());
+        let now = Instant::now();
+        let departed = locked(&background.news).departed.clone();
         let has_new_peer = std::mem::take(&mut locked(&background.news).has_new_peer);
         let mut linked = BTreeSet::from_iter(blobs.inner().network.linked());
         linked.retain(|peer| !departed.contains(peer));
         self.absent.extend(departed.iter().map(|device| (*device, now)));
+
         let first = now + std::mem::replace(&mut self.first_pause, GATHER_TIME);
         let mut before = std::mem::take(&mut self.watched);
         let mut due = Vec::new();
@@ -141,19 +147,24 @@ impl CopyWatch {
             let mut watched = before.remove(&(task, blob.hash)).unwrap_or(new);
             if has_new_peer && watched.is_short && watched.keepers.is_empty() {
                 // This device may have been cut off, and its links return one by one.
-                (watched.is_short, watched.due) = (false, now + GATHER_TIME);
+                watched.is_short = false;
+                watched.due = now + GATHER_TIME;
             }
+
             for keeper in watched.keepers.iter().filter(|keeper| !linked.contains(keeper)) {
                 self.absent.entry(*keeper).or_insert(now + ABSENCE_MAX);
             }
+
             if background.standing(&blob.hash) == Some(CopyStanding::Coming) {
                 watched.keepers.clear();
                 watched.due = watched.due.max(now + PAUSE_FIRST);
             } else if self.next(blobs, &watched) <= now {
                 due.push((task, blob.hash));
             }
+
             self.watched.insert((task, blob.hash), watched);
         }
+
         if !due.is_empty() {
             // Blobs that would be due in a moment get no survey of their own.
             let is_near = |watched: &WatchedBlob| !watched.is_short && watched.due < now + GATHER_TIME / 2;
@@ -163,11 +174,13 @@ impl CopyWatch {
             let answers = self.ask(blobs, &due, &linked).await;
             self.act(blobs, &due, &answers);
         }
+
         let hashes = |is_chosen: fn(&WatchedBlob) -> bool| -> HashSet<_> {
             self.watched.values().filter(|watched| is_chosen(watched)).map(|watched| watched.blob.hash).collect()
         };
         let kept = &hashes(WatchedBlob::is_kept) - &hashes(|watched| !watched.is_kept());
         background.set_findings(hashes(|watched| watched.is_short), kept);
+
         // The end of a fetch in the background wakes the loop, and that of any other is found by its period.
         let is_idle = |hash| background.standing(&hash) != Some(CopyStanding::Coming);
         let idle = self.watched.values().filter(|watched| is_idle(watched.blob.hash));
@@ -195,6 +208,7 @@ impl CopyWatch {
             let questions: Vec<_> = places.iter().map(|at| due[*at]).collect();
             (peer, places, blobs.survey(peer, &questions, ANSWER_TIME_MAX).await)
         };
+
         let mut all = vec![Vec::new(); due.len()];
         for (peer, places, answers) in join_all(linked.iter().copied().map(ask)).await {
             match answers {
@@ -210,10 +224,12 @@ impl CopyWatch {
     }
 
     fn act(&mut self, blobs: &BlobRepository, due: &[CopyQuestion], answers: &[Vec<(DeviceId, CopyStanding)>]) {
-        let (background, now) = (&blobs.inner().background, Instant::now());
+        let background = &blobs.inner().background;
+        let now = Instant::now();
         if self.period_end <= now {
             self.period_end = now + SURVEY_PERIOD;
         }
+
         let me = background.driver.get().map(|(me, _)| *me).unwrap_or_default();
         let mut invitations = BTreeMap::<DeviceId, Vec<TaskId>>::new();
         for (&(task, hash), answers) in due.iter().zip(answers) {
@@ -232,8 +248,10 @@ impl CopyWatch {
                     watched.wait(now);
                 }
             }
+
             watched.invited.iter().skip(invited).for_each(|peer| invitations.entry(*peer).or_default().push(task));
         }
+
         if let Some((_, send_records)) = background.driver.get() {
             invitations.into_iter().for_each(|(peer, tasks)| send_records(tasks, peer));
         }

@@ -98,6 +98,7 @@ impl BlobRepository {
         if let Some(blob) = self.here(&hash) {
             return Ok(blob);
         }
+
         let flight = self.flight(hash);
         let receiver = BlobReceiver { blobs: self, hash, bytes, flight: &flight, route };
         // Each peer that is asked in vain costs two round trips.
@@ -108,6 +109,7 @@ impl BlobRepository {
             if let Some(blob) = self.here(&hash) {
                 return Ok(blob);
             }
+
             if self.ask_around(&receiver, &mut search, &mut partial).await? {
                 let partial = partial.take().ok_or_else(lost_partial)?;
                 let blob = partial.blob();
@@ -115,6 +117,7 @@ impl BlobRepository {
                 self.inner().counters.fetched.fetch_add(1, Ordering::Relaxed);
                 return Ok(blob);
             }
+
             drop(partial);
             if self.here(&hash).is_some() || !search.pause().await {
                 return self.here(&hash).ok_or_else(|| search.missing());
@@ -130,21 +133,26 @@ impl BlobRepository {
         partial: &mut Option<PartialBlob>,
     ) -> Result<bool, BlobError> {
         let BlobReceiver { hash, flight, route, .. } = *receiver;
-        while let Some(choice) = search.next(route.source()).filter(|_| self.here(&hash).is_none()) {
+        while let Some(choice) = search.next(route.source())
+            && self.here(&hash).is_none()
+        {
             let peer = choice.peer;
             if self.avoids(hash, peer) {
                 search.failed(choice, DeliveryFailure::WrongData, 0)?;
                 continue;
             }
+
             let Err(failure) = receiver.take_groups(choice, search.has_offer(), partial).await else { return Ok(true) };
             if matches!(failure, DeliveryFailure::WrongData) {
                 self.inner().counters.refused.fetch_add(1, Ordering::Relaxed);
                 tracing::warn!(%peer, blob = %hash, "a device sent wrong data for a blob; asking another one");
                 self.avoid(hash, peer);
             }
+
             if matches!(failure, DeliveryFailure::WrongData | DeliveryFailure::Broken(_)) {
                 route.failed(peer);
             }
+
             search.failed(choice, failure, flight.groups_done())?;
         }
         Ok(false)

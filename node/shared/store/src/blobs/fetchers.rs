@@ -77,11 +77,13 @@ impl FetcherTable {
         if chains.len() >= CHAINS_MAX && !chains.contains_key(&key) {
             chains.retain(|_, chain| chain.fetchers.iter().any(|fetcher| fetcher.streams > 0));
         }
+
         let chain = chains.entry(key).or_default();
         let offer = chain.offer(peer);
         if offer.newest > passed {
             return Err(offer);
         }
+
         if let Some(fetcher) = chain.fetchers.iter_mut().find(|fetcher| fetcher.peer == peer) {
             fetcher.streams += 1;
         } else {
@@ -94,6 +96,7 @@ impl FetcherTable {
                 remembered_until: None,
             });
         }
+
         Ok(AdmittedStream { table: self, key, peer, is_remembered: false })
     }
 }

@@ -37,14 +37,17 @@ impl BlobRepository {
         if devices.len() < 2 || self.sum_bytes(blobs) <= SHORT_BYTES_MAX {
             return devices;
         }
+
         let mut parts = blobs.to_vec();
         for list in blobs.iter().filter(|blob| self.is_list(**blob)) {
             parts.extend(self.members(list.hash).await.unwrap_or_default());
         }
+
         // The longest parts stand for all.
         parts.sort_unstable_by_key(|part| Reverse((part.bytes, part.hash)));
         parts.dedup();
         parts.truncate(QUESTIONS_MAX);
+
         let questions: Vec<_> = parts.iter().map(|part| (TaskId::default(), part.hash)).collect();
         let answers = join_all(devices.iter().map(|device| self.survey(*device, &questions, SUBMIT_PATIENCE))).await;
         let lacking = |answers: Vec<CopyStanding>| {
@@ -73,6 +76,7 @@ impl BlobRepository {
         for at in (0..kept.len()).filter(|at| keepers(*at) < copies) {
             short.entry(kept[at].1).or_default().push(at);
         }
+
         let handover = |(blob, places): (BlobRef, Vec<usize>)| {
             let mut order: Vec<_> = (0..devices.len()).collect();
             let merit = |device| places.iter().map(|at| standing(device, *at) as usize).sum::<usize>();
@@ -85,6 +89,7 @@ impl BlobRepository {
                 is_only_here: places.iter().any(|at| keepers(*at) == 0),
             }
         };
+
         let mut handovers: Vec<_> = short.into_iter().map(handover).collect();
         handovers.sort_by_key(|handover| !handover.is_only_here);
         handovers

@@ -85,12 +85,15 @@ impl BlobRepository {
     pub fn release(&self, hash: &BlobHash) -> bool {
         let (is_here, holder) = self.inner().store.release(hash);
         if self.inner().store.is_unsynced_input(hash) {
-            let (store, hash) = (Arc::clone(&self.inner().store), *hash);
+            let store = Arc::clone(&self.inner().store);
+            let hash = *hash;
             tokio::task::spawn_blocking(move || store.drop_unsynced(&hash));
         }
+
         if let Some(holder) = holder {
             // The holder sees no fetch if the reader skips the file, or if this device had the same content already.
-            let (network, request) = (Arc::clone(&self.inner().network), BlobWireRequest::Taken { hash: *hash });
+            let network = Arc::clone(&self.inner().network);
+            let request = BlobWireRequest::Taken { hash: *hash };
             let tell = async move {
                 let mut stream = network.open(holder).await?;
                 wire::send_request(&mut stream, request).await?;

@@ -86,9 +86,12 @@ impl BlobRepository {
         first: Option<DeviceId>,
         dropout_max: Duration,
     ) -> Result<BlobRef, FetchError> {
-        if let Some(blob) = self.here(&hash).filter(|_| self.is_whole(&hash)) {
+        if let Some(blob) = self.here(&hash)
+            && self.is_whole(&hash)
+        {
             return Ok(blob);
         }
+
         let _coming = self.inner().background.coming(hash);
         let route = self.route(&hash);
         let fetch = |hash, bytes| self.fetch_by(&route, hash, bytes, first, dropout_max);
@@ -98,6 +101,7 @@ impl BlobRepository {
             missing.retain(|member| self.here(&member.hash).is_none());
             let mut left = missing.iter().map(|member| member.bytes).fold(0, u64::saturating_add);
             route.members_left.store(left, Ordering::Relaxed);
+
             let fetches = stream::iter(missing).map(|member| fetch(member.hash, Some(member.bytes)));
             let mut fetches = fetches.buffer_unordered(MEMBERS_AHEAD);
             while let Some(member) = fetches.try_next().await? {

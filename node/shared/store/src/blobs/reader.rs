@@ -44,6 +44,7 @@ impl BlobReader {
         if self.range.is_empty() {
             return Ok(None);
         }
+
         let mut opened =
             self.opened.take().ok_or_else(|| io::Error::other("an earlier read of this blob was interrupted"))?;
         let group = self.range.start / GROUP_BYTES as u64;
@@ -53,6 +54,7 @@ impl BlobReader {
         };
         let (opened, data) = tokio::task::spawn_blocking(read).await.map_err(io::Error::other)?;
         self.opened = Some(opened);
+
         let data = Bytes::from(data?);
         let begin = group * GROUP_BYTES as u64;
         // Both offsets are within one group, so they fit.

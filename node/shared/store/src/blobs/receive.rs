@@ -110,6 +110,7 @@ impl SourceStream<'_> {
             }
             self.asked += 1;
         }
+
         if !asks.is_empty() {
             in_time(STALL_TIME_MAX, self.stream.write_all(&asks)).await?;
             in_time(STALL_TIME_MAX, self.stream.flush()).await?;
@@ -128,7 +129,9 @@ impl BlobReceiver<'_> {
         slot: &mut Option<PartialBlob>,
     ) -> Result<(), DeliveryFailure> {
         let Self { blobs, hash, flight, route, .. } = *self;
-        let (mut left, peer, groups_done) = (route.left.subscribe(), choice.peer, flight.groups_done());
+        let mut left = route.left.subscribe();
+        let peer = choice.peer;
+        let groups_done = flight.groups_done();
         let terms = GetTerms { key: route.key, manner: choice.manner, passed: choice.passed, groups_done };
         // The only group of a blob is requested at once, which saves a round trip.
         let is_short = self.bytes.is_some_and(|bytes| tree::groups(bytes) == 1);
@@ -185,19 +188,23 @@ impl BlobReceiver<'_> {
         source: &mut SourceStream<'_>,
         slot: &mut Option<PartialBlob>,
     ) -> Result<Arc<ServableBlob>, DeliveryFailure> {
-        let (blob, store) = (source.blob, self.blobs.inner().store.clone());
+        let blob = source.blob;
+        let store = self.blobs.inner().store.clone();
         if self.bytes.is_some_and(|bytes| bytes != blob.bytes) {
             return Err(DeliveryFailure::WrongData);
         }
+
         let usage = store.usage();
         if blob.bytes > usage.bytes_max {
             // Its list might not even fit into memory.
             let full = BlobError::Full { used: usage.used, limit: usage.bytes_max, asked: blob.bytes };
             return Err(full.into());
         }
+
         let list = wire::read_list(&mut watched(&mut source.stream), blob.bytes).await?;
         if !list.is_empty() {
-            let (store, list) = (store.clone(), list.clone());
+            let store = store.clone();
+            let list = list.clone();
             if let Some(similar) = self.blobs.blocking(move || Ok(store.similar(blob, &list))).await? {
                 source.similar = Some(similar.opened);
                 source.is_here = similar.has;
@@ -205,11 +212,13 @@ impl BlobReceiver<'_> {
                 source.is_here.iter_mut().step_by(REUSED_IN_A_ROW_MAX).skip(1).for_each(|is_here| *is_here = false);
             }
         }
+
         if slot.as_ref().is_some_and(|partial| partial.blob() == blob)
             && let Some(servable) = self.flight.servable()
         {
             return Ok(servable);
         }
+
         // The length must be proven before room is reserved for it.
         tree::HashTree::read(blob, &list).ok_or(DeliveryFailure::WrongData)?;
         *slot = None;
@@ -224,6 +233,7 @@ impl BlobReceiver<'_> {
                 Ok((partial, opened))
             })
             .await?;
+
         let servable = ServableBlob::new(opened, partial.next());
         *slot = Some(partial);
         *locked(&self.flight.servable) = Some(Arc::clone(&servable));
@@ -238,13 +248,16 @@ impl BlobReceiver<'_> {
         mut left: watch::Receiver<Option<DeviceId>>,
         slot: &mut Option<PartialBlob>,
     ) -> Result<(), DeliveryFailure> {
-        let (inner, peer, groups) = (self.blobs.inner(), source.peer, tree::groups(source.blob.bytes));
+        let inner = self.blobs.inner();
+        let peer = source.peer;
+        let groups = tree::groups(source.blob.bytes);
         let is_leaving = AtomicBool::new(false);
         let mut overdue = pin!(async {
             has_left(&mut left, peer).await;
             is_leaving.store(true, Ordering::Relaxed);
             sleep(DRAIN_TIME_MAX).await;
         });
+
         let measured_since = if source.similar.is_some() {
             None
         } else if self.route.key == ChainKey::of(&self.hash) {
@@ -252,6 +265,7 @@ impl BlobReceiver<'_> {
         } else {
             Some(inner.traffic.member_awaited_since())
         };
+
         let listed = ListedTransfer::new(self.blobs, source.blob, None);
         source.asked = source.asked.max(servable.groups_done());
         for group in servable.groups_done()..groups {
@@ -262,6 +276,7 @@ impl BlobReceiver<'_> {
                 }
                 source.ask_ahead(0, group * GROUP_BYTES as u64).await?;
             }
+
             let data = if source.has_here(group) {
                 self.heard(peer);
                 source.read_here(group).await?
@@ -272,10 +287,12 @@ impl BlobReceiver<'_> {
                     data = self.read_group(source, group, measured_since, &is_leaving) => data?,
                 }
             };
+
             let length = if source.has_here(group) { 0 } else { data.len() as u64 };
             if !write_group(slot, data, tree::group_bytes(source.blob.bytes, group)).await? {
                 return Err(DeliveryFailure::WrongData);
             }
+
             inner.counters.bytes_in.fetch_add(length, Ordering::Relaxed);
             servable.groups_done.store(group + 1, Ordering::Release);
             inner.grown.send_replace(());
@@ -291,8 +308,10 @@ impl BlobReceiver<'_> {
         measured_since: Option<Instant>,
         is_leaving: &AtomicBool,
     ) -> Result<Vec<u8>, DeliveryFailure> {
-        let (links, peer) = (&self.blobs.inner().links, source.peer);
-        let (whole, awaited) = (tree::group_bytes(source.blob.bytes, group), Instant::now());
+        let links = &self.blobs.inner().links;
+        let peer = source.peer;
+        let whole = tree::group_bytes(source.blob.bytes, group);
+        let awaited = Instant::now();
         let length = loop {
             match in_time(STALL_TIME_MAX, wire::read_group_head(&mut source.stream, whole)).await? {
                 GroupHead::Follows(length) => break length,
@@ -301,25 +320,32 @@ impl BlobReceiver<'_> {
                 GroupHead::Pending => return Err(io::Error::from(io::ErrorKind::TimedOut).into()),
             }
         };
+
         let inflated = |bytes: usize| bytes as u64 * whole as u64 / length as u64;
-        let (mut data, mut filled) = (vec![0; length], 0);
-        let (began, counted) = (Instant::now(), links.count(peer, 0));
+        let mut data = vec![0; length];
+        let mut filled = 0;
+        let began = Instant::now();
+        let counted = links.count(peer, 0);
         let mut sampled = began;
+
         while filled < length {
             let bytes = in_time(STALL_TIME_MAX, source.stream.read(&mut data[filled..])).await?;
             if bytes == 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }
+
             self.heard(peer);
             filled += bytes;
             if let Some(since) = measured_since {
                 self.blobs.inner().traffic.received(bytes as u64, since);
             }
+
             let arrived = links.count(peer, bytes) - counted;
             if sampled.elapsed() >= SAMPLE_TIME || (filled == length && length >= SAMPLE_BYTES_MIN) {
                 sampled = Instant::now();
                 links.sample(peer, arrived, began.elapsed());
             }
+
             if !is_leaving.load(Ordering::Relaxed) {
                 // A broken stream shows when it is read, after the groups that have still arrived.
                 drop(source.ask_ahead(inflated(bytes), group * GROUP_BYTES as u64 + inflated(filled)).await);
@@ -371,6 +397,7 @@ async fn admission(
         route.pulse.last_for(LIST_PULSE_TIME);
         answer = in_time(STALL_TIME_MAX, GetAnswer::read(stream)).await?;
     }
+
     match answer {
         GetAnswer::Serves { is_old } => Ok(is_old),
         GetAnswer::Absent => Err(DeliveryFailure::Absent),

@@ -65,7 +65,8 @@ impl TaskParties {
     /// The parties in a record.
     #[must_use]
     pub fn of(record: &FactRecord, marked_guest: Option<DeviceId>) -> Self {
-        let (mut acceptors, mut runners) = (Vec::new(), Vec::new());
+        let mut acceptors = Vec::new();
+        let mut runners = Vec::new();
         let is_open = !record.resolve().is_reportable();
         for fact in record.facts() {
             match fact {
@@ -109,7 +110,9 @@ impl TaskBlobs {
         }
         let inputs: BTreeSet<_> = blobs.iter().map(|(blob, _)| blob.hash).collect();
         let is_acceptor = record.facts().any(|fact| matches!(fact, Fact::Submitted(submitted) if submitted.by == me));
-        let (decided, mut partner, mut holder) = (record.resolve().outcome, None, None);
+        let decided = record.resolve().outcome;
+        let mut partner = None;
+        let mut holder = None;
         let acceptor = record.resolve().submitted.map(|submitted| submitted.by).filter(|device| *device != me);
         let mut borrowed = Vec::new();
         for fact in record.facts() {
@@ -131,10 +134,12 @@ impl TaskBlobs {
                 Fact::Submitted(_) | Fact::Leased(_) | Fact::CancelAsked(_) | Fact::Reopened(_) => continue,
                 Fact::Settled(_) | Fact::Committed(_) | Fact::Unknown { .. } => continue,
             };
+
             let body = BodyBlobs::of(body);
             if matches!(fact, Fact::DepDone(_)) {
                 borrowed.extend(body.body.iter().chain(&body.made).chain(&body.awaited).map(|blob| blob.hash));
             }
+
             // The acceptor has a result that equals an input, so the holder need not wait.
             let kind = |blob: &BlobRef| match awaited {
                 ClaimKind::AwaitedResult if !is_acceptor && inputs.contains(&blob.hash) => ClaimKind::SpareResult,
@@ -271,6 +276,7 @@ impl BlobReferences {
             claims.bytes = claims.bytes.max(blob.bytes);
             claims.awaited += u32::from(claims.tasks.insert((*kind, task)) && *kind == ClaimKind::AwaitedResult);
         }
+
         let stays = |hash, kind| after.iter().any(|(blob, other)| (blob.hash, *other) == (hash, kind));
         for (blob, kind) in before.iter().filter(|(blob, kind)| !stays(blob.hash, *kind)) {
             let Some(claims) = self.blobs.get_mut(&blob.hash) else { continue };
@@ -282,6 +288,7 @@ impl BlobReferences {
                 self.blobs.remove(&blob.hash);
             }
         }
+
         self.tasks.extend(new.filter(|new| !new.is_empty()).map(|new| (task, new)));
         old
     }

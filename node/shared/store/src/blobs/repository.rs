@@ -150,6 +150,7 @@ impl BlobRepository {
             roles: OnceLock::new(),
             wake: Notify::new(),
         }));
+
         blobs.remove_soon(removed);
         boxed::spawn(maintain(Arc::downgrade(&blobs.0)));
         Ok(blobs)
@@ -223,7 +224,8 @@ impl BlobRepository {
         let mut writer = self.blocking(move || store.create(bytes)).await?;
         writer.transient = transient;
 
-        let (mut part, mut next) = (Vec::new(), Vec::new());
+        let mut part = Vec::new();
+        let mut next = Vec::new();
         read_part(&mut source, &mut part).await?;
         while !part.is_empty() {
             if writer.bytes() + part.len() as u64 > limit {
@@ -392,7 +394,8 @@ impl BlobRepository {
 
 /// Fetches missing blobs and removes unneeded ones, until the node stops.
 async fn maintain(inner: Weak<BlobRepositoryInner>) {
-    let (mut collected, mut watch) = (Instant::now(), CopyWatch::new());
+    let mut collected = Instant::now();
+    let mut watch = CopyWatch::new();
     loop {
         let Some(strong) = inner.upgrade() else { return };
         let blobs = BlobRepository(strong);
@@ -406,6 +409,7 @@ async fn maintain(inner: Weak<BlobRepositoryInner>) {
                 tracing::info!(blobs = used.blobs, bytes = used.used, "removed blobs that no task uses; stored now");
             }
         }
+
         let next = next.map_or(period, |at| at.saturating_duration_since(Instant::now()).min(period));
         // Wakes at once when notified. The time limit also lets the loop notice that the node has stopped.
         let _ = tokio::time::timeout(next, blobs.0.wake.notified()).await;

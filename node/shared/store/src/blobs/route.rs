@@ -134,7 +134,8 @@ impl FetchRoute {
 
     fn change(&self, from: DeviceId, to: SourceChoice) {
         let mut state = locked(&self.state);
-        (state.source, state.receiving) = (Some(to), None);
+        state.source = Some(to);
+        state.receiving = None;
         self.left.send_replace(Some(from));
     }
 }
@@ -165,8 +166,13 @@ impl BlobRepository {
     async fn steer(&self, route: &FetchRoute) -> Infallible {
         let _steering = route.steering.lock().await;
         let links = &self.inner().links;
-        let (mut due, mut pause, mut trials_left) = (Instant::now(), INQUIRY_PAUSE_FIRST, TRIALS_MAX);
-        let (mut silence_due, mut silence_pause, mut best) = (due, pause, 0);
+        let mut due = Instant::now();
+        let mut pause = INQUIRY_PAUSE_FIRST;
+        let mut trials_left = TRIALS_MAX;
+        let mut silence_due = due;
+        let mut silence_pause = pause;
+        let mut best = 0;
+
         // The peer that is on trial, and the source before it.
         let mut trial: Option<(DeviceId, SourceChoice)> = None;
         loop {
@@ -176,38 +182,49 @@ impl BlobRepository {
             {
                 // The earlier source may have fallen behind meanwhile.
                 route.change(tried, SourceChoice { manner: GetManner::Referred, ..before });
-                (due, trials_left) = (Instant::now() + TRIAL_PAUSE, trials_left.saturating_sub(1));
+                due = Instant::now() + TRIAL_PAUSE;
+                trials_left = trials_left.saturating_sub(1);
             }
-            if let Some(request @ (silent, hash, _)) = route.silent_request().filter(|_| Instant::now() >= silence_due)
+
+            if let Some(request @ (silent, hash, _)) = route.silent_request()
+                && Instant::now() >= silence_due
             {
                 let other = self.first_offer(route.key, hash, silent).await;
-                if let Some(other) = other.filter(|_| route.silent_request() == Some(request)) {
+                if let Some(other) = other
+                    && route.silent_request() == Some(request)
+                {
                     route.change(silent, other);
                     trial = None;
                 }
-                (silence_due, silence_pause) =
-                    (Instant::now() + silence_pause, (silence_pause * 2).min(INQUIRY_PAUSE_MAX));
+                silence_due = Instant::now() + silence_pause;
+                silence_pause = (silence_pause * 2).min(INQUIRY_PAUSE_MAX);
             }
+
             let receiving = locked(&route.state).receiving;
             if let Some(rate) = receiving.and_then(|(source, _)| links.rate(source.peer)) {
                 (due, best) =
                     if rate < best / COLLAPSE_FACTOR { (Instant::now(), rate) } else { (due, best.max(rate)) };
             }
+
             let receiving = receiving.filter(|_| Instant::now() >= due);
             let Some((source, hash)) = receiving.filter(|(source, hash)| self.is_slow(route, source.peer, hash)) else {
                 continue;
             };
+
             if let Some(better) = self.better_source(route.key, hash, source.peer, trials_left > 0).await {
                 trial = links.rate(better.peer).is_none().then_some((better.peer, source));
                 route.change(source.peer, better);
             }
-            (due, pause) = (Instant::now() + pause, (pause * 2).min(INQUIRY_PAUSE_MAX));
+
+            due = Instant::now() + pause;
+            pause = (pause * 2).min(INQUIRY_PAUSE_MAX);
         }
     }
 
     /// Whether a blob is arriving so slowly that another source is worth looking for.
     fn is_slow(&self, route: &FetchRoute, source: DeviceId, hash: &BlobHash) -> bool {
-        let (links, (done, bytes)) = (&self.inner().links, self.arrived(hash));
+        let links = &self.inner().links;
+        let (done, bytes) = self.arrived(hash);
         let rest = route.members_left.load(Ordering::Relaxed).max(bytes - done);
         let takes_long = |rate: u64| rest as f64 >= rate as f64 * REST_TIME_MIN.as_secs_f64();
         done < bytes && links.replacement_load_max(source).is_some() && links.rate(source).is_some_and(takes_long)
@@ -227,12 +244,14 @@ impl BlobRepository {
         peers.retain(|peer| !self.avoids(hash, *peer));
         // In a large cluster, each blob has other candidates.
         peers.sort_by_key(|peer| peer.0[0] ^ hash.0[0]);
+
         let ask =
             |peer| async move { Some((peer, timeout(INQUIRY_TIME_MAX, self.inquire(peer, key, hash)).await.ok()??)) };
         let offers: Vec<_> =
             join_all(peers.into_iter().take(INQUIRED_MAX).map(ask)).await.into_iter().flatten().collect();
         // The source may have proved to be fast during the inquiry.
         let load_max = links.replacement_load_max(source)?;
+
         // Trials go to the beginning of a chain, which depends on no slow device, and where they take turns.
         let is_downstream = |peer: &DeviceId| offers.iter().any(|(_, offer)| offer.fetchers.contains(peer));
         let is_faster = |peer: &DeviceId| links.is_faster(*peer, source);

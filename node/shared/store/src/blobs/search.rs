@@ -131,23 +131,27 @@ impl<'a> BlobSearch<'a> {
 
     /// The next peer to ask, beginning with the `source` of the route; `None` at the end of a round.
     pub(super) fn next(&mut self, source: Option<SourceChoice>) -> Option<SourceChoice> {
-        let (linked, links) = (self.blobs.inner().network.linked(), &self.blobs.inner().links);
+        let linked = self.blobs.inner().network.linked();
+        let links = &self.blobs.inner().links;
         let offers = &self.offers;
         let is_too_slow =
             |peer: &DeviceId| offers.iter().any(|(source, offer)| links.replaces(*source, offer.load, *peer));
         let is_unasked =
             |peer: &DeviceId| linked.contains(peer) && !self.lacking.contains(peer) && !self.round.contains(peer);
+
         let choice = source.filter(|source| is_unasked(&source.peer)).or_else(|| {
             let may_serve =
                 |peer: &DeviceId| linked.contains(peer) && !self.failing.contains_key(peer) && !is_too_slow(peer);
             let mut referrals = std::iter::from_fn(|| self.referrals.pop());
             referrals.find(|peer| may_serve(peer) && self.followed.insert(*peer)).map(SourceChoice::referred)
         });
+
         let mut peers = self.first.iter().chain(&linked).filter(|peer| is_unasked(peer) && !is_too_slow(peer));
         if let Some(choice) = choice.or_else(|| peers.next().copied().map(SourceChoice::plain)) {
             self.round.insert(choice.peer);
             return Some(choice);
         }
+
         // The end of a chain comes first, because its beginning may lie behind a slow link.
         let is_upstream = |offer: &SourceOffer| offers.iter().any(|(peer, _)| offer.fetchers.contains(peer));
         let rank = |(peer, offer): &(DeviceId, SourceOffer)| (is_too_slow(peer), is_upstream(offer), offer.load);
@@ -191,11 +195,14 @@ impl<'a> BlobSearch<'a> {
         failure: DeliveryFailure,
         groups_done: u64,
     ) -> Result<(), BlobError> {
-        let (peer, now, has_grown) = (choice.peer, Instant::now(), groups_done > self.groups_done);
+        let peer = choice.peer;
+        let now = Instant::now();
+        let has_grown = groups_done > self.groups_done;
         if has_grown {
             self.groups_done = groups_done;
             self.failing.values_mut().for_each(|since| *since = now);
         }
+
         let before = self.failing.remove(&peer);
         self.lacking.remove(&peer);
         let is_news = has_grown || (before.is_none() && matches!(failure, DeliveryFailure::Broken(_)));
@@ -218,25 +225,31 @@ impl<'a> BlobSearch<'a> {
             DeliveryFailure::Busy => ("it is busy".to_owned(), Some(now)),
             DeliveryFailure::Broken(error) => (error.to_string(), before.or(Some(now))),
         };
+
         if is_news || (choice.passed > 0 && self.withdrawn.insert(peer)) {
             // Peers that lacked the blob have had time to fetch it.
             self.round.retain(|other| !self.lacking.contains(other));
             self.followed.retain(|other| !self.lacking.contains(other));
             self.lacking.clear();
         }
+
         if choice.manner == GetManner::Referred || has_grown {
             self.followed.insert(peer);
         }
+
         match since {
             Some(since) => _ = self.failing.insert(peer, since),
             None => _ = self.lacking.insert(peer),
         }
+
         self.answers.insert(peer, answer);
         Ok(())
     }
 
     fn offered(&mut self, choice: SourceChoice, offer: SourceOffer) {
-        if let Some(newest) = offer.fetchers.last().filter(|_| choice.passed > 0) {
+        if let Some(newest) = offer.fetchers.last()
+            && choice.passed > 0
+        {
             // Another device has taken the earlier offer first, and so has a source now.
             self.followed.remove(newest);
         }

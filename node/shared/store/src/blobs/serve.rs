@@ -72,11 +72,13 @@ async fn answer(blobs: &BlobRepository, peer: DeviceId, stream: &mut Box<dyn Pee
                 let _turn = blobs.inner().holding.acquire().await;
                 blobs.fetch(blob.hash, Some(blob.bytes), Some(peer), DROPOUT_MAX).await
             });
+
             let held = tokio::select! {
                 held = held => held,
                 // The peer sends nothing more, so this is the end of the stream: it no longer wants the copy.
                 _ = stream.read_u8() => return Ok(()),
             };
+
             let status = match held {
                 Ok(Ok(_)) => blobs.keep_copies(&[blob], CopyPurpose::SecondDisk).await,
                 Ok(Err(FetchError { error, .. })) if error.is_full() => BlobWireStatus::Full,
@@ -108,6 +110,7 @@ async fn send_blob(
         }
         None => blobs.here(&hash).map(|blob| (blob, None)),
     };
+
     let Some((blob, growing)) = found else { return send(blobs, peer, stream, &GetAnswer::Absent.encode(), &[]).await };
     let (key, passed) = terms.map_or((ChainKey::of(&hash), FETCHER_NUMBER_MAX), |terms| (terms.key, terms.passed));
     let admitted = if terms.is_some_and(|terms| terms.manner == GetManner::Inquiry) {
@@ -118,6 +121,7 @@ async fn send_blob(
     } else {
         inner.fetchers.admit(key, peer, passed).map(Some)
     };
+
     let admitted = match admitted {
         Ok(admitted) => admitted,
         Err(offer) => {
@@ -126,9 +130,11 @@ async fn send_blob(
             return send(blobs, peer, stream, &GetAnswer::Offer(offer).encode(), &[]).await;
         }
     };
+
     let Ok(_turn) = timeout(TURN_TIME_MAX, inner.serving.acquire()).await else {
         return send(blobs, peer, stream, &GetAnswer::Busy.encode(), &[]).await;
     };
+
     let store = inner.store.clone();
     let open = move || {
         let servable = match growing {
@@ -138,9 +144,11 @@ async fn send_blob(
         let list = locked(&servable.opened).list();
         Ok((servable, list))
     };
+
     let Ok((servable, list)) = blobs.blocking(open).await else {
         return send(blobs, peer, stream, &GetAnswer::Absent.encode(), &[]).await;
     };
+
     send(blobs, peer, stream, &wire::head(terms.is_none(), blob.bytes), &list).await?;
     drop(list);
     send_groups(blobs, peer, stream, &servable, admitted).await
@@ -155,18 +163,23 @@ async fn await_lead(
     hash: BlobHash,
     terms: GetTerms,
 ) -> io::Result<Option<(BlobRef, Option<Arc<ServableBlob>>)>> {
-    let (began, mut wait) = (Instant::now(), GroupWait::new(blobs));
+    let began = Instant::now();
+    let mut wait = GroupWait::new(blobs);
     loop {
         // The fetch is looked up first, because it ends after the blob is in the store.
         let flight = blobs.running_fetch(&hash);
         if let Some(blob) = blobs.here(&hash) {
             return Ok(Some((blob, None)));
         }
+
         let growing = flight.as_ref().and_then(|flight| flight.servable());
         let groups_done = growing.as_ref().map_or(0, |growing| growing.groups_done());
-        if let Some(growing) = growing.filter(|_| groups_done > terms.groups_done) {
+        if let Some(growing) = growing
+            && groups_done > terms.groups_done
+        {
             return Ok(Some((growing.blob, Some(growing))));
         }
+
         let route = locked(&blobs.inner().routes).get(&terms.key).and_then(Weak::upgrade);
         let is_fetching = flight.is_some() || route.is_some();
         // A member may still wait for its turn or its source. Two devices must not wait for each other.
@@ -177,6 +190,7 @@ async fn await_lead(
         if terms.manner != GetManner::Referred || !is_fetching || (!is_next && began.elapsed() >= SOURCELESS_TIME_MAX) {
             return Ok(None);
         }
+
         wait.go_on(stream, &GetAnswer::Pending.encode()).await?;
     }
 }
@@ -189,7 +203,9 @@ async fn send_groups(
     mut admitted: Option<AdmittedStream<'_>>,
 ) -> io::Result<()> {
     let listed = ListedTransfer::new(blobs, servable.blob, Some(peer));
-    let (groups, mut sent, mut has_all) = (tree::groups(servable.blob.bytes), 0, false);
+    let groups = tree::groups(servable.blob.bytes);
+    let mut sent = 0;
+    let mut has_all = false;
     while let Some((group, link_rate)) = in_time(ASK_TIME_MAX, wire::read_ask(stream)).await? {
         if group >= groups {
             return Err(io::Error::new(
@@ -197,8 +213,10 @@ async fn send_groups(
                 "the requested group is beyond the end of the blob",
             ));
         }
+
         let data = if await_group(blobs, stream, servable, group).await? {
-            let (servable, sender) = (Arc::clone(servable), blobs.clone());
+            let servable = Arc::clone(servable);
+            let sender = blobs.clone();
             let read = move || {
                 let data = locked(&servable.opened).group(group)?;
                 Ok(link_rate.and_then(|rate| sender.inner().compression.deflate(&data, rate)).unwrap_or(data))
@@ -207,15 +225,20 @@ async fn send_groups(
         } else {
             None
         };
+
         let Some(data) = data else { return send(blobs, peer, stream, &GroupHead::Gone.encode(), &[]).await };
         send(blobs, peer, stream, &GroupHead::Follows(data.len()).encode(), &data).await?;
         listed.reached((group + 1) * GROUP_BYTES as u64);
-        (sent, has_all) = (sent + 1, group + 1 == groups);
+        sent += 1;
+        has_all = group + 1 == groups;
         // A peer that leaves after a few groups has only tried this device.
-        if let Some(admitted) = admitted.as_mut().filter(|_| has_all || sent * 4 > groups) {
+        if let Some(admitted) = admitted.as_mut()
+            && (has_all || sent * 4 > groups)
+        {
             admitted.remember();
         }
     }
+
     if has_all {
         blobs.inner().store.delivered(&servable.blob.hash, peer);
     }

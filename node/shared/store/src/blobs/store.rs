@@ -186,6 +186,7 @@ impl BlobStore {
             #[cfg(test)]
             disk_bytes: OnceLock::new(),
         };
+
         let store = Arc::new(store);
         store.check_unsynced(markers)?;
         store.collect();
@@ -270,18 +271,22 @@ impl BlobStore {
         reserved: &mut SpaceReservation,
         origin: BlobOrigin,
     ) -> io::Result<()> {
-        let (blob, members) = (tree.blob(), read_members(from)?);
+        let blob = tree.blob();
+        let members = read_members(from)?;
         let _files = unpoisoned(self.files.read());
         put_in_place(self, tree, from, origin.transient_use().is_none())?;
+
         let mut index = self.index();
         let is_new = !index.blobs.contains_key(&blob.hash);
         if let Some(used_as) = origin.transient_use() {
             locked(&self.unsynced)
                 .insert(blob.hash, UnsyncedBlob { bytes: blob.bytes, used_as, is_fresh: true, loan: None });
         }
+
         if is_new {
             index.insert(blob.hash, BlobEntry { bytes: blob.bytes, ..BlobEntry::default() }, members);
         }
+
         index.used = index.used.saturating_sub(std::mem::take(&mut reserved.bytes));
         index.touch(&blob.hash);
         if !matches!(origin, BlobOrigin::Copy | BlobOrigin::UnsyncedCopy) {
@@ -290,6 +295,7 @@ impl BlobStore {
             // A copy for a task that has ended meanwhile waits for no other one.
             index.expect_task(&blob.hash, Some(reserved.began), RECENT_COPY);
         }
+
         drop(index);
         // Two writers have had the same content at once.
         if is_new { Ok(()) } else { self.make_durable(&blob.hash) }

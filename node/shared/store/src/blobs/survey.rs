@@ -94,7 +94,8 @@ pub(super) async fn read_questions<R: AsyncRead + Unpin>(stream: &mut R, count: 
     }
     let mut questions = Vec::new();
     for _ in 0..count {
-        let (mut task, mut hash) = (TaskId::default(), BlobHash([0; 32]));
+        let mut task = TaskId::default();
+        let mut hash = BlobHash([0; 32]);
         stream.read_exact(&mut task.0).await?;
         stream.read_exact(&mut hash.0).await?;
         questions.push((task, hash));

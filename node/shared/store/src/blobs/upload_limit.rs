@@ -29,7 +29,8 @@ impl UploadLimiter {
         if let Some(due) = paid.filter(|due| *due > Instant::now()) {
             sleep_until(due).await;
         }
-        let (now, rate) = (Instant::now(), self.rate.load(Ordering::Relaxed));
+        let now = Instant::now();
+        let rate = self.rate.load(Ordering::Relaxed);
         let from = paid.unwrap_or(now).max(now.checked_sub(BURST).unwrap_or(now));
         *paid = (rate > 0).then(|| from + Duration::from_secs_f64(bytes as f64 / rate as f64));
     }

@@ -112,6 +112,7 @@ pub(super) async fn send_request<W: AsyncWrite + Unpin>(stream: &mut W, request:
             (HOLD, blob.hash, blob.bytes, u32::try_from(wait.as_millis()).unwrap_or(u32::MAX))
         }
     };
+
     let mut frame = vec![VERSION, kind];
     frame.extend_from_slice(&hash.0);
     frame.extend_from_slice(&bytes.to_be_bytes());
@@ -124,12 +125,14 @@ pub(super) async fn read_request<R: AsyncRead + Unpin>(stream: &mut R) -> io::Re
     if stream.read_u8().await? != VERSION {
         return Err(invalid("unsupported version of the blob protocol"));
     }
+
     let kind = stream.read_u8().await?;
     let mut hash = BlobHash([0; 32]);
     stream.read_exact(&mut hash.0).await?;
     let bytes = stream.read_u64().await?;
     let bits = stream.read_u32().await?;
     let wait = Duration::from_millis(bits.into());
+
     match kind {
         GET => Ok(BlobWireRequest::Get { hash, terms: GetTerms::decode(bytes, bits) }),
         TAKEN => Ok(BlobWireRequest::Taken { hash }),
@@ -244,11 +247,13 @@ pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R, bytes_max: u64) -
         BlobWireRequest::HoldAll { bytes, .. } => _ = super::copies::read_blobs(stream, bytes).await?,
         _ => {}
     }
+
     while let Some((group, _)) = read_ask(stream).await? {
         if group > u64::from(u16::MAX) {
             break;
         }
     }
+
     loop {
         match GetAnswer::read(stream).await? {
             GetAnswer::Serves { .. } => break,
@@ -257,6 +262,7 @@ pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R, bytes_max: u64) -
             _ => return read_status(stream).await.map(drop),
         }
     }
+
     let bytes = read_bytes(stream).await?.min(bytes_max);
     let list = read_list(stream, bytes).await?;
     let Some(tree) = tree::HashTree::read(BlobRef { hash: BlobHash([0; 32]), bytes }, &list) else { return Ok(()) };

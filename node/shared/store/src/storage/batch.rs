@@ -136,14 +136,17 @@ impl WriteBatch {
         if value.len() > VALUE_BYTES_MAX {
             return Err(LimitError::Value(value.len()));
         }
+
         let bytes = self.bytes + FrameContent { kind, task, key, value }.frame_len();
         if bytes > BATCH_BYTES_MAX {
             return Err(LimitError::Batch(bytes));
         }
+
         self.bytes = bytes;
         if self.ops.is_empty() {
             self.data.reserve(ROOM_BYTES);
         }
+
         self.data.extend_from_slice(key);
         self.data.extend_from_slice(value);
         self.ops.push(WriteOp { kind, task, key_bytes: key.len(), end: self.data.len() });

@@ -52,7 +52,9 @@ impl ChainReader<'_> {
     pub(super) fn read(&mut self, task: TaskKey, head: FramePosition) -> Result<ChainRead, ReadError> {
         let mut newest: BTreeMap<Vec<u8>, Option<Vec<u8>>> = BTreeMap::new();
         let mut damage = Vec::new();
-        let (mut pos, mut oldest, mut broken) = (head, head.segment, false);
+        let mut pos = head;
+        let mut oldest = head.segment;
+        let mut broken = false;
         while pos != FramePosition::NONE {
             oldest = pos.segment;
             let frame = self.frame(pos)?.filter(|(head, _)| head.task == task);
@@ -66,6 +68,7 @@ impl ChainReader<'_> {
                 broken = true;
                 break;
             };
+
             let prev = self.index.before(pos, head.prev);
             if let Slot::Vacant(slot) = newest.entry(head.key.clone()) {
                 if value.is_none() {
@@ -79,6 +82,7 @@ impl ChainReader<'_> {
                 // A damaged value hides intact older ones, because serving an older value would silently undo a change.
                 slot.insert(value.filter(|_| head.kind == FrameKind::Put));
             }
+
             // Frames only point backwards. A frame that does not is damage that both checksums missed, and must not
             // cause a loop.
             if prev >= pos {
@@ -87,6 +91,7 @@ impl ChainReader<'_> {
             }
             pos = prev;
         }
+
         let entries = newest.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
         Ok(ChainRead { record: TaskRecord { task, entries, damage }, oldest, broken })
     }
@@ -96,14 +101,17 @@ impl ChainReader<'_> {
         let Some(segment) = self.segments.get(&pos.segment) else {
             return Ok(None);
         };
+
         let io = |source| ReadError::Io { segment: pos.segment, source };
         let mut buffer = [0; READ_BYTES];
         let filled = self.files.read(pos.segment, &mut buffer, u64::from(pos.offset)).map_err(io)?;
         let bytes = &buffer[..filled];
         const { assert!(READ_BYTES >= HEAD_LEN + KEY_BYTES_MAX) };
+
         let Some(head) = decode_head(bytes, segment.salt, pos.offset) else {
             return Ok(None);
         };
+
         let value = match bytes.get(head.head_len()..head.frame_len()) {
             Some(value) => value.to_vec(),
             None => {
@@ -114,6 +122,7 @@ impl ChainReader<'_> {
                 value
             }
         };
+
         let intact = value_is_intact(&head, &value, segment.salt, pos.offset);
         Ok(Some((head, intact.then_some(value))))
     }

@@ -43,10 +43,12 @@ impl LogStore {
             self.shorten(task)?;
             return Ok(true);
         }
+
         let Some(oldest) = self.worth_compacting() else {
             self.compaction.current = None;
             return Ok(false);
         };
+
         match self.step(oldest) {
             Err(CommitError::Full) => {
                 // There is no space for copies. Removals still work, and a segment without live records needs no
@@ -77,6 +79,7 @@ impl LogStore {
                 None => return Ok(()),
             },
         };
+
         let mut copies = CompactionBatch::default();
         let mut read = 0;
         while copies.bytes < STEP_COPIED_BYTES && read < STEP_READ_BYTES {
@@ -107,6 +110,7 @@ impl LogStore {
                 return Ok(());
             }
         }
+
         self.write(&copies.contents(), SpaceBudget::Reserve, ChainLink::Anew)?;
         self.compaction.current = Some((oldest, scan));
         Ok(())
@@ -172,6 +176,7 @@ impl LogStore {
         if read.broken || read.record.entries.len() * 2 > usize::from(chain.frames) {
             return Ok(());
         }
+
         let mut copies = CompactionBatch::default();
         copies.add_task(task, read.record.entries);
         match self.write(&copies.contents(), SpaceBudget::Reserve, ChainLink::Anew) {

@@ -68,6 +68,7 @@ impl DurableCounter {
             block[..SLOT_LEN].copy_from_slice(&encode(0));
             durable::replace(&path, &block.repeat(2), durable::PRIVATE, Survives::PowerCut).map_err(error("create"))?;
         }
+
         let file = OpenOptions::new().read(true).write(true).open(&path).map_err(error("open"))?;
         let mut slots = [None; 2];
         for (at, slot) in slots.iter_mut().enumerate() {
@@ -79,6 +80,7 @@ impl DurableCounter {
                 None => {}
             }
         }
+
         Ok(Self { path, file, slots })
     }
 

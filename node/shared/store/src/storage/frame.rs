@@ -112,7 +112,8 @@ fn crc(salt: u32, offset: u32, bytes: &[u8]) -> u32 {
 pub(super) fn encode(out: &mut Vec<u8>, salt: u32, offset: u32, content: &FrameContent<'_>, prev: FramePosition) {
     let start = out.len();
     let mut head = [0; HEAD_LEN];
-    (head[4], head[5]) = (content.kind as u8, content.key.len() as u8);
+    head[4] = content.kind as u8;
+    head[5] = content.key.len() as u8;
     head[6..10].copy_from_slice(&(content.value.len() as u32).to_le_bytes());
     head[10..14].copy_from_slice(&crc(salt, offset, content.value).to_le_bytes());
     head[14..18].copy_from_slice(&prev.segment.to_le_bytes());
@@ -145,10 +146,12 @@ pub(super) fn decode_head(bytes: &[u8], salt: u32, offset: u32) -> Option<FrameH
     if key_len > KEY_BYTES_MAX || value_len as usize > VALUE_BYTES_MAX {
         return None;
     }
+
     let head = bytes.get(..HEAD_LEN + key_len)?;
     if crc(salt, offset, &head[4..]) != u32_at(fixed, 0) {
         return None;
     }
+
     let mut task = TaskKey::default();
     task.copy_from_slice(&fixed[22..]);
     Some(FrameHead {
@@ -216,7 +219,8 @@ pub(super) fn decode_header(bytes: &[u8]) -> SegmentHeader {
 /// Fuzz target: reads bytes as a header, and as frames one after the other, as far as they are valid.
 pub fn fuzz_decode(bytes: &[u8]) {
     decode_header(bytes);
-    let (mut offset, salt) = (0, 0);
+    let mut offset = 0;
+    let salt = 0;
     while let Some(head) = bytes.get(offset..).and_then(|rest| decode_head(rest, salt, offset as u32)) {
         let value = bytes.get(offset + head.head_len()..offset + head.frame_len()).unwrap_or_default();
         value_is_intact(&head, value, salt, offset as u32);

@@ -98,16 +98,19 @@ impl LogIndex {
             self.forget(&task);
             return;
         }
+
         if prev == FramePosition::NONE {
             self.forget(&task);
             self.live_bytes += u64::from(bytes);
             self.tasks.insert(task, TaskChain { head: pos, bytes, frames: 1 });
             return;
         }
+
         let chain = self.tasks.entry(task).or_insert(TaskChain { head: FramePosition::NONE, bytes: 0, frames: 0 });
         if chain.head != prev {
             self.bridges.insert(pos, chain.head);
         }
+
         self.live_bytes -= u64::from(chain.bytes);
         *chain =
             TaskChain { head: pos, bytes: chain.bytes.saturating_add(bytes), frames: chain.frames.saturating_add(1) };

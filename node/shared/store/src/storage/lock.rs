@@ -35,6 +35,7 @@ impl DirectoryLock {
             }
             Err(TryLockError::Error(source)) => return Err(io(source)),
         }
+
         // Existing data must be served even on a full disk, so a missing pid is accepted.
         let _ = file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id()));
         Ok(DirectoryLock { file })

@@ -41,10 +41,12 @@ pub(super) fn recover(dir: &Path) -> Result<RecoveredLog, StorageOpenError> {
     for number in &numbers {
         headers.push((*number, read_header(dir, *number)?));
     }
+
     // All versions have been checked, so from here on the store may be changed.
     let mut recovery = LogRecovery::default();
     recovery.note_missing(&numbers);
-    let (mut last, mut next_number) = (None, 1);
+    let mut last = None;
+    let mut next_number = 1;
     for (at, (number, header)) in headers.iter().enumerate() {
         next_number = number.saturating_add(1);
         let Some(salt) = recovery.salt_of(dir, *number, *header)? else {
@@ -57,6 +59,7 @@ pub(super) fn recover(dir: &Path) -> Result<RecoveredLog, StorageOpenError> {
         recovery.segments.insert(*number, SegmentInfo { salt, bytes: end });
         last = is_last.then_some((*number, salt, end));
     }
+
     let active = match last {
         Some((number, salt, end)) => {
             let cut = recovery.report.cut.as_ref().map_or(0, |cut| cut.bytes);
@@ -65,10 +68,12 @@ pub(super) fn recover(dir: &Path) -> Result<RecoveredLog, StorageOpenError> {
         None => ActiveSegment::create(dir, next_number),
     }
     .map_err(io_error("write to", dir))?;
+
     // Data that the last process wrote but never synced may have been read from the page cache, so it is synced before
     // it is relied on.
     durable::sync_dir(dir).map_err(io_error("sync", dir))?;
     recovery.segments.insert(active.number, SegmentInfo { salt: active.salt, bytes: active.end });
+
     let LogRecovery { index, segments, mut report, .. } = recovery;
     report.tasks = index.task_count() as u64;
     report.segments = segments.len() as u32;
@@ -163,7 +168,7 @@ impl LogRecovery {
                     end = u64::from(offset) + head.frame_len() as u64;
                     let intact = value.is_some();
                     let whole = intact && head.last;
-                    let cell = value.filter(|_| head.kind == FrameKind::CellPut);
+                    let cell = if head.kind == FrameKind::CellPut { value } else { None };
                     self.frames.push(UncommittedFrame { offset, head, intact, cell });
                     if whole {
                         self.apply(segment);
@@ -172,11 +177,13 @@ impl LogRecovery {
                 }
             }
         }
+
         if !is_last {
             self.apply(segment);
         } else if end > commit_end {
             self.cut(segment, commit_end, end);
         }
+
         Ok(commit_end.max(if is_last { 0 } else { end }))
     }
 
@@ -190,6 +197,7 @@ impl LogRecovery {
             if !intact {
                 self.report.add(DamagedRange { segment, offset, bytes: bytes as u64, what: name(&head) });
             }
+
             let pos = FramePosition { segment, offset };
             match head.kind {
                 FrameKind::Put | FrameKind::Delete | FrameKind::Remove => {

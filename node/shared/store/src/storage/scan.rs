@@ -47,12 +47,14 @@ impl SegmentScanner {
         if self.at >= self.len {
             return Ok(None);
         }
+
         let offset = self.at;
         if let Some(head) = self.head_at(offset)? {
             self.at += head.frame_len() as u64;
             let value = self.value_of(&head, offset)?;
             return Ok(Some(ScanItem::Frame { offset: offset as u32, head, value }));
         }
+
         let mut used = offset;
         let mut candidate = offset;
         while candidate < self.len {
@@ -66,11 +68,13 @@ impl SegmentScanner {
                 self.at = candidate;
                 return Ok(Some(ScanItem::Gap { offset: offset as u32, bytes: candidate - offset }));
             }
+
             candidate += 1;
             if zeros == 0 {
                 used = candidate;
             }
         }
+
         self.at = self.len;
         Ok((used > offset).then_some(ScanItem::Gap { offset: offset as u32, bytes: used - offset }))
     }

@@ -92,6 +92,7 @@ impl ActiveSegment {
             // given up.
             clear(&file, end, to).or_else(|_| file.set_len(end))?;
         }
+
         file.sync_all()?;
         let allocated = file.metadata()?.len();
         Ok(ActiveSegment {

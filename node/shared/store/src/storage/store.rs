@@ -82,6 +82,7 @@ impl LogStore {
             path: dir.to_owned(),
             source,
         })?;
+
         let lock = DirectoryLock::take(dir)?;
         let RecoveredLog { index, segments, active, report } = recover(dir)?;
         let storage = LogStore {
@@ -186,10 +187,12 @@ impl LogStore {
         if let Some(why) = &self.failed {
             return Err(CommitError::Failed(why.clone()));
         }
+
         let bytes: usize = contents.iter().map(FrameContent::frame_len).sum();
         if bytes == 0 {
             return Ok(());
         }
+
         self.make_room(bytes as u64, room)?;
         let places = self.encode(contents, chained);
         if self.buffer.is_empty() {
@@ -198,13 +201,16 @@ impl LogStore {
         if let Err(error) = self.active.append(&self.buffer) {
             return Err(self.roll_back(error));
         }
+
         for (content, place) in contents.iter().zip(places) {
             let Some((pos, prev)) = place else { continue };
             self.follow(content, pos, prev);
         }
+
         if let Some(segment) = self.segments.get_mut(&self.active.number) {
             segment.bytes = self.active.end;
         }
+
         if self.buffer.capacity() > BUFFER_KEPT_BYTES {
             self.buffer = Vec::new();
         }
@@ -222,6 +228,7 @@ impl LogStore {
         let mut heads: HashMap<TaskKey, Option<FramePosition>> = HashMap::with_capacity(contents.len() / 2);
         let mut last = 0;
         self.buffer.clear();
+
         let mut places = Vec::with_capacity(contents.len());
         for content in contents {
             let is_cell = matches!(content.kind, FrameKind::CellPut | FrameKind::CellDelete);
@@ -233,11 +240,13 @@ impl LogStore {
                     ChainLink::Anew => None,
                 })
             };
+
             let takes = matches!(content.kind, FrameKind::Delete | FrameKind::Remove);
             if takes && head.is_none() && chained == ChainLink::Onto {
                 places.push(None);
                 continue;
             }
+
             last = self.buffer.len();
             let pos = FramePosition { segment, offset: (end + last as u64) as u32 };
             let prev = head.unwrap_or(FramePosition::NONE);
@@ -245,8 +254,10 @@ impl LogStore {
             if !is_cell {
                 heads.insert(content.task, (content.kind != FrameKind::Remove).then_some(pos));
             }
+
             places.push(Some((pos, prev)));
         }
+
         if !self.buffer.is_empty() {
             mark_last(&mut self.buffer[last..], salt, (end + last as u64) as u32);
         }
@@ -275,6 +286,7 @@ impl LogStore {
         if self.usage().bytes.saturating_add(bytes) > self.options.bytes_max.saturating_add(kept) {
             return Err(CommitError::Full);
         }
+
         let limit = u64::from(self.options.segment_bytes);
         if self.active.end + bytes > limit && self.active.end > HEADER_LEN as u64 {
             match self.rotate() {
@@ -285,6 +297,7 @@ impl LogStore {
                 Err(error) => return Err(self.fail(&error)),
             }
         }
+
         let reserve = if room == SpaceBudget::Ordinary { RESERVE_BYTES } else { 0 };
         match self.active.allocate(self.active.end + bytes + reserve) {
             Ok(()) => Ok(()),

@@ -49,7 +49,9 @@ impl BlobIndex {
     }
 
     fn evict_queued(&mut self, bytes: u64) -> Option<EvictedFiles> {
-        let (mut chosen, mut freed, mut seen) = (BTreeSet::new(), 0, 0);
+        let mut chosen = BTreeSet::new();
+        let mut freed = 0;
+        let mut seen = 0;
         while freed < bytes {
             let (queued, file) = *self.queue.get(seen)?;
             seen += 1;
@@ -85,7 +87,8 @@ impl BlobIndex {
 
     /// Takes out the blobs whose time is over, and the unfinished fetches that nothing has continued for as long.
     pub(super) fn expire(&mut self) -> EvictedFiles {
-        let (now, series) = (self.now(), self.series_began());
+        let now = self.now();
+        let series = self.series_began();
         let may_expire = |index: &Self, hash: &BlobHash, entry: &BlobEntry| {
             // Until their room is needed, a named input stays for `retry`, a fetched result for `result --out`, and
             // unpacked data for the next task.
@@ -93,6 +96,7 @@ impl BlobIndex {
             let is_named = claims.is_some_and(|claims| claims.has(ClaimKind::EndedNamedInput) || claims.awaited > 0);
             !is_named && entry.unpacked.is_none() && index.used_as(hash, entry, series).gives_way()
         };
+
         let is_over = |hash, entry: &BlobEntry| {
             // The grace period of a blob without a record begins again at each start, as the record may yet arrive.
             entry.until <= now || (self.refs.blobs.contains_key(hash) && self.after(entry.used, self.grace) <= now)
@@ -149,11 +153,15 @@ impl BlobIndex {
     ) -> EvictedFiles {
         let mut files = Vec::new();
         let mut take = |index: &mut Self, hash: BlobHash, list: Option<&BlobEntry>| {
-            let entry = index.blobs.get(&hash).filter(|_| !index.listed.contains_key(&hash))?;
+            let entry = index.blobs.get(&hash)?;
+            if index.listed.contains_key(&hash) {
+                return None;
+            }
             let taken = goes(index, &hash, entry, list).then(|| index.remove(&hash))??;
             files.push((StoredFile::of(hash, &taken.0), taken.0.weight()));
             Some(taken)
         };
+
         for hash in hashes {
             if let Some((list, members)) = take(self, hash, None) {
                 members.into_iter().for_each(|member| drop(take(self, member, Some(&list))));

@@ -130,7 +130,8 @@ impl BlobIndex {
     pub(super) fn insert(&mut self, hash: BlobHash, mut entry: BlobEntry, members: Option<Vec<BlobRef>>) {
         self.count_missing(&hash, |missing| missing - 1);
         if let Some(members) = members {
-            let (root, mut list) = (Arc::new(hash), ListSummary::default());
+            let root = Arc::new(hash);
+            let mut list = ListSummary::default();
             for member in members {
                 let listed = self.listed.entry(member.hash).or_default();
                 if listed.lists.last() != Some(&root) {
@@ -141,9 +142,11 @@ impl BlobIndex {
                     list.missing += usize::from(!self.blobs.contains_key(&member.hash));
                 }
             }
+
             list.members.shrink_to_fit();
             entry.list = Some(Box::new(list));
         }
+
         self.used = self.used.saturating_add(entry.weight());
         self.blobs.insert(hash, entry);
     }
@@ -166,12 +169,14 @@ impl BlobIndex {
             let Some(listed) = self.listed.get_mut(member) else { continue };
             listed.lists.retain(|root| **root != *hash);
             if let Some(kept) = self.blobs.get_mut(member) {
-                (kept.used, kept.is_released) = (kept.used.max(entry.used), false);
+                kept.used = kept.used.max(entry.used);
+                kept.is_released = false;
                 kept.was_private |= entry.was_private;
                 kept.fresh.take_if(|fresh| fresh.ended < entry.claimed);
                 self.unsaved.insert(*member);
                 unlisted.extend(listed.lists.is_empty().then_some(*member));
             }
+
             if listed.lists.is_empty() {
                 self.listed.remove(member);
             }
@@ -184,7 +189,9 @@ impl BlobIndex {
         let now = self.now();
         let until = self.after(now, self.grace);
         let entry = self.blobs.get_mut(hash)?;
-        (entry.used, entry.until, entry.is_released) = (now, until, false);
+        entry.used = now;
+        entry.until = until;
+        entry.is_released = false;
         self.unsaved.insert(*hash);
         Some(entry)
     }
@@ -204,7 +211,8 @@ impl BlobIndex {
         let now = self.now();
         let until = self.after(now, wait);
         let Some(entry) = self.blobs.get_mut(hash) else { return };
-        (entry.is_released, entry.until) = (true, until);
+        entry.is_released = true;
+        entry.until = until;
         self.unsaved.insert(*hash);
         if entry.list.is_some() || self.listed.contains_key(hash) {
             // Members give way at their own age, which only a survey sorts in.
@@ -219,23 +227,28 @@ impl BlobIndex {
         if self.refs.tasks.get(&task) == new.as_ref() {
             return false;
         }
+
         let hashes = |blobs: Option<&TaskBlobs>| -> BTreeMap<_, _> {
             blobs.map_or(&[][..], TaskBlobs::claims).iter().map(|(blob, kind)| (blob.hash, *kind)).collect()
         };
-        let (is_open, after) = (new.as_ref().is_some_and(|new| new.stage == TaskStage::Open), hashes(new.as_ref()));
+        let is_open = new.as_ref().is_some_and(|new| new.stage == TaskStage::Open);
+        let after = hashes(new.as_ref());
         let old = self.refs.replace(task, new);
         let before = hashes(old.as_ref());
+
         // The schedule of a guest needs its files again while the guest is away, and cannot show that it has them.
         let was_private = old.is_some_and(|old| old.is_private && old.parties.marked_guest.is_none());
         for (hash, _) in after.iter().filter(|(hash, kind)| before.get(hash) != Some(kind)) {
             let was_released = self.blobs.get(hash).is_some_and(|entry| entry.is_released);
             let Some(entry) = self.touch(hash) else { continue };
             if is_open || !before.contains_key(hash) {
-                (entry.claimed, entry.fresh) = (entry.used, None);
+                entry.claimed = entry.used;
+                entry.fresh = None;
             } else if was_released {
                 self.release(hash, REMOVAL_DELAY);
             }
         }
+
         for hash in before.keys().filter(|hash| !after.contains_key(hash)) {
             self.unsaved.insert(*hash);
             self.blobs.entry(*hash).and_modify(|entry| entry.was_private |= was_private);
@@ -246,6 +259,7 @@ impl BlobIndex {
                 self.queue.clear();
             }
         }
+
         after.keys().any(|hash| self.refs.is_wanted(hash) && !self.is_whole(hash))
     }
 

@@ -64,7 +64,8 @@ impl JournalLine {
         let (taken, flags) = rest.split_first_chunk()?;
         let [was_private, is_unpacked, is_fresh, is_released, is_plain] =
             [16, 8, 4, 2, 1].map(|bit| flags.iter().any(|all| all & bit > 0));
-        let (used, taken) = (u64::from_be_bytes(*used), u32::from_be_bytes(*taken));
+        let used = u64::from_be_bytes(*used);
+        let taken = u32::from_be_bytes(*taken);
         let unpacked = is_unpacked.then_some(u64::from_be_bytes(*unpacked));
         Some((BlobHash(*hash), Self { used, unpacked, taken, is_fresh, is_released, was_private, is_plain }))
     }
@@ -74,7 +75,9 @@ impl JournalLine {
 pub(super) fn read(dir: &Path) -> (HashMap<BlobHash, JournalLine>, Option<usize>) {
     let Ok(file) = File::open(dir.join(JOURNAL_FILE)) else { return (HashMap::new(), Some(0)) };
     let bytes = file.metadata().ok().and_then(|about| usize::try_from(about.len()).ok());
-    let (mut file, mut line, mut lines) = (BufReader::new(file), [0; LINE_BYTES], HashMap::new());
+    let mut file = BufReader::new(file);
+    let mut line = [0; LINE_BYTES];
+    let mut lines = HashMap::new();
     while file.read_exact(&mut line).is_ok() {
         lines.extend(JournalLine::decode(&line));
     }
@@ -90,6 +93,7 @@ impl BlobStore {
         if unsaved.is_empty() {
             return;
         }
+
         let lines_max = 2 * (index.blobs.len() + index.refs.blobs.len()) + SPARE_LINES;
         let kept = lines.filter(|lines| lines + unsaved.len() <= lines_max);
         let hashes: BTreeSet<_> = if kept.is_some() {
@@ -98,10 +102,12 @@ impl BlobStore {
             let taken = index.refs.blobs.iter().filter(|(_, claims)| claims.taken > 0).map(|(hash, _)| hash);
             index.blobs.keys().chain(taken).collect()
         };
+
         // An empty line replaces that of a blob which is gone.
         let line = |hash| JournalLine::of(&index, hash).unwrap_or_default().encode(hash);
         let bytes: Vec<u8> = hashes.into_iter().flat_map(line).collect();
         drop(index);
+
         let path = self.dir.join(JOURNAL_FILE);
         let written: io::Result<()> = match kept {
             Some(_) => OpenOptions::new().append(true).create(true).open(path).and_then(|mut to| to.write_all(&bytes)),

@@ -149,7 +149,8 @@ mod tests {
         ] {
             let dir = tempfile::tempdir().unwrap();
             let open = || BlobStore::open(&dir.path().join("store"), StoreLimits::default(), Vec::new()).unwrap();
-            let (original, work) = (dir.path().join("original"), dir.path().join("work"));
+            let original = dir.path().join("original");
+            let work = dir.path().join("work");
             let mut store = open();
             fs::write(&original, "input").unwrap();
             fs::copy(&original, store.dir.join(DRAFTS_DIR).join("a1")).unwrap();
@@ -176,7 +177,8 @@ mod tests {
     fn only_a_draft_is_taken_and_a_second_user_ends_all_loans() {
         let dir = tempfile::tempdir().unwrap();
         let store = BlobStore::open(dir.path(), StoreLimits::default(), Vec::new()).unwrap();
-        let (drafts, private) = (dir.path().join(DRAFTS_DIR), dir.path().join("private"));
+        let drafts = dir.path().join(DRAFTS_DIR);
+        let private = dir.path().join("private");
         fs::write(&private, "key").unwrap();
         std::os::unix::fs::symlink(&private, drafts.join("link")).unwrap();
         for name in ["../private", "link", "absent", ""] {

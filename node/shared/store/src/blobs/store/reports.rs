@@ -38,6 +38,7 @@ impl BlobStore {
         let blobs = index.blobs.iter().filter(|(hash, _)| is_row(*hash));
         let mut blobs: Vec<_> = blobs.map(|(hash, entry)| (index.last_used(hash, entry), hash, entry)).collect();
         blobs.sort_unstable_by_key(|(used, ..)| std::cmp::Reverse(*used));
+
         let no_list = ListSummary::default();
         let holding = |(used, hash, entry): (u64, &BlobHash, &BlobEntry)| {
             let list = entry.list.as_deref().unwrap_or(&no_list);

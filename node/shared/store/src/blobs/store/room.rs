@@ -48,11 +48,13 @@ impl Drop for SpaceReservation {
 impl SpaceReservation {
     /// Raises the reservation to `total` bytes, of which `written` are on the disk. Blocks.
     pub(super) fn raise(&mut self, total: u64, written: u64) -> Result<(), BlobError> {
-        let (store, more) = (&self.store, total.saturating_sub(self.bytes));
+        let store = &self.store;
+        let more = total.saturating_sub(self.bytes);
         let on_disk = total.saturating_sub(written).saturating_add(BLOB_SPARE_BYTES);
         let over_limit = |index: &BlobIndex| index.used.saturating_add(more).saturating_sub(store.limits.bytes_max);
         let has_disk = on_disk <= store.free_bytes()?;
         let mut index = store.index();
+
         if has_disk && over_limit(&index) == 0 {
             index.used += more;
         } else {
@@ -60,19 +62,24 @@ impl SpaceReservation {
             let _files = unpoisoned(store.files.write());
             let free = store.free_bytes()?;
             let mut index = store.index();
-            let (for_limit, for_disk) = (over_limit(&index), on_disk.saturating_sub(free));
+            let for_limit = over_limit(&index);
+            let for_disk = on_disk.saturating_sub(free);
+
             let Some(evicted) = index.evict(for_limit.max(for_disk)) else {
-                let (asked, evictable) = (more.max(BLOB_BYTES_MIN), index.survey());
+                let asked = more.max(BLOB_BYTES_MIN);
+                let evictable = index.survey();
                 return Err(if for_disk > evictable {
                     BlobError::NoSpace { free: free + evictable, asked }
                 } else {
                     BlobError::Full { used: index.used.saturating_sub(evictable), limit: store.limits.bytes_max, asked }
                 });
             };
+
             index.used += more;
             drop(index);
             store.delete(evicted);
         }
+
         self.bytes += more;
         Ok(())
     }
@@ -93,7 +100,8 @@ impl BlobStore {
         let files = unpoisoned(self.files.read());
         let written = self.index().partials.remove(&blob.hash).map_or(0, |(bytes, _)| bytes);
         drop(files);
-        (reserved.bytes, reserved.partial) = (written, Some(blob.hash));
+        reserved.bytes = written;
+        reserved.partial = Some(blob.hash);
         reserved.raise(weight(blob.bytes), written)?;
         Ok(reserved)
     }
@@ -106,13 +114,15 @@ impl BlobStore {
         if counted.is_some_and(|counted| counted >= bytes) {
             return Ok(());
         }
+
         let mut reserved = self.reservation();
         reserved.raise(bytes - counted.unwrap_or(0), 0)?;
         let mut index = self.index();
         let entry = index.touch(&hash).ok_or_else(missing)?;
         let before = entry.unpacked.unwrap_or(0);
         // A task uses it, so it waits for none: no record claims a download.
-        (entry.unpacked, entry.fresh) = (Some(before.max(bytes)), None);
+        entry.unpacked = Some(before.max(bytes));
+        entry.fresh = None;
         index.used += bytes.saturating_sub(before);
         drop(index);
         self.save();
@@ -154,8 +164,10 @@ impl BlobStore {
         self.remove_files(|index| {
             let is_needed = !index.claimed_as(hash).gives_way();
             let Some((entry, members)) = index.remove(hash) else { return Vec::new() };
-            for member in members.iter().filter(|_| is_needed) {
-                index.expect_task(member, None, RECENT);
+            if is_needed {
+                for member in members.iter() {
+                    index.expect_task(member, None, RECENT);
+                }
             }
             vec![(StoredFile::of(*hash, &entry), entry.weight())]
         });
@@ -208,9 +220,11 @@ impl BlobStore {
                 }
                 StoredFile::Partial(hash) => (self.partial_path(&hash), None),
             };
+
             for path in [&path, &path.with_extension(LIST_ENDING)] {
                 warn_unless_gone(path, fs::remove_file(path));
             }
+
             unpacked.iter().for_each(|dir| remove_directory(dir));
             if let StoredFile::List(hash) | StoredFile::Blob(hash) = file {
                 self.unmark(&hash);

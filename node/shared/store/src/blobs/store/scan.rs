@@ -32,9 +32,11 @@ pub(super) fn scan(
     for part in ["objects", "partial", "new", DRAFTS_DIR] {
         fs::create_dir_all(dir.join(part))?;
     }
+
     for left in fs::read_dir(dir.join("new"))?.flatten() {
         fs::remove_file(left.path())?;
     }
+
     // The clock of a device without a battery starts in 1970.
     let began = journal.values().map(|line| line.used).fold(store_time(SystemTime::now()), Ord::max);
     let mut index = BlobIndex::new(grace, began);
@@ -45,9 +47,11 @@ pub(super) fn scan(
         removed.extend(blobs.hashes().filter(|_| journal.is_empty() && blobs.is_removed()));
         index.refs.replace(task, Some(blobs));
     }
+
     for (hash, claims) in &mut index.refs.blobs {
         claims.taken = journal.get(hash).map_or(0, |line| line.taken).min(claims.awaited);
     }
+
     let written = |about: &Metadata| about.modified().map_or(began, store_time).min(began);
     let mut markers = Vec::new();
     for shard in fs::read_dir(dir.join("objects"))?.flatten() {
@@ -57,11 +61,17 @@ pub(super) fn scan(
                 markers.push(path);
                 continue;
             }
+
             if path.extension().is_some() && !path.with_extension("").exists() {
                 // The list of a blob that was never moved into place.
                 fs::remove_file(&path)?;
             }
-            let Some(hash) = hash_in(&path).filter(|_| path.extension().is_none()) else { continue };
+
+            let Some(hash) = hash_in(&path) else { continue };
+            if path.extension().is_some() {
+                continue;
+            }
+
             let about = file.metadata()?;
             let line = journal.get(&hash).copied().filter(|line| line.used > 0).unwrap_or_else(|| {
                 index.unsaved.insert(hash);
@@ -69,6 +79,7 @@ pub(super) fn scan(
             });
             let is_claimed = index.refs.blobs.contains_key(&hash) || removed.contains(&hash);
             let arrival = FreshArrival { began: line.used, ended: line.used, until: index.after(line.used, RECENT) };
+
             let entry = BlobEntry {
                 bytes: about.len(),
                 // The directory has not outlived the process, but the blob is still data for later tasks.
@@ -81,15 +92,18 @@ pub(super) fn scan(
                 was_private: line.was_private,
                 list: None,
             };
+
             // A file that cannot be read is found to be damaged when it is needed.
             let members = if line.is_plain { None } else { read_members(&path).unwrap_or_default() };
             index.insert(hash, entry, members);
         }
     }
+
     for file in fs::read_dir(dir.join("partial"))?.flatten() {
         let (Some(hash), Ok(about)) = (hash_in(&file.path()), file.metadata()) else { continue };
         let (bytes, used) = index.partials.entry(hash).or_default();
-        (*bytes, *used) = (*bytes + about.len(), written(&about).max(*used));
+        *bytes += about.len();
+        *used = written(&about).max(*used);
         index.used += about.len();
     }
     Ok((index, markers))

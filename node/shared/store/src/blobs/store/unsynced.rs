@@ -198,7 +198,8 @@ mod tests {
     fn a_linked_result_outlasts_its_file_and_is_synced_later() {
         let dir = tempfile::tempdir().unwrap();
         let store = BlobStore::open(&dir.path().join("store"), StoreLimits::default(), Vec::new()).unwrap();
-        let (file, input) = (dir.path().join("result"), put(&store, 1, true));
+        let file = dir.path().join("result");
+        let input = put(&store, 1, true);
         for bytes in [0, 1, GROUP_BYTES, 2 * GROUP_BYTES + 1] {
             fs::write(&file, vec![7; bytes]).unwrap();
             assert!(store.create(None).unwrap().link(&file, |_| false).unwrap().is_none());
@@ -221,7 +222,8 @@ mod tests {
         let store = BlobStore::open(dir.path(), StoreLimits::default(), Vec::new()).unwrap();
         let fetch = |byte: u8, is_read_by_task: bool| {
             let blob = BlobRef { hash: BlobHash(*blake3::hash(&[byte]).as_bytes()), bytes: 1 };
-            let (me, task) = (rc_scheduler::DeviceId([1; 16]), rc_scheduler::TaskId([byte; 16]));
+            let me = rc_scheduler::DeviceId([1; 16]);
+            let task = rc_scheduler::TaskId([byte; 16]);
             let read = Vec::from_iter(is_read_by_task.then_some(blob.hash));
             let record = rc_scheduler::FactRecord::default();
             store.set_task(task, Some(TaskBlobs::new(me, TaskStage::Open, &record, None, read)));

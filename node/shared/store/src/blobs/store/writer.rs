@@ -31,6 +31,7 @@ impl BlobWriter {
         let room = bytes.unwrap_or(0);
         let mut reserved = store.reservation();
         reserved.raise(weight(room), 0)?;
+
         let path = store.dir.join("new").join(NUMBER.fetch_add(1, Ordering::Relaxed).to_string());
         let file = File::create(&path)?;
         Ok(Self {
@@ -122,10 +123,12 @@ impl BlobWriter {
         if !self.group.is_empty() || self.builder.bytes() == 0 {
             self.flush_group()?;
         }
+
         let tree = std::mem::take(&mut self.builder).finish();
         let blob = tree.blob();
         // First, so that the release by another client no longer removes it.
         self.store.make_durable(&blob.hash)?;
+
         let is_here = self.store.index().expect_task(&blob.hash, Some(self.reserved.began), RECENT).is_some();
         if is_here {
             self.store.make_durable(&blob.hash)?;
@@ -141,6 +144,7 @@ impl BlobWriter {
             self.store.place(&tree, &self.path, &mut self.reserved, origin)?;
             self.placed = true;
         }
+
         // An older line of the journal may say that the blob was released.
         self.store.save();
         Ok(blob)

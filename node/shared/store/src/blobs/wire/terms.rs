@@ -130,11 +130,13 @@ impl GetAnswer {
                 if newest > FETCHER_NUMBER_MAX || usize::from(count) > REFERRALS_MAX {
                     return Err(invalid("the offer names too many fetchers"));
                 }
+
                 let groups_done = stream.read_u32().await?;
                 let mut fetchers = vec![DeviceId([0; 16]); count.into()];
                 for fetcher in &mut fetchers {
                     stream.read_exact(&mut fetcher.0).await?;
                 }
+
                 Ok(Self::Offer(SourceOffer { load, newest, groups_done, fetchers }))
             }
             _ => Err(invalid("unknown status")),
