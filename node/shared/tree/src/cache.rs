@@ -73,6 +73,7 @@ fn write(file: &Path, records: &BTreeMap<CacheKey, BlobRef>) -> io::Result<()> {
     for (key, blob) in records {
         content.extend(key.iter().chain(&blob.hash.0).chain(&blob.bytes.to_be_bytes()));
     }
+
     let sum = *blake3::hash(&content).as_bytes();
     content.extend(sum);
     let dir = file.parent().unwrap_or(file);
@@ -84,6 +85,7 @@ fn write(file: &Path, records: &BTreeMap<CacheKey, BlobRef>) -> io::Result<()> {
             drop(fs::remove_file(entry.path()));
         }
     }
+
     let mut draft = tempfile::NamedTempFile::new_in(dir)?;
     draft.write_all(&content)?;
     Ok(draft.persist(file).map(drop)?)

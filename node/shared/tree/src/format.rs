@@ -190,13 +190,16 @@ pub(crate) fn segment_weight<'a>(entries: impl Iterator<Item = &'a TreeEntry>, c
 /// Cuts sorted entries into segments. The chance of a cut after an entry is in proportion to its weight.
 pub(crate) fn segments(entries: &[TreeEntry], changes_often: bool) -> Vec<Range<usize>> {
     let mean = segment_weight(entries.iter(), changes_often);
-    let (mut all, mut begin, mut packed) = (Vec::new(), 0, 0);
+    let mut all = Vec::new();
+    let mut begin = 0;
+    let mut packed = 0;
     for (at, entry) in entries.iter().enumerate() {
         packed += entry.packed_bytes();
         let is_full = packed >= 4 * mean || at + 1 - begin == SEGMENT_ENTRIES_MAX || at + 1 == entries.len();
         if is_full || path_number(&entry.path) % mean < weight(entry) {
             all.push(begin..at + 1);
-            (begin, packed) = (at + 1, 0);
+            begin = at + 1;
+            packed = 0;
         }
     }
     all
@@ -289,6 +292,7 @@ impl SegmentIndex {
         if let Some(pack) = self.pack {
             put_blob(&mut out, pack);
         }
+
         for entry in &self.entries {
             put_text(&mut out, &entry.path);
             out.extend_from_slice(&entry.mode.to_be_bytes());

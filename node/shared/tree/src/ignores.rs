@@ -47,7 +47,8 @@ struct DirectoryRules {
 impl DirectoryRules {
     /// Whether these patterns of the directory leave an entry out, if any matches.
     fn verdict(&self, patterns: Option<&Gitignore>, path: &Path, is_dir: bool) -> Option<bool> {
-        let (patterns, below) = (patterns?, path.strip_prefix(&self.dir).ok()?);
+        let patterns = patterns?;
+        let below = path.strip_prefix(&self.dir).ok()?;
         // A Mac decomposes the accents in names, but not in the text of a file.
         let found = match below.to_str().filter(|text| !text.is_ascii()) {
             Some(text) => patterns.matched(composed(text), is_dir),
@@ -152,7 +153,9 @@ fn with_line_feeds(mut text: Vec<u8>) -> Vec<u8> {
 /// A pattern of git as the crate `ignore` needs it, for which braces list alternatives.
 fn translated(line: &str) -> String {
     let line = NAMED_CLASSES.iter().fold(composed(line), |line, (name, ranges)| line.replace(name, ranges));
-    let (mut pattern, mut is_escaped, mut is_in_class) = (String::new(), false, false);
+    let mut pattern = String::new();
+    let mut is_escaped = false;
+    let mut is_in_class = false;
     for character in line.chars() {
         match character {
             _ if is_escaped => {}
@@ -192,10 +195,12 @@ impl IgnoreStack {
             if read.map_err(TreeError::read(file))? as u64 > FILE_BYTES_MAX {
                 return Err(TreeError::Limit(format!("{} is longer than 1 MiB", file.display())));
             }
+
             // Git reads its own files as they are.
             if file.ends_with(".rcignore") {
                 text = with_line_feeds(rc_node_base::text::decode(text.clone()).map_or(text, String::into_bytes));
             }
+
             // PowerShell's `>>` adds lines in UTF-16 to any file.
             if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") || text.contains(&0) {
                 return Err(TreeError::Invalid(format!(
@@ -203,6 +208,7 @@ impl IgnoreStack {
                     file.display()
                 )));
             }
+
             let builder = rules.get_or_insert_with(|| GitignoreBuilder::new("."));
             // It cannot fail.
             drop(builder.case_insensitive(ignores_case(file)));
@@ -218,6 +224,7 @@ impl IgnoreStack {
                 }
             }
         }
+
         let built = rules.map(|builder| builder.build()).transpose();
         built.map_err(|error| TreeError::Invalid(format!("cannot use {}: {error}", files[files.len() - 1].display())))
     }

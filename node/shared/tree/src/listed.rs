@@ -82,8 +82,11 @@ impl FileList {
         all[1..].iter().try_for_each(|(entry, _)| check_path(&entry.path))?;
         all.sort_by(|(one, _), (other, _)| path_order(&one.path, &other.path));
 
-        let (mut root, mut contents) = (RootBuilder::default(), BTreeMap::new());
-        let (mut entries, mut pack, mut all) = (Vec::new(), Vec::new(), all.into_iter().peekable());
+        let mut root = RootBuilder::default();
+        let mut contents = BTreeMap::new();
+        let mut entries = Vec::new();
+        let mut pack = Vec::new();
+        let mut all = all.into_iter().peekable();
         while let Some((mut entry, at)) = all.next() {
             if let Some(at) = at {
                 let source = &self.files[at].1;
@@ -93,10 +96,12 @@ impl FileList {
                     true => append(&file, &about, &mut pack).map_err(TreeError::read(source))?,
                     false => store_file(sink, cache_dir, source, &file, &about).await?,
                 };
-                (entry.mode, entry.modified_ns) = (system::mode(&about), FileStamp::of(&about).modified_ns);
+                entry.mode = system::mode(&about);
+                entry.modified_ns = FileStamp::of(&about).modified_ns;
                 contents.insert(at, (content.blob, about));
                 entry.kind = EntryKind::File(content);
             }
+
             entries.push(entry);
             if pack.len() >= PACK_BYTES || entries.len() == SEGMENT_ENTRIES_MAX || all.peek().is_none() {
                 let mut index = SegmentIndex { pack: None, entries: std::mem::take(&mut entries) };

@@ -19,7 +19,9 @@ pub(crate) fn piece_lengths(file_bytes: u64) -> impl Iterator<Item = u64> {
 
 /// The pieces of the first bytes of a file. Does not read those that are holes. Blocks.
 pub(crate) fn hash_pieces(mut file: &File, bytes: u64) -> io::Result<Vec<BlobRef>> {
-    let (mut pieces, mut content, mut offset) = (Vec::new(), Vec::new(), 0);
+    let mut pieces = Vec::new();
+    let mut content = Vec::new();
+    let mut offset = 0;
     let mut hole = None::<BlobRef>;
     for length in piece_lengths(bytes) {
         if next_data(file, offset) >= offset + length {

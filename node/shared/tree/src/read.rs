@@ -114,7 +114,8 @@ pub async fn find_entries<S: BlobSource>(
     is_wanted: impl Fn(&[u8]) -> bool,
 ) -> Result<Vec<TreeEntry>, TreeFailure<S::Error>> {
     let root = TreeRoot::fetch(source, root).await?;
-    let (mut indexes, mut found) = (IndexSequence::new(&root), Vec::new());
+    let mut indexes = IndexSequence::new(&root);
+    let mut found = Vec::new();
     while let Some(index) = indexes.next(source).await? {
         found.extend(index.entries.into_iter().filter(|entry| is_wanted(&entry.path)));
     }
@@ -132,15 +133,21 @@ pub async fn read_small_files<S: BlobSource>(
     count: usize,
 ) -> Result<Vec<Vec<u8>>, TreeFailure<S::Error>> {
     let root = TreeRoot::fetch(source, root).await?;
-    let (mut indexes, mut found) = (IndexSequence::new(&root), Vec::new());
+    let mut indexes = IndexSequence::new(&root);
+    let mut found = Vec::new();
     while let Some(index) = indexes.next(source).await? {
         let mut at = 0;
         for entry in &index.entries {
             let bytes = entry.packed_bytes();
-            if let Some(pack) = index.pack.filter(|_| bytes > 0 && found.len() < count && is_wanted(&entry.path)) {
+            if let Some(pack) = index.pack
+                && bytes > 0
+                && found.len() < count
+                && is_wanted(&entry.path)
+            {
                 let file = source.file(pack.hash).await.map_err(TreeFailure::Blobs)?;
                 let read = move || {
-                    let (mut pack, mut content) = (open_member(file.as_ref(), pack)?, Vec::new());
+                    let mut pack = open_member(file.as_ref(), pack)?;
+                    let mut content = Vec::new();
                     pack.seek(SeekFrom::Start(at)).map_err(unread)?;
                     pack.take(bytes).read_to_end(&mut content).map(|_| content).map_err(unread)
                 };

@@ -110,10 +110,12 @@ impl<'a, S: BlobSink> CachedSink<'a, S> {
         let mut found = None;
         // Any other file is probably new, and hashing it first would read it twice.
         if self.always_hashes || self.cache.has_length(stamp.bytes) {
-            let (file, path) = (file.try_clone().map_err(TreeError::read(shown))?, shown.to_owned());
+            let file = file.try_clone().map_err(TreeError::read(shown))?;
+            let path = shown.to_owned();
             let hash = blocking(move || hash_of(&file, stamp.bytes).map_err(TreeError::read(&path))).await?;
             found = (!self.lacks(hash).await?).then_some(BlobRef { hash, bytes: stamp.bytes });
         }
+
         let blob = match found {
             Some(blob) => blob,
             None => put_file(self.sink, shown, file, stamp.bytes).await?,
@@ -142,15 +144,18 @@ impl<'a, S: BlobSink> CachedSink<'a, S> {
         stamp: FileStamp,
     ) -> Result<Vec<BlobRef>, TreeFailure<S::Error>> {
         let is_settled = stamp.is_settled(SystemTime::now());
-        let (file, path) = (Arc::new(file), Arc::<Path>::from(shown));
-        let (source, at) = (Arc::clone(&file), Arc::clone(&path));
+        let file = Arc::new(file);
+        let path = Arc::<Path>::from(shown);
+        let source = Arc::clone(&file);
+        let at = Arc::clone(&path);
         let pieces = blocking(move || hash_pieces(&source, stamp.bytes).map_err(TreeError::read(&at))).await?;
         let mut missing = self.missing(&Vec::from_iter(pieces.iter().map(|piece| piece.hash))).await?;
 
         let mut offset = 0;
         for piece in pieces.iter().copied() {
             if missing.remove(&piece.hash) {
-                let (source, at) = (Arc::clone(&file), Arc::clone(&path));
+                let source = Arc::clone(&file);
+                let at = Arc::clone(&path);
                 let content =
                     blocking(move || read_piece(&source, offset, piece).map_err(TreeError::read(&at))).await?;
                 let stored = self.sink.put(Box::new(Cursor::new(content)), piece.bytes).await;
@@ -191,7 +196,9 @@ fn piece_keys(name: &[u8], stamp: &FileStamp) -> impl Iterator<Item = CacheKey> 
 
 /// Hashes the first bytes of a file, and goes back to its beginning.
 pub(crate) fn hash_of(mut file: &File, bytes: u64) -> io::Result<BlobHash> {
-    let (mut hasher, mut part, mut rest) = (blake3::Hasher::new(), vec![0; READ_BYTES], file.take(bytes));
+    let mut hasher = blake3::Hasher::new();
+    let mut part = vec![0; READ_BYTES];
+    let mut rest = file.take(bytes);
     while let length @ 1.. = rest.read(&mut part)? {
         hasher.update(&part[..length]);
         BYTES_HASHED.fetch_add(length as u64, Ordering::Relaxed);
@@ -267,7 +274,8 @@ fn set_blob(entry: &mut TreeEntry, blob: BlobRef) {
 
 /// Appends a small file to a pack. Returns its stamp, unless it has changed meanwhile.
 fn pack_file(top: &TreeTop, entry: &mut TreeEntry, pack: &mut Vec<u8>) -> io::Result<Option<FileStamp>> {
-    let ((file, stamp), begin) = (open_entry(top, entry)?, pack.len());
+    let (file, stamp) = open_entry(top, entry)?;
+    let begin = pack.len();
     // The limit keeps a file that has grown since the walk from filling the memory.
     if stamp.bytes > 4 * LARGE_BYTES {
         return Err(changed_while_read());
@@ -309,6 +317,7 @@ impl LocalTree {
                 root.add(blob, &index);
             }
         }
+
         drop(all);
         let (content, stored) = root.finish()?;
         cached.put_made(content, &self.shown).await?;
@@ -343,7 +352,8 @@ impl LocalTree {
             }
 
             if has_packed {
-                let (index, stamps) = (SegmentIndex { pack: None, entries }, self.stamps[range].to_vec());
+                let index = SegmentIndex { pack: None, entries };
+                let stamps = self.stamps[range].to_vec();
                 let (_, pack, _) = blocking(move || read_pack(&top, &top.dir, index, &stamps, HashSet::new())).await?;
                 cached.put_made(pack, &self.shown).await?;
             }
@@ -375,11 +385,14 @@ impl LocalTree {
         };
         let keys: Vec<_> = index.entries.iter().zip(&stamps).map(key).collect();
         let known = if self.cuts_files { vec![None; keys.len()] } else { cached.known(&keys).await? };
+
         for ((entry, known), walked) in index.entries.iter_mut().zip(known).zip(&stamps) {
             if let Some(blob) = known {
                 set_blob(entry, blob);
-            } else if let Some(stamp) = walked.filter(|_| self.cuts_files && entry.large().is_some())
-                && let Some(pieces) = cached.known_pieces(&entry.path, &stamp).await?
+            } else if let Some(stamp) = walked
+                && self.cuts_files
+                && entry.large().is_some()
+                && let Some(pieces) = cached.known_pieces(&entry.path, stamp).await?
             {
                 entry.set_pieces(pieces);
             } else if entry.large().is_some() {
@@ -391,6 +404,7 @@ impl LocalTree {
                     }
                     opened => opened.map_err(TreeError::read(&shown))?,
                 };
+
                 if self.cuts_files && stamp.bytes > 0 {
                     let pieces = cached.put_pieces(&entry.path, &shown, file, stamp).await?;
                     entry.set_pieces(pieces);
@@ -400,6 +414,7 @@ impl LocalTree {
                 }
             }
         }
+
         let keys = segment_keys(&index, &stamps).map_or([None; 2], |keys| keys.map(Some));
         let needs_pack = index.entries.iter().any(|entry| entry.packed_bytes() > 0);
         if let [Some(blob), pack] = cached.known(&keys).await?[..]
@@ -407,11 +422,13 @@ impl LocalTree {
         {
             return Ok((blob, SegmentIndex { pack, ..index }));
         }
+
         let shown = self.shown.clone();
         let (mut index, pack, is_as_walked) = blocking(move || read_pack(&top, &shown, index, &stamps, lost)).await?;
         if !pack.is_empty() {
             index.pack = Some(cached.put_made(pack, &self.shown).await?);
         }
+
         let blob = cached.put_made(index.encode(), &self.shown).await?;
         for (key, blob) in keys.into_iter().flatten().zip([blob].into_iter().chain(index.pack)).filter(|_| is_as_walked)
         {
@@ -430,7 +447,8 @@ fn read_pack(
     stamps: &[Option<FileStamp>],
     mut lost: HashSet<Vec<u8>>,
 ) -> Result<(SegmentIndex, Vec<u8>, bool), TreeError> {
-    let (mut pack, mut is_as_walked) = (Vec::new(), true);
+    let mut pack = Vec::new();
+    let mut is_as_walked = true;
     for (entry, walked) in index.entries.iter_mut().zip(stamps).filter(|(entry, _)| is_packed(entry)) {
         let read = pack_file(top, entry, &mut pack);
         if read.as_ref().is_err_and(|error| top.has_lost(error)) {

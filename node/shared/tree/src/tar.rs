@@ -98,6 +98,7 @@ impl TarListing {
             (b'S', _) => return Err(refused(&path, "is a sparse file; pack it without --sparse")),
             _ => return Err(refused(&path, "is not a file, a directory or a link")),
         };
+
         let entry = TreeEntry { path, mode, modified_ns: header.modified_ns, kind };
         self.insert(ListedEntry { entry, number: self.count, spooled_at })
     }
@@ -159,16 +160,21 @@ pub async fn store_tar(
     tar: impl AsyncRead + Unpin + Send,
     spool_dir: &Path,
 ) -> Result<StoredTree, TreeFailure<BlobError>> {
-    let (mut tar, mut listing) = (BufReader::new(tar), TarListing::default());
+    let mut tar = BufReader::new(tar);
+    let mut listing = TarListing::default();
     let mut store = PinningStore { blobs, pins: Vec::new() };
     let mut spool = BufWriter::new(tokio::fs::File::from_std(tempfile::tempfile_in(spool_dir).map_err(spool_failed)?));
-    let (free, mut spooled) = (file_system_space(spool_dir).map_or(u64::MAX, |(_, free)| free), 0);
+    let free = file_system_space(spool_dir).map_or(u64::MAX, |(_, free)| free);
+    let mut spooled = 0;
+
     while let Some(header) = TarHeader::read(&mut tar).await? {
         if !is_regular(&header) {
             listing.add(header, None)?;
             continue;
         }
-        let (mut content, at) = (FileContent::unread(header.bytes), spooled);
+
+        let mut content = FileContent::unread(header.bytes);
+        let at = spooled;
         if content.is_packed {
             let mut bytes = vec![0; usize::try_from(header.bytes).unwrap_or(0)];
             tar.read_exact(&mut bytes).await.map_err(unread)?;
@@ -183,25 +189,33 @@ pub async fn store_tar(
         } else {
             content.blob = store.put((&mut tar).take(header.bytes), header.bytes).await?;
         }
+
         skip_padding(&mut tar, header.bytes).await.map_err(unread)?;
         listing.add(header, Some((content, at)))?;
     }
+
     spool.flush().await.map_err(spool_failed)?;
-    let ((entries, places), mut spool, mut root) = (listing.finish()?, spool.into_inner(), RootBuilder::default());
+    let (entries, places) = listing.finish()?;
+    let mut spool = spool.into_inner();
+    let mut root = RootBuilder::default();
     for range in segments(&entries, false) {
-        let (mut index, mut pack) = (SegmentIndex { pack: None, entries: entries[range.clone()].to_vec() }, Vec::new());
+        let mut index = SegmentIndex { pack: None, entries: entries[range.clone()].to_vec() };
+        let mut pack = Vec::new();
         for at in range {
             if let bytes @ 1.. = entries[at].packed_bytes() {
                 spool.seek(SeekFrom::Start(places[at])).await.map_err(spool_failed)?;
                 (&mut spool).take(bytes).read_to_end(&mut pack).await.map_err(spool_failed)?;
             }
         }
+
         if !pack.is_empty() {
             index.pack = Some(store.put_made(&pack).await?);
         }
+
         let blob = store.put_made(&index.encode()).await?;
         root.add(blob, &index);
     }
+
     let (content, stored) = root.finish()?;
     store.put_made(&content).await?;
     Ok(stored)

@@ -120,8 +120,11 @@ async fn write_segment<S: BlobSource>(
         offset += entry.packed_bytes();
     }
 
-    let (mut pack, mut _pack_file) = (None, None);
-    if let Some(blob) = index.pack.filter(|_| entries.iter().any(|(entry, _)| entry.packed_bytes() > 0)) {
+    let mut pack = None;
+    let mut _pack_file = None;
+    if let Some(blob) = index.pack
+        && entries.iter().any(|(entry, _)| entry.packed_bytes() > 0)
+    {
         let file = source.file(blob.hash).await.map_err(TreeFailure::Blobs)?;
         pack = Some(open_member(file.as_ref(), blob)?);
         _pack_file = Some(file);
@@ -193,6 +196,7 @@ impl TreeWriter {
             let parent = &self.open[depth];
             if parent.is_skipped { Some(false) } else { parent.taken.get(name).copied() }
         };
+
         check_name(name).map_err(unwritten(&entry))?;
         let local = self.local(&entry);
         let mut names = HashMap::new();
@@ -205,6 +209,7 @@ impl TreeWriter {
             (EntryKind::File(file), None) => self.write(&entry, file, &local, content),
             _ => Ok(()),
         };
+
         written.map_err(unwritten(&entry))?;
         if is_dir {
             self.open.push(OpenDirectory { entry, taken: names, is_skipped: taken == Some(false) });
@@ -240,25 +245,34 @@ impl TreeWriter {
         if self.linked.get(&file.link_group).is_some_and(|first| fs::hard_link(first, local).is_ok()) {
             return Ok(());
         }
-        if let Some(link) = self.options.link.as_ref().filter(|_| entry.large().is_some())
+
+        if let Some(link) = self.options.link.as_ref()
+            && entry.large().is_some()
             && link(file.blob, self.mode(entry), entry.modified_ns, local)?
         {
             return Ok(());
         }
+
         let mut copy = system::create_private(local)?;
-        if let Some(mut content) = content.filter(|_| file.blob.bytes > 0 && file.pieces.is_empty()) {
+        if let Some(mut content) = content
+            && file.blob.bytes > 0
+            && file.pieces.is_empty()
+        {
             content.file.seek(SeekFrom::Start(content.at))?;
             if io::copy(&mut content.file.take(file.blob.bytes), &mut copy)? != file.blob.bytes {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
+
         if file.link_group > 0 {
             self.linked.insert(file.link_group, local.to_owned());
         }
+
         if !file.pieces.is_empty() {
             self.unfinished = Some((entry.clone(), copy, file.pieces.len()));
             return Ok(());
         }
+
         drop(copy);
         self.finish(entry, local)
     }

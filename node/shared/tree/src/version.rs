@@ -100,14 +100,17 @@ impl InputVersion {
                 || content_at(&source).is_some_and(|hash| short_hash(hash) == known.content);
             return (!is_same && !is_ours(&source)).then_some((source, "has changed"));
         }
+
         let paths = self.left_out.map(|paths| paths.iter().map(|path| system::path_of(&path.0)).collect());
         walk.selection = paths.map_or(TreeSelection::Data, TreeSelection::Sources);
         if self.is_folder {
             walk.selection = walk.selection.into_folder();
         }
+
         let Ok(tree) = LocalTree::walk(&source, &walk) else {
             return (!is_ours(&source)).then_some((source, "cannot be read"));
         };
+
         let mut known: BTreeMap<_, _> = self.files.into_iter().collect();
         let full = |below: &[u8]| source.join(system::path_of(below));
         for entry in tree.entries() {
@@ -122,6 +125,7 @@ impl InputVersion {
                 None => return Some((full(&entry.path), "is new")),
             }
         }
+
         known.keys().map(|below| full(&below.0)).find(|path| !is_ours(path)).map(|path| (path, "is gone"))
     }
 }

@@ -143,15 +143,20 @@ impl LocalTree {
         if data_dir.as_ref().is_some_and(|data_dir| top.starts_with(data_dir)) {
             return Err(TreeError::Invalid(format!("{} belongs to the node's own data, with its keys", dir.display())));
         }
+
         let doubt = match &home {
             _ if top.parent().is_none() => Some("is the whole file system"),
             Some(home) if *home == top => Some("is your home directory"),
             Some(home) if home.starts_with(&top) => Some("contains your home directory"),
             _ => None,
         };
-        if let Some(doubt) = doubt.filter(|_| !options.is_confirmed) {
+
+        if let Some(doubt) = doubt
+            && !options.is_confirmed
+        {
             return Err(TreeError::Unconfirmed(doubt.to_owned()));
         }
+
         let about = fs::metadata(&top).map_err(TreeError::read(dir))?;
         let ignores = match options.is_exact {
             true => IgnoreStack::default(),
@@ -169,6 +174,7 @@ impl LocalTree {
             ignored: Vec::new(),
             followed: Arc::default(),
         };
+
         let mut walker = TreeWalker {
             tree,
             options,
@@ -181,10 +187,12 @@ impl LocalTree {
             is_in_results: false,
             result_entries: 0,
         };
+
         walker.add(Vec::new(), &top, &about)?;
         let TreeWalker { mut tree, mut ignores, linked, .. } = walker;
         group_links(&mut tree.entries, linked);
         tree.notices.append(&mut ignores.notices);
+
         let has_ignored = !options.selection.is_folder() && tree.ignored.iter().any(|path| !path.ends_with(".git"));
         if has_ignored && tree.entries.iter().all(|entry| entry.kind == EntryKind::Directory) {
             tree.notices.push(format!(
@@ -270,7 +278,8 @@ impl TreeWalker<'_> {
 
     /// Adds the entry `path`, which is at `local`, with all that is below it.
     fn add(&mut self, path: Vec<u8>, local: &Path, about: &Metadata) -> Result<(), TreeError> {
-        let (stamp, mut mode) = (FileStamp::of(about), system::mode(about));
+        let stamp = FileStamp::of(about);
+        let mut mode = system::mode(about);
         let kind = if about.is_dir() {
             EntryKind::Directory
         } else if about.is_file() {
@@ -292,6 +301,7 @@ impl TreeWalker<'_> {
             if self.options.is_exact && !self.options.keeps_all_links && !link_stays_inside(&path, &target) {
                 return Ok(());
             }
+
             if let Some(real) = self.outside_target(&path, local, &target) {
                 match self.why_not_followed(local, &real) {
                     None => return self.follow(path, local, real),
@@ -300,6 +310,7 @@ impl TreeWalker<'_> {
                     }
                 }
             }
+
             mode = MODE_BITS;
             EntryKind::Symlink(target)
         } else {
@@ -307,10 +318,11 @@ impl TreeWalker<'_> {
             self.tree.notices.push(format!("{} does not go along: it is a socket, pipe or device", shown.display()));
             return Ok(());
         };
+
         self.check_size()?;
         // The files that stay behind would change the date of their directory.
         let is_undated = self.options.is_undated || path.is_empty() && !self.options.only.is_empty();
-        let modified_ns = stamp.modified_ns.filter(|_| !is_undated);
+        let modified_ns = if !is_undated { stamp.modified_ns } else { None };
         let below = about.is_dir().then(|| path.clone());
         self.tree.entries.push(TreeEntry { path, mode, modified_ns, kind });
         self.tree.stamps.push(Some(stamp).filter(|stamp| stamp.is_settled(SystemTime::now())));
@@ -384,7 +396,8 @@ impl TreeWalker<'_> {
 
     /// As [`Self::add`], for such a directory.
     fn add_results(&mut self, path: Vec<u8>, local: &Path, about: &Metadata) -> Result<(), TreeError> {
-        let (entries, bytes) = (self.tree.entries.len(), self.bytes);
+        let entries = self.tree.entries.len();
+        let bytes = self.bytes;
         self.is_in_results = true;
         let added = self.add(path, local, about);
         self.is_in_results = false;
@@ -402,30 +415,36 @@ impl TreeWalker<'_> {
                 entry.file_type().is_ok_and(|kind| kind.is_dir()),
             ))
         };
+
         let names = fs::read_dir(local).and_then(|entries| entries.map(named).collect::<io::Result<Vec<_>>>());
         let mut names = names.map_err(TreeError::read(&self.tree.shown(dir)))?;
         if dir.is_empty() && !self.options.only.is_empty() {
             names.retain(|(_, name, _)| self.options.only.contains(name));
         }
+
         names.sort_unstable();
         let is_filtered = !self.options.is_exact;
         if is_filtered {
             self.ignores.enter(local)?;
         }
+
         for (name, local_name, is_dir) in names {
             let local = local.join(local_name);
             if is_filtered && is_own(&name) || is_dir && self.data_dir.as_ref() == Some(&local) {
                 continue;
             }
+
             let is_ignored = is_filtered && self.ignores.is_ignored(&local, is_dir);
             if is_ignored && !self.is_made_by_commands(&local) {
                 self.tree.ignored.push(self.tree.shown(dir).join(system::path_of(&name)));
                 continue;
             }
+
             let path = if dir.is_empty() { name } else { [dir, &name].join(&b'/') };
             if self.options.selection.leaves_out(&path) {
                 continue;
             }
+
             check_path(&path)?;
             let add = if is_ignored && !self.is_in_results { Self::add_results } else { Self::add };
             let metadata = fs::symlink_metadata(&local).map_err(TreeError::read(&self.tree.shown(&path)));
@@ -435,6 +454,7 @@ impl TreeWalker<'_> {
                 added => added?,
             }
         }
+
         self.ignores.leave();
         Ok(())
     }

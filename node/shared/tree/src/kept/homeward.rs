@@ -65,7 +65,9 @@ pub fn bring_home(
     for (key @ FolderPath(path), version) in &changes {
         let local = version_at(home, path)?;
         if local != *version {
-            if let Some(place) = withholding(&top, home, key).filter(|_| !is_new) {
+            if let Some(place) = withholding(&top, home, key)
+                && !is_new
+            {
                 report.withheld.insert(place.to_owned());
                 continue;
             }
@@ -89,6 +91,7 @@ pub fn bring_home(
                 .extend(matches!(version, EntryVersion::File(..) | EntryVersion::Link(_)).then(|| path.clone()));
             moved.push(path.as_path());
         }
+
         report.fetched.0.insert(key.clone(), (record.sent(key).clone(), version.clone()));
     }
     report.fetched.0.retain(|path, (sent, fetched)| sent != fetched && sent == record.sent(path));

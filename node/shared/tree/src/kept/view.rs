@@ -92,9 +92,11 @@ pub fn flatten(copy: &Path, names_old_path: bool, owner: Option<(u32, u32)>) -> 
         for path in strays(copy)?.into_iter().chain(hidden_home).map(|name| copy.join(name)).filter(|it| exists(it)) {
             if is_directory(&path) { disk::remove_all(&path) } else { fs::remove_file(path) }?;
         }
+
         for name in names_in(&top)?.into_iter().filter(|name| !exists(&copy.join(name))) {
             link_all(&top.join(&name), &copy.join(name), owner)?;
         }
+
         if shown.contains(&FILES_DIR) {
             Ok(2)
         } else {
@@ -168,7 +170,8 @@ pub fn provide_home(
     secrets: &[PathBuf],
     owner: Option<(u32, u32)>,
 ) -> Result<(), TreeError> {
-    let (home, brought) = (volume.join(HOME_DIR), volume.join(FILES_DIR).join(HOME_DIR));
+    let home = volume.join(HOME_DIR);
+    let brought = volume.join(FILES_DIR).join(HOME_DIR);
     if !exists(&home) && is_directory(&brought) {
         fs::rename(brought, &home).map_err(unwritten(&home))?;
     }

@@ -88,11 +88,14 @@ impl TarHeader {
             if block == [0; 512] {
                 return Ok(None);
             }
+
             let bytes = number(&block[124..136]).filter(|_| number(&block[148..156]) == Some(sum(&block)));
-            let (bytes, kind) = (bytes.ok_or_else(not_tar)?, block[156]);
+            let bytes = bytes.ok_or_else(not_tar)?;
+            let kind = block[156];
             if !b"LKxg".contains(&kind) {
                 return Self::of(&block, bytes, overrides).map(Some).ok_or_else(not_tar);
             }
+
             let length = usize::try_from(bytes).ok().filter(|_| bytes <= EXTENSION_BYTES_MAX);
             let mut content = vec![0; length.ok_or_else(not_tar)?];
             source.read_exact(&mut content).await.map_err(unread)?;
