@@ -167,6 +167,7 @@ impl RunJournal {
                 self.counted_bytes += std::mem::take(&mut self.unpruned_bytes);
                 self.seen_after = None;
             }
+
             let pruned_at = self.store.pruned_at();
             if std::mem::replace(&mut self.seen_after, pruned_at) != pruned_at
                 && !self.kept.iter().all(|it| it.exists())
@@ -174,6 +175,7 @@ impl RunJournal {
                 self.gap.get_or_insert_with(|| "the disk has no room for all of its originals".to_owned());
             }
         }
+
         self.lock = None;
         self.gap.as_deref()
     }
@@ -217,7 +219,9 @@ impl RunJournal {
         let change = change.into();
         let mut real = real_path(path)?;
         // All names of a file that changes in place have one original.
-        if let Some(id) = linked_id(&real).filter(|_| change.method != ChangeMethod::Unlinks) {
+        if let Some(id) = linked_id(&real)
+            && change.method != ChangeMethod::Unlinks
+        {
             real = self.first_names.remove(&id).filter(|first| linked_id(first) == Some(id)).unwrap_or(real);
             self.first_names.insert(id, real.clone());
         }

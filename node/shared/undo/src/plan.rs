@@ -69,7 +69,8 @@ fn earlier_undo(run: &StoredRun) -> Option<StoredRun> {
 
 /// The states of sorted paths. One that is reached through a link or another spelling is absent.
 fn states_of<'a>(paths: impl Iterator<Item = &'a PathBuf>) -> BTreeMap<PathBuf, PathState> {
-    let (mut all, mut names) = (BTreeMap::new(), DiskNames::default());
+    let mut all = BTreeMap::new();
+    let mut names = DiskNames::default();
     for path in paths {
         let is_own = path.parent().and_then(|dir| all.get(dir)) != Some(&PathState::Absent)
             && real_path(path).is_ok_and(|real| real == *path)
@@ -213,11 +214,14 @@ impl UndoPlan {
         }
 
         let mut open = vec![journal.header.folder.to_path()];
-        while let Some(other) = open.pop().filter(|_| !copies.is_empty()) {
+        while let Some(other) = open.pop()
+            && !copies.is_empty()
+        {
             let Ok(found) = other.symlink_metadata() else { continue };
             if found.is_dir() && !other.ends_with(BACKUP_DIR) && !journal.path().starts_with(other.join("undo")) {
                 open.extend(other.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()));
             }
+
             let own = file_id(&found).and_then(|id| copies.remove(&id)).unwrap_or_default();
             let is_same = |copy| PathState::of(copy) == PathState::of(&other);
             for copy in own.into_iter().filter(|copy| **copy != other && is_same(copy)) {
