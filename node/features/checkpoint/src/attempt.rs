@@ -68,7 +68,9 @@ impl CheckpointRepository {
         let start = prepared.map_or_else(first, |(_, start)| start);
         let from = start.from.as_ref().map(|(note, _)| *note);
         let sender = Arc::new(CheckpointSender::new(self.clone(), task, start.note.clone(), from));
-        let (background, now) = (Arc::clone(&sender), Instant::now());
+        let background = Arc::clone(&sender);
+        let now = Instant::now();
+
         AttemptCheckpoints {
             sending: AbortOnDropHandle::new(boxed::spawn(async move { background.run().await })),
             sender,
@@ -109,7 +111,9 @@ impl AttemptCheckpoints {
     /// # Errors
     /// A file or a link is in the way, or the files cannot be written.
     pub async fn restore(&mut self, mode: u32) -> io::Result<()> {
-        let (dir, from, blobs) = (self.dir.clone(), self.latest(), &self.sender.repository.0.blobs);
+        let dir = self.dir.clone();
+        let from = self.latest();
+        let blobs = &self.sender.repository.0.blobs;
         spawn_blocking(move || dir.create(from.is_some(), mode)).await.map_err(io::Error::other)??;
         if let Some(note) = from {
             self.dir.restore(blobs, note.root.hash).await?;
@@ -130,10 +134,12 @@ impl AttemptCheckpoints {
             sleep_until(self.next_try.min(Instant::now() + LOOK_PAUSE)).await;
             let began = Instant::now();
             if began < self.next_try {
-                let (watcher, processes) = (Arc::clone(&self.watcher), processes.clone());
+                let watcher = Arc::clone(&self.watcher);
+                let processes = processes.clone();
                 drop(spawn_blocking(move || locked(&watcher).look(&processes, false)).await);
                 continue;
             }
+
             let saved = match self.freeze(processes).await {
                 (frozen @ Some(_), busy) if busy.is_empty() => self.copy(frozen).await,
                 (_, busy) => Err(SnapshotError::Busy(explain(&busy))),
@@ -154,6 +160,7 @@ impl AttemptCheckpoints {
                 self.due = (began + self.every.max(least)).max(Instant::now() + self.every / 2);
                 self.next_try = self.due;
             }
+
             let saved = saved.and_then(|is_new| self.check_filled().map(|()| is_new));
             if let Some(cause) = self.report(saved).await {
                 return cause;
@@ -172,7 +179,8 @@ impl AttemptCheckpoints {
 
     /// Freezes the command if that is possible, and finds its half-written files.
     async fn freeze(&self, processes: &TaskProcesses) -> (Option<FreezeGuard>, Vec<BusyFile>) {
-        let (watcher, processes) = (Arc::clone(&self.watcher), processes.clone());
+        let watcher = Arc::clone(&self.watcher);
+        let processes = processes.clone();
         let look = move || {
             let frozen = processes.freeze();
             let busy = locked(&watcher).look(&processes, frozen.is_some());
@@ -225,12 +233,15 @@ impl AttemptCheckpoints {
         }
         stored?;
 
-        let (root, bytes) = (snapshot.root, snapshot.bytes);
+        let root = snapshot.root;
+        let bytes = snapshot.bytes;
         self.number = self.number.saturating_add(1);
-        let (number, epoch, run_ms) =
-            (self.number, self.start.note.epoch, self.start.run_ms.saturating_add(run_ms + 1));
+        let number = self.number;
+        let epoch = self.start.note.epoch;
+        let run_ms = self.start.run_ms.saturating_add(run_ms + 1);
         let note = CheckpointNote { number, epoch, run_ms, made_ms, root, bytes, failures: 0 };
-        let (sender, _pin) = (Arc::clone(&self.sender), repository.0.blobs.pin([root.hash]));
+        let sender = Arc::clone(&self.sender);
+        let _pin = repository.0.blobs.pin([root.hash]);
         // A stop must not come between storing the note and remembering it.
         let noted = tokio::spawn(async move {
             let written = repository.merge(task, TaskNotes::of(Some(note), None)).await;
@@ -284,7 +295,8 @@ impl AttemptCheckpoints {
         self.is_saving = true;
         locked(&self.sender.repository.0.saving).push(self.sender.task);
         let grace = self.sender.repository.stop_grace().await;
-        let (mut torn, mut has_ended) = (Vec::new(), false);
+        let mut torn = Vec::new();
+        let mut has_ended = false;
         if !is_suspended {
             let (frozen, busy) = self.freeze_at_rest(processes, grace.clamp(SIGKILL_PATIENCE, SIGTERM_PATIENCE)).await;
             torn.extend(busy.into_iter().filter(|file| !file.survives_sigterm));
@@ -292,6 +304,7 @@ impl AttemptCheckpoints {
             drop(frozen);
             has_ended = timeout(grace, process.all_ended(processes)).await.is_ok();
         }
+
         let mut frozen = None;
         if !has_ended {
             let patience = if is_suspended { Duration::ZERO } else { SIGKILL_PATIENCE };
@@ -299,6 +312,7 @@ impl AttemptCheckpoints {
             frozen = guard;
             torn.extend(busy);
         }
+
         let killed = processes.clone();
         let is_known = has_ended || frozen.is_some();
         drop(spawn_blocking(move || (killed.kill(), drop(frozen))).await);
@@ -309,6 +323,7 @@ impl AttemptCheckpoints {
             None if torn.is_empty() && is_known => return Ok(()),
             None => explain(&torn),
         };
+
         let cause = format!("no last checkpoint was made: {cause}");
         self.sender.set_problem(FailingStep::Saving, Some(cause.clone())).await;
         Err(cause)
@@ -318,7 +333,10 @@ impl AttemptCheckpoints {
     /// state that it started from may be the cause.
     pub async fn finish(self, has_failed: bool) {
         self.sending.abort();
-        if let Some(note) = self.latest().filter(|_| has_failed && self.number == self.start.number) {
+        if let Some(note) = self.latest()
+            && has_failed
+            && self.number == self.start.number
+        {
             let note = CheckpointNote { failures: note.failures.saturating_add(1), ..note };
             drop(self.sender.repository.merge(self.sender.task, TaskNotes::of(Some(note), None)).await);
             self.sender.set_latest(note);

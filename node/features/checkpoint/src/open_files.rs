@@ -65,7 +65,8 @@ fn open_regular(path: &Path) -> Option<File> {
 }
 
 fn hash_of(mut file: File) -> Option<blake3::Hash> {
-    let (mut hasher, mut part) = (blake3::Hasher::new(), vec![0; 64 << 10]);
+    let mut hasher = blake3::Hasher::new();
+    let mut part = vec![0; 64 << 10];
     while let length @ 1.. = file.read(&mut part).ok()? {
         hasher.update(&part[..length]);
     }
@@ -97,6 +98,7 @@ impl OpenFileWatcher {
         let Some(written) = processes.written_files(&self.dir.seen) else {
             return Vec::from_iter(is_frozen.then(|| self.recent_change()).flatten());
         };
+
         let below = |path: &Path| path.strip_prefix(&self.dir.seen).map(Path::to_owned).unwrap_or_default();
         let mut written: Vec<_> = written.into_iter().map(|file| (below(&file.path), file)).collect();
         written.retain(|(name, _)| self.dir.has(name));
@@ -106,6 +108,7 @@ impl OpenFileWatcher {
             file.watch.filter(|_| !stays).into_iter().for_each(|watch| self.closes.unwatch(watch));
             stays
         });
+
         let mapped = written.iter().filter(|(_, file)| file.access == WriteAccess::Mapped);
         self.mapped.extend(mapped.map(|(name, _)| name.clone()));
         let mut busy = Vec::new();
@@ -119,18 +122,22 @@ impl OpenFileWatcher {
     }
 
     fn why_busy(&mut self, name: &Path, access: WriteAccess, is_frozen: bool) -> Option<&'static str> {
-        let (path, now) = (self.dir.path().join(name), Instant::now());
+        let path = self.dir.path().join(name);
+        let now = Instant::now();
         // A file that was removed, or is a pipe, is no part of a copy.
         let about = fs::symlink_metadata(&path).ok().filter(fs::Metadata::is_file)?;
         let is_updated = matches!(access, WriteAccess::Update | WriteAccess::Mapped);
         if is_updated && is_sqlite(&path) {
             return None;
         }
-        let (inode, stamp) = (about.ino(), (about.len(), about.modified().ok()));
+
+        let inode = about.ino();
+        let stamp = (about.len(), about.modified().ok());
         if let Some(replaced) = self.files.get(name).filter(|file| file.inode != inode) {
             replaced.watch.into_iter().for_each(|watch| self.closes.unwatch(watch));
             self.files.remove(name);
         }
+
         let file = self.files.entry(name.to_owned()).or_insert_with(|| {
             let watch = self.closes.watch(&path);
             OpenFile { inode, since: now, watch, stamp, content: None, changed_at: now, has_only_grown: true }
@@ -138,14 +145,18 @@ impl OpenFileWatcher {
         if file.stamp != stamp {
             // A write sets the date before the length, so a running process may show one without the other.
             file.has_only_grown &= stamp.0 > file.stamp.0 || !is_frozen && stamp.0 == file.stamp.0;
-            (file.stamp, file.changed_at) = (stamp, now);
+            file.stamp = stamp;
+            file.changed_at = now;
         }
+
         if access == WriteAccess::Mapped && is_frozen {
             let content = open_regular(&path).and_then(hash_of);
             if content.is_none() || content != file.content {
-                (file.content, file.changed_at) = (content, now);
+                file.content = content;
+                file.changed_at = now;
             }
         }
+
         let is_log = access == WriteAccess::Append || !is_updated && is_named_like_log(name) && file.has_only_grown;
         if is_log && now - file.since >= LOG_OPEN_TIME {
             None
@@ -158,7 +169,8 @@ impl OpenFileWatcher {
 
     /// The only sign of a half-written file where the system does not show open files.
     fn recent_change(&self) -> Option<BusyFile> {
-        let (now, tree) = (to_nanoseconds(SystemTime::now())?, self.dir.walk().ok()?);
+        let now = to_nanoseconds(SystemTime::now())?;
+        let tree = self.dir.walk().ok()?;
         let is_recent = |date: i64| Duration::from_nanos(date.abs_diff(now)) < REST_TIME;
         let cause = format!("{} changes without a pause", self.dir.shown());
         let mut dates = tree.entries().iter().filter_map(|entry| entry.modified_ns);
@@ -194,7 +206,8 @@ mod closes {
 
         /// Returns a test for the watches whose files were closed since the last call.
         pub(super) fn take(&self) -> impl Fn(i32) -> bool + use<> {
-            let (mut closed, mut has_lost_events) = (BTreeSet::new(), false);
+            let mut closed = BTreeSet::new();
+            let mut has_lost_events = false;
             if let Some(queue) = &self.0 {
                 let mut buffer = [MaybeUninit::uninit(); 1024];
                 let mut events = inotify::Reader::new(queue, &mut buffer);

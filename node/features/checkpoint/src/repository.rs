@@ -227,7 +227,8 @@ impl CheckpointRepository {
     }
 
     async fn remove_if_over(&self, task: TaskId) -> Option<()> {
-        let cluster = self.0.cluster.get().filter(|_| self.0.shelf.get(task).is_some())?;
+        let cluster = self.0.cluster.get()?;
+        self.0.shelf.get(task)?;
         cluster.is_over(task).await.then_some(())?;
         self.remove(task).await;
         Some(())

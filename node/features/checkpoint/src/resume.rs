@@ -45,7 +45,8 @@ impl CheckpointRepository {
     ) -> Result<(), FetchError> {
         // A node that stops cannot ask any more.
         self.stop_grace().await;
-        let (mut tries, mut given_up) = (0, Vec::new());
+        let mut tries = 0;
+        let mut given_up = Vec::new();
         let (survey, from) = loop {
             let (mut surveys, is_complete) = self.survey(&[task], ANSWER_TIME_MAX).await;
             let survey = surveys.remove(&task).unwrap_or_default();
@@ -54,6 +55,7 @@ impl CheckpointRepository {
                 tokio::time::sleep(ASK_PAUSE).await;
                 continue;
             }
+
             let best = survey.candidates().into_iter().find(|note| !given_up.contains(&note.root));
             let Some(note) = best else { break (survey, None) };
             current.send_replace(Some(note.root.hash));
@@ -67,10 +69,12 @@ impl CheckpointRepository {
                 Err(error) => return Err(error),
             }
         };
+
         let point = resume_point(&survey, from, epoch, is_first);
         if let Some(why) = &point.note.fallback {
             tracing::warn!(%task, why, "the task does not resume from its newest checkpoint");
         }
+
         if !is_first || point.from.is_some() {
             let notes = TaskNotes { attempt: Some(point.note.clone()), ..survey.notes };
             // A disk that is full shows at the first checkpoint.
@@ -98,7 +102,8 @@ fn resume_point(
     epoch: u64,
     is_first: bool,
 ) -> ResumePoint {
-    let (known, chosen) = (&survey.notes.checkpoints, from.as_ref().map(|(note, _)| *note));
+    let known = &survey.notes.checkpoints;
+    let chosen = from.as_ref().map(|(note, _)| *note);
     let passed_over = || known.iter().take_while(|note| Some(**note) != chosen);
     let rejected = passed_over().find(|note| chosen.is_some_and(|chosen| note.failures > chosen.failures));
     let fallback = match (passed_over().next(), rejected) {
@@ -108,6 +113,7 @@ fn resume_point(
         (Some(best), _) => Some(format!("no online device has checkpoint {}", best.number)),
         (None, _) => (chosen.is_none() && !is_first).then(|| "no online device has a checkpoint".to_owned()),
     };
+
     ResumePoint {
         // New checkpoints must win over one that has failed, but not over one that may come back with more work.
         run_ms: rejected.or(chosen.as_ref()).map_or(0, |note| note.run_ms),

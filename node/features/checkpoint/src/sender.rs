@@ -79,14 +79,19 @@ impl CheckpointSender {
                 }
                 return false;
             }
+
             state.problems[step as usize] = cause;
             state.note.problem = state.problems.iter().flatten().next().cloned();
             state.note.sequence += 1;
             state.note.clone()
         };
-        if let Some(cause) = note.problem.as_ref().filter(|_| is_failing) {
+
+        if let Some(cause) = note.problem.as_ref()
+            && is_failing
+        {
             tracing::warn!(task = %self.task, cause, "the task's checkpoints fail");
         }
+
         self.repository.report_trouble(self.task, note.problem.clone());
         // Only `show` reads this note.
         drop(self.repository.merge(self.task, TaskNotes::of(None, Some(note))).await);
@@ -115,18 +120,22 @@ impl CheckpointSender {
         let mut keepers: Vec<_> = candidates.iter().copied().filter(|peer| is_sent && earlier.contains(peer)).collect();
         candidates.retain(|peer| !keepers.contains(peer));
         candidates.sort_by_key(|peer| !earlier.contains(peer));
-        let (mut candidates, mut has_failed) = (candidates.into_iter(), false);
+
+        let mut candidates = candidates.into_iter();
+        let mut has_failed = false;
         while keepers.len() < COPIES && candidates.len() > 0 {
             let next: Vec<_> = candidates.by_ref().take(COPIES - keepers.len()).collect();
             let held = join_all(next.iter().map(|peer| self.copy_to(*peer, &latest))).await;
             has_failed |= held.contains(&Some(false));
             keepers.extend(next.into_iter().zip(held).filter(|(_, held)| *held == Some(true)).map(|(peer, _)| peer));
         }
+
         let cause =
             "checkpoints are only on the device that runs the task: the others have no room, or the transfer fails";
         self.set_problem(FailingStep::Copying, (has_failed && keepers.is_empty()).then(|| cause.to_owned())).await;
         let mut state = locked(&self.state);
-        (state.keepers, state.sent) = (keepers, Some(latest));
+        state.keepers = keepers;
+        state.sent = Some(latest);
     }
 
     /// Returns whether the device has the checkpoint now; `None` if it does not answer, as older versions do.

@@ -73,6 +73,7 @@ impl NoteShelf {
         let mut notes = before.clone();
         change(&mut notes);
         notes.prune(|root| blobs.is_whole(root));
+
         let written = if notes != before || unwritten.contains(&task) { self.write(task, &notes) } else { Ok(()) };
         unwritten.retain(|other| *other != task);
         unwritten.extend(written.is_err().then_some(task));

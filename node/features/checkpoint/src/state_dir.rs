@@ -63,7 +63,8 @@ impl StateDirectory {
         let real = (work_seen == work).then(|| work.canonicalize().ok()).flatten();
         let seen = real.as_deref().unwrap_or(work_seen).join(name);
         let mut options = WalkOptions::default();
-        (options.is_confirmed, options.is_exact) = (true, true);
+        options.is_confirmed = true;
+        options.is_exact = true;
         Self { work: work.to_owned(), name: name.to_owned(), seen, options }
     }
 
@@ -81,7 +82,8 @@ impl StateDirectory {
     #[must_use]
     pub fn of_volume(dir: &Path) -> Self {
         let mut this = Self::new(dir, dir, Path::new(""));
-        (this.options.keeps_all_links, this.options.cuts_files) = (true, true);
+        this.options.keeps_all_links = true;
+        this.options.cuts_files = true;
         this
     }
 
@@ -107,7 +109,8 @@ impl StateDirectory {
 
     /// Makes the directory and those above it, and removes the state if asked. No process of the command runs yet. Blocks.
     pub(crate) fn create(&self, is_emptied: bool, mode: u32) -> io::Result<()> {
-        let (owner, mut dir) = (fs::metadata(&self.work)?, self.work.clone());
+        let owner = fs::metadata(&self.work)?;
+        let mut dir = self.work.clone();
         for part in self.name.components() {
             dir.push(part);
             match fs::symlink_metadata(&dir) {
@@ -116,6 +119,7 @@ impl StateDirectory {
                 Ok(_) => continue,
                 Err(_) => {}
             }
+
             fs::create_dir(&dir)?;
             fs::set_permissions(&dir, PermissionsExt::from_mode(mode))?;
             if rustix::process::geteuid().is_root() {
@@ -133,7 +137,8 @@ impl StateDirectory {
     /// # Errors
     /// A blob is missing, or a file cannot be written.
     pub async fn restore(&self, blobs: &BlobRepository, root: BlobHash) -> io::Result<()> {
-        let (owner, mut options) = (fs::metadata(&self.work)?, UnpackOptions::default());
+        let owner = fs::metadata(&self.work)?;
+        let mut options = UnpackOptions::default();
         options.owner = rustix::process::geteuid().is_root().then(|| (owner.uid(), owner.gid()));
         options.keeps_top = !self.options.only.is_empty();
         let unpacked = unpack(&StoredBlobs(blobs), root, &self.path(), options).await;

@@ -68,6 +68,7 @@ impl CheckpointRepository {
             }
             (peer, trusted)
         };
+
         let answers =
             join_all(self.0.network.linked().into_iter().map(|peer| tokio::time::timeout(patience, ask(peer))));
         let answers = answers.await;
