@@ -49,7 +49,8 @@ impl TargetAddress {
 
     /// The format that the service at this address needs.
     pub(crate) fn usual_format(&self) -> MessageFormat {
-        let (host, path) = (self.0.host_str().unwrap_or_default(), self.0.path());
+        let host = self.0.host_str().unwrap_or_default();
+        let path = self.0.path();
         let is_of = |domain: &str| host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
         let is_id = |id: &str| id.len() == MATTERMOST_ID_CHARS && id.bytes().all(|byte| byte.is_ascii_alphanumeric());
         if host.split(['.', '-']).any(|part| part == "ntfy") {

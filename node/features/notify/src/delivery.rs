@@ -116,7 +116,8 @@ impl NotifierState {
 
     /// The next message for a target, unless it has had too many just now.
     pub(crate) fn next_parcel(&self, name: &str, target: &TargetEntry, now_ms: u64) -> Option<OutgoingParcel> {
-        let (waiting, refused) = (self.waiting(name, target), self.slots.get(name).map_or(0, |slot| slot.refused));
+        let waiting = self.waiting(name, target);
+        let refused = self.slots.get(name).map_or(0, |slot| slot.refused);
         let sent = self.ledger.logs.get(name).map_or(&[][..], |log| &log.sent_ms);
         let sent_within = |span_ms| sent.iter().filter(|sent_ms| now_ms.abs_diff(**sent_ms) < span_ms).count();
         let room = STORM_MESSAGES.saturating_sub(sent_within(STORM_WINDOW_MS));
@@ -124,6 +125,7 @@ impl NotifierState {
         let alerts = if name.starts_with(WEBHOOK_PREFIX) { self.alerts.len() } else { 0 };
         let at = refused.checked_rem(alerts + troubles)?;
         let mut receipt = ParcelReceipt { target: name.to_owned(), ..ParcelReceipt::default() };
+
         let notification = if at < alerts {
             receipt.alert = Some(self.alerts[at].0.clone());
             self.alerts[at].1.clone()
@@ -135,6 +137,7 @@ impl NotifierState {
             receipt.phases.push((key.clone(), phase));
             Notification::of(key, trouble, phase)
         };
+
         let (format, address) = endpoint(target)?;
         Some(OutgoingParcel { post: notification.post(format, &address, now_ms), receipt })
     }
@@ -164,6 +167,7 @@ impl NotifierState {
         let last_turn = self.peers.values().filter_map(|peer| peer.claims.get(name)).map(|claim| claim.turn).max();
         let slot = self.slots.entry(name.clone()).or_default();
         slot.is_sending = false;
+
         let Err((error, answer)) = outcome else {
             *slot = SenderSlot { changed_ms: slot.changed_ms, ..SenderSlot::default() };
             self.alerts.retain(|(alert, _)| Some(alert) != receipt.alert.as_ref());
@@ -172,15 +176,18 @@ impl NotifierState {
                     self.ledger.change_trouble(key, |trouble| trouble.mark_told(name, *phase));
                 }
             }
+
             return self.ledger.change_log(name, |log| {
                 log.error = None;
                 log.sent_ms.extend(receipt.alert.is_none().then(|| clock::now().wall_ms));
                 log.sent_ms.drain(..log.sent_ms.len().saturating_sub(STORM_MESSAGES));
             });
         };
+
         if slot.failures == 0 {
             tracing::warn!(notify_target = name, error, "cannot send a notification; trying again");
         }
+
         slot.retry_at = Some(Instant::now() + pause(slot.failures).max(answer.retry_after.unwrap_or_default()));
         slot.failures += 1;
         slot.refused += usize::from(REFUSED_MESSAGE.contains(&answer.status));
@@ -189,6 +196,7 @@ impl NotifierState {
         if !wants_pause {
             slot.turn = slot.turn.max(last_turn.unwrap_or(0)).saturating_add(1);
         }
+
         self.must_announce = true;
         self.ledger.change_log(name, |log| log.error = Some(error));
     }
@@ -198,17 +206,21 @@ impl NotifierState {
         let (mut plan, now, now_ms) = (DeliveryPlan::default(), Instant::now(), clock::now().wall_ms);
         let targets: Vec<_> = self.targets().map(|(name, target)| (name.clone(), target.clone())).collect();
         for (name, target) in targets.into_iter().filter(|(name, _)| is_sender(name)) {
-            let (parcel, ahead) = (self.next_parcel(&name, &target, now_ms), self.ahead(&name, &target, linked));
+            let parcel = self.next_parcel(&name, &target, now_ms);
+            let ahead = self.ahead(&name, &target, linked);
             if parcel.is_none() && endpoint(&target).is_some() && !self.waiting(&name, &target).is_empty() {
                 plan.wake_at(now + STORM_LOOK_EVERY);
             }
+
             let slot = self.slots.entry(name).or_default();
             if slot.is_sending {
                 continue;
             }
+
             if parcel.is_none() || slot.changed_ms != target.changed_ms {
                 *slot = SenderSlot { changed_ms: target.changed_ms, turn: slot.turn, ..SenderSlot::default() };
             }
+
             let Some(parcel) = parcel else { continue };
             let is_first = !ahead.iter().any(|claim| claim.has_message || claim.is_sending);
             if let Some(retry_at) = slot.retry_at.filter(|retry_at| *retry_at > now) {
@@ -247,8 +259,12 @@ impl DeliveryPlan {
 impl Notifier {
     /// Stores and spreads the changes of the ledger, and sends the messages. Never returns.
     pub async fn deliver<H: NotifyHost>(self, host: H) {
-        let (me, mut sending, mut is_current, mut exchanged) = (self.device(), JoinSet::new(), false, Instant::now());
+        let me = self.device();
+        let mut sending = JoinSet::new();
+        let mut is_current = false;
+        let mut exchanged = Instant::now();
         self.state().is_mute = !host.can_post();
+
         // A device that was revoked keeps its owner's webhook.
         let is_sender = |name: &str| host.can_post() && (name.starts_with(WEBHOOK_PREFIX) || host.trusts(me));
         loop {
@@ -258,17 +274,21 @@ impl Notifier {
             for parcel in std::mem::take(&mut plan.parcels) {
                 sending.spawn(self.clone().send_parcel(host.clone(), parcel));
             }
+
             drop(self.save(&host).await);
             let is_synced = plan.needs_claims && host.is_synced().await;
             if is_synced || self.has_news(&linked, exchanged.elapsed() >= PAUSE_MAX) {
                 self.state().must_announce = false;
                 self.exchange(&host).await;
-                (is_current, exchanged) = (is_synced, Instant::now());
+                is_current = is_synced;
+                exchanged = Instant::now();
                 continue;
             }
+
             if plan.needs_claims {
                 plan.wake_at(Instant::now() + PAUSE_MIN);
             }
+
             let due = self.0.delivery_due.notified();
             match plan.wake {
                 Some(wake) => drop(timeout_at(wake, due).await),
@@ -286,7 +306,7 @@ impl Notifier {
 
     async fn send_parcel(self, host: impl NotifyHost, OutgoingParcel { post, receipt }: OutgoingParcel) {
         let outcome = send(&host, post).await;
-        let sent_alert = receipt.alert.clone().filter(|_| outcome.is_ok());
+        let sent_alert = if outcome.is_ok() { receipt.alert.clone() } else { None };
         self.change(|state| state.finish(&receipt, outcome));
         self.0.delivery_due.notify_one();
         if let Some(name) = sent_alert {
@@ -297,8 +317,12 @@ impl Notifier {
     /// A test message has shown whether a target works. If it does, waiting messages need not wait any longer.
     pub(crate) fn note_test(&self, name: &str, error: Option<String>) {
         self.change(|state| {
-            if let Some(slot) = state.slots.get_mut(name).filter(|_| error.is_none()) {
-                (slot.turn, slot.failures, slot.retry_at) = (0, 0, None);
+            if let Some(slot) = state.slots.get_mut(name)
+                && error.is_none()
+            {
+                slot.turn = 0;
+                slot.failures = 0;
+                slot.retry_at = None;
             }
             state.ledger.change_log(name, |log| log.error = error);
         });

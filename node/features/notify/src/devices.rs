@@ -68,12 +68,14 @@ impl OfflineWatch {
             chosen.map_or(usual, Duration::from_millis)
         };
         let mut untold = Vec::new();
+
         for device in others {
             match device.presence {
                 DevicePresence::Online => notifier.end(&device.key(), &format!("{} is online again", device.name)),
                 DevicePresence::Left => notifier.end(&device.key(), &format!("{} has left the cluster", device.name)),
                 DevicePresence::Offline | DevicePresence::Unclear => {}
             }
+
             let phase = notifier.phase(&device.key());
             // Another device may see it return first.
             if device.presence != DevicePresence::Offline
@@ -81,11 +83,13 @@ impl OfflineWatch {
             {
                 self.0.remove(&device.id);
             }
+
             if device.presence == DevicePresence::Offline {
                 let (since, _) = *self.0.entry(device.id).or_insert((now, phase / 2));
                 untold.extend(phase.is_multiple_of(2).then(|| (device, now.saturating_sub(since))));
             }
         }
+
         let is_alone = !others.iter().any(|device| device.presence == DevicePresence::Online);
         let mut due = untold.iter().filter(|(device, time)| *time >= limit(device));
         if !is_alone {
@@ -102,6 +106,7 @@ impl OfflineWatch {
             }
             return;
         }
+
         for (device, time) in due {
             let cause = format!("it has not answered for {}", show_estimate(*time));
             notifier

@@ -49,7 +49,8 @@ impl NotifierState {
     fn update_for(&self, device: DeviceId) -> LedgerUpdate {
         let peer = self.peers.get(&device);
         let (after, confirms) = peer.map(|peer| (peer.confirmed, (peer.life, peer.received))).unwrap_or_default();
-        let (entries, revision) = (self.ledger.since(after), self.ledger.revision);
+        let entries = self.ledger.since(after);
+        let revision = self.ledger.revision;
         LedgerUpdate { life: self.life, after, revision, confirms, entries, claims: self.claims() }
     }
 

@@ -113,17 +113,20 @@ impl Notification {
         {
             text.extend(value.iter().map(|value| format!("\n{label}: {}", one_line(value))));
         }
+
         let output = printable(report.output.trim_end());
         let room = TEXT_BYTES_MAX.saturating_sub(text.len() + "\n\n".len());
         if !output.is_empty() {
             text = format!("{text}\n\n{}", &output[output.ceil_char_boundary(output.len().saturating_sub(room))..]);
         }
+
         clipped(text.trim(), TEXT_BYTES_MAX)
     }
 
     /// The request that tells a target.
     pub(crate) fn post(&self, format: MessageFormat, to: &TargetAddress, now_ms: u64) -> OutgoingPost {
-        let (title, text) = (one_line(&self.report.title), self.text(now_ms));
+        let title = one_line(&self.report.title);
+        let text = self.text(now_ms);
         let is_good = [RESOLVED, TEST].contains(&self.report.kind.as_str());
         let sign = if is_good { "✅" } else { "⚠️" };
         // Code spans are the one markup that all three chats read alike, and that makes them ignore any other.
@@ -132,6 +135,7 @@ impl Notification {
             format!("{sign} `{title}`\n```\n{text}\n```")
         };
         let plain = || vec![("content-type", "text/plain; charset=utf-8".to_owned())];
+
         let body = match format {
             MessageFormat::Text => return to.post(plain(), format!("{title}\n{text}\n").into_bytes()),
             MessageFormat::Ntfy => {

@@ -60,7 +60,8 @@ fn name_of(parts: &[&str]) -> String {
 impl Notifier {
     /// Queues an end. Returns it if it must be stored.
     fn queue(&self, end: TaskEnd, delay: Duration) -> Option<TaskEnd> {
-        let (mut state, due) = (self.state(), Instant::now() + delay);
+        let mut state = self.state();
+        let due = Instant::now() + delay;
         self.0.inbox_due.notify_one();
         if let Some(earlier) = state.inbox.waiting.get_mut(&end.name) {
             if end.is_news && !earlier.1.is_news {
@@ -68,11 +69,13 @@ impl Notifier {
             }
             return None;
         }
+
         let limit = if end.key.is_some() { ENDS_MAX } else { ALERTS_MAX.saturating_sub(state.alerts.len()) };
         if state.inbox.waiting.values().filter(|(_, other)| other.key.is_some() == end.key.is_some()).count() >= limit {
             state.dropped += 1;
             return None;
         }
+
         state.inbox.waiting.insert(end.name.clone(), (due, end.clone()));
         Some(end)
     }
@@ -136,6 +139,7 @@ impl Notifier {
                 }
                 first.map(|(_, due)| due)
             };
+
             let arrival = self.0.inbox_due.notified();
             match due {
                 Some(due) => drop(timeout_at(due, arrival).await),

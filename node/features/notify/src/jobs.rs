@@ -42,22 +42,25 @@ impl TaskJob {
     /// The job of a task.
     pub fn of(task: TaskId, spec: &TaskSpec) -> Self {
         let mut labels = TaskMetadata::mentioning(spec, b"\"labels\"").labels.read().unwrap_or_default();
-        let (map, wish) = (labels.remove(MAP_LABEL), labels.remove(NOTIFY_LABEL));
+        let map = labels.remove(MAP_LABEL);
+        let wish = labels.remove(NOTIFY_LABEL);
         // The later parts of a large batch are submitted when nobody watches any more.
         let is_later = spec.batch.is_some_and(|place| place.batch.part().is_some_and(|part| part > 1));
         let wish = wish.filter(|wish| !is_later || wish != NOTIFY_IF_LONG);
         let batch = spec.batch.map(|place| place.batch.whole());
+
         let run = match (batch, &map) {
             (Some(batch), _) => format!("batch/{batch}"),
             (None, Some(map)) => Self::key_of_map(map),
             (None, None) => format!("task/{task}"),
         };
+
         let schedule = spec.idempotency_key.as_deref().and_then(|key| key.strip_prefix("schedule/")?.split_once('/'));
         let schedule = schedule.map(|(id, _)| id.to_owned());
         let key = schedule.as_deref().map_or_else(|| run.clone(), Self::key_of_schedule);
         let is_agent = spec.required_permissions.contains(MAP_CAPABILITY);
         let map_job = labels.get(JOB_LABEL).and_then(|id| id.parse().ok()).or(is_agent.then(|| job_of_agent(task)));
-        let map = map.filter(|_| batch.is_none());
+        let map = if batch.is_none() { map } else { None };
         Self { key, run, batch, schedule, map, map_job, wish }
     }
 
@@ -89,12 +92,15 @@ pub fn failure_report(
     output: &OutputTail,
     devices: &impl DeviceNames,
 ) -> TroubleReport {
-    let (id, spec) = (task.id.to_string(), task.spec.as_ref());
+    let id = task.id.to_string();
+    let spec = task.spec.as_ref();
     let name = spec.and_then(|spec| TaskMetadata::of(spec).name.read());
     let line = || {
-        let (task_type, line) = (&spec?.task_type, input(spec, &task.payload, 1).unwrap_or_default());
+        let task_type = &spec?.task_type;
+        let line = input(spec, &task.payload, 1).unwrap_or_default();
         Some(if task_type == "command" { line } else { format!("{task_type} {line}").trim_end().to_owned() })
     };
+
     let own = short_name(&name.clone().or_else(line).unwrap_or_else(|| id.clone()));
     let schedule = job.schedule.as_ref().and(group.clone());
     let group = group.or_else(|| {
@@ -110,6 +116,7 @@ pub fn failure_report(
     let batch = job.map_job.or(job.batch);
     let hint = batch.map_or(format!("rc-node show {id}"), |batch| format!("rc-node show {batch}"));
     let report = TroubleReport { device, output: output.lines(), ..TroubleReport::new(TASK_FAILED, &title, &cause) };
+
     report
         .job(&group)
         .hint(&hint)
@@ -131,6 +138,7 @@ impl Notifier {
         if trouble.kind == ScheduleTrouble::FAILED {
             return;
         }
+
         let state = if trouble.kind == ScheduleTrouble::MISSED { "has missed a run" } else { "is late" };
         let report = TroubleReport::new(&format!("run_{}", trouble.kind), &format!("{name} {state}"), &trouble.detail);
         let report = TroubleReport { device: trouble.device.clone(), ..report }
@@ -140,6 +148,7 @@ impl Notifier {
             .field("due_at", trouble.due_at.clone())
             .field("task_id", trouble.task_id.clone())
             .field("batch_id", trouble.batch_id.clone());
+
         let now_ms = rc_node_base::clock::now().wall_ms;
         self.change(|state| state.ledger.change_trouble(&key, |known| known.renew(now_ms, report.clone())));
         self.raise(&key, report);

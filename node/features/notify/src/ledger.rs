@@ -117,7 +117,8 @@ impl NotifyLedger {
 
     /// The entries that have changed after a revision.
     pub(crate) fn since(&self, revision: u64) -> LedgerEntries {
-        let (targets, logs) = (self.targets.since(revision), self.logs.since(revision));
+        let targets = self.targets.since(revision);
+        let logs = self.logs.since(revision);
         LedgerEntries { targets, logs, troubles: self.troubles.since(revision) }
     }
 
@@ -146,10 +147,12 @@ impl NotifyLedger {
             let is_recent = lasts || trouble.seen_ms.saturating_add(REMEMBERED_MS) > now_ms;
             (is_recent, is_untold(trouble), lasts, trouble.seen_ms, key.clone())
         };
+
         let mut ranked: Vec<_> = self.troubles.iter().map(rank).collect();
         ranked.sort_unstable();
         let old = ranked.partition_point(|(is_recent, ..)| !is_recent);
         ranked.truncate(old.max(ranked.len().saturating_sub(TROUBLES_MAX)));
+
         let mut untold = 0;
         for (_, is_untold, _, seen_ms, key) in ranked {
             self.troubles.0.remove(&key);

@@ -144,6 +144,7 @@ impl Notifier {
         let mut state = NotifierState { me, life: RandomState::new().hash_one(0), ..NotifierState::default() };
         state.ledger.merge(stored.entries);
         state.ledger.forgotten_ms = stored.forgotten_ms;
+
         let saved = tokio::sync::Mutex::new(state.ledger.revision);
         if let Some(url) = webhook {
             let name = format!("{WEBHOOK_PREFIX}{}", &blake3::hash(url.as_bytes()).to_hex()[..8]);
@@ -151,9 +152,11 @@ impl Notifier {
             if since_ms.is_none() {
                 state.skip_past(&name);
             }
-            let (format, added_ms) = (MessageFormat::Json.word().to_owned(), since_ms.unwrap_or(clock::now().wall_ms));
+            let format = MessageFormat::Json.word().to_owned();
+            let added_ms = since_ms.unwrap_or(clock::now().wall_ms);
             state.webhook = Some((name, TargetEntry { url: Some(url), format, added_ms, ..TargetEntry::default() }));
         }
+
         let (delivery_due, inbox_due, look_due) = Default::default();
         Self(Arc::new(SharedNotifier { state: Mutex::new(state), network, saved, delivery_due, inbox_due, look_due }))
     }
@@ -265,7 +268,8 @@ impl Notifier {
                 return Ok(());
             }
             let webhook = state.webhook.as_ref().map(|(name, target)| (name.clone(), target.added_ms));
-            let (entries, forgotten_ms) = (state.ledger.since(0), state.ledger.forgotten_ms);
+            let entries = state.ledger.since(0);
+            let forgotten_ms = state.ledger.forgotten_ms;
             (state.ledger.revision, StoredState { entries, forgotten_ms, webhook })
         };
         let written = host.save(serde_json::to_vec(&stored).map_err(|error| error.to_string())?).await;

@@ -28,7 +28,8 @@ impl StoreWatch {
 
     /// Raises or ends the trouble. It ends only with some room to spare, so a store at its limit sends one message.
     pub fn look(notifier: &Notifier, me: &WatchedDevice, store: &StoreView, is_disk_working: bool) {
-        let (key, name) = (format!("store/{}", me.id), &me.name);
+        let key = format!("store/{}", me.id);
+        let name = &me.name;
         let mut named = store.clone();
         named.device.clone_from(name);
         let Some(trouble) =

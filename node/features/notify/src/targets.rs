@@ -27,6 +27,7 @@ fn checked(request: NotifyTargetRequest) -> Result<(String, TargetEntry), Invali
         })?,
         None => address.usual_format(),
     };
+
     address.check_for(format).map_err(|why| InvalidRequest::new("url", why))?;
     let is_name = |name: &String| name.len() <= NAME_BYTES_MAX && name.starts_with(char::is_alphanumeric);
     let name = match request.name {
@@ -36,11 +37,13 @@ fn checked(request: NotifyTargetRequest) -> Result<(String, TargetEntry), Invali
         })?,
         None => format!("{}-{}", format.word(), &blake3::hash(request.url.as_bytes()).to_hex()[..6]),
     };
+
     let milliseconds = |seconds: f64| {
         let time = Duration::try_from_secs_f64(seconds).ok().filter(|time| time.as_secs() >= 1);
         let time = time.and_then(|time| u64::try_from(time.as_millis()).ok());
         time.ok_or_else(|| InvalidRequest::new("offline_after_seconds", "must be at least 1"))
     };
+
     let offline_after_ms = request.offline_after_seconds.map(milliseconds).transpose()?;
     let format = format.word().to_owned();
     Ok((name, TargetEntry { url: Some(request.url), format, offline_after_ms, ..TargetEntry::default() }))
@@ -48,7 +51,8 @@ fn checked(request: NotifyTargetRequest) -> Result<(String, TargetEntry), Invali
 
 impl NotifierState {
     fn view(&self, name: &str, target: &TargetEntry, devices: &impl DeviceNames) -> NotifyTargetView {
-        let (log, is_webhook) = (self.ledger.logs.get(name), name.starts_with(WEBHOOK_PREFIX));
+        let log = self.ledger.logs.get(name);
+        let is_webhook = name.starts_with(WEBHOOK_PREFIX);
         let address = target.url.as_deref().and_then(|url| TargetAddress::parse(url).ok());
         NotifyTargetView {
             name: if is_webhook { WEBHOOK_PREFIX.trim_end() } else { name }.to_owned(),
@@ -88,6 +92,7 @@ impl NotifierState {
             Some((twin, _)) => name.clone_from(twin),
             None => {}
         }
+
         let added_ms = self.find(&name).ok().map(|(_, old)| old.added_ms);
         if added_ms.is_none() {
             if self.ledger.live_targets().count() >= TARGETS_MAX {
@@ -96,6 +101,7 @@ impl NotifierState {
             }
             self.skip_past(&name);
         }
+
         (target.added_ms, target.added_by) = (added_ms.unwrap_or(clock::now().wall_ms), self.me);
         self.put(&name, target);
         Ok(name)
@@ -184,10 +190,12 @@ impl Notifier {
             Some(name) => vec![self.state().find(name)?],
             None => self.state().targets().map(|(name, target)| (name.clone(), target.clone())).collect(),
         };
-        let (me, now_ms) = (devices.name(self.device()), clock::now().wall_ms);
+        let me = devices.name(self.device());
+        let now_ms = clock::now().wall_ms;
         let report =
             TroubleReport::new(TEST, "rc-node can notify you", "somebody ran: rc-node notify test").device(&me);
         let message = &Notification { report, at_ms: now_ms };
+
         let tests = targets.iter().map(|(name, target)| async move {
             let error = match endpoint(target) {
                 Some((format, address)) => send(host, message.post(format, &address, now_ms)).await.err(),

@@ -43,7 +43,8 @@ pub struct TroubleReport {
 impl TroubleReport {
     /// A report whose `kind` is the `event` of the JSON message. Long strings are cut.
     pub fn new(kind: &str, title: &str, cause: &str) -> Self {
-        let (title, cause) = (clipped(title, TITLE_BYTES_MAX), clipped(cause, CAUSE_BYTES_MAX));
+        let title = clipped(title, TITLE_BYTES_MAX);
+        let cause = clipped(cause, CAUSE_BYTES_MAX);
         Self { kind: kind.to_owned(), title, cause, ..Self::default() }
     }
 
@@ -133,7 +134,9 @@ impl Trouble {
     pub(crate) fn begin(&mut self, seen_ms: u64, report: TroubleReport) {
         self.seen_ms = seen_ms;
         if !self.is_open() {
-            (self.phase, self.began_ms, self.report) = (self.phase.saturating_add(1), seen_ms, report);
+            self.phase = self.phase.saturating_add(1);
+            self.began_ms = seen_ms;
+            self.report = report;
             self.end_title.clear();
         }
     }
@@ -184,7 +187,9 @@ impl Trouble {
         if order(&other) > order(self) {
             std::mem::swap(self, &mut other);
         }
-        let (is_open, episode) = (self.is_open(), other.phase.div_ceil(2));
+
+        let is_open = self.is_open();
+        let episode = other.phase.div_ceil(2);
         let quality = |trouble: &Self| {
             let report = &trouble.report;
             (trouble.phase.div_ceil(2), !report.is_doubtful, !report.output.is_empty(), Reverse(trouble.began_ms))
@@ -195,9 +200,12 @@ impl Trouble {
             // The device that made the later observation had missed earlier ones.
             self.phase = self.phase.saturating_add(1);
         }
+
         if is_other_better && self.phase.div_ceil(2) == episode {
-            (self.began_ms, self.report) = (other.began_ms, other.report);
+            self.began_ms = other.began_ms;
+            self.report = other.report;
         }
+
         other.told.iter().for_each(|(target, phase)| self.mark_told(target, *phase));
     }
 }
