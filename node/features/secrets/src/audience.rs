@@ -120,6 +120,7 @@ impl SecretAudience {
             let device = members.iter().find(|device| device.id == *id);
             self.readers.insert(device.ok_or_else(|| format!("{id} is no member of the cluster"))?.named(force)?);
         }
+
         if let Some(own @ DeviceFacts { key: Some(key), .. }) = members.first()
             && !self.includes(*key)
         {
@@ -127,6 +128,7 @@ impl SecretAudience {
             own.check_sandbox(force)?;
             self.submitters.insert(*key);
         }
+
         self.submitters.retain(|key| !self.readers.contains(key));
         if self.readers.is_empty() {
             return Err("no device is left to have the secret; name one with --for".to_owned());

@@ -63,12 +63,14 @@ pub(crate) fn is_mac(key: &[u8], message: &[u8], tag: &[u8]) -> bool {
 }
 
 pub(crate) fn encrypt(key: &[u8], nonce: [u8; 12], aad: &[u8], plain: &[u8]) -> Option<Vec<u8>> {
-    let (key, mut bytes) = (LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, key).ok()?), plain.to_vec());
+    let key = LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, key).ok()?);
+    let mut bytes = plain.to_vec();
     key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(aad), &mut bytes).ok()?;
     Some(bytes)
 }
 
 pub(crate) fn decrypt(key: &[u8], nonce: [u8; 12], aad: &[u8], ciphertext: &[u8]) -> Option<Vec<u8>> {
-    let (key, mut bytes) = (LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, key).ok()?), ciphertext.to_vec());
+    let key = LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, key).ok()?);
+    let mut bytes = ciphertext.to_vec();
     Some(key.open_in_place(Nonce::assume_unique_for_key(nonce), Aad::from(aad), &mut bytes).ok()?.to_vec())
 }

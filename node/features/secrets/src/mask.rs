@@ -32,12 +32,14 @@ fn variants(value: &[u8]) -> Vec<Vec<u8>> {
     let mut all = vec![value.to_vec(), lines.join(&b'\n'), lines.join(&b"\r\n"[..]), words.join(&b' ')];
     all.extend(lines.iter().map(|line| line.trim_ascii().to_vec()).filter(|line| line.len() >= PART_BYTES_MIN));
     all.push(percent_encode(value, URL_ESCAPED).to_string().into_bytes());
+
     if let Ok(text) = std::str::from_utf8(value) {
         let json = serde_json::Value::from(text).to_string().into_bytes();
         all.push(json[1..json.len() - 1].to_vec());
         // As `set -x` prints it.
         all.push(text.replace('\'', r"'\''").into_bytes());
     }
+
     all.sort_unstable();
     all.dedup();
     all
@@ -74,13 +76,15 @@ impl OutputMask {
 
     /// Tries every position, so that values which overlap are hidden completely.
     fn drain(&mut self, is_end: bool) -> Vec<u8> {
-        let (mut out, mut at) = (Vec::with_capacity(self.held.len()), 0);
+        let mut out = Vec::with_capacity(self.held.len());
+        let mut at = 0;
         while let rest @ [first, ..] = &self.held[at..] {
             let patterns = &self.patterns[usize::from(*first)];
             let is_begun = patterns.iter().any(|pattern| pattern.len() > rest.len() && pattern.starts_with(rest));
             if is_begun && !is_end {
                 break;
             }
+
             let longest = patterns.iter().filter(|pattern| rest.starts_with(pattern)).map(Vec::len).max();
             let found = if is_begun && rest.len() >= PART_BYTES_MIN { Some(rest.len()) } else { longest };
             match found {
@@ -88,9 +92,11 @@ impl OutputMask {
                 Some(_) => out.extend_from_slice(MASK),
                 None => out.push(*first),
             }
+
             self.hidden = self.hidden.max(at + found.unwrap_or(0));
             at += 1;
         }
+
         self.held.drain(..at);
         self.hidden = self.hidden.saturating_sub(at);
         out

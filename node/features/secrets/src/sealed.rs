@@ -42,7 +42,8 @@ pub(crate) fn random_key() -> Result<[u8; 32], SealError> {
 impl SealedValue {
     /// Seals a value. It opens only with the same `context`, which says what it is for.
     pub fn seal(value: &[u8], context: &[u8], to: &[DeviceKey]) -> Result<Self, SealError> {
-        let (key, mut keys) = (random_key()?, BTreeMap::new());
+        let key = random_key()?;
+        let mut keys = BTreeMap::new();
         for device in to {
             let ephemeral = random_key()?;
             let sealed = device.x25519().and_then(|public| hpke::seal(public, ephemeral, INFO, context, &key));

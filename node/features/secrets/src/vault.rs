@@ -112,7 +112,8 @@ impl SecretVault {
     }
 
     fn opened(&self, SecretVersion { head, content }: &SecretVersion) -> Option<HeldSecret> {
-        let (me, mut held) = (self.identity.key(), HeldSecret { head: head.clone(), key: None, value: None });
+        let me = self.identity.key();
+        let mut held = HeldSecret { head: head.clone(), key: None, value: None };
         if head.audience.includes(me) {
             held.key = Some(serde_json::from_slice(&content.key.open(&head.context("key"), &self.identity)?).ok()?);
         }
@@ -153,13 +154,15 @@ impl SecretVault {
         let mut newest = held.as_ref().map(|held| &held.head);
         // A device that is not named any more misses changes of the audience.
         let mut knows_audience = key.is_some();
+
         for head in found {
             let may_replace = |older: &SecretHead| {
                 let has_key = || key.is_some_and(|key| is_mac(&key.bytes.0, &head.signed(), &head.continuity.0));
                 !knows_audience || older.is_removal() || older.audience.includes(head.author) || has_key()
             };
             if newest.is_none_or(|older| older.order() < head.order() && may_replace(older)) && head.is_signed() {
-                (newest, knows_audience) = (Some(head), true);
+                newest = Some(head);
+                knows_audience = true;
             }
         }
         newest.cloned()
@@ -174,7 +177,10 @@ impl SecretVault {
     /// Accepts a version that [counts](Self::newest), and writes it to the disk. `false` if it is damaged or no news.
     pub fn adopt(&self, version: &SecretVersion) -> bool {
         let _writing = locked(&self.writing);
-        let Some(held) = self.opened(version).filter(|_| self.wants(&version.head)) else { return false };
+        let Some(held) = self.opened(version) else { return false };
+        if !self.wants(&version.head) {
+            return false;
+        }
         let name = &version.head.name;
         // Some file systems ignore case.
         let path = self.dir.join(&blake3::hash(name.as_bytes()).to_hex()[..32]);
@@ -202,7 +208,8 @@ impl SecretVault {
 
         let (base, other) =
             if rival.stamps().named > held.stamps().named { (&rival, &*held) } else { (&*held, &rival) };
-        let (mut audience, mut stamps) = (base.head.audience.clone(), base.stamps());
+        let mut audience = base.head.audience.clone();
+        let mut stamps = base.stamps();
         other.stamps().shared.into_iter().for_each(|(device, at)| stamps.share(device, at));
         audience.readers.extend(stamps.shared.iter().map(|(device, _)| *device));
         audience.submitters.retain(|key| !audience.readers.contains(key));
@@ -225,12 +232,14 @@ impl SecretVault {
                 ApprovalKey { bytes: Base64Bytes(random_key()?.to_vec()), kept: kept.unwrap_or_default(), stamps }
             }
         };
-        let (name, author, (content, continuity, signature)) =
-            (new.name.to_owned(), self.identity.key(), Default::default());
+
+        let name = new.name.to_owned();
+        let author = self.identity.key();
+        let (content, continuity, signature) = Default::default();
         let mut head =
             SecretHead { name, number: new.number, author, audience: new.audience, content, continuity, signature };
-        let (all, readers): (Vec<_>, Vec<_>) =
-            (head.audience.all().collect(), head.audience.readers.iter().copied().collect());
+        let all: Vec<_> = head.audience.all().collect();
+        let readers: Vec<_> = head.audience.readers.iter().copied().collect();
         let content = SecretContent {
             key: SealedValue::seal(&serde_json::to_vec(&key).unwrap_or_default(), &head.context("key"), &all)?,
             value: SealedValue::seal(new.value, &head.context("value"), &readers)?,
