@@ -27,7 +27,8 @@ impl CrashHistory {
         if run >= ROW_PAUSE {
             *self = Self::default();
         } else {
-            (self.row_time, self.last_run) = (self.row_time + run, run);
+            self.row_time += run;
+            self.last_run = run;
         }
         self.ends += 1;
 

@@ -123,7 +123,8 @@ impl ServiceListener {
         let stage = claims.0.borrow().iter().filter(|(key, _)| is_own(key)).map(|(_, stage)| *stage).max();
 
         if stage == Some(ClaimStage::Wanted) {
-            (self.socket, *held) = (None, None);
+            self.socket = None;
+            *held = None;
         } else if self.socket.is_none() && stage.is_none() {
             *address = self.socket.insert(listen(*address)?).local_addr()?;
             *held = address.ip().is_unspecified().then(|| claims.hold(service, address.port()));

@@ -207,7 +207,8 @@ impl ServiceForwarder {
         directory: Arc<dyn ServiceDirectory>,
         ended: impl Future<Output = ()>,
     ) {
-        let (mut tasks, open) = (JoinSet::new(), ConnectionSet::new(CONNECTIONS_MAX));
+        let mut tasks = JoinSet::new();
+        let open = ConnectionSet::new(CONNECTIONS_MAX);
         // Its last connection may still be in the system's queue.
         let mut closing = std::pin::pin!(ended.then(|()| sleep(RETRY_PAUSE)));
         loop {
@@ -245,7 +246,8 @@ impl ServiceForwarder {
             }
             Some((UpstreamEnd::Here(mut program, _counted), _chosen)) => {
                 connection.accepted();
-                let ((from_client, to_client), (from_program, to_program)) = (client.split(), program.split());
+                let (from_client, to_client) = client.split();
+                let (from_program, to_program) = program.split();
                 let requests = copy(from_client, to_program, ConnectionSide::Client, &connection);
                 let answers = copy(from_program, to_client, ConnectionSide::Program, &connection);
                 let copied = connection.displaced.run_until_cancelled(async { tokio::try_join!(requests, answers) });
@@ -267,9 +269,11 @@ impl ServiceForwarder {
         connection: &Arc<WatchedConnection>,
         directory: &dyn ServiceDirectory,
     ) -> Option<(UpstreamEnd, ChosenReplica)> {
-        let (mut asked, mut refused) = (BTreeSet::new(), BTreeSet::new());
-        let (mut answers, mut changes, mut hedge_at) =
-            (FuturesUnordered::new(), self.0.changes.subscribe(), Instant::now());
+        let mut asked = BTreeSet::new();
+        let mut refused = BTreeSet::new();
+        let mut answers = FuturesUnordered::new();
+        let mut changes = self.0.changes.subscribe();
+        let mut hedge_at = Instant::now();
         loop {
             let mut listed = directory.replicas(service).await?;
             let is_waiting = listed.iter().any(|replica| asked.contains(&replica.device));
@@ -290,6 +294,7 @@ impl ServiceForwarder {
                 });
                 hedge_at = Instant::now() + HEDGE_AFTER;
             }
+
             tokio::select! {
                 Some((device, answer)) = answers.next() => {
                     if answer.is_some() {
@@ -321,7 +326,8 @@ impl ServiceForwarder {
             let (program, counted) = self.0.hub.connect(service, connection).await?;
             return Some(UpstreamEnd::Here(program, counted));
         }
-        let (lane, mut request) = (self.lane(device), Vec::new());
+        let lane = self.lane(device);
+        let mut request = Vec::new();
         let place = lane.streams.admit(connection).await;
         let mut link = self.0.network.open(device).await.ok()?;
         FrameFormat::Short.append(&mut request, service.as_bytes()).ok()?;

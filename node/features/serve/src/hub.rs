@@ -139,7 +139,9 @@ impl ReplicaHub {
             unsaved_file: None,
             restarts: None,
         });
-        let (key, task) = (key.to_owned(), task.to_owned());
+
+        let key = key.to_owned();
+        let task = task.to_owned();
         let accepted = ConnectionSet::new(Semaphore::MAX_PERMITS);
         let slot = Arc::new(ReplicaSlot { key, task, options, state, accepted, refused: Notify::new() });
         locked(&self.0.slots).push(Arc::clone(&slot));
@@ -254,6 +256,7 @@ impl ReplicaHub {
             (slot.options.port.is_some() && state.phase.takes_connections() && !state.is_retiring)
                 .then_some(id.revision)
         };
+
         let slot =
             locked(&self.0.slots).iter().filter(|it| revision(it).is_some()).max_by_key(|it| revision(it)).cloned()?;
         slot.state.send_modify(|state| (state.connections, state.uses) = (state.connections + 1, state.uses + 1));

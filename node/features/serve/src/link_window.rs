@@ -43,7 +43,8 @@ impl WindowState {
         if since.elapsed() >= PERIOD {
             let periods = since.elapsed().as_micros() * 16 / PERIOD.as_micros();
             let per_period = usize::try_from(arrived as u128 * 16 / periods).unwrap_or(BYTES_MAX);
-            (self.limit, self.period) = (per_period.clamp(BYTES_MIN, BYTES_MAX), (Instant::now(), 0));
+            self.limit = per_period.clamp(BYTES_MIN, BYTES_MAX);
+            self.period = (Instant::now(), 0);
         }
     }
 }

@@ -59,7 +59,10 @@ impl ProgramPort {
 
     /// Turns to the declared port if the program has begun to listen there.
     pub(crate) async fn finds_declared(&mut self) -> bool {
-        let Some((declared, probe)) = self.probe.clone().filter(|_| self.declared_use.is_none()) else { return false };
+        let Some((declared, probe)) = self.probe.clone() else { return false };
+        if self.declared_use.is_some() {
+            return false;
+        }
         self.declared_use = tokio::task::spawn_blocking(move || probe(declared)).await.ok().flatten();
         self.number = if self.declared_use.is_some() { declared } else { self.number };
         self.declared_use.is_some()
@@ -132,11 +135,13 @@ impl ProgramPort {
         let mut stream = BufReader::new(stream.take(ANSWER_BYTES_MAX));
         let Some(path) = path else { return Ok(()) };
         let mut line = Vec::new();
+
         let ask = async {
             let request = format!("GET {path} HTTP/1.1\r\nHost: 127.0.0.1:{number}\r\nConnection: close\r\n\r\n");
             stream.get_mut().get_mut().write_all(request.as_bytes()).await?;
             stream.read_until(b'\n', &mut line).await
         };
+
         ask.await.map_err(|error| format!("GET {path}: {}", strip_os_error_code(&error)))?;
         drop(within(BODY_TIME_MAX, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await);
         match status_of(&line) {

@@ -114,6 +114,7 @@ async fn publish(
             }
             opened => opened,
         };
+
         match opened {
             Ok(listener) => {
                 let host = published_host(&service);

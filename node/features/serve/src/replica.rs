@@ -122,7 +122,8 @@ impl LocalReplica {
     pub fn note_stop(&self, killed_after: Option<Duration>) {
         self.publish(|state| (state.claim, state.load) = (None, state.load.and(Some(ReplicaLoad::Quiet))));
         let Some(replica) = ReplicaId::parse(&self.slot.key) else { return };
-        let (hub, key) = (self.hub.clone(), format!("{KILLED_NOTE_PREFIX}{}", replica.service));
+        let hub = self.hub.clone();
+        let key = format!("{KILLED_NOTE_PREFIX}{}", replica.service);
         hub.set_note(key.clone(), killed_after.map(show_duration));
         if killed_after.is_some() {
             tokio::spawn(async move {
@@ -163,7 +164,9 @@ impl LocalReplica {
         let service = self.slot.service();
         let known = self.hub.takes_port().get(service).copied();
         let has_failed = self.slot.state.borrow().restarts.is_some() && self.slot.state.borrow().port.is_none();
-        if let Some(port) = self.slot.options.port.filter(|_| known.unwrap_or(!names_port) || has_failed) {
+        if let Some(port) = self.slot.options.port
+            && (known.unwrap_or(!names_port) || has_failed)
+        {
             let claim = self.hub.claims().claim(service, port).await;
             self.slot.state.send_modify(|state| state.claim = Some(claim));
         }
@@ -178,7 +181,8 @@ impl LocalReplica {
         self.enter(ReplicaPhase::Stopping);
 
         // The time shrinks if the device is needed meanwhile.
-        let (begun, mut states) = (Instant::now(), self.slot.state.subscribe());
+        let begun = Instant::now();
+        let mut states = self.slot.state.subscribe();
         while begun.elapsed() + self.slot.options.stop_timeout() < ctx.stop_grace() && !ctx.suspension().is_wanted() {
             if timeout(STOP_PAUSE, states.wait_for(|state| state.connections == 0)).await.is_ok() {
                 break;
@@ -196,14 +200,17 @@ impl LocalReplica {
         if let Err(why) = self.until_ready(&mut port).await {
             return ReplicaStop::NeverReady(why);
         }
+
         let port = Arc::new(port);
-        let (service, declared) = (self.slot.service(), port.declared_use);
+        let service = self.slot.service();
+        let declared = port.declared_use;
         self.hub.takes_port().extend(port.probe.as_ref().map(|_| (service.to_owned(), declared.is_some())));
         self.slot.state.send_modify(|state| {
             state.claim = (declared == Some(true)).then(|| self.hub.claims().hold(service, port.number));
             state.has_device_port = declared.is_some();
             state.port = Some(Arc::clone(&port));
         });
+
         self.enter(ReplicaPhase::Ready);
         tokio::select! {
             () = self.until_unused() => ReplicaStop::Unused,
@@ -249,7 +256,8 @@ impl LocalReplica {
     }
 
     async fn until_ready(&self, port: &mut ProgramPort) -> Result<(), String> {
-        let (options, begun) = (&self.slot.options, Instant::now());
+        let options = &self.slot.options;
+        let begun = Instant::now();
         while let Err(why) = port.check(options.ready.as_deref(), sleep(ANSWER_TIME_MAX)).await {
             if port.finds_declared().await {
                 continue;
@@ -270,12 +278,14 @@ impl LocalReplica {
             let Ok(uses) = states.wait_for(|state| state.connections == 0).await.map(|state| state.uses) else {
                 return;
             };
+
             let is_quiet = timeout(idle, states.wait_for(|state| state.uses != uses)).await.is_err();
             let rest = |state: &mut SlotState| {
                 let is_unused = state.uses == uses && state.visits == 0 && state.phase == ReplicaPhase::Ready;
                 state.phase = if is_unused { ReplicaPhase::Idle } else { state.phase };
                 is_unused
             };
+
             if is_quiet && self.slot.state.send_if_modified(rest) {
                 return self.hub.announce();
             }
@@ -284,7 +294,8 @@ impl LocalReplica {
 
     /// Without a path, only a refused connection leads to checks: an unused program is not woken.
     async fn until_unhealthy(&self, ctx: &TaskContext, port: &ProgramPort) -> String {
-        let (path, mut failed) = (self.slot.options.ready.as_deref(), 0);
+        let path = self.slot.options.ready.as_deref();
+        let mut failed = 0;
         loop {
             tokio::select! {
                 () = sleep(if failed > 0 { RECHECK_PAUSE } else { CHECK_PAUSE }), if failed > 0 || path.is_some() => {}

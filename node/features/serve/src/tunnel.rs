@@ -111,8 +111,11 @@ pub(crate) async fn carry(
     let sides = (side, if side == ConnectionSide::Client { ConnectionSide::Program } else { ConnectionSide::Client });
     let (from_link, to_link) = tokio::io::split(link);
     let [in_flight, waiting, arrived, passed_on] = Default::default();
-    let (to_link, room, has_news) = (Mutex::new(to_link), Semaphore::new(WAITING_BYTES_MAX), Notify::new());
+    let to_link = Mutex::new(to_link);
+    let room = Semaphore::new(WAITING_BYTES_MAX);
+    let has_news = Notify::new();
     let is_refused = AtomicBool::new(false);
+
     let end = TunnelEnd {
         to_link,
         window,
@@ -126,14 +129,17 @@ pub(crate) async fn carry(
         has_news,
         is_refused,
     };
+
     // `waiting` limits the channel.
     let (frames, received) = mpsc::unbounded_channel();
-    let (link_ended, (from_socket, to_socket)) = (CancellationToken::new(), socket.split());
+    let link_ended = CancellationToken::new();
+    let (from_socket, to_socket) = socket.split();
     let receive = async {
         drop(end.receive(from_link, frames).await);
         link_ended.cancel();
         end.leave_window();
     };
+
     let send = async {
         let sent = link_ended.run_until_cancelled(end.send(from_socket)).await;
         if link_ended.is_cancelled() {
@@ -141,6 +147,7 @@ pub(crate) async fn carry(
         }
         sent.unwrap_or(Ok(()))
     };
+
     let beside = async {
         tokio::join!(receive, end.acknowledge());
         std::future::pending().await
@@ -150,9 +157,11 @@ pub(crate) async fn carry(
         () = connection.displaced.cancelled() => Err(io::ErrorKind::ConnectionAborted.into()),
         never = beside => never,
     };
+
     if carried.is_err() {
         drop(socket.set_zero_linger());
     }
+
     drop(socket);
     drop(within(CLOSE_TIME_MAX, async { end.to_link.lock().await.shutdown().await }).await);
 }
@@ -208,7 +217,8 @@ impl TunnelEnd<'_> {
     async fn acknowledge(&self) {
         loop {
             self.has_news.notified().await;
-            let (arrived, passed_on) = (self.arrived.swap(0, Relaxed), self.passed_on.swap(0, Relaxed));
+            let arrived = self.arrived.swap(0, Relaxed);
+            let passed_on = self.passed_on.swap(0, Relaxed);
             if self.write([head(ARRIVED, arrived), head(PASSED_ON, passed_on)].as_flattened()).await.is_err() {
                 return;
             }
@@ -232,6 +242,7 @@ impl TunnelEnd<'_> {
                 self.has_news.notify_one();
             }
         }
+
         drop(socket.shutdown().await);
         Ok(())
     }
@@ -243,6 +254,7 @@ impl TunnelEnd<'_> {
             socket.readable().await?;
             let mut frame = Vec::with_capacity(HEAD_BYTES + DATA_BYTES_MAX);
             frame.extend([0; HEAD_BYTES]);
+
             let length =
                 match socket.try_read_buf(&mut frame).inspect(|length| self.connection.sent(self.sides.0, *length)) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
@@ -250,6 +262,7 @@ impl TunnelEnd<'_> {
                     Ok(0) => return self.write(&head(END, 0)).await.or(Ok(())),
                     read => read?,
                 };
+
             frame[..HEAD_BYTES].copy_from_slice(&head(DATA, length));
             let cost = u32::try_from(length.max(FRAME_COST_MIN)).map_err(io::Error::other)?;
             self.room.acquire_many(cost).await.map_err(io::Error::other)?.forget();
