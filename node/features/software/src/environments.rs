@@ -140,7 +140,8 @@ impl EnvironmentStore {
     /// # Errors
     /// No directory can be created.
     pub async fn open(settings: EnvironmentSettings, sandbox: Arc<Sandbox>) -> io::Result<Arc<Self>> {
-        let (data_dir, seen_by) = (settings.data_dir, Arc::clone(&sandbox));
+        let data_dir = settings.data_dir;
+        let seen_by = Arc::clone(&sandbox);
         let root = blocking(move || SoftwareRoot::choose(&data_dir, &seen_by)).await?;
         let own = OwnSoftware::new(&settings.provides, sandbox.tier() == SandboxTier::Namespaces);
         let this = Arc::new(Self {
@@ -156,7 +157,9 @@ impl EnvironmentStore {
             file_queue: tokio::sync::Mutex::default(),
             changes: watch::Sender::new(()),
         });
-        let (loader, loading) = (Arc::clone(&this), Arc::clone(&this.loading).lock_owned().await);
+
+        let loader = Arc::clone(&this);
+        let loading = Arc::clone(&this.loading).lock_owned().await;
         tokio::task::spawn_blocking(move || {
             loader.load();
             drop((loader, loading));
@@ -177,7 +180,8 @@ impl EnvironmentStore {
     }
 
     fn add(&self, stored: StoredEnvironment, locks: BTreeSet<String>, last_used: SystemTime) {
-        let (digest, stored) = (stored.record.digest.clone(), Arc::new(stored));
+        let digest = stored.record.digest.clone();
+        let stored = Arc::new(stored);
         stored.dir.set_kept(true);
         let environment = ReadyEnvironment { stored, locks, last_used, saved_use: last_used, compared: None };
         if let Some(replaced) = self.table().ready.insert(digest, environment) {
@@ -251,6 +255,7 @@ impl EnvironmentStore {
                 }
                 return;
             };
+
             environment.locks.remove(lock);
             let digest = environment.locks.is_empty().then(|| environment.stored.record.digest.clone());
             let mut unshared = Vec::from_iter(digest.and_then(|digest| self.withdraw(&mut table, &digest)));
@@ -259,6 +264,7 @@ impl EnvironmentStore {
             }
             unshared
         };
+
         directory::unlink(self.root.path(), lock);
         self.changes.send_replace(());
         for stored in unshared {

@@ -139,7 +139,9 @@ pub struct LockedPackage {
 impl SoftwareLock {
     /// A lock with these first sections.
     pub fn new(conda: &[String], pip: &[String], constraints: &[String], sections: Vec<LockSection>) -> Self {
-        let (conda, pip, constraints) = (conda.to_vec(), pip.to_vec(), constraints.to_vec());
+        let conda = conda.to_vec();
+        let pip = pip.to_vec();
+        let constraints = constraints.to_vec();
         Self { conda, pip, constraints, sections, ..Self::default() }.with_new_id()
     }
 
@@ -310,9 +312,11 @@ impl LockedPackage {
             PackageKind::Npm => is_npm_name(name) && are_plain(&words[1..]) && subdir.is_empty(),
             PackageKind::Wheel | PackageKind::Program => are_plain(&words) && subdir.is_empty(),
         };
+
         if !is_named || self.kind() != kind {
             return Err(format!("{file:?} is not a valid name of a package"));
         }
+
         let bits = match kind {
             PackageKind::Program => 0,
             PackageKind::Npm => 512,
@@ -332,7 +336,9 @@ impl LockedPackage {
 }
 
 fn sum_of<D: Digest>(path: &Path) -> io::Result<String> {
-    let (mut file, mut hash, mut buffer) = (std::fs::File::open(path)?, D::new(), vec![0; 1 << 16]);
+    let mut file = std::fs::File::open(path)?;
+    let mut hash = D::new();
+    let mut buffer = vec![0; 1 << 16];
     loop {
         match file.read(&mut buffer)? {
             0 => return Ok(HEXLOWER.encode(&hash.finalize())),

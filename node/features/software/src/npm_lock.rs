@@ -43,6 +43,7 @@ impl NpmLock {
             "musl" => ("linux", "musl"),
             other => (other, "glibc"),
         };
+
         let cpu = match &*platform.arch {
             "x86_64" => "x64",
             "aarch64" => "arm64",
@@ -50,6 +51,7 @@ impl NpmLock {
             "i686" => "ia32",
             other => other,
         };
+
         let mut packages = Vec::new();
         let entries = self.0["packages"].as_object().ok_or("npm has written no lock")?;
         for (path, entry) in entries.iter().filter(|(path, entry)| !path.is_empty() && entry["inBundle"] != true) {
@@ -61,6 +63,7 @@ impl NpmLock {
                 return Err(format!("npm:{name} does not exist for {}", platform.name()));
             }
         }
+
         packages.sort_by(|one, other| one.file.cmp(&other.file));
         packages.dedup();
         Ok(packages)

@@ -60,6 +60,7 @@ impl SoftwarePlatform {
         if let Some(platform) = std::env::var("RC_NODE_SOFTWARE_PLATFORM").ok().and_then(|text| text.parse().ok()) {
             return platform;
         }
+
         let arch = match std::env::consts::ARCH {
             #[cfg(unix)]
             "arm" if rustix::system::uname().machine().to_bytes().starts_with(b"armv6") => "armv6",
@@ -67,11 +68,13 @@ impl SoftwarePlatform {
             "x86" => "i686",
             other => other,
         };
+
         let (system, version) = match std::env::consts::OS {
             "linux" => c_library(Path::new("/"), arch),
             "macos" => ("macos", printed_version("sw_vers", "-productVersion")),
             other => (other, None),
         };
+
         let platform = Self::new(system, arch, version);
         // Without these tools, the `python3` of macOS opens a dialog.
         let may_ask = system != "macos" || Path::new("/Library/Developer/CommandLineTools").exists();
@@ -199,6 +202,7 @@ fn c_library(root: &Path, arch: &str) -> (&'static str, Option<MinorVersion>) {
         "i686" => ("i386-linux-gnu".to_owned(), "i386"),
         _ => (format!("{arch}-linux-gnu"), arch),
     };
+
     // The file is read and not run, which also works under an emulator.
     let version_in = |dir: &str| {
         const MARK: &[u8] = b"release version ";
@@ -206,6 +210,7 @@ fn c_library(root: &Path, arch: &str) -> (&'static str, Option<MinorVersion>) {
         let start = library.windows(MARK.len()).position(|bytes| bytes == MARK)? + MARK.len();
         MinorVersion::at_start_of(&String::from_utf8_lossy(library.get(start..start + 8)?))
     };
+
     let dirs = [&format!("lib/{debian}"), &format!("usr/lib/{debian}"), "lib64", "usr/lib64", "lib", "usr/lib"];
     match dirs.into_iter().find_map(version_in) {
         Some(version) => ("linux", Some(version)),
@@ -261,15 +266,18 @@ impl FromStr for SoftwarePlatform {
         let Some((system, arch)) = name.filter(|(system, arch)| is_word(system) && is_word(arch)) else {
             return Err(format!("{text:?} is not a platform such as \"linux-x86_64 2.36\""));
         };
+
         let version = words.clone().find_map(MinorVersion::at_start_of);
         let named = |name: &str| words.clone().find_map(|word| MinorVersion::at_start_of(word.strip_prefix(name)?));
         let mut platform =
             Self { is_bare: words.clone().any(|word| word == "bare"), ..Self::new(system, arch, version) };
         if platform.has_packages() {
-            (platform.own_python, platform.cuda) = (named("own-python="), named("cuda="));
+            platform.own_python = named("own-python=");
+            platform.cuda = named("cuda=");
         } else {
             platform.python = named("python=");
         }
+
         Ok(platform.with_projects(words.filter_map(|word| word.strip_prefix("pip:")?.split_once('='))))
     }
 }

@@ -255,7 +255,8 @@ impl PackageSources {
         progress(SoftwareProgress::new(SoftwareStep::Resolving));
         let session = ToolSession::open(self, CacheLane::RESOLVING, progress).await?;
         let added = async {
-            let (mut unserved, mut has_system) = (None, false);
+            let mut unserved = None;
+            let mut has_system = false;
             for platform in &platforms {
                 if lock.section(platform).is_some() {
                     continue;
@@ -275,6 +276,7 @@ impl PackageSources {
                     }
                 }
             }
+
             unserved.filter(|_| !has_system).map_or(Ok(()), Err)
         };
         let added = added.await;
@@ -369,10 +371,12 @@ async fn fill_pack(session: &ToolSession<'_>, section: &LockSection, dir: &Path)
     let scratch = session.lane.scratch()?;
     let mut files: Vec<_> = section.files().map(|(path, package)| (dir.join(path), package)).collect();
     files.extend(section.micromamba.iter().map(|package| (scratch.join(&package.file), package)));
+
     let built = |package: &LockedPackage| session.attachments.join(&package.file);
     for (path, wheel) in Vec::from_iter(files.extract_if(.., |(_, package)| built(package).exists())) {
         cache::link_or_copy(built(wheel), path).await?;
     }
+
     download::fetch(session, &files, Some(section), SoftwareStep::Downloading).await?;
     debian::add_tools(session, section, dir).await?;
     if let Some(package) = &section.micromamba {
@@ -392,6 +396,7 @@ pub fn fuzz_sources(bytes: &[u8]) {
             assert!(path.components().all(|part| matches!(part, std::path::Component::Normal(_))));
         }
     }
+
     let text = String::from_utf8_lossy(bytes);
     let platform = text.parse().or_else(|_| "linux-x86_64 2.36".parse::<SoftwarePlatform>());
     let platform = platform.expect("the second text is a platform");

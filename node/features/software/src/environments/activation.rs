@@ -40,7 +40,8 @@ impl ActivationVariables {
 
     /// Reads the output of [`SCRIPT`], which ran with this `PATH` and `HOME`.
     pub(super) fn read(printed: &[u8], prefix: &Path, path: &OsStr, home: &Path) -> Result<Self, String> {
-        let (mut variables, home_text) = (Self::of_prefix(prefix), home.to_string_lossy());
+        let mut variables = Self::of_prefix(prefix);
+        let home_text = home.to_string_lossy();
         let text = str::from_utf8(printed).map_err(|_| "the activation sets a variable that is not UTF-8")?;
         for (name, value) in text.split('\0').filter_map(|entry| entry.split_once('=')) {
             match name {
@@ -56,7 +57,8 @@ impl ActivationVariables {
     }
 
     fn read_path(&mut self, activated: &str, device: &OsStr, home: &Path) {
-        let (device, mut is_after): (Vec<_>, _) = (std::env::split_paths(device).collect(), false);
+        let device: Vec<_> = std::env::split_paths(device).collect();
+        let mut is_after = false;
         for dir in std::env::split_paths(activated) {
             if device.contains(&dir) {
                 is_after = true;
@@ -68,7 +70,8 @@ impl ActivationVariables {
 
     /// The variables for a command that has this `PATH` and `HOME` without software.
     pub(super) fn for_command(&self, path: &OsStr, home: &Path) -> Vec<(OsString, OsString)> {
-        let (before, after) = (self.path_before.iter(), self.path_after.iter());
+        let before = self.path_before.iter();
+        let after = self.path_after.iter();
         let dirs: Vec<_> =
             before.map(|dir| dir.as_os_str()).chain([path]).chain(after.map(|dir| dir.as_os_str())).collect();
         let value = |parts: &[String]| parts.iter().map(OsStr::new).collect::<Vec<_>>().join(home.as_os_str());
@@ -87,7 +90,9 @@ pub fn fuzz_activation(bytes: &[u8]) {
     for (name, version) in super::system_packages::read_database(&String::from_utf8_lossy(bytes)) {
         crate::python_version::admits_release(name, version);
     }
-    let (prefix, path, home) = (Path::new("/env"), OsStr::new("/bin"), Path::new("/task"));
+    let prefix = Path::new("/env");
+    let path = OsStr::new("/bin");
+    let home = Path::new("/task");
     if let Ok(variables) = ActivationVariables::read(bytes, prefix, path, home) {
         let all = variables.for_command(path, home);
         assert!(all.last().is_some_and(|(_, path)| path.as_encoded_bytes().starts_with(b"/env/bin:")));

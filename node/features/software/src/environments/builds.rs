@@ -41,11 +41,13 @@ impl EnvironmentStore {
             };
 
             if outcome.is_ok() {
-                let (work, out) = (dirs.work.path().to_owned(), out.to_owned());
+                let work = dirs.work.path().to_owned();
+                let out = out.to_owned();
                 blocking(move || copy_results(&work, &out)).await?;
             }
             Ok(outcome)
         };
+
         built.await.map_err(|stop| match stop {
             InstallStop::Failed(why) => SoftwareError::Failed(format!("cannot build a package: {why}")),
             _ => SoftwareError::disk_full(self.root.path()),

@@ -215,6 +215,7 @@ pub(super) fn load(
             clear(&dir);
         }
     }
+
     for path in others {
         let environment = path.read_link().ok().and_then(|name| found.get_mut(&root.join(name)));
         if let Some((_, locks, _)) = environment {
@@ -224,5 +225,6 @@ pub(super) fn load(
             let _ = fs::remove_file(&path);
         }
     }
+
     found.into_values().collect()
 }

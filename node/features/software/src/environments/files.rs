@@ -122,14 +122,17 @@ pub(super) fn seal(dir: &Path, sandbox: &Sandbox) -> io::Result<()> {
     let dir_mode = if other_user.is_some() || sandbox.tier() > SandboxTier::Limits { 0o755 } else { 0o555 };
     // A system is mounted read-only, and copies of its templates must be writable.
     let system = dir.join(SYSTEM);
+
     walk(dir, |path, about| {
         if about.uid() != installer {
             // This is a second name of a file that is taken already, or that was never the installer's.
             return Ok(());
         }
+
         if other_user.is_some() {
             lchown(path, Some(0), Some(0))?;
         }
+
         let mode = match about.mode() & 0o111 {
             _ if about.is_symlink() => return Ok(()),
             _ if about.is_dir() => dir_mode,

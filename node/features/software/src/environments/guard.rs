@@ -73,8 +73,10 @@ impl EnvironmentStore {
         if table.provided.contains(lock) {
             return Some(EnvironmentGuard(None));
         }
+
         let environment = table.of_lock(lock)?;
-        let (stored, now) = (Arc::clone(&environment.stored), SystemTime::now());
+        let stored = Arc::clone(&environment.stored);
+        let now = SystemTime::now();
         environment.last_used = now;
         // A clock that was set back counts as a long time, too.
         if !now.duration_since(environment.saved_use).is_ok_and(|age| age < SAVE_INTERVAL) {
@@ -82,11 +84,13 @@ impl EnvironmentStore {
             let dir = stored.dir.path().to_owned();
             tokio::task::spawn_blocking(move || StoredEnvironment::save_use(&dir, now));
         }
+
         drop(table);
         if !stored.exists() {
             self.discard(&stored);
             return None;
         }
+
         Some(EnvironmentGuard(Some(stored)))
     }
 
@@ -107,6 +111,7 @@ impl EnvironmentStore {
                 is_due
             })
         };
+
         let looked_at = Arc::clone(stored);
         let look = move || Ok(if is_due { looked_at.is_intact() } else { looked_at.exists() });
         let is_damaged = blocking(look).await.is_ok_and(|is_intact| !is_intact);
@@ -117,7 +122,8 @@ impl EnvironmentStore {
     }
 
     fn discard(&self, stored: &Arc<StoredEnvironment>) {
-        let (mut table, digest) = (self.table(), &stored.record.digest);
+        let mut table = self.table();
+        let digest = &stored.record.digest;
         if table.ready.get(digest).is_some_and(|ready| Arc::ptr_eq(&ready.stored, stored)) {
             tracing::warn!(path = %stored.dir.path().display(), "the files of an environment were changed or removed");
             self.withdraw(&mut table, digest);

@@ -41,7 +41,8 @@ impl ImageSize {
 
 /// The place below `root` that a path leads to for a program with that root. It has no links, and need not exist.
 pub(super) fn resolve_in(root: &Path, path: &Path) -> io::Result<PathBuf> {
-    let (mut real, mut rest) = (root.to_owned(), Vec::from_iter(path.iter().rev().map(OsString::from)));
+    let mut real = root.to_owned();
+    let mut rest = Vec::from_iter(path.iter().rev().map(OsString::from));
     for _ in 0..=STEPS_MAX {
         let Some(name) = rest.pop() else { return Ok(real) };
         match name.as_bytes() {
@@ -55,6 +56,7 @@ pub(super) fn resolve_in(root: &Path, path: &Path) -> io::Result<PathBuf> {
             },
         }
     }
+
     Err(io::Error::other(format!("its path and its links have more than {STEPS_MAX} names")))
 }
 
@@ -117,6 +119,7 @@ impl<'a> LayerUnpacker<'a> {
             if entry.is_err() && has_ended.get() && allowed.get() == HEADER_BYTES_MAX {
                 break;
             }
+
             let mut entry = entry?;
             self.count(entry.size().saturating_add(HEADER_BYTES_MAX - allowed.replace(entry.size())))?;
             let name = entry.path()?.into_owned();
@@ -126,6 +129,7 @@ impl<'a> LayerUnpacker<'a> {
                     format!("{:.100}: {error}", name.to_string_lossy().escape_debug().to_string()),
                 )
             })?;
+
             io::copy(&mut entry, &mut io::sink())?;
             allowed.set(HEADER_BYTES_MAX);
         }
@@ -155,7 +159,10 @@ impl<'a> LayerUnpacker<'a> {
 
     fn add(&mut self, name: &Path, entry: &mut tar::Entry<'_, MeteredReader<'_>>) -> io::Result<()> {
         let kind = entry.header().entry_type();
-        let Some(path) = self.place_of(name)?.filter(|_| kind != EntryType::XGlobalHeader) else { return Ok(()) };
+        let Some(path) = self.place_of(name)? else { return Ok(()) };
+        if kind == EntryType::XGlobalHeader {
+            return Ok(());
+        }
         let dir = path.parent().unwrap_or(self.root);
         match path.file_name().unwrap_or_default().as_bytes().strip_prefix(b".wh.") {
             Some(b".wh..opq") => return self.hide_inside(dir),

@@ -88,7 +88,8 @@ impl EnvironmentStore {
         pack: &Path,
         progress: &ProgressSink<'_>,
     ) -> Result<StoredEnvironment, InstallError> {
-        let (section, dir) = (plan.section.clone(), pack.to_owned());
+        let section = plan.section.clone();
+        let dir = pack.to_owned();
         let likely = blocking(move || Ok(super::room::likely_peak(&section, &dir))).await.unwrap_or_default();
         let mut ran_short = false;
         // Each round learns more about the size, until the software fits or `make_disk_room` refuses it.
@@ -111,7 +112,8 @@ impl EnvironmentStore {
     }
 
     pub(super) async fn install_directories(&self) -> io::Result<InstallDirectories> {
-        let (root, user) = (self.root.path().to_owned(), self.sandbox.other_user());
+        let root = self.root.path().to_owned();
+        let user = self.sandbox.other_user();
         blocking(move || {
             // Somebody may have deleted it, to free space.
             super::location::make_own(&root, user.is_some())?;
@@ -153,6 +155,7 @@ impl EnvironmentStore {
             filled =
                 Err(InstallStop::DiskLow(blocking(move || Ok(all.iter().map(|dir| files::measure(dir)).sum())).await?));
         }
+
         let InstallDirectories { target, pack, work } = dirs;
         tokio::join!(pack.delete(), work.delete());
         match filled {
@@ -178,12 +181,15 @@ impl EnvironmentStore {
         names.extend((!section.conda.is_empty()).then(|| PathBuf::from(PACK_MICROMAMBA)));
         let tools = fs::read_dir(pack.join(PACK_TOOLS)).into_iter().flatten().flatten();
         names.extend(tools.map(|tool| Path::new(PACK_TOOLS).join(tool.file_name())));
-        let (from, to) = (pack.to_owned(), dirs.pack.path().to_owned());
+
+        let from = pack.to_owned();
+        let to = dirs.pack.path().to_owned();
         let has_other_user = self.sandbox.other_user().is_some();
         let (abort, aborted) = watch::channel(false);
         let steps = async {
             if let Some(image) = section.image.clone() {
-                let (dir, user) = (dirs.target.path().to_owned(), self.sandbox.other_user());
+                let dir = dirs.target.path().to_owned();
+                let user = self.sandbox.other_user();
                 let is_stopped = move || aborted.has_changed().unwrap_or(true);
                 blocking(move || installed_image::unpack(&image, &from, &dir, user, &is_stopped)).await?;
                 return Ok(ActivationVariables::default());
@@ -191,9 +197,11 @@ impl EnvironmentStore {
             blocking(move || names.iter().try_for_each(|name| stage(&from, &to, name, has_other_user))).await?;
             InstallSteps::new(self, dirs, plan.uses_own_python(), aborted).run(plan, base).await
         };
+
         let packages_total =
             (section.conda.len() + section.wheels.len() + section.debian.len() + section.npm.len()) as u64;
-        let (records, mut reported) = (dirs.target.path().join(PREFIX).join("conda-meta"), None);
+        let records = dirs.target.path().join(PREFIX).join("conda-meta");
+        let mut reported = None;
         let tick = || {
             // The directory has a record for each linked package, and a history.
             let listed = fs::read_dir(&records).map_or(0, |entries| entries.take(section.conda.len() + 1).count());
@@ -201,6 +209,7 @@ impl EnvironmentStore {
             let unpacked =
                 fs::read_dir(dirs.target.path().join(SYSTEM).join("usr/share/doc")).map_or(0, Iterator::count);
             let packages_done = (listed.saturating_sub(1) + unpacked.min(section.debian.len())) as u64;
+
             if reported.replace(packages_done) != Some(packages_done) {
                 progress(SoftwareProgress {
                     packages_done,
@@ -209,12 +218,14 @@ impl EnvironmentStore {
                 });
             }
         };
+
         tokio::pin!(steps);
         let stop = tokio::select! {
             biased;
             Err(stop) = self.watch_room(dirs.target.path(), section.bytes(), tick) => stop,
             done = &mut steps => return done,
         };
+
         // The space of a deleted file is free only when its writer has ended.
         abort.send_replace(true);
         drop(steps.await);
@@ -228,7 +239,8 @@ impl EnvironmentStore {
         plan: &InstallPlan,
         variables: ActivationVariables,
     ) -> Result<StoredEnvironment, InstallStop> {
-        let (path, sandbox) = (dir.path().to_owned(), Arc::clone(&self.sandbox));
+        let path = dir.path().to_owned();
+        let sandbox = Arc::clone(&self.sandbox);
         let others: Vec<_> = self.table().ready.values().map(|ready| ready.stored.dir.path().to_owned()).collect();
         let image = plan.section.image.as_ref().map(|image| image.settings.clone());
         let is_image = image.is_some();
@@ -239,11 +251,13 @@ impl EnvironmentStore {
             }
             Ok((files::summarize(&path)?, files::inodes(&path)?))
         };
+
         let (files, inodes) = blocking(seal).await?;
         if let Err(stop) = self.make_limit_room(&inodes).await {
             dir.delete().await;
             return Err(stop);
         }
+
         let record = EnvironmentRecord {
             digest: plan.digest.clone(),
             prefix: self.sandbox.read_seen(dir.path()).join(PREFIX),
@@ -254,6 +268,7 @@ impl EnvironmentStore {
             image,
             has_projects: !plan.section.projects.is_empty(),
         };
+
         let stored = StoredEnvironment { dir, record, inodes };
         let commit = move || files::sync(stored.dir.path(), &files).and_then(|()| stored.commit()).map(|()| stored);
         Ok(blocking(commit).await?)
@@ -262,7 +277,8 @@ impl EnvironmentStore {
 
 /// Puts a file of a pack where the tools can use it: as a link if its mode allows that, because the mode must not change.
 pub(super) fn stage(pack: &Path, staged: &Path, name: &Path, has_other_user: bool) -> io::Result<()> {
-    let (from, to) = (pack.join(name), staged.join(name));
+    let from = pack.join(name);
+    let to = staged.join(name);
     let about = from.symlink_metadata().ok().filter(fs::Metadata::is_file);
     let about = about.ok_or_else(|| io::Error::other(format!("its pack lacks {}", name.display())))?;
     fs::create_dir_all(to.parent().unwrap_or(staged))?;

@@ -28,12 +28,14 @@ pub(super) struct SoftwareRoot {
 impl SoftwareRoot {
     /// Creates the directory. Blocks.
     pub(super) fn choose(data_dir: &Path, sandbox: &Sandbox) -> io::Result<Self> {
-        let (data_dir, temp) = (data_dir.canonicalize()?, std::env::temp_dir());
+        let data_dir = data_dir.canonicalize()?;
+        let temp = std::env::temp_dir();
         let name = format!("{SOFTWARE_DIR}-{}", &blake3::hash(data_dir.as_os_str().as_encoded_bytes()).to_hex()[..16]);
         let lasting = places_on_disk(&SHARED, &data_dir).into_iter().filter(|dir| dir.parent().is_some());
         let mut shared: Vec<_> = lasting.chain([temp]).flat_map(fs::canonicalize).collect();
         // The software of a temporary node must not outlast its data.
         shared.sort_by_key(|dir| !data_dir.starts_with(dir));
+
         let own = data_dir.join(SOFTWARE_DIR);
         let mut places: Vec<_> = [own.clone()].into_iter().chain(shared.iter().map(|dir| dir.join(&name))).collect();
         let has_other_user = sandbox.other_user().is_some();
@@ -42,6 +44,7 @@ impl SoftwareRoot {
             (!has_other_user || is_reachable()) && (sandbox.tier() == SandboxTier::Namespaces || is_plain(place))
         };
         let mut error = io::Error::other("its path must be short, without spaces, and open to the user of commands");
+
         for path in places.clone().into_iter().filter(suits) {
             match make_own(&path, has_other_user) {
                 Ok(open) => {
@@ -52,6 +55,7 @@ impl SoftwareRoot {
                 Err(refusal) => error = refusal,
             }
         }
+
         Err(io::Error::new(error.kind(), format!("cannot create a directory for software (set TMPDIR): {error}")))
     }
 

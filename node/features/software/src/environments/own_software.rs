@@ -26,7 +26,10 @@ impl EnvironmentStore {
 
     /// The platform together with the projects of the device's Python, if it offers any.
     pub async fn with_own_projects(&self, device: &SoftwarePlatform) -> Option<SoftwarePlatform> {
-        let system = self.own_software().await.system.filter(|_| !device.has_packages())?;
+        let system = self.own_software().await.system?;
+        if device.has_packages() {
+            return None;
+        }
         let projects =
             system.versions.iter().filter_map(|(name, version)| Some((name.strip_prefix("pip:")?, &**version)));
         Some(device.clone().with_projects(projects)).filter(|with| with != device)

@@ -323,7 +323,8 @@ mod tests {
         if let Some((name, version)) = provides.split_once('@') {
             let mut system = SystemPackages::default();
             system.versions.insert(name.to_owned(), version.to_owned());
-            (own.is_system_offered, own.system) = (true, Some(system.into()));
+            own.is_system_offered = true;
+            own.system = Some(system.into());
         }
         match own.need(&lock, &device) {
             Ok(DeviceNeed::Environment(plan)) => (if plan.has_pack() { "pack" } else { "own Python" }).to_owned(),

@@ -133,7 +133,8 @@ impl EnvironmentStore {
     /// Refuses an environment that would not fit even without the unused ones.
     pub(super) fn check_room(&self, plan: &InstallPlan) -> Result<RoomNeeded, InstallError> {
         let needed = self.room_needed(plan);
-        let (used, limit) = (self.used_bytes_with(&[]), show_limit(self.bytes_max));
+        let used = self.used_bytes_with(&[]);
+        let limit = show_limit(self.bytes_max);
         if needed.kept.saturating_add(used) > self.bytes_max {
             let others = if needed.kept > self.bytes_max {
                 String::new()
@@ -145,6 +146,7 @@ impl EnvironmentStore {
                 show_size(needed.kept)
             )));
         }
+
         if needed.peak >= self.possible_room() {
             return Err(self.disk_too_full(needed.peak.max(plan.section.bytes().saturating_mul(PEAK_FACTOR))));
         }

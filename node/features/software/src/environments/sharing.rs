@@ -45,7 +45,8 @@ fn is_equal(name: &Path, (dir, own): (&Path, &Metadata), other: &Path) -> io::Re
 /// The lengths are equal.
 fn has_content(path: &Path, mut content: impl Read) -> io::Result<bool> {
     let mut file = File::open(path)?;
-    let (mut ours, mut theirs) = ([0; 1 << 14], [0; 1 << 14]);
+    let mut ours = [0; 1 << 14];
+    let mut theirs = [0; 1 << 14];
     loop {
         let read = content.read(&mut ours)?;
         file.read_exact(&mut theirs[..read])?;
@@ -57,7 +58,8 @@ fn has_content(path: &Path, mut content: impl Read) -> io::Result<bool> {
 
 fn replace(path: &Path, twin: &Path) -> io::Result<()> {
     let parent = path.parent().unwrap_or(path);
-    let (before, link) = (parent.metadata()?, parent.join(".rc-node-link"));
+    let before = parent.metadata()?;
+    let link = parent.join(".rc-node-link");
     set_mode(parent, 0o755)?;
     // Android has no hard links.
     if fs::hard_link(twin, &link).is_ok() {

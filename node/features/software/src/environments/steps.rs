@@ -89,12 +89,15 @@ impl<'a> InstallSteps<'a> {
         uses_own_python: bool,
         aborted: watch::Receiver<bool>,
     ) -> Self {
-        let (sandbox, programs) = (&*environments.sandbox, environments.programs.get());
+        let sandbox = &*environments.sandbox;
+        let programs = environments.programs.get();
         let mut read = vec![dirs.pack.path().to_owned()];
         if uses_own_python {
             read.extend(programs.iter().flat_map(|programs| &programs.read).filter(|path| path.exists()).cloned());
         }
-        let (work, write) = (dirs.work.path().to_owned(), vec![dirs.target.path().to_owned()]);
+
+        let work = dirs.work.path().to_owned();
+        let write = vec![dirs.target.path().to_owned()];
         let path = programs.map(|programs| programs.path.clone()).or_else(|| std::env::var_os("PATH"));
         Self {
             sandbox,
@@ -126,6 +129,7 @@ impl<'a> InstallSteps<'a> {
         if !section.debian.is_empty() {
             self.install_system(plan, base).await?;
         }
+
         let has_conda = !section.conda.is_empty();
         if has_conda {
             self.link_conda_packages(section).await?;
@@ -134,20 +138,24 @@ impl<'a> InstallSteps<'a> {
             let argv = ["python3", "-m", "venv", "--without-pip", "--system-site-packages"];
             self.start(arguments(&argv, [&self.prefix]), Vec::new()).await?.checked("the device's python3")?;
         }
+
         // The device's own packages may change later.
         self.install_wheels(section, "wheels", (!has_conda).then(|| "--ignore-installed".to_owned())).await?;
         if !section.projects.is_empty() {
             self.prepare_projects(section).await?;
         }
+
         self.compile().await?;
         let mut variables = match (has_conda, plan.is_virtual) {
             (true, _) => self.activate().await?,
             (_, true) => ActivationVariables::of_virtual_environment(&self.prefix),
             _ => ActivationVariables::of_prefix(&self.prefix),
         };
+
         if self.system.is_some() {
             variables.set("SSL_CERT_FILE", SystemRoot::CERTIFICATES.as_ref());
         }
+
         self.install_programs(section, &mut variables).await?;
         Ok(variables)
     }
@@ -182,11 +190,13 @@ impl<'a> InstallSteps<'a> {
 
     /// Runs the scripts of the conda packages as conda does: in the order of installation, in the activated environment.
     async fn run_link_scripts(&self, section: &LockSection) -> Result<(), InstallStop> {
-        let (prefix, packages) = (self.dirs.target.path().join(PREFIX), section.conda.clone());
+        let prefix = self.dirs.target.path().join(PREFIX);
+        let packages = section.conda.clone();
         let scripts = blocking(move || Ok(link_scripts(&prefix, &packages))).await?;
         if scripts.is_empty() {
             return Ok(());
         }
+
         // Activation may need the work of these scripts. It counts when it runs after them.
         let activated = self.activate().await.unwrap_or_else(|_| ActivationVariables::of_prefix(&self.prefix));
         for script in scripts {
@@ -300,15 +310,20 @@ impl<'a> InstallSteps<'a> {
             ("HOME".into(), self.home.clone().into()),
             ("TMPDIR".into(), self.home.clone().into()),
         ];
+
         env.extend(rc_node_sandbox::system_variables());
         env.extend(variables);
-        let (program, limits) = (argv.remove(0), ProcessLimits::default());
+        let program = argv.remove(0);
+        let limits = ProcessLimits::default();
         let name = Path::new(&program).file_name().unwrap_or_default().to_string_lossy().into_owned();
         let program = ProgramSpec { program, args: argv, env, cwd: PathBuf::new(), stdin: false, limits };
         let channels = ProgramChannels { system: self.system.clone(), ..ProgramChannels::default() };
         let launched = self.sandbox.launch_with_channels(program, &self.policy, 0o022, channels).await;
         let mut process = launched.map_err(|error: LaunchError| InstallStop::Failed(error.to_string()))?;
-        let (pipes, mut stdout, mut stderr) = ((process.stdout.take(), process.stderr.take()), Vec::new(), Vec::new());
+        let pipes = (process.stdout.take(), process.stderr.take());
+        let mut stdout = Vec::new();
+        let mut stderr = Vec::new();
+
         let ended = async {
             let mut aborted = self.aborted.clone();
             let (has_ended, is_late) = tokio::select! {
@@ -321,6 +336,7 @@ impl<'a> InstallSteps<'a> {
             }
             Some(process.wait().await).filter(|_| !is_late)
         };
+
         let exit = {
             let reading = async { tokio::join!(keep_end(pipes.0, &mut stdout), keep_end(pipes.1, &mut stderr)) };
             tokio::pin!(ended, reading);
@@ -333,6 +349,7 @@ impl<'a> InstallSteps<'a> {
                 }
             }
         };
+
         let late = || InstallStop::Failed(format!("{name} did not finish within {}", show_duration(STEP_TIME_MAX)));
         Ok(StepOutput { code: exit.ok_or_else(late)??.code(), stdout, stderr })
     }
@@ -374,6 +391,7 @@ fn link_scripts(prefix: &Path, packages: &[LockedPackage]) -> Vec<LinkScript> {
         let record = serde_json::from_reader(io::BufReader::new(std::fs::File::open(path).ok()?));
         record.ok().map(|record: PackageRecord| record.build_number)
     };
+
     let script = |kind: &str, package: &LockedPackage| {
         let path = Some(format!("bin/.{}-{kind}.sh", package.name)).filter(|path| is_file(&prefix.join(path)))?;
         let variables = [
@@ -383,6 +401,7 @@ fn link_scripts(prefix: &Path, packages: &[LockedPackage]) -> Vec<LinkScript> {
         ];
         Some(LinkScript { name: format!("the {kind} script of {}", package.name), path, variables })
     };
+
     let of_kind = |kind: &'static str| packages.iter().filter_map(move |package| script(kind, package));
     of_kind("pre-link").chain(of_kind("post-link")).collect()
 }

@@ -31,7 +31,8 @@ pub(super) fn unpacked_bytes(package: &Path) -> Option<u64> {
     let directory = part(&file, number(&end, 16, 4)?, directory_bytes)?;
 
     let is_conda = package.extension()? == "conda";
-    let (mut entry, mut sum) = (&directory[..], 0);
+    let mut entry = &directory[..];
+    let mut sum = 0;
     while !entry.is_empty() {
         if is_conda && entry.get(ENTRY_BYTES..)?.starts_with(b"pkg-") {
             return frame_content_bytes(&file, number(entry, 42, 4)?);

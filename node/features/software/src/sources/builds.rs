@@ -26,7 +26,8 @@ pub(super) fn files_in(dir: &Path) -> Vec<PathBuf> {
 /// Builds the wheel of a release, unless that was done before, and adds it to the session's attachments.
 pub(super) async fn build_release(session: &ToolSession<'_>, name: &str, version: &str) -> BuildOutcome<()> {
     let key = blake3::hash(format!("{:?} {name} {version}", session.index.url).as_bytes()).to_string();
-    let (built, failure) = (session.lane.lists().join("built").join(&key), session.lane.work().join(&key));
+    let built = session.lane.lists().join("built").join(&key);
+    let failure = session.lane.work().join(&key);
     if let Ok(why) = fs::read_to_string(&failure) {
         return Ok(Err(why));
     }
@@ -72,7 +73,8 @@ pub(super) async fn run_pip(session: &ToolSession<'_>, dir: &Path, words: &[&str
     };
     (session.progress)(SoftwareProgress::new(SoftwareStep::Building));
 
-    let (tools, out) = (python_tools::directory(session), session.lane.scratch()?);
+    let tools = python_tools::directory(session);
+    let out = session.lane.scratch()?;
     let mut asked = Vec::new();
     let outcome = loop {
         let said = match builder.run_pip(&tools, dir, words, &out).await? {

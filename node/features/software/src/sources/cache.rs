@@ -50,6 +50,7 @@ impl CacheLane {
         // The files for the tools may hold the credentials of a mirror.
         fs::create_dir_all(cache_dir).map_err(SoftwareError::at(cache_dir))?;
         private.recursive(true).create(&dir).map_err(SoftwareError::at(&dir))?;
+
         let path = dir.with_extension("lock");
         let lock =
             File::options().read(true).append(true).create(true).open(&path).map_err(SoftwareError::at(&path))?;
@@ -60,11 +61,13 @@ impl CacheLane {
                 Err(TryLockError::Error(error)) => return Err(SoftwareError::at(&path)(error)),
             }
         }
+
         let lane = Self { cache_dir: cache_dir.to_owned(), dir, lock };
         if lane.work().exists() {
             remove(lane.lists()).await;
             remove(lane.work()).await;
         }
+
         fs::create_dir(lane.work()).map_err(SoftwareError::at(cache_dir))?;
         Ok(lane)
     }
@@ -96,6 +99,7 @@ impl CacheLane {
             other => other,
         };
         let is_suspect = matches!(result, Err(SoftwareError::DiskFull(_) | SoftwareError::Failed(_)));
+
         let cleaned = blocking(move || {
             let mut bytes = 0;
             visit_files(&self.lists(), &|_| true, &mut |_, size| bytes += size);
@@ -107,6 +111,7 @@ impl CacheLane {
             }
             fs::remove_dir_all(self.work())
         });
+
         if let Err(error) = cleaned.await {
             tracing::warn!(%error, "cannot clean the cache of packages");
         }

@@ -64,9 +64,11 @@ fn create(session: &ToolSession<'_>, prefix: &Path, packages: &Path, own: &Value
         "compile_pyc": false,
         "remote_connect_timeout_secs": CONNECT_TIMEOUT_SECONDS,
     });
+
     for (key, value) in [&session.channel.network, own].into_iter().filter_map(Value::as_object).flatten() {
         settings[key] = value.clone();
     }
+
     // JSON is YAML. Unlike an argument, the file hides the password of a mirror from other users.
     let file = session.lane.work().join("settings.yaml");
     write(&file, &settings.to_string())?;
@@ -111,6 +113,7 @@ fn dry_run(
         command.env("CONDA_OVERRIDE_ARCHSPEC", &platform.arch);
         command.args(["--platform", platform.conda_subdir().unwrap_or("noarch")]);
     }
+
     command.arg("--dry-run").args(specs);
     Ok(command)
 }
@@ -221,7 +224,8 @@ async fn create_from(
     prefix: Option<&Path>,
     mirror: &str,
 ) -> Result<(), SoftwareError> {
-    let (list, unused) = (dir.join("explicit.txt"), dir.join("unused"));
+    let list = dir.join("explicit.txt");
+    let unused = dir.join("unused");
     let mut text = "@EXPLICIT\n".to_owned();
     for url in urls {
         let _ = writeln!(text, "{url}");
@@ -263,6 +267,7 @@ pub(super) async fn extract(session: &ToolSession<'_>, archive: &Path, dir: &Pat
     if !output.succeeded {
         return Err(failed(session, &output.stderr, "this device"));
     }
+
     // micromamba does not report every write that fails.
     let list = std::fs::read(dir.join("info/paths.json")).unwrap_or_default();
     let list: Value = serde_json::from_slice(&list).unwrap_or_default();
@@ -272,9 +277,11 @@ pub(super) async fn extract(session: &ToolSession<'_>, archive: &Path, dir: &Pat
             !found.is_file() || entry["size_in_bytes"].as_u64().is_none_or(|size| size == found.len())
         })
     };
+
     if list["paths"].as_array().is_some_and(|entries| entries.iter().all(is_whole)) {
         return Ok(());
     }
+
     let name = archive.file_name().unwrap_or_default().display();
     Err(SoftwareError::Failed(format!("cannot unpack {name}: files are missing or incomplete")))
 }

@@ -199,7 +199,9 @@ pub(super) async fn download(
 pub(super) fn read_solution(stdout: &str) -> Result<Vec<LockedPackage>, SoftwareError> {
     let read = |line: &str| {
         let mut words = line.rsplit(' ');
-        let (sha256, bytes, file) = (words.next()?.strip_prefix("SHA256:")?, words.next()?, words.next()?);
+        let sha256 = words.next()?.strip_prefix("SHA256:")?;
+        let bytes = words.next()?;
+        let file = words.next()?;
         let mut parts = file.split('_').map(|part| percent_decode_str(part).decode_utf8_lossy().into_owned());
         let package = LockedPackage {
             name: parts.next()?,
@@ -212,6 +214,7 @@ pub(super) fn read_solution(stdout: &str) -> Result<Vec<LockedPackage>, Software
         };
         package.check(PackageKind::Debian).is_ok().then_some(package)
     };
+
     let unread = |line| SoftwareError::Failed(format!("cannot read the solution of apt: {}", failure::detail(line)));
     stdout.lines().filter(|line| line.starts_with('\'')).map(|line| read(line).ok_or_else(|| unread(line))).collect()
 }
@@ -225,6 +228,7 @@ fn unsolvable(ToolOutput { stdout, stderr, .. }: &ToolOutput, arch: &str) -> Opt
     let error = stderr.lines().find_map(|line| line.strip_prefix("E: "))?;
     let providers = Vec::from_iter(listed("provided by:").iter().filter_map(|line| line.split(' ').next()));
     let conflicts = listed("unmet dependencies:").join("; ");
+
     let why = match Vec::from_iter(error.split('\''))[..] {
         ["Package ", name, _] if !providers.is_empty() => {
             format!("several packages provide {APT}{name}; choose one of {}", providers.join(", "))
@@ -254,6 +258,7 @@ pub(super) async fn add_tools(
             return Err(failure::of_tool("dpkg-deb", &output.stderr, "this device", &session.lane.cache_dir));
         }
     }
+
     let mut files = Vec::new();
     cache::visit_files(&unpacked, &|dir| !["gconv", "share"].contains(&dir), &mut |path, _| files.push(path));
     for (name, file) in tools_among(&files) {

@@ -46,20 +46,24 @@ pub(super) async fn fetch(
             missing.push(package);
         }
     }
+
     (session.progress)(progress);
     for batch in batches(missing) {
         check_room(&session.lane.cache_dir, progress.bytes_total - progress.bytes_done)?;
         let mut left = batch;
         while !left.is_empty() {
-            let (before, dir) = (left.len(), session.lane.scratch()?);
+            let before = left.len();
+            let dir = session.lane.scratch()?;
             let result = download(session, &left, section, &dir, progress).await;
             left = keep_intact(session, left, &dir, &mut progress).await?;
+
             let damaged = left.first().filter(|_| result.is_ok()).map(|package| {
                 SoftwareError::Failed(format!(
                     "the download of {} does not have the SHA-256 sum of the lock",
                     package.file
                 ))
             });
+
             cache::remove(dir).await;
             // The tools retry a few times. On a bad link, they get more tries as long as packages arrive.
             match damaged.map_or(result, Err) {
@@ -68,8 +72,10 @@ pub(super) async fn fetch(
                 _ => {}
             }
         }
+
         (session.progress)(progress);
     }
+
     for (path, package) in files {
         cache::link_or_copy(session.lane.package(package.sum()), path.clone()).await?;
     }
@@ -82,7 +88,8 @@ fn count(progress: &mut SoftwareProgress, package: &LockedPackage) {
 }
 
 async fn is_intact(package: &LockedPackage, path: &Path) -> bool {
-    let (package, path) = (package.clone(), path.to_owned());
+    let package = package.clone();
+    let path = path.to_owned();
     blocking(move || package.verify(&path)).await.unwrap_or(false)
 }
 
@@ -101,7 +108,8 @@ fn check_room(dir: &Path, bytes: u64) -> Result<(), SoftwareError> {
 
 /// Each batch has packages of one kind, and one version of a Python project.
 fn batches(mut packages: Vec<&LockedPackage>) -> Vec<Vec<&LockedPackage>> {
-    let (mut batches, mut bytes) = (Vec::<Vec<&LockedPackage>>::new(), 0_u64);
+    let mut batches = Vec::<Vec<&LockedPackage>>::new();
+    let mut bytes = 0_u64;
     packages.sort_by_key(|package| package.kind());
     for package in packages {
         let goes_with = |other: &&LockedPackage| {
@@ -148,6 +156,7 @@ async fn download(
         if let Ok(result) = tokio::time::timeout(interval, &mut tool).await {
             return result;
         }
+
         let now = match npm_bytes_before {
             // npm's lock has no sizes.
             Some(earlier) => {
@@ -156,6 +165,7 @@ async fn download(
             }
             None => progress_in(dir, batch, before),
         };
+
         if now.bytes_done > shown.bytes_done {
             shown = now;
             (session.progress)(now);
@@ -207,7 +217,8 @@ async fn keep_intact<'a>(
     dir: &Path,
     progress: &mut SoftwareProgress,
 ) -> Result<Vec<&'a LockedPackage>, SoftwareError> {
-    let (found, mut left) = (arrived(&batch, dir), Vec::new());
+    let found = arrived(&batch, dir);
+    let mut left = Vec::new();
     for package in batch {
         match found.get(&package.file) {
             Some((_, path)) if is_intact(package, path).await => {

@@ -62,7 +62,8 @@ async fn solve_with_unknown(
     let mut pins = query.constraints.to_vec();
     pins.extend(solution.wheels.iter().map(|wheel| format!("{}=={}", wheel.name, wheel.version)));
     if let Ok(whole) = wheels::solve(session, WheelQuery { constraints: &pins, ..query }).await? {
-        (solution.wheels, solution.projects) = (whole.wheels, whole.projects);
+        solution.wheels = whole.wheels;
+        solution.projects = whole.projects;
     } else {
         solution.notices.push(format!(
             "only a build can tell the version of {}, so the versions and extras that other packages ask of it are ignored",

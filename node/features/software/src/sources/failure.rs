@@ -167,6 +167,7 @@ pub(super) fn of_uv(said: &str) -> Option<WheelProblem> {
     if text.contains("could not be queried") || text.contains("403 Forbidden") {
         return None;
     }
+
     let (_, proof) = text.split_once("No solution found")?;
     let proof = proof.split_once("Because ").map_or(proof, |(_, rest)| rest);
     let word_before = |words: &str| Some(shortened(proof.split_once(words)?.0.rsplit(' ').next()?));
@@ -174,11 +175,13 @@ pub(super) fn of_uv(said: &str) -> Option<WheelProblem> {
     if let Some(project) = word_before(" was not found in the package registry") {
         return Some(WheelProblem::Unknown(format!("the wheel index has no project {project}")));
     }
+
     let hints = ["Wheels are required for `", "found wheels for `", "Wheels are available for `"];
     let lacking = hints.into_iter().find_map(word_after).or_else(|| word_before(" has no wheels"));
     if let Some(project) = lacking {
         return Some(WheelProblem::NoWheel(name_of(&project).to_owned()));
     }
+
     let first = proof.split(", we can conclude").next().unwrap_or(proof);
     let mut required: Vec<_> = Vec::new();
     for rest in proof.split("you require ").skip(1) {
@@ -188,6 +191,7 @@ pub(super) fn of_uv(said: &str) -> Option<WheelProblem> {
             required.push(spec);
         }
     }
+
     let specs = shortened(&required.iter().map(|spec| format!("pip:{spec}")).collect::<Vec<_>>().join(" and "));
     let verdict = if required.len() > 1 { "conflict" } else { "cannot be satisfied" };
     Some(WheelProblem::Conflict(format!("{specs} {verdict}: {}", shortened(first))))

@@ -32,7 +32,8 @@ pub(super) fn cache_dir(session: &ToolSession<'_>) -> PathBuf {
 }
 
 fn command(session: &ToolSession<'_>, dir: &Path) -> Command {
-    let (bin, variables) = (session.lane.cache_dir.join(TOOLS_DIR).join("bin"), &session.sources.variables);
+    let bin = session.lane.cache_dir.join(TOOLS_DIR).join("bin");
+    let variables = &session.sources.variables;
     let mut npm = session.command(&bin.join("node"));
     npm.current_dir(dir).arg(bin.join("npm")).arg("--cache").arg(cache_dir(session));
     npm.args([
@@ -43,6 +44,7 @@ fn command(session: &ToolSession<'_>, dir: &Path) -> Command {
         "--no-update-notifier",
         "--loglevel=error",
     ]);
+
     npm.args(["--fetch-retries=1", "--fetch-retry-mintimeout=1000", "--no-global", "--prefix=."]);
     npm.envs(variables.home().map(|home| ("NPM_CONFIG_USERCONFIG", home.join(".npmrc"))));
     npm.envs(variables.certificates_for_node().map(|file| ("NODE_EXTRA_CA_CERTS", file)));

@@ -68,6 +68,7 @@ pub(super) async fn add_files(
             whole.hashes.entry(name).and_modify(|known| known.retain(|sum| sums.contains(sum))).or_insert(sums);
         }
     }
+
     request.files = Some(whole);
     Ok(())
 }
@@ -172,8 +173,9 @@ async fn ask_backend(session: &ToolSession<'_>, project: &mut LocalProject) -> R
     let is_unasked =
         |line: &str| line.split_once("extra ==").is_some_and(|(_, rest)| !requested.iter().any(|it| rest.contains(it)));
     metadata.requires_dist.retain(|line| is_requirement(line) || !is_unasked(line));
-    (project.name, project.version, project.requires) =
-        (normalised_name(&metadata.name), metadata.version, metadata.requires_dist);
+    project.name = normalised_name(&metadata.name);
+    project.version = metadata.version;
+    project.requires = metadata.requires_dist;
     Ok(())
 }
 

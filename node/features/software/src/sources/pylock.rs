@@ -68,6 +68,7 @@ impl PylockPackage {
                 bytes: wheel.size,
             }
         };
+
         let is_pure = |wheel: &LockedPackage| wheel.file.ends_with("-none-any.whl");
         let mut wheels: Vec<_> = self.wheels.iter().map(locked).filter(|wheel| !pure_only || is_pure(wheel)).collect();
         wheels.sort_by_key(|wheel| (!is_pure(wheel), !wheel.file.contains("-abi3-"), wheel.file.clone()));

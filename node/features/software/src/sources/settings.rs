@@ -255,7 +255,8 @@ fn uv_default_index(file: &toml::Table) -> Option<String> {
 
 /// A value of pip.conf. Indented lines continue it.
 fn ini_value(text: &str, key: &str) -> Option<String> {
-    let (mut section, mut found) = ("", BTreeMap::new());
+    let mut section = "";
+    let mut found = BTreeMap::new();
     let mut lines = text.lines().filter(|line| !line.trim_start().starts_with(['#', ';'])).peekable();
     while let Some(line) = lines.next() {
         let indent = |line: &str| line.len() - line.trim_start().len();
@@ -269,6 +270,7 @@ fn ini_value(text: &str, key: &str) -> Option<String> {
             }
         }
     }
+
     let value = ["[download]", "[install]", "[global]"].iter().find_map(|section| found.remove(section));
     value.filter(|value| !value.is_empty())
 }
@@ -280,7 +282,8 @@ pub(super) fn host_of(url: &str) -> &str {
 }
 
 pub(super) fn fuzz(text: &str) {
-    let (files, variables) = ([text.to_owned()], OwnerVariables(BTreeMap::new()));
+    let files = [text.to_owned()];
+    let variables = OwnerVariables(BTreeMap::new());
     assert!(!ChannelSettings::read(&files, "", &variables).mirrors.is_empty());
     drop(IndexSettings::read(&files, &files, &variables));
 }

@@ -153,7 +153,8 @@ impl<'a, 'b> ImageFetcher<'a, 'b> {
 
     /// skopeo cuts paths at a colon, so they are relative to `dir`.
     fn command(&self, dir: &Path, verb: &str) -> Result<Command, SoftwareError> {
-        let (variables, work) = (&self.session.sources.variables, self.session.lane.work());
+        let variables = &self.session.sources.variables;
+        let work = self.session.lane.work();
         let mut skopeo = self.session.command(&find(self.session.sources).ok_or_else(not_installed)?);
         // Without this variable, it looks for logins in a directory that may be closed, and fails.
         skopeo.current_dir(dir).env("XDG_RUNTIME_DIR", &work).env("XDG_DATA_HOME", &work).arg("--tmpdir").arg(&work);
@@ -253,7 +254,8 @@ impl<'a, 'b> ImageFetcher<'a, 'b> {
             text = self.inspect(dir, &[&self.at(&best.digest)]).await?;
         }
 
-        let (manifest, layers) = (digest_of(&text), layers_in(&text)?);
+        let manifest = digest_of(&text);
+        let layers = layers_in(&text)?;
         Ok(LockedImage { settings: self.settings(dir, &self.at(&manifest), device).await?, digest, manifest, layers })
     }
 
@@ -265,7 +267,8 @@ impl<'a, 'b> ImageFetcher<'a, 'b> {
         device: &SoftwarePlatform,
     ) -> Result<LockedImage, SoftwareError> {
         let attachments = &self.session.attachments;
-        let (packed, plain) = (attachments.join([hash, ARCHIVE_SUFFIX].concat()), dir.join("file"));
+        let packed = attachments.join([hash, ARCHIVE_SUFFIX].concat());
+        let plain = dir.join("file");
         // Debian 12's skopeo cannot read `docker save | gzip`.
         let unpack = move || {
             let archive = crate::compression::decompressed(io::BufReader::new(fs::File::open(packed)?))?;

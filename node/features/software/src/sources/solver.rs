@@ -96,11 +96,13 @@ impl SectionSolver<'_, '_> {
                         "wheels need python3, which the device lacks; install it there".to_owned(),
                     )
                 };
+
                 let python = self.platform.python().ok_or_else(lack)?;
                 python_tools::install(self.session).await?;
                 solution = dynamic_versions::solve(self.session, self.query(python, &[], &[])).await??;
                 // A wheel would hide the project that the owner provides.
                 solution.wheels.retain(|wheel| !self.lock.conda.iter().any(|it| name_of(it) == wheel.name));
+
                 let installed = self.platform.projects.iter().filter(|(name, _)| solution.projects.contains(name));
                 section.provided.extend(installed.map(|(name, version)| format!("pip:{name}=={version}")));
             }
@@ -110,7 +112,9 @@ impl SectionSolver<'_, '_> {
         section.projects =
             projects.filter(|it| solution.projects.contains(&it.name)).filter_map(|it| it.build.clone()).collect();
         section.wheels = solution.wheels;
-        if let Some(python) = section.python().filter(|_| !section.wheels.is_empty() || !section.projects.is_empty()) {
+        if let Some(python) = section.python()
+            && (!section.wheels.is_empty() || !section.projects.is_empty())
+        {
             solution.notices.extend(self.avoid_cuda(&mut section, python).await?);
             section.projects.iter_mut().for_each(|build| replace_compiled_backend(build, self.platform));
             let backends: Vec<_> = section.projects.iter().flat_map(|build| build.requires.clone()).collect();
@@ -179,6 +183,7 @@ impl SectionSolver<'_, '_> {
             section.wheels.retain(|it| {
                 !is_cuda(&it.name) && it.name != "triton" && TORCH.iter().all(|(name, _)| it.name != *name)
             });
+
             let own = records.iter().find(|record| record.name == "pytorch").map_or("", |record| &record.version);
             return Ok(Some(format!(
                 "the CPU build {own} of conda-forge replaces pip:torch {torch} and its {brings}; for that, add --with build:gpu"
@@ -197,6 +202,7 @@ impl SectionSolver<'_, '_> {
         if !self.lock.pip.is_empty() && !is_requested(&specs, "python") {
             specs.push("python".to_owned());
         }
+
         let pin = |package: &LockedPackage| format!("{} =={}", package.name, package.version);
         let python = self.guide.python().filter(|_| !self.guide.conda.is_empty());
         let python: Vec<_> = python.iter().map(|version| format!("python {version}.*")).collect();
@@ -207,6 +213,7 @@ impl SectionSolver<'_, '_> {
             let start = |version: &str| Vec::from_iter(version.split('.').take(numbers)).join(".");
             Vec::from_iter(own.map(|(name, version)| format!("{name} {}.*", start(version))))
         };
+
         let mut choices = vec![self.guide.conda.iter().map(pin).collect(), requested];
         choices.extend([preferred(usize::MAX), preferred(2), preferred(1), python]);
         choices.dedup();
@@ -218,6 +225,7 @@ impl SectionSolver<'_, '_> {
                 other => return other,
             }
         }
+
         conda::solve(self.session, Some(self.platform), &specs, &[]).await
     }
 
@@ -247,23 +255,27 @@ impl SectionSolver<'_, '_> {
             if !keeps_versions && brought.is_empty() {
                 break;
             }
+
             let stand_ins = if keeps_versions { &brought[..] } else { &[] };
             let ranking = self.rank_pythons(self.query(newest, &first, stand_ins)).await?;
             for (python, solution) in ranking.map_err(|why| problem.get_or_insert(why)).unwrap_or_default() {
                 if keeps_versions && python == newest {
                     return Ok((first, solution));
                 }
+
                 let changed = brought.iter().filter_map(|it| {
                     let wheel =
                         solution.wheels.iter().find(|wheel| wheel.name == it.project && wheel.version != it.version)?;
                     Some(format!("{}<={}", it.package, wheel.version))
                 });
+
                 let more: Vec<_> = changed.chain([format!("python={python}")]).collect();
                 let records = match self.conda(&more).await {
                     Err(SoftwareError::Unsolvable(_)) => continue,
                     other => other?,
                 };
                 let stand_ins = wheels::stand_ins(self.session, &records).await?;
+
                 if let Ok(wheels) =
                     dynamic_versions::solve(self.session, self.query(python, &records, &stand_ins)).await?
                 {
@@ -271,6 +283,7 @@ impl SectionSolver<'_, '_> {
                 }
             }
         }
+
         match problem {
             Some(problem) => Err(problem.into()),
             // Wheels exist only for Pythons that the conda packages rule out.
@@ -289,8 +302,10 @@ impl SectionSolver<'_, '_> {
             version.and_then(MinorVersion::at_start_of).is_some() && !spec.contains('|')
         });
         let oldest = if is_fixed { newest } else { PYTHON_MINOR_MIN.min(newest) };
-        let (mut found, mut problem) = (Vec::new(), None::<WheelProblem>);
+        let mut found = Vec::new();
+        let mut problem = None::<WheelProblem>;
         let mut last_resort = None;
+
         for python in (oldest..=newest).rev().map(|minor| MinorVersion(major, minor)) {
             let answer: WheelAnswer = dynamic_versions::solve(self.session, WheelQuery { python, ..query }).await?;
             match answer {
@@ -306,10 +321,12 @@ impl SectionSolver<'_, '_> {
                 }
                 Err(why) => drop(problem.get_or_insert(why)),
             }
+
             if found.len() > OLDER_PYTHONS {
                 break;
             }
         }
+
         let all: Vec<LockedPackage> = found.iter().flat_map(|(_, solution)| solution.wheels.clone()).collect();
         let is_outdated = |wheel: &&LockedPackage| {
             all.iter().any(|other| other.name == wheel.name && release(&other.version) > release(&wheel.version))

@@ -41,7 +41,8 @@ impl<'a> ToolSession<'a> {
         let variables = &sources.variables;
         let lane = CacheLane::enter(&sources.cache_dir, lane).await?;
         let attachments = sources.attachments.clone().map_or_else(|| lane.scratch(), Ok)?;
-        let (channel, index) = (ChannelSettings::read(&[], "", variables), IndexSettings::load(variables));
+        let channel = ChannelSettings::read(&[], "", variables);
+        let index = IndexSettings::load(variables);
         let mut session =
             Self { micromamba: sources.micromamba(), lane, channel, index, progress, sources, attachments };
         // One that the owner has named must be there.
@@ -73,7 +74,8 @@ impl<'a> ToolSession<'a> {
     /// A session in the lane for downloading, for one that resolves.
     pub async fn downloading(&self) -> Result<ToolSession<'a>, SoftwareError> {
         let lane = CacheLane::enter(&self.lane.cache_dir, CacheLane::DOWNLOADING).await?;
-        let (channel, index) = (self.channel.clone(), self.index.clone());
+        let channel = self.channel.clone();
+        let index = self.index.clone();
         Ok(Self {
             micromamba: self.micromamba.clone(),
             lane,
@@ -85,7 +87,8 @@ impl<'a> ToolSession<'a> {
     }
 
     pub fn command(&self, program: &Path) -> Command {
-        let (mut command, work) = (Command::new(program), self.lane.work());
+        let mut command = Command::new(program);
+        let work = self.lane.work();
         command.env_clear().envs(self.sources.variables.passed()).env("NO_COLOR", "1").env("LC_ALL", "C.UTF-8");
         command.env("HOME", &work).env("TMPDIR", &work).current_dir(&work);
         command

@@ -40,18 +40,21 @@ pub(super) async fn stand_ins(
     if packages.is_empty() {
         return Ok(Vec::new());
     }
+
     let dir = session.lane.scratch()?;
     let files = fetch_for_resolving(session, &packages, SoftwareStep::Downloading).await?;
     (session.progress)(SoftwareProgress::new(SoftwareStep::Resolving));
     for (file, package) in files.iter().zip(&packages) {
         conda::extract(session, file, &dir.join(&package.name)).await?;
     }
+
     let mut python = tool(session, "python");
     python.args(["-I", "-c", include_str!("stand_ins.py")]).arg(&dir);
     let listed = run(session, python).await.map_err(|said| failed(session, "python", &said))?;
     for package in &packages {
         cache::remove(dir.join(&package.name)).await;
     }
+
     let read = |line: &str| {
         let mut words = line.split(' ').map(str::to_owned);
         Some(StandIn { package: words.next()?, project: words.next()?, version: words.next()?, url: words.next()? })
@@ -130,15 +133,18 @@ pub(super) async fn solve(session: &ToolSession<'_>, query: WheelQuery<'_>) -> R
             files.projects.extend(version.map(project));
             version.is_some()
         };
+
         let releases = match outcome {
             UvOutcome::Ended(Err(WheelProblem::NoWheel(name))) if takes_installed(&name) => continue,
             UvOutcome::Lacks(releases) if releases.iter().any(|(name, _)| takes_installed(name)) => continue,
             UvOutcome::Ended(answer) => break answer,
             UvOutcome::Lacks(releases) => releases,
         };
+
         if let Some((name, _)) = releases.iter().find(|(name, _)| limited.contains_key(name)) {
             break Err(WheelProblem::NoWheel(name.clone()));
         }
+
         for (name, version) in releases {
             let outcome = if built.iter().filter(|other| **other == name).count() < RELEASES_MAX {
                 builds::build_release(session, &name, &version).await?
@@ -166,6 +172,7 @@ pub(super) async fn solve(session: &ToolSession<'_>, query: WheelQuery<'_>) -> R
             notices
                 .push(format!("most requirements are left out, because their markers exclude Python {}", query.python));
         }
+
         WheelSolution { notices, ..solution }
     }))
 }
@@ -274,7 +281,8 @@ fn explained(problem: WheelProblem, query: &WheelQuery<'_>, limited: &BTreeMap<S
 
 /// Chooses one wheel for each project in the output of uv. `built` is the directory of those that were built here.
 fn read_solution(stdout: &str, files: &PipFiles, built: &Path, pure_only: bool) -> Result<UvOutcome, String> {
-    let (mut solution, mut lacking) = (WheelSolution::default(), Vec::new());
+    let mut solution = WheelSolution::default();
+    let mut lacking = Vec::new();
     for project in PylockFile::read(stdout)?.packages.into_iter().filter(|project| project.archive.is_none()) {
         let wheels = project.locked_wheels(pure_only);
         if project.directory.is_some() {
@@ -293,6 +301,7 @@ fn read_solution(stdout: &str, files: &PipFiles, built: &Path, pure_only: bool) 
             return Ok(UvOutcome::Ended(Err(WheelProblem::Hash(why))));
         }
     }
+
     Ok(if lacking.is_empty() { UvOutcome::Ended(Ok(solution)) } else { UvOutcome::Lacks(lacking) })
 }
 
@@ -313,7 +322,8 @@ pub(super) async fn download(
     python: Option<MinorVersion>,
     dir: &Path,
 ) -> Result<(), SoftwareError> {
-    let (mut list, mut tags) = (String::new(), BTreeSet::new());
+    let mut list = String::new();
+    let mut tags = BTreeSet::new();
     for wheel in wheels {
         let _ = writeln!(list, "{}=={} --hash=sha256:{}", wheel.name, wheel.version, wheel.sha256);
         // Among the files with these tags, pip picks the one with the sum.
@@ -321,6 +331,7 @@ pub(super) async fn download(
             tags.extend(part.split('.').map(|tag| format!("{option}={tag}")));
         }
     }
+
     tags.extend(python.map(|version| format!("--python-version={version}")));
     write(&dir.join("wheels.txt"), &list)?;
     let mut pip = pip(session, dir);

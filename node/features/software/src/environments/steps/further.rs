@@ -40,7 +40,8 @@ impl InstallSteps<'_> {
             }
         }
 
-        (self.system, self.path) = (Some(system.clone().for_installing()), SYSTEM_PATH.into());
+        self.system = Some(system.clone().for_installing());
+        self.path = SYSTEM_PATH.into();
         if base.is_none() {
             self.step("install_base", Vec::new(), Vec::new(), "dpkg").await?;
         }
