@@ -93,7 +93,8 @@ impl TerminalClient {
         let mut mode = RawMode::enter()?;
         let keyboard = Receiver::from_owned_fd_unchecked(io::stdin().as_fd().try_clone_to_owned()?)?;
         let input = async {
-            let (mut escape, mut frame) = (EscapeDetector::default(), TerminalFrame::Resize(window()));
+            let mut escape = EscapeDetector::default();
+            let mut frame = TerminalFrame::Resize(window());
             loop {
                 // An error shows when reading, after the rest of the output.
                 let _ = writer.write_all(&frame.encode()).await;
@@ -111,8 +112,10 @@ impl TerminalClient {
                 };
             }
         };
+
         let output = async {
-            let (mut screen, mut end) = (tokio::io::stdout(), SessionEnd::Lost);
+            let mut screen = tokio::io::stdout();
+            let mut end = SessionEnd::Lost;
             while let Ok(frame) = frames.next().await {
                 match frame {
                     TerminalFrame::Data(bytes) => {
@@ -126,6 +129,7 @@ impl TerminalClient {
             }
             io::Result::Ok(end)
         };
+
         let end = tokio::select! { end = input => end, end = output => end? };
         mode.is_cut_off = end != SessionEnd::Ended;
         Ok(end)

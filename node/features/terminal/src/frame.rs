@@ -52,6 +52,7 @@ impl TerminalFrame {
             Self::Errors(bytes) => (11, bytes.clone()),
             Self::InputEnd => (12, Vec::new()),
         };
+
         // Only a `TERM` can be longer.
         let length = u16::try_from(body.len()).unwrap_or(u16::MAX);
         [&[kind][..], &length.to_be_bytes(), &body[..length.into()]].concat()

@@ -78,9 +78,11 @@ impl TerminalHub {
     /// Offers a terminal. Returns the stream to its client, and the task of the link, which ends when the client is gone.
     #[cfg(any(unix, test))]
     pub(crate) fn offer(&self, task: &str, hash: &str) -> (tokio::io::DuplexStream, tokio::task::JoinHandle<()>) {
-        let ((near, far), (sender, mut streams)) = (tokio::io::duplex(NEAR_BYTES), mpsc::channel(1));
+        let (near, far) = tokio::io::duplex(NEAR_BYTES);
+        let (sender, mut streams) = mpsc::channel(1);
         let offer = TerminalOffer { streams: sender, is_taken: false, is_used: false };
         self.0.send_modify(|offers| drop(offers.insert((task.to_owned(), hash.to_owned()), offer)));
+
         let hub = self.clone();
         let link = boxed::spawn(async move {
             let mut link = ResumableLink::new(LinkSide::Command, Box::new(far));
@@ -113,12 +115,14 @@ impl TerminalHub {
                 let mut offers = self.0.subscribe();
                 drop(timeout(OFFER_TIME_MAX, offers.wait_for(|offers| offers.get(&name).is_some_and(fits))).await);
             }
+
             let mut streams = None;
             self.0.send_modify(|offers| {
                 if let Some(offer) = offers.get_mut(&name).filter(|offer| fits(offer)) {
                     (offer.is_taken, streams) = (true, Some(offer.streams.clone()));
                 }
             });
+
             stream.write_u8(if streams.is_some() { ACCEPTED } else { REFUSED }).await?;
             stream.flush().await.map(|()| streams)
         };
@@ -140,14 +144,17 @@ impl TerminalHub {
         client: Box<dyn PeerStream>,
     ) {
         let mut link = ResumableLink::new(LinkSide::Client, client);
-        let (mut request, mut holder) = (AttachRequest { task, key, is_resumed: false }, None);
+        let mut request = AttachRequest { task, key, is_resumed: false };
+        let mut holder = None;
         loop {
             let found = tokio::select! {
                 found = self.find((me, network), &request, locator, holder) => found,
                 () = link.until_local_end() => None,
             };
             let Some((device, stream)) = found else { break };
-            (request.is_resumed, holder) = (true, Some(device));
+            request.is_resumed = true;
+            holder = Some(device);
+
             match link.run(stream).await {
                 Ok(LinkEnd::Complete) => return,
                 Err(error) if error.kind() != io::ErrorKind::InvalidData => sleep(PAUSES.0).await,
@@ -165,7 +172,8 @@ impl TerminalHub {
         locator: &dyn TaskLocator,
         holder: Option<DeviceId>,
     ) -> Option<(DeviceId, Box<dyn PeerStream>)> {
-        let (began, mut pause) = (Instant::now(), PAUSES.0);
+        let began = Instant::now();
+        let mut pause = PAUSES.0;
         loop {
             let place = locator.place().await;
             let leased = if let TaskPlace::On(device) = place { Some(device) } else { None };
@@ -177,10 +185,12 @@ impl TerminalHub {
                     Ok(None) | Err(_) => {}
                 }
             }
+
             let is_lost = |holder| leased.is_some_and(|device| device != holder) || began.elapsed() > RESUME_TIME;
             if place == TaskPlace::Ended || holder.is_some_and(is_lost) {
                 return None;
             }
+
             sleep(pause).await;
             pause = PAUSES.1.min(pause * 2);
         }

@@ -45,14 +45,16 @@ impl ResumableLink {
     /// A link for the bytes of `local`.
     pub(crate) fn new(side: LinkSide, local: Box<dyn PeerStream>) -> Self {
         let (reader, writer) = tokio::io::split(local);
-        let (outbox, inbox) = (VecDeque::new(), VecDeque::new());
+        let outbox = VecDeque::new();
+        let inbox = VecDeque::new();
         Self { side, reader, writer, is_read_to_end: false, outbox, acked: 0, inbox, delivered: 0 }
     }
 
     /// Moves some bytes from or to the local stream. Nothing is lost if the future is dropped.
     async fn serve_local(&mut self) {
         let bytes_max = if self.side == LinkSide::Command { WINDOW_BYTES } else { INPUT_BYTES_MAX };
-        let (mut chunk, waiting) = ([0; DATA_BYTES_MAX], self.inbox.as_slices().0);
+        let mut chunk = [0; DATA_BYTES_MAX];
+        let waiting = self.inbox.as_slices().0;
         tokio::select! {
             read = self.reader.read(&mut chunk), if !self.is_read_to_end && self.outbox.len() < bytes_max => match read {
                 Ok(length @ 1..) => self.outbox.extend(&chunk[..length]),
@@ -83,12 +85,18 @@ impl ResumableLink {
         let mut unsent = TerminalFrame::Resume(self.delivered + self.inbox.len() as u64).encode();
         // The number of bytes of the outbox that were sent; unknown before the other node's `Resume`.
         let mut sent = None;
-        let (mut told, mut is_flushed, mut has_said_bye) = (0, false, false);
+        let mut told = 0;
+        let mut is_flushed = false;
+        let mut has_said_bye = false;
+
         loop {
             if self.side == LinkSide::Client && self.is_read_to_end {
                 return Ok(LinkEnd::ClientLeft);
             }
-            if let Some(sent) = sent.as_mut().filter(|_| unsent.is_empty()) {
+
+            if let Some(sent) = sent.as_mut()
+                && unsent.is_empty()
+            {
                 let end = self.outbox.len().min(WINDOW_BYTES).min(*sent + DATA_BYTES_MAX);
                 if self.delivered - told >= WINDOW_BYTES as u64 / 4 {
                     told = self.delivered;
@@ -97,9 +105,11 @@ impl ResumableLink {
                     unsent = TerminalFrame::Data(self.outbox.range(*sent..end).copied().collect()).encode();
                     *sent = end;
                 } else if self.is_read_to_end && *sent == self.outbox.len() && !has_said_bye {
-                    (unsent, has_said_bye) = (TerminalFrame::Bye.encode(), true);
+                    unsent = TerminalFrame::Bye.encode();
+                    has_said_bye = true;
                 }
             }
+
             tokio::select! {
                 () = self.serve_local() => {}
                 flushed = send(&mut writer, &mut unsent), if !is_flushed || !unsent.is_empty() => is_flushed = flushed?,
@@ -109,6 +119,7 @@ impl ResumableLink {
                 },
             }
         }
+
         // An error means that the client has left, after the command.
         let _ = self.writer.write_all(self.inbox.make_contiguous()).await;
         Ok(LinkEnd::Complete)
@@ -121,12 +132,14 @@ impl ResumableLink {
             let bytes = place.checked_sub(acked).and_then(|bytes| usize::try_from(bytes).ok());
             bytes.filter(|bytes| *bytes <= max).ok_or_else(invalid)
         };
+
         match (frame, *sent) {
             (TerminalFrame::Resume(place), None) => *sent = Some(in_outbox(place, self.outbox.len())?),
             (TerminalFrame::Ack(place), Some(before)) => {
                 let bytes = in_outbox(place, before)?;
                 self.outbox.drain(..bytes);
-                (self.acked, *sent) = (place, Some(before - bytes));
+                self.acked = place;
+                *sent = Some(before - bytes);
             }
             (TerminalFrame::Data(bytes), Some(_)) if self.inbox.len() + bytes.len() <= WINDOW_BYTES => {
                 self.inbox.extend(bytes);

@@ -109,6 +109,7 @@ impl TerminalSession {
                 Err(error) => tracing::warn!(%error, "cannot use the terminal of a command"),
             }
         });
+
         let mut command = pin!(command);
         // An error of `end` means that the client is gone.
         tokio::select! {
@@ -148,6 +149,7 @@ impl TerminalSession {
                 }
             }
         };
+
         let output = async {
             copy_outputs(&mut screen, errors.as_mut(), &self.output, Duration::MAX).await;
             std::future::pending::<()>().await;
@@ -159,9 +161,11 @@ impl TerminalSession {
             // The input may wait for a command that does not read.
             _ = &mut self.link => return,
         };
+
         if last == TerminalFrame::Ended {
             copy_outputs(&mut screen, errors.as_mut(), &self.output, PIPE_GRACE).await;
         }
+
         drop((keys, screen, errors));
         drop(self.output.send(last).await);
     }
