@@ -115,7 +115,7 @@ impl ClusterPicture {
         let mut peers = BTreeMap::new();
         for peer in view.peers().filter(|peer| !is_guest && members.may_serve(peer.device)) {
             let is_online = matches!(peer.liveness, Liveness::Online | Liveness::NotResponding);
-            let online_as = peer.incarnation.filter(|_| is_online);
+            let online_as = if is_online { peer.incarnation } else { None };
             match peer.record {
                 _ if !is_online && members.has_left(peer.device) => {}
                 Some(record) if !record.capacity.permissions.contains(VOLUME_CAPABILITY) => {}
@@ -185,7 +185,8 @@ impl ClusterMemory {
         let now = Instant::now();
         let has_slept = self.awake_since.is_none() || picture.sleeps != self.picture.sleeps;
         if has_slept {
-            (self.awake_since, self.links) = (Some(now), BTreeMap::new());
+            self.awake_since = Some(now);
+            self.links = BTreeMap::new();
         }
 
         self.links.retain(|device, _| picture.peers.get(device).is_some_and(|peer| peer.online_as.is_some()));
@@ -251,8 +252,11 @@ impl ClusterMemory {
             peer.online_ms = since.map(|since| since.elapsed().as_millis() as u64);
             peer.is_asked = self.links.get(&device).is_some_and(|link| link.is_asked);
             if let Some(fit) = pictured.runs.get(volume) {
-                (peer.could_run, peer.is_full, peer.score) = (true, fit.is_full, fit.score);
+                peer.could_run = true;
+                peer.is_full = fit.is_full;
+                peer.score = fit.score;
             }
+
             peer.travels = pictured.travels;
             peer.arch.clone_from(&pictured.arch);
             peer.condition = pictured.condition;

@@ -25,7 +25,8 @@ pub(crate) async fn on_disk<T: Send + 'static>(
 
 /// A directory and all that is below it, each entry before its directory. Blocks.
 fn entries(top: &Path) -> io::Result<Vec<PathBuf>> {
-    let (mut all, mut next) = (vec![top.to_owned()], 0);
+    let mut all = vec![top.to_owned()];
+    let mut next = 0;
     while let Some(path) = all.get(next).cloned() {
         next += 1;
         if path.symlink_metadata()?.is_dir() {
@@ -48,7 +49,8 @@ pub(crate) fn sync_changes(top: &Path, since: Option<SystemTime>, mapped: &BTree
     // Some file systems round dates down by two seconds, and the clock may have been set back.
     let since = since.filter(|since| since.elapsed().is_ok()).and_then(|since| since.duration_since(UNIX_EPOCH).ok());
     let is_new = |about: &fs::Metadata| since.is_none_or(|since| about.ctime() + 2 >= since.as_secs().cast_signed());
-    let (mut changed, mut open) = (BTreeSet::from_iter(mapped.iter().map(|path| top.join(path))), vec![top.to_owned()]);
+    let mut changed = BTreeSet::from_iter(mapped.iter().map(|path| top.join(path)));
+    let mut open = vec![top.to_owned()];
     while let Some(path) = open.pop() {
         let Ok(about) = path.symlink_metadata() else { continue };
         if about.is_dir() {
@@ -84,7 +86,8 @@ impl Volume {
 
     /// Makes the directory with this id, durably and as a whole.
     pub(crate) async fn fill(&self, id: u64, start: Option<&VolumeSnapshot>) -> Result<(), String> {
-        let (dir, blobs) = (self.path(id).await?, &self.node.blobs);
+        let dir = self.path(id).await?;
+        let blobs = &self.node.blobs;
         let draft = dir.with_file_name(format!("{}.draft", file_stem(&self.name)));
         let empty = draft.clone();
         on_disk("make its directory", move || {

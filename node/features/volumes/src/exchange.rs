@@ -134,7 +134,8 @@ impl VolumeRegistry {
         volume: &Arc<Volume>,
     ) -> Result<(), String> {
         let bytes = volume.data().state.ledger.history().next().map_or(0, |newest| newest.bytes);
-        let (ledgers, room) = (ledgers_of(std::slice::from_ref(volume)), bytes.saturating_add(COMMAND_SPARE_BYTES));
+        let ledgers = ledgers_of(std::slice::from_ref(volume));
+        let room = bytes.saturating_add(COMMAND_SPARE_BYTES);
         let answer = self.ask(host, to, VolumeRequest { ledgers, room, ..VolumeRequest::default() }).await?;
         let full = answer.lacks_room.then(|| format!("the other device has no room for its {}", show_size(bytes)));
         answer.unstored.or(full).map_or(Ok(()), Err)
@@ -173,7 +174,8 @@ impl VolumeRegistry {
 pub fn fuzz_decode(bytes: &[u8]) {
     let request: VolumeRequest = serde_json::from_slice(bytes).unwrap_or_default();
     let answer: VolumeAnswer = serde_json::from_slice(bytes).unwrap_or_default();
-    let (mut state, here) = (VolumeState::default(), VolumeSituation::default());
+    let mut state = VolumeState::default();
+    let here = VolumeSituation::default();
     for ledger in request.ledgers.into_values().chain(answer.ledgers.into_values()) {
         state.merge(ledger, &here);
         VolumeKeeper::default().plan(&state, &here, 0);

@@ -59,10 +59,12 @@ impl VolumeRegistry {
             if has_failed || data.keeper.wish.is_some() {
                 return;
             }
+
             data.sent_away = Some((term, Instant::now()));
             data.keeper.ask(VolumeWish::MoveTo(best.device));
             data.keeper.wish
         };
+
         tracing::info!(volume = name, "a volume moves to a device with the programs of its command");
         until(&volume, |_| volume.data().keeper.wish != wish).await;
     }
@@ -96,7 +98,9 @@ impl VolumeRegistry {
             let files = volume.files.lock().await;
             drop(volume.check_directory().await);
             let current = volume.data().state.current().map(|directory| directory.id);
-            if let Some(id) = current.filter(|_| is_free(&volume.replan())) {
+            if let Some(id) = current
+                && is_free(&volume.replan())
+            {
                 break (files, id);
             }
         };

@@ -147,10 +147,12 @@ impl VolumeRegistry {
     /// Works for the volumes until it is dropped. Without any, it sleeps.
     pub async fn run(self, host: Arc<dyn VolumeHost>) {
         self.host.get_or_init(|| Arc::downgrade(&host));
-        let (mut tasks, mut started) = (JoinSet::new(), BTreeSet::new());
+        let mut tasks = JoinSet::new();
+        let mut started = BTreeSet::new();
         while self.all().is_empty() {
             self.node.wake.notified().await;
         }
+
         loop {
             for volume in self.all().into_iter().filter(|volume| started.insert(volume.name.clone())) {
                 #[cfg(unix)]
@@ -162,7 +164,8 @@ impl VolumeRegistry {
 
             let (due, next) = locked(&self.node.cluster).take_due();
             for device in due {
-                let (this, host) = (self.clone(), Arc::clone(&host));
+                let this = self.clone();
+                let host = Arc::clone(&host);
                 tasks.spawn(async move { drop(this.exchange_all(&*host, device).await) });
             }
             tokio::select! {

@@ -234,6 +234,7 @@ impl VolumeRegistry {
                 let status = volume.home().and_then(|home| statuses.get(&home)?.get(&volume.name));
                 status.is_some_and(|status| !status.has_directory && status.is_busy)
             };
+
             volumes.retain(|volume| {
                 let is_needed = is_filling(volume) || volume.home() == Some(me);
                 let peers = volume.situation().peers;

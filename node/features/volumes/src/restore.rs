@@ -98,7 +98,8 @@ impl VolumeRegistry {
 
         let here = volume.situation();
         let snapshot = volume.data().state.best_copy(&here).cloned().ok_or("no online device has a snapshot of it")?;
-        let (blobs, root) = (&self.node.blobs, snapshot.root);
+        let blobs = &self.node.blobs;
+        let root = snapshot.root;
         let _pin = blobs.pin([root.hash]);
         blobs.ensure_with_members(root.hash, Some(root.bytes)).await.map_err(|failed| failed.error.to_string())?;
         let (entries, bytes) = StateDirectory::measure(blobs, root.hash).await.map_err(|error| error.to_string())?;

@@ -79,8 +79,10 @@ impl Volume {
         id: u64,
         mapped: &mut Option<BTreeSet<PathBuf>>,
     ) -> Result<(), String> {
-        let (path, began) = (self.path(id).await?, SystemTime::now());
-        let (dir, hashes) = (StateDirectory::of_volume(&path), self.hashes_dir());
+        let path = self.path(id).await?;
+        let began = SystemTime::now();
+        let dir = StateDirectory::of_volume(&path);
+        let hashes = self.hashes_dir();
         let (is_final, running) = {
             let user = &self.data().user;
             (user.is_none(), Vec::from_iter(user.iter().flat_map(|user| user.running.values().cloned())))

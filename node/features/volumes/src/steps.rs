@@ -221,7 +221,8 @@ impl StepRunner {
 
     /// Checks all that it can while the directory is still there.
     async fn restore(&self, root: BlobRef) -> Result<bool, String> {
-        let (volume, blobs) = (&self.volume, &self.volume.node.blobs);
+        let volume = &self.volume;
+        let blobs = &self.volume.node.blobs;
         let _pin = blobs.pin([root.hash]);
         let fetched = blobs.ensure_with_members(root.hash, Some(root.bytes)).await;
         fetched.map_err(|failed| format!("cannot fetch the files: {}", failed.error))?;

@@ -40,7 +40,7 @@ pub(crate) fn is_cut_off(here: &VolumeSituation) -> bool {
 fn lack_of_copies(state: &VolumeState, status: &LocalStatus, here: &VolumeSituation) -> Option<String> {
     let newest = state.ledger.history().next();
     if newest.is_some_and(|newest| holders(newest, here).len() > 1) {
-        return status.problem.clone().filter(|_| status.lacks_snapshot);
+        return if status.lacks_snapshot { status.problem.clone() } else { None };
     }
 
     let is_late = newest.is_some_and(|newest| here.wall_ms.saturating_sub(newest.made_ms) > COPY_TIME_MS);
@@ -60,12 +60,15 @@ fn runners<'a>(state: &VolumeState, here: &'a VolumeSituation) -> Vec<&'a Volume
 impl Volume {
     /// `status` is that of its home, if that has answered. `None` if the volume was removed.
     pub(crate) fn view(&self, status: Option<&LocalStatus>, names: &dyn DeviceNames) -> Option<VolumeView> {
-        let (here, mut view) = (self.situation(), VolumeView::default());
+        let here = self.situation();
+        let mut view = VolumeView::default();
         let state = &self.data().state;
-        let (ledger, home) = (&state.ledger, state.ledger.note.as_ref()?.home);
+        let ledger = &state.ledger;
+        let home = state.ledger.note.as_ref()?.home;
 
         view.name.clone_from(&self.name);
-        (view.device, view.device_id) = (names.name(home), home.to_string());
+        view.device = names.name(home);
+        view.device_id = home.to_string();
         view.status = match status {
             None => VolumeStatus::Offline,
             Some(status) if status.user.is_some() => VolumeStatus::InUse,

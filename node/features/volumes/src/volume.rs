@@ -207,7 +207,8 @@ impl Volume {
         let has_news = state.ledger.news() != before.ledger.news();
         let homes = [home_of(&before), home_of(&state)];
         let mut data = self.data();
-        (data.state, data.is_unwritten) = (state, written.is_err());
+        data.state = state;
+        data.is_unwritten = written.is_err();
         drop(data);
 
         if has_news {
