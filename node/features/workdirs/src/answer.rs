@@ -37,13 +37,16 @@ pub(crate) async fn answer(
     if view.is_err() || matches!(request.part, WorkDirPart::List(_)) {
         return Ok(());
     }
-    let (part, (sender, mut files)) = (request.part, mpsc::channel(1));
+
+    let part = request.part;
+    let (sender, mut files) = mpsc::channel(1);
     let walked = spawn_blocking(move || {
         walk_kept(&kept, &request, &mut |entry| match entry.kind() {
             FileType::RegularFile => sender.blocking_send((header(entry), entry.open()?)).map_err(io::Error::other),
             _ => Ok(()),
         })
     });
+
     let (mut writer, mut reader) = tokio::io::duplex(CHUNK_BYTES);
     let pack = async move {
         while let Some((header, file)) = files.recv().await {
@@ -56,6 +59,7 @@ pub(crate) async fn answer(
         walked.await??;
         if part == WorkDirPart::Archive { archive::finish(&mut writer).await } else { Ok(()) }
     };
+
     let send = async {
         let mut chunk = vec![0; CHUNK_BYTES];
         while let length @ 1.. = reader.read(&mut chunk).await? {
@@ -63,6 +67,7 @@ pub(crate) async fn answer(
         }
         Ok(())
     };
+
     tokio::try_join!(pack, send)?;
     within(READER_PAUSE_MAX, FrameFormat::Short.write(stream, &[])).await
 }
@@ -88,10 +93,13 @@ fn header(entry: &WalkEntry<'_>) -> ArchiveEntry {
 }
 
 fn describe(kept: &(KeptDirs, KeptEntry), request: &WorkDirRequest) -> Result<WorkDirView, WorkDirRefusal> {
-    let (kept_until, dropped_files) = (rfc3339(kept.0.until_ms(&kept.1)), kept.1.dropped);
+    let kept_until = rfc3339(kept.0.until_ms(&kept.1));
+    let dropped_files = kept.1.dropped;
     let mut view = WorkDirView { kept_until, dropped_files, ..WorkDirView::default() };
     let limit = if let WorkDirPart::List(limit) = request.part { limit } else { 0 };
-    let (mut first, mut list_bytes) = (None, 0);
+    let mut first = None;
+    let mut list_bytes = 0;
+
     let walked = walk_kept(kept, request, &mut |entry| {
         let (kind, is_file) = match entry.kind() {
             FileType::RegularFile => ("file", true),
@@ -99,6 +107,7 @@ fn describe(kept: &(KeptDirs, KeptEntry), request: &WorkDirRequest) -> Result<Wo
             FileType::Symlink => ("link", false),
             _ => ("special", false),
         };
+
         first.get_or_insert((kind, is_file));
         let bytes = if is_file { entry.bytes() } else { 0 };
         view.bytes = view.bytes.saturating_add(bytes);
@@ -108,14 +117,16 @@ fn describe(kept: &(KeptDirs, KeptEntry), request: &WorkDirRequest) -> Result<Wo
             view.more += 1;
             return Ok(());
         }
+
         let ArchiveEntry { mode, modified_ns, .. } = header(entry);
         let target = (entry.kind() == FileType::Symlink).then(|| entry.target()).flatten();
-        let (path, modified_at) =
-            (entry.path.to_string_lossy().into_owned(), rfc3339((modified_ns / 1_000_000).try_into().unwrap_or(0)));
+        let path = entry.path.to_string_lossy().into_owned();
+        let modified_at = rfc3339((modified_ns / 1_000_000).try_into().unwrap_or(0));
         list_bytes += ENTRY_BYTES + path.len() + target.as_ref().map_or(0, String::len);
         view.files.push(WorkFileView { path, kind: kind.to_owned(), bytes, mode, modified_at, target });
         Ok(())
     });
+
     match (walked, first) {
         (Err(error), _) if error.kind() == io::ErrorKind::NotFound => Err(WorkDirRefusal::NotKept),
         (Err(error), _) => Err(WorkDirRefusal::Failed(strip_os_error_code(&error))),

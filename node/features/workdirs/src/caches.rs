@@ -144,7 +144,8 @@ impl CacheDirs {
     pub(crate) fn make_room(&self, needed: u64) -> u64 {
         let idle = self.idle();
         let before: u64 = idle.iter().filter_map(|(_, slot)| Some(slot.as_ref()?.note.bytes)).sum();
-        let (mut bytes, mut count) = (before, idle.len());
+        let mut bytes = before;
+        let mut count = idle.len();
         for (dir, mut slot) in idle {
             let Some(StoredCache { note, .. }) = &mut *slot else { continue };
             let free = free_bytes(&self.root);
@@ -152,7 +153,8 @@ impl CacheDirs {
             let unused_ms = system_ms().abs_diff(note.used_ms);
 
             if free < needed || bytes > budget || count > CACHES_MAX || unused_ms > UNUSED_MS_MAX {
-                (bytes, count) = (bytes - note.bytes, count - 1);
+                bytes -= note.bytes;
+                count -= 1;
                 *slot = None;
                 // Half a directory must not pass for a whole one.
                 drop(forget(&dir));
@@ -227,7 +229,8 @@ mod tests {
 
     /// Runs `command` in a work directory with the cache at `a/c`. Returns whether the cache was there.
     async fn used(caches: &CacheDirs, command: impl FnOnce(&Path)) -> bool {
-        let (work, path) = (tempfile::tempdir().unwrap(), Path::new("a/c"));
+        let work = tempfile::tempdir().unwrap();
+        let path = Path::new("a/c");
         fs::create_dir_all(work.path().join(path)).unwrap();
         let mut turn = caches.turn("key", 1).await.unwrap();
         let was_there = turn.move_in(work.path(), path).unwrap();

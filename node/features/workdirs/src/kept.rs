@@ -68,7 +68,8 @@ impl KeptEntry {
         let (name, reason) =
             name.strip_suffix(LEFT_SUFFIX).map_or((name, KeptReason::Failed), |rest| (rest, KeptReason::LeftFiles));
         let [task, wall_ms, bytes, dropped] = name.split('-').collect::<Vec<_>>()[..] else { return None };
-        let (task, wall_ms) = (task.parse().ok()?, wall_ms.parse().ok()?);
+        let task = task.parse().ok()?;
+        let wall_ms = wall_ms.parse().ok()?;
         Some(Self { task, wall_ms, bytes: bytes.parse().ok()?, dropped: dropped.parse().ok()?, reason })
     }
 }
@@ -122,7 +123,8 @@ impl KeptDirs {
             return;
         }
 
-        let (root, mut entries) = (work_root.join(KEPT_DIR), Vec::new());
+        let root = work_root.join(KEPT_DIR);
+        let mut entries = Vec::new();
         for found in fs::read_dir(&root).into_iter().flatten().flatten() {
             match found.file_name().to_str().and_then(KeptEntry::parse) {
                 Some(entry) => entries.push(entry),
@@ -223,6 +225,7 @@ impl KeptDirs {
             if bytes_max == 0 || count_max == 0 || time_max.is_zero() || is_empty() {
                 return Ok(false);
             }
+
             let others = self.entries().iter().map(|entry| entry.bytes).sum::<u64>();
             let budget = |own: u64| self.budget(others.saturating_add(own), free_bytes(dir));
             let Some((bytes, dropped)) = crate::walk::shrink(dir, budget)? else { return Ok(false) };
@@ -271,7 +274,8 @@ impl KeptDirs {
         loop {
             let mut entries = self.entries();
             let Some(oldest) = entries.front().copied() else { return };
-            let (kept, free) = (entries.iter().map(|entry| entry.bytes).sum(), free_bytes(&self.inner().root));
+            let kept = entries.iter().map(|entry| entry.bytes).sum();
+            let free = free_bytes(&self.inner().root);
             // A clock that was set back must not keep a directory for years.
             let is_old = Duration::from_millis(system_ms().abs_diff(oldest.wall_ms)) >= time_max;
             if !is_old && entries.len() <= count_max && kept <= self.budget(kept, free) && free >= needed {
@@ -329,7 +333,8 @@ impl KeptDirs {
 
     fn delete(&self, entry: &KeptEntry) {
         // After a crash, half a directory must not pass for a whole one.
-        let (path, doomed) = (self.path(entry), self.path(entry).with_extension("removed"));
+        let path = self.path(entry);
+        let doomed = self.path(entry).with_extension("removed");
         clear(if fs::rename(&path, &doomed).is_ok() { &doomed } else { &path });
     }
 }

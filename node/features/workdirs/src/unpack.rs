@@ -35,20 +35,25 @@ pub async fn unpack(mut archive: impl AsyncRead + Unpin, dir: &Path) -> io::Resu
             io::Error::new(error.kind(), format!("{}: {}", path.display(), strip_os_error_code(&error)))
         };
         rc_node_base::windows_names::check_name(&entry.path).map_err(named)?;
+
         let mut file = create(dir, &name, entry.mode).map_err(named)?;
-        let (mut partial, mut content) = (PartialFile(Some(path.clone())), (&mut archive).take(entry.bytes));
+        let mut partial = PartialFile(Some(path.clone()));
+        let mut content = (&mut archive).take(entry.bytes);
         while let length @ 1.. = content.read(&mut chunk).await? {
             file.write_all(&chunk[..length]).map_err(named)?;
         }
+
         if content.limit() > 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+
         partial.0 = None;
         // Some file systems refuse dates; the content matters more.
         drop(file.set_modified(from_nanoseconds(entry.modified_ns)));
         skip_padding(&mut archive, entry.bytes).await?;
         written.push(path);
     }
+
     rc_node_base::durable::sync_names(&written).map(|()| written.len() as u64)
 }
 
@@ -56,6 +61,7 @@ fn create(dir: &Path, name: &Path, mode: u32) -> io::Result<fs::File> {
     if !name.components().all(|part| matches!(part, Component::Normal(_))) {
         return Err(io::Error::other("the path leads outside of the directory"));
     }
+
     fs::create_dir_all(dir)?;
     let mut above = dir.to_owned();
     for part in name.parent().into_iter().flatten() {
@@ -64,6 +70,7 @@ fn create(dir: &Path, name: &Path, mode: u32) -> io::Result<fs::File> {
             fs::create_dir(&above)?;
         }
     }
+
     let mut options = fs::File::options();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode & 0o777 | 0o600);

@@ -94,10 +94,12 @@ pub(crate) fn walk(top: &Path, only: &Path, visit: &mut EntryVisitor<'_>) -> io:
 }
 
 fn walk_below(dir: BorrowedFd<'_>, above: &Path, of: (&Stat, &Path), visit: &mut EntryVisitor<'_>) -> io::Result<()> {
-    let ((top, only), depth) = (of, above.components().count());
+    let (top, only) = of;
+    let depth = above.components().count();
     if depth > DEPTH_MAX {
         return Err(io::Error::other("its directories are nested too deeply"));
     }
+
     let mut names = Vec::new();
     for entry in Dir::read_from(dir)? {
         let name = OsStr::from_bytes(entry?.file_name().to_bytes()).to_owned();
@@ -105,9 +107,11 @@ fn walk_below(dir: BorrowedFd<'_>, above: &Path, of: (&Stat, &Path), visit: &mut
             names.push(name);
         }
     }
+
     names.sort_unstable();
     for name in &names {
-        let (about, path) = (statat(dir, name, AtFlags::SYMLINK_NOFOLLOW)?, above.join(name));
+        let about = statat(dir, name, AtFlags::SYMLINK_NOFOLLOW)?;
+        let path = above.join(name);
         let entry = WalkEntry { parent: dir, name, path: &path, is_own: about.st_uid == top.st_uid, about };
         if path.starts_with(only) {
             visit(&entry)?;
@@ -122,22 +126,27 @@ fn walk_below(dir: BorrowedFd<'_>, above: &Path, of: (&Stat, &Path), visit: &mut
 /// Deletes the largest files of a directory until it fits the `budget` for its size. Returns the disk space of the rest
 /// and the number of deleted files; `None` if nothing would be left.
 pub(crate) fn shrink(top: &Path, budget: impl FnOnce(u64) -> u64) -> io::Result<Option<(u64, u64)>> {
-    let (mut bytes, mut files) = (0_u64, Vec::new());
+    let mut bytes = 0_u64;
+    let mut files = Vec::new();
     walk(top, Path::new(""), &mut |entry| {
         bytes = bytes.saturating_add(entry.disk_bytes());
         files.extend((entry.kind() == FileType::RegularFile).then(|| entry.disk_bytes()));
         Ok(())
     })?;
-    let (bytes_max, count) = (budget(bytes), files.len());
+
+    let bytes_max = budget(bytes);
+    let count = files.len();
     if bytes <= bytes_max {
         return Ok(Some((bytes, 0)));
     }
+
     files.sort_unstable();
     while bytes > bytes_max
         && let Some(largest) = files.pop()
     {
         bytes = bytes.saturating_sub(largest);
     }
+
     // Several files may have the size of the largest one that stays, and only some of them fit.
     let Some(&limit) = files.last() else { return Ok(None) };
     let mut at_limit = files.iter().filter(|size| **size == limit).count();
