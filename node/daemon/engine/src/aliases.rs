@@ -60,7 +60,8 @@ fn aliases(spec: &TaskSpec) -> impl Iterator<Item = (AliasKind, String)> + use<>
         (AliasKind::BatchKey, batch_key.map(str::to_owned)),
         (AliasKind::BatchName, metadata.batch.read().and_then(|batch| batch.name)),
     ];
-    let (is_users, is_job) = (!is_system_task(&spec.task_type), spec.task_type == MAP_JOB_KEPT_AS);
+    let is_users = !is_system_task(&spec.task_type);
+    let is_job = spec.task_type == MAP_JOB_KEPT_AS;
     let counts = move |kind| is_users || (is_job && kind == AliasKind::BatchName);
     all.into_iter().filter_map(move |(kind, text)| Some((kind, text.filter(|_| counts(kind))?)))
 }

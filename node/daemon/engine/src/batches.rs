@@ -135,7 +135,8 @@ async fn retry_all<N: NodeApi>(
 
     let answers =
         each(tasks.into_iter(), |(task, counts)| async move { (counts, cluster.reopen_task(task).await) }).await;
-    if let Some((first, manifest)) = state.manifest.filter(|_| answers.iter().any(|(_, answer)| answer.is_ok()))
+    if let Some((first, manifest)) = state.manifest
+        && answers.iter().any(|(_, answer)| answer.is_ok())
         && cluster.node().reopen(first).await.is_ok()
     {
         // Devices notice a new task, but not a retried one.
@@ -161,7 +162,9 @@ async fn rows_of<N: NodeApi>(
 ) -> Vec<BatchTaskView> {
     let names = cluster.names().await;
     let described = each(tasks.into_iter(), |(index, task)| {
-        let (cluster, names, status) = (cluster.clone(), names.clone(), status_at(index));
+        let cluster = cluster.clone();
+        let names = names.clone();
+        let status = status_at(index);
         async move {
             // If the details cannot be read, the task's status is still shown.
             let report = cluster.node().task(task).await.ok();
@@ -175,11 +178,14 @@ async fn rows_of<N: NodeApi>(
                 device: None,
                 error: None,
             };
+
             if let Some(report) = report {
                 let task = TaskView::new(&report, &names);
                 let labels = report.spec.as_ref().and_then(|spec| TaskMetadata::decode(&spec.extra).labels.read());
                 let files = labels.and_then(|mut labels| labels.remove(rc_node_model::map_job::FILES_LABEL));
-                (row.name, row.device, row.error) = (files.or(task.name), task.device, task.error);
+                row.name = files.or(task.name);
+                row.device = task.device;
+                row.error = task.error;
                 row.input = input(report.spec.as_ref(), &report.payload, count);
             }
             row
@@ -230,6 +236,7 @@ pub(crate) async fn views<N: NodeApi>(
     if !(1..=LIST_MAX).contains(&limit) {
         return Err(InvalidRequest::new("limit", format!("must be 1 to {LIST_MAX}")).into());
     }
+
     let batches = cluster.newest_batches().await?;
     // The id of a batch that was submitted with a key does not contain its time, so all of those are loaded, and of the
     // others the newest.
@@ -241,6 +248,7 @@ pub(crate) async fn views<N: NodeApi>(
         let is_retry = map.and_then(|map| map.first_run).is_some_and(|job| batches.contains(&job));
         (!is_retry).then_some(view)
     };
+
     let mut views: Vec<_> = each(keyed.into_iter(), view).await.into_iter().flatten().filter(&which).collect();
     let enough = views.len() + limit as usize;
     for batch in timed {
@@ -249,6 +257,7 @@ pub(crate) async fn views<N: NodeApi>(
             break;
         }
     }
+
     // RFC 3339 timestamps sort by time.
     views.sort_by(|a, b| b.submitted_at.cmp(&a.submitted_at));
     views.truncate(limit as usize);

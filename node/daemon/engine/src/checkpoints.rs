@@ -41,7 +41,9 @@ impl CheckpointCluster {
         Box::new(move |task, cause| {
             let key = format!("checkpoint/{task}");
             let Some(cause) = cause else { return notifier.end_job(&key, "has no trouble with checkpoints any more") };
-            let (this, notifier, device) = (self.clone(), notifier.clone(), name.changes().borrow().clone());
+            let this = self.clone();
+            let notifier = notifier.clone();
+            let device = name.changes().borrow().clone();
             boxed::spawn(async move {
                 let found = this.driver.task(task).await.ok();
                 let spec = found.as_ref().and_then(|found| found.spec.as_ref());
@@ -68,7 +70,8 @@ impl ClusterKnowledge for CheckpointCluster {
     async fn keepers(&self, task: TaskId) -> Option<Vec<DeviceId>> {
         let keepers = self.driver.call(move |driver, to| {
             let view = driver.core.view();
-            let (mut hosts, replicas) = (replica_hosts(view, None), view.replica_set(task));
+            let mut hosts = replica_hosts(view, None);
+            let replicas = view.replica_set(task);
             hosts.sort_by_key(|host| !replicas.contains(host));
             answer(to, Ok(hosts));
         });
@@ -131,13 +134,17 @@ impl NodeHandle {
 fn view(survey: &CheckpointSurvey, names: &dyn DeviceNames) -> CheckpointView {
     let mut view = CheckpointView::default();
     if let Some(note) = survey.newest() {
-        (view.number, view.made_at) = (Some(note.number), known(note.made_ms));
-        (view.bytes, view.blob) = (Some(note.bytes), Some(note.root.hash.to_string()));
+        view.number = Some(note.number);
+        view.made_at = known(note.made_ms);
+        view.bytes = Some(note.bytes);
+        view.blob = Some(note.root.hash.to_string());
         view.devices = survey.holders(note).iter().map(|device| names.name(*device)).collect();
         view.devices.sort();
     }
     if let Some(attempt) = survey.attempt().cloned() {
-        (view.resumed_from, view.fallback, view.problem) = (attempt.resumed_from, attempt.fallback, attempt.problem);
+        view.resumed_from = attempt.resumed_from;
+        view.fallback = attempt.fallback;
+        view.problem = attempt.problem;
     }
     view
 }

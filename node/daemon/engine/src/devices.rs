@@ -74,6 +74,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             silent,
             checked,
         } = report;
+
         let names = self.names().await;
         let device = |device: DeviceId| CheckedView {
             device: names.name(device),
@@ -81,6 +82,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             relayed: relayed.contains(&device),
             ..CheckedView::default()
         };
+
         let answered = |PeerCheckup {
                             device: id,
                             version,
@@ -100,6 +102,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             twins,
             ..device(id)
         };
+
         let heard = heard.into_iter().map(|(id, addresses)| HeardView { device_id: id.to_string(), addresses });
         Ok(CheckupView {
             multicast,
@@ -142,6 +145,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             })?;
             blocked.into_iter().map(|(by, text)| ReasonView { by, text }).collect()
         };
+
         self.wait_until_listed(|peer| {
             let blocked = peer.record.as_ref().map(|record| &record.capacity.blocked);
             let is_reason = |by: Blocked| reasons.iter().any(|reason| reason.by == by.word());
@@ -158,7 +162,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         let own =
             self.node().name().ok_or_else(|| ApiProblem::new(ErrorCode::NoRoute, "this node cannot be renamed"))?;
         let name = read_name(name).map_err(|error| InvalidRequest::new("name", error.to_string()))?;
-        let (saved, new) = (own.clone(), name.clone());
+        let saved = own.clone();
+        let new = name.clone();
         let saved = tokio::task::spawn_blocking(move || saved.change(&new)).await.map_err(std::io::Error::other);
         saved.and_then(|saved| saved).map_err(|error| {
             let problem = ApiProblem::new(ErrorCode::Storage, format!("cannot save the name: {error}"));

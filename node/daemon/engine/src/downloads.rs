@@ -147,7 +147,8 @@ impl UrlDownloader {
     /// Notes that the content of a URL is on this disk, so that other devices can get it here.
     pub(crate) async fn remember(&self, url: &str, content: UrlContent) {
         if locked(&self.0.index).get(url).as_ref() != Some(&content) {
-            let (inner, url) = (Arc::clone(&self.0), url.to_owned());
+            let inner = Arc::clone(&self.0);
+            let url = url.to_owned();
             let note = move || locked(&inner.index).insert(&url, &content, &|hash| inner.blobs.is_whole(hash));
             // An error means that the node stops.
             drop(tokio::task::spawn_blocking(note).await);
@@ -166,6 +167,7 @@ impl UrlDownloader {
         if let Some(content) = self.here(url).filter(|content| wanted.accepts(content)) {
             return Ok(content);
         }
+
         let mut state = self.search(wanted);
         let own = loop {
             match next_state(&mut state).await {
@@ -173,6 +175,7 @@ impl UrlDownloader {
                 state => state.progress().into_iter().for_each(report),
             }
         };
+
         let mut error = match own {
             Err(error) if error == DownloadError::not_permitted() && wanted.token.is_some() => {
                 let message = "on a device that has the secret, run: rc-node allow command,network_access".to_owned();
@@ -181,11 +184,13 @@ impl UrlDownloader {
             Err(error) if error.class == ErrorClass::PermissionDenied && wanted.token.is_none() => error,
             own => return own,
         };
+
         // All devices try the others in the same order, which differs from URL to URL.
         let mut peers = self.0.network.linked();
         peers.sort_by_cached_key(|peer| {
             *blake3::Hasher::new().update(url.as_bytes()).update(&peer.0).finalize().as_bytes()
         });
+
         let earlier = self.last_copy(wanted).await.map(|content| content.blob.hash);
         for peer in peers {
             match self.follow(peer, wanted, DownloadAction::Start, report).await {
@@ -215,9 +220,11 @@ impl UrlDownloader {
         if let Some(state) = searches.get(&wanted.url) {
             return state.subscribe();
         }
+
         let (state, waiter) = watch::channel(DownloadState::Idle);
         searches.insert(wanted.url.clone(), state.clone());
-        let (downloads, wanted) = (self.clone(), wanted.clone());
+        let downloads = self.clone();
+        let wanted = wanted.clone();
         boxed::spawn(async move {
             let unwanted = async {
                 loop {
@@ -247,6 +254,7 @@ impl UrlDownloader {
                 false
             });
         };
+
         let permit = locked(&self.0.permit).clone();
         let mut claims = permit.is_some();
         loop {

@@ -171,15 +171,19 @@ impl<N: NodeApi> ClusterOperations<N> {
                 format!("must be relative to the work directory, without `..`, and at most {PATH_BYTES_MAX} bytes");
             return Err(InvalidRequest::new("path", rule).into());
         }
-        let (report, names) = (self.node().task(self.resolve(id).await?).await?, self.names().await);
+
+        let report = self.node().task(self.resolve(id).await?).await?;
+        let names = self.names().await;
         if report.are_files_removed() {
             return Err(files_removed(report.id));
         }
+
         let device = match query.device {
             Some(name) => names.find(&name).map_err(|why| ApiProblem::new(ErrorCode::NoDevice, why))?,
             None => kept_on(&report)?,
         };
-        let (name, request) = (names.name(device), WorkDirRequest { task: report.id, path, part });
+        let name = names.name(device);
+        let request = WorkDirRequest { task: report.id, path, part };
         let unreached = |why: String| ApiProblem {
             title: "cannot reach the task's work directory".into(),
             ..ApiProblem::new(ErrorCode::NoAnswer, why)
@@ -190,6 +194,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             unreached(format!("only {name} can have it, and that device is offline"))
                 .hint("try again when it is online")
         })?;
+
         let answer = rc_node_workdirs::ask(stream, &request).await.map_err(|error| match version {
             Some(version) if !compat::keeps_work_dirs(&version) && error.kind() != io::ErrorKind::TimedOut => {
                 ApiProblem::work_dir_not_found(NOT_KEPT, format!("{name} runs rc-node {version}, which keeps none"))
@@ -197,15 +202,18 @@ impl<N: NodeApi> ClusterOperations<N> {
             }
             _ => unreached(format!("{name} did not answer: {error}")).hint("try again"),
         })?;
+
         let (view, content) = answer.map_err(|refusal| refused(refusal, &name, &request.path))?;
-        let (task_id, device_id) = (report.id.to_string(), device.to_string());
+        let task_id = report.id.to_string();
+        let device_id = device.to_string();
         Ok((WorkDirView { task_id, device: name, device_id, ..view }, content))
     }
 
     /// Starts relaying between a client and the terminal of a task.
     #[doc(hidden)]
     pub async fn relay_terminal(&self, id: &str, key: String, client: Box<dyn PeerStream>) -> Result<(), ApiProblem> {
-        let (task, node) = (self.resolve(id).await?, self.real_node()?.detached());
+        let task = self.resolve(id).await?;
+        let node = self.real_node()?.detached();
         let report = node.task(task).await?;
         // A long payload is a blob. The command's device checks the key in any case.
         let is_long = report.spec.is_some_and(|spec| spec.payload_blob.is_some());

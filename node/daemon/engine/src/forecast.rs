@@ -43,11 +43,13 @@ impl<N: NodeApi> ClusterOperations<N> {
         let asked = request.resolve(&|text| names.find(text), &capacity)?;
         let limit = u32::try_from(2 * TASKS_MAX).unwrap_or(u32::MAX);
         let (mut reports, _) = self.node().list(limit, Vec::new()).await?;
+
         // Waiting tasks may be older than all recently ended ones, so they are listed separately.
         let known: HashSet<_> = reports.iter().map(|report| report.id).collect();
         let (waiting, _) = self.node().list(limit, open_statuses()).await?;
         reports.extend(waiting.into_iter().filter(|report| !known.contains(&report.id)));
         reports.retain(|report| !only_stores(report));
+
         let reports = Arc::new(reports);
         let now = clock::now().wall_ms;
         let _turn = TURN.acquire().await;
@@ -55,6 +57,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         let as_it_is = play(&peers, &reports, plain.clone(), now).await?;
         let changed = if asked == plain { None } else { Some(play(&peers, &reports, asked.clone(), now).await?) };
         let names = SimulatedNames { names: &names, asked: &asked };
+
         Ok(SimulateView {
             recorded_makespan: asked.replay.map(|_| recorded(&as_it_is, &reports)),
             more: reports.len() > as_it_is.tasks.len() && as_it_is.tasks.len() == TASKS_MAX,
@@ -70,7 +73,8 @@ async fn play(
     asked: ForecastChanges,
     now: u64,
 ) -> Result<ClusterForecast, ApiProblem> {
-    let (peers, reports) = (Arc::clone(peers), Arc::clone(reports));
+    let peers = Arc::clone(peers);
+    let reports = Arc::clone(reports);
     let played = tokio::task::spawn_blocking(move || forecast(&peers, &reports, &asked, now)).await;
     let problem = |error: ForecastError| ApiProblem::new(ErrorCode::InvalidRequest, error.to_string());
     played.map_err(|error| ApiProblem::new(ErrorCode::InvalidRequest, error.to_string()))?.map_err(problem)

@@ -183,6 +183,7 @@ impl MembershipRegistrar {
         if self.is_certified() || inner.asks.swap(true, Ordering::SeqCst) {
             return Err(MembershipError::Certified);
         }
+
         let done = async {
             let linked: BTreeMap<DeviceId, PeerId> =
                 inner.client.linked().into_iter().map(|peer| (device_id(&peer), peer)).collect();
@@ -191,6 +192,7 @@ impl MembershipRegistrar {
             for member in members.iter().filter(|member| **member != me && !without.contains(member)) {
                 others.push((*member, *linked.get(member).ok_or(MembershipError::Away(*member))?));
             }
+
             let phrase = RecoveryPhrase::generate().map_err(MembershipError::Randomness)?;
             let root = phrase.key();
             for (member, peer) in &others {
@@ -200,18 +202,21 @@ impl MembershipRegistrar {
                     None => return Err(MembershipError::Silent(*member)),
                 }
             }
+
             let mut statements = StatementSet::new(root.public());
             let mut certify = |key: VerificationKey| {
                 let is_worker = key != own.public() && workers.contains(&id(key));
                 let role = if is_worker { MembershipRole::Worker } else { MembershipRole::Member };
                 statements.merge([SignedStatement::certificate(root.public(), &root, key, role.rights())]);
             };
+
             certify(own.public());
             others.iter().filter_map(|(_, peer)| key_of(peer)).for_each(&mut certify);
             inner.client.certify(statements);
             inner.recent.remember(&phrase);
             Ok(phrase)
         };
+
         let done = done.await;
         inner.asks.store(false, Ordering::SeqCst);
         if done.is_ok() {
@@ -268,6 +273,7 @@ impl MembershipRegistrar {
         let mark =
             |(of, number): (&DeviceId, &u64)| device(*of).cutoff_mark(*earlier.get(&device(*of)).unwrap_or(number));
         let kept: Vec<_> = last_numbers.iter().map(mark).chain(keeps.iter().copied().map(device)).collect();
+
         let signed = match phrase {
             Some(phrase) => {
                 let root = self.root(&all, phrase)?;
@@ -281,6 +287,7 @@ impl MembershipRegistrar {
             }
             None => vec![SignedStatement::revocation(all.root(), self.own_key(&all)?, key, kept)],
         };
+
         self.0.client.add_statements(signed);
         Ok(self.tell_all().await)
     }
@@ -407,6 +414,7 @@ impl MembershipRegistrar {
             self.tell_all().await;
             return Ok(());
         }
+
         let others =
             all.view().devices().filter(|(other, rights)| *other != key.public() && rights.has(CertifiedRights::SIGN));
         for peer in others.filter_map(|(other, _)| peer_of(&other)) {
@@ -414,6 +422,7 @@ impl MembershipRegistrar {
                 return Ok(());
             }
         }
+
         Err(MembershipError::LastMember)
     }
 

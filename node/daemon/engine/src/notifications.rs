@@ -85,7 +85,8 @@ impl NotifyHost for NodeHandle {
     }
 
     fn trusts(&self, device: DeviceId) -> bool {
-        let (own, registrar) = (self.node_notifier(), self.registrar());
+        let own = self.node_notifier();
+        let registrar = self.registrar();
         let role = || registrar.roles().get(&device).and_then(|(role, _)| *role);
         (own.takes_part || device != own.notifier.device())
             && (!registrar.is_certified() || matches!(role(), Some(MembershipRole::Member | MembershipRole::Worker)))

@@ -71,7 +71,8 @@ impl<N: NodeApi> ClusterOperations<N> {
 /// Starts running schedules, services with their ports, large batches, notifications, volumes and the work on software,
 /// until the result is dropped. The runners do not keep the node alive.
 pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve::ForwardRule>) -> JoinSet<()> {
-    let (cluster, mut runners) = (ClusterOperations::new(handle.detached()), JoinSet::new());
+    let cluster = ClusterOperations::new(handle.detached());
+    let mut runners = JoinSet::new();
     runners.spawn(cluster.clone().run_schedules());
     runners.spawn(cluster.clone().watch_jobs());
     runners.spawn(cluster.clone().watch_devices());
@@ -82,6 +83,7 @@ pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve
     for rule in ports {
         runners.spawn(crate::services::keep_port(handle.detached(), rule));
     }
+
     runners.spawn(cluster.clone().watch_map_processes());
     runners.spawn(cluster.run_large_batches());
     runners.spawn(crate::secrets::run(handle.detached()));

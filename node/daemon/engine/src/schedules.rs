@@ -49,12 +49,14 @@ impl<N: NodeApi> ClusterOperations<N> {
         request.name = checked_name(&request.name)?;
         request.when = canonical(&request.when)?;
         clock::confirmed().await;
+
         let now_ms = clock::now().wall_ms;
         let zone = request.zone.map_or_else(own_zone, Ok)?;
         let times = DueTimes::read(&request.when, &zone, now_ms)?;
         if times.next(now_ms).is_none() {
             return Err(InvalidRequest::new("when", format!("{:?} has no due time in the future", request.when)).into());
         }
+
         let (all, stamps) = self.catalog().begin_edit::<ScheduleKind>(&request.name, EntryEdit::Define, now_ms).await?;
         let older = all.get(&request.name);
         if older.is_none() && all.len() >= SCHEDULES_MAX {
@@ -62,10 +64,12 @@ impl<N: NodeApi> ClusterOperations<N> {
                 InvalidRequest::new("schedule", format!("is one too many; the limit is {SCHEDULES_MAX}")).into()
             );
         }
+
         let mut work = ScheduledWork { task: request.task, flow: request.flow, ..ScheduledWork::default() };
         if let Some(task) = &mut work.task {
             self.hide_stored_inputs(task).await?;
         }
+
         let CheckedWork { blobs, what, needs, approvals, tasks } = check(self, &request.name, &work).await?;
         work.approvals = approvals;
         work.devices = devices(self, &request.name, &work).await?;
@@ -84,6 +88,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             added_by: Some(self.node().status().await?.name),
             before_0_3: false,
         };
+
         self.declare_standing(crate::volumes::StandingUser::Schedule(request.name.clone()), &tasks).await?;
         let stored = store(self, &request.name, (&spec, stamps), &work, &blobs, older).await?;
         let mut view = view(self, &request.name, &spec, None).await;
@@ -96,9 +101,11 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// # Errors
     /// The node is stopping or too busy.
     pub async fn list_schedules(&self) -> Result<Vec<ScheduleView>, ApiProblem> {
-        let (all, logs) = (self.catalog().list::<ScheduleKind>().await?, logs(self).await?);
+        let all = self.catalog().list::<ScheduleKind>().await?;
+        let logs = logs(self).await?;
         let views = each(all.into_values(), |schedule| {
-            let (cluster, log) = (self.clone(), logs.get(&schedule.metadata.id).cloned());
+            let cluster = self.clone();
+            let log = logs.get(&schedule.metadata.id).cloned();
             async move { view(&cluster, &schedule.name, &schedule.metadata, log.as_ref()).await }
         });
         Ok(views.await)
@@ -135,7 +142,8 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// There is no such schedule, or the node is stopping.
     pub async fn set_schedule_paused(&self, name: &str, paused: bool) -> Result<ScheduleView, ApiProblem> {
         let (schedule, stamps) = self.edit_schedule(name, EntryEdit::Set).await?;
-        let (mut spec, mut ack_devices) = (schedule.metadata.clone(), Vec::new());
+        let mut spec = schedule.metadata.clone();
+        let mut ack_devices = Vec::new();
         let log = logs(self).await?.remove(&spec.id);
         let paused = if paused { ScheduleEdit::Pause } else { ScheduleEdit::Resume }.leaves_paused(spec.paused);
         // The others may have changed it meanwhile.
@@ -239,15 +247,18 @@ impl<N: NodeApi> ClusterOperations<N> {
         // A second click must see the run of the first.
         let _alone = self.schedule_signals().starting.lock().await;
         let schedule = self.schedule_entry(name).await?;
-        let (spec, work) = (&schedule.metadata, self.catalog().payload(&schedule).await?);
+        let spec = &schedule.metadata;
+        let work = self.catalog().payload(&schedule).await?;
         let log = logs(self).await?.remove(&spec.id).unwrap_or_default();
         let mut runs = seen_runs(self, spec, &log).await;
+
         if !is_forced {
             if let Some(going) = runs.iter().rfind(|seen| seen.standing.holds_back_a_run_by_hand(spec.overlap())) {
                 return Ok(ScheduleRunView { was_going: true, ..going.view.clone() });
             }
             make_way(self, &mut runs, spec.overlap()).await?;
         }
+
         // Notifications know the schedule of a task by its key.
         let key = format!("schedule/{}/{}", spec.id, new_id());
         let run = submit(self, &schedule, &work, Some(&key)).await?.run(None);
@@ -363,6 +374,7 @@ async fn view<N: NodeApi>(
     let mut runs = seen_runs(cluster, spec, log).await;
     let trouble = ScheduleHealth { spec, log, runs: &runs, now_ms }.trouble();
     let last = runs.pop().map(|seen| seen.view);
+
     ScheduleView {
         name: name.to_owned(),
         when: spec.when.clone(),

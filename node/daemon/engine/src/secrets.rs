@@ -85,7 +85,8 @@ impl std::fmt::Debug for SecretDistributor {
 
 impl SecretDistributor {
     pub(crate) fn new(vault: Arc<SecretVault>, network: Arc<dyn PeerNetwork>) -> Arc<Self> {
-        let (node, (has_rivals, wake, looking, changing)) = (watch::Sender::new(Weak::new()), Default::default());
+        let node = watch::Sender::new(Weak::new());
+        let (has_rivals, wake, looking, changing) = Default::default();
         Arc::new(Self { vault, network, node, is_stale: AtomicBool::new(true), has_rivals, wake, looking, changing })
     }
 
@@ -117,25 +118,31 @@ pub(crate) fn offer(vault: &SecretVault, capacity: &mut Capacity) {
 
 /// Whether a device only submits or only runs tasks, or waits to be let in. Its versions do not count.
 pub(crate) fn guests(node: &NodeHandle) -> impl Fn(DeviceId) -> bool + use<> {
-    let (roles, is_trusted) = (node.registrar().roles(), trust(node));
+    let roles = node.registrar().roles();
+    let is_trusted = trust(node);
     move |device| roles.contains_key(&device) && !is_trusted(device)
 }
 
 /// Reads the catalog, and accepts the new versions that concern this device.
 pub(crate) async fn look(node: &NodeHandle) -> Result<KnownSecrets, ApiProblem> {
-    let (secrets, cluster) = (node.secrets(), ClusterOperations::new(node.detached()));
+    let secrets = node.secrets();
+    let cluster = ClusterOperations::new(node.detached());
     let _looking = secrets.looking.lock().await;
     secrets.is_stale.store(false, Ordering::Relaxed);
+
     let listed = node.open_of(SECRET_KEPT_AS.to_owned()).await;
     let linked = secrets.network.linked();
     let mut is_complete = listed.as_ref().is_ok_and(|(_, silent)| !silent.iter().any(|it| linked.contains(it)));
     secrets.is_stale.fetch_or(!is_complete, Ordering::Relaxed);
+
     let entries: Vec<CatalogEntry<SecretKind>> = listed?.0.iter().filter_map(CatalogEntry::of).collect();
-    let (is_guest, mut newest) = (guests(node), BTreeMap::new());
+    let is_guest = guests(node);
+    let mut newest = BTreeMap::new();
     let mut named: BTreeMap<_, Vec<_>> = secrets.vault.heads().into_iter().map(|it| (it.name, Vec::new())).collect();
     for entry in entries.iter().filter(|entry| !is_guest(entry.metadata.author.id())) {
         named.entry(entry.metadata.name.clone()).or_default().push(entry);
     }
+
     secrets.has_rivals.store(named.values().any(|versions| versions.len() > 1), Ordering::Relaxed);
     for (name, versions) in named {
         // The key of an accepted version may vouch for a still later one.
@@ -153,6 +160,7 @@ pub(crate) async fn look(node: &NodeHandle) -> Result<KnownSecrets, ApiProblem> 
             }
         }
     }
+
     secrets.is_stale.fetch_or(!is_complete, Ordering::Relaxed);
     Ok(KnownSecrets { newest, entries })
 }
@@ -201,9 +209,12 @@ pub(crate) async fn run(node: NodeHandle) {
 
 /// Keeps the changes of devices from the versions that have lost to another one.
 async fn merge_rivals(node: &NodeHandle) -> Result<(), ApiProblem> {
-    let (known, cluster, is_guest) = (look(node).await?, ClusterOperations::new(node.detached()), guests(node));
+    let known = look(node).await?;
+    let cluster = ClusterOperations::new(node.detached());
+    let is_guest = guests(node);
     for entry in &known.entries {
-        let (head, held) = (&entry.metadata, node.secrets().vault.head(&entry.metadata.name));
+        let head = &entry.metadata;
+        let held = node.secrets().vault.head(&entry.metadata.name);
         if held.is_some_and(|held| held != *head) && !is_guest(head.author.id()) {
             let content = cluster.catalog().payload(entry).await?;
             cluster.merge_secret(&SecretVersion { head: head.clone(), content }).await?;

@@ -87,7 +87,8 @@ impl<N: NodeApi> ClusterOperations<N> {
             return if is_same { self.show_service(&name).await } else { self.scale_service(&name, replicas).await };
         }
 
-        let (version, revision) = (next_version(before.as_ref()).max(stamps.defined), stamps.revision);
+        let version = next_version(before.as_ref()).max(stamps.defined);
+        let revision = stamps.revision;
         let watched = template::is_watched(&request.task).then_some(revision);
         let (replicas, replicas_max) = replicas;
         let spec = ServiceSpec { version, revision, replicas, replicas_max, what, options, watched, before_0_3: false };
@@ -152,7 +153,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         let task = template.task(ReplicaId { service: name, revision: 0, number: 0 });
         self.declare_standing(StandingUser::Service(name.to_owned()), task.as_slice()).await?;
         let (before, stamps) = self.edit_service(name, EntryEdit::DefineAndSet).await?;
-        let (version, revision) = (next_version(Some(&before)).max(stamps.defined), stamps.revision);
+        let version = next_version(Some(&before)).max(stamps.defined);
+        let revision = stamps.revision;
         let spec =
             ServiceSpec { version, revision, replicas, replicas_max: None, what, options, watched: None, before_0_3 };
         let replaced = before.versions().map(|it| it.stored_as).collect();
@@ -176,8 +178,10 @@ impl<N: NodeApi> ClusterOperations<N> {
         replicas: Option<ReplicaCount>,
     ) -> Result<ServiceView, ApiProblem> {
         let (before, stamps) = self.edit_service(name, edit).await?;
-        let (name, template) = (before.name.clone(), self.catalog().payload(&before).await?);
-        let (version, replicas) = (next_version(Some(&before)), replicas.unwrap_or(count_of(&before)));
+        let name = before.name.clone();
+        let template = self.catalog().payload(&before).await?;
+        let version = next_version(Some(&before));
+        let replicas = replicas.unwrap_or(count_of(&before));
         if edit == EntryEdit::Set {
             check_replicas((&template, &before.metadata.options), replicas)?;
         }
@@ -200,6 +204,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             let why = format!("is {bytes} bytes long; the limit is {PAYLOAD_BYTES_MAX}");
             return Err(InvalidRequest::too_large("task", why).into());
         }
+
         let blobs: Vec<_> = template.spec().iter().flat_map(|it| &it.blobs).map(|blob| blob.hash.to_string()).collect();
         let entry = NewEntry::<ServiceKind> { name, metadata: &spec, payload: template, blobs: &blobs };
         let stored = self.catalog().add(&entry, Some(stamps)).await?;
@@ -207,6 +212,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         let mut fallbacks = view::ready_revisions(name, &self.serving_node()?.seen_replicas().await?);
         fallbacks.extend(older.first().map(|it| it.metadata.revision));
         fallbacks.remove(&spec.revision);
+
         let outdated = older.iter().filter(|it| !fallbacks.contains(&it.metadata.revision)).map(|it| it.stored_as);
         self.catalog().remove_versions(outdated.collect()).await?;
         let mut view = view::of(self, name, spec, &self.serving_node()?.seen_replicas().await?).await;
@@ -217,7 +223,8 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// The cluster's services by name.
     #[doc(hidden)]
     pub async fn list_services(&self) -> Result<Vec<ServiceView>, ApiProblem> {
-        let (all, mut views) = (self.catalog().list::<ServiceKind>().await?, Vec::new());
+        let all = self.catalog().list::<ServiceKind>().await?;
+        let mut views = Vec::new();
         let replicas = self.serving_node()?.seen_replicas().await?;
         for (name, service) in all {
             views.push(view::of(self, &name, service.metadata, &replicas).await);
@@ -235,12 +242,14 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// Removes a service, and cancels its replicas.
     #[doc(hidden)]
     pub async fn remove_service(&self, name: &str) -> Result<ServiceView, ApiProblem> {
-        let ((newest, stamps), node) = (self.edit_service(name, EntryEdit::Remove).await?, self.serving_node()?);
+        let (newest, stamps) = self.edit_service(name, EntryEdit::Remove).await?;
+        let node = self.serving_node()?;
         self.catalog().remove(&newest, stamps).await?;
         self.cancel_replicas(&newest.name).await?;
         node.notifier().end(&keeper::trouble_key(&newest.name), &format!("{} was removed", newest.name));
         let mut view = view::of(self, &newest.name, newest.metadata, &node.seen_replicas().await?).await;
-        (view.status, view.detail) = (ServiceStatus::Stopped, None);
+        view.status = ServiceStatus::Stopped;
+        view.detail = None;
         Ok(view)
     }
 

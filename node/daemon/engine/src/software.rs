@@ -148,7 +148,9 @@ impl SoftwareProvisioner {
             let platform = tokio::task::spawn_blocking(SoftwarePlatform::detect).await?;
             *locked(&local.platform) = platform;
         } else if is_allowed {
-            let (settings, data_dir, blobs) = (config.packages.clone(), config.data_dir.clone(), blobs.clone());
+            let settings = config.packages.clone();
+            let data_dir = config.data_dir.clone();
+            let blobs = blobs.clone();
             let open = move || LocalSoftware {
                 sources: PackageSources::new(data_dir.join(CACHE_DIR), settings.micromamba).into(),
                 has_reached: Mutex::default(),
@@ -159,6 +161,7 @@ impl SoftwareProvisioner {
                 #[cfg(unix)]
                 installer: OnceLock::new(),
             };
+
             let opened = tokio::task::spawn_blocking(open).await?;
             self.local.get_or_init(|| opened);
         }

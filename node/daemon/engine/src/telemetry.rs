@@ -58,6 +58,7 @@ pub fn init(format: LogFormat) {
                 .try_init()
         }
     };
+
     // A program that embeds the node may have set up its own subscriber.
     drop(started);
 }

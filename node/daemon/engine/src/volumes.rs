@@ -73,13 +73,16 @@ impl VolumeHost for VolumeNode {
                     if let Some(demand) = name.and_then(|name| demands.get_mut(name))
                         && !(demand.is_service && awaits_software(view, spec))
                     {
-                        (demand.needs, demand.is_service) = (without_volume(spec), true);
+                        demand.needs = without_volume(spec);
+                        demand.is_service = true;
                     }
                 }
+
                 let mut picture = ClusterPicture::of(view, &demands, driver.membership.is_leaving());
                 picture.network = network;
                 picture
             });
+
             match picture.await {
                 Err(DriverError::Busy) => tokio::time::sleep(BUSY_PAUSE).await,
                 picture => return picture.ok(),
@@ -97,7 +100,8 @@ impl VolumeHost for VolumeNode {
     }
 
     fn report(&self, volume: &str, event: VolumeEvent) {
-        let (notifier, device) = (self.node.notifier(), self.node.name());
+        let notifier = self.node.notifier();
+        let device = self.node.name();
         let (key, report) = match event {
             VolumeEvent::Failing(None) => {
                 return notifier.end(&trouble_key(volume, None), &format!("the volume {volume} is well again"));
@@ -168,7 +172,7 @@ impl NodeHandle {
         let needs = without_volume(&task.spec);
         let best = self.query(move |driver| best_homes(driver.core.view(), &needs)).await?;
         let settings = |earlier: Option<&VolumeSettings>| {
-            let earlier = earlier.filter(|_| author != VolumeAuthor::OnlyUser);
+            let earlier = if author != VolumeAuthor::OnlyUser { earlier } else { None };
             let mut settings = volume_settings(&task.spec, &CommandPayload::decode(&task.payload), earlier);
             settings.is_standing = author != VolumeAuthor::Task;
             settings

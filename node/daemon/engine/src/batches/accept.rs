@@ -26,13 +26,15 @@ pub(crate) async fn accept_batch<N: NodeApi>(
     of: PlaceError<'_>,
 ) -> Result<BatchAccepted, ApiProblem> {
     let mut spread = spread(cluster, requests, of).await?;
-    let (mut requests, origins) = (std::mem::take(&mut spread.requests), std::mem::take(&mut spread.origins));
+    let mut requests = std::mem::take(&mut spread.requests);
+    let origins = std::mem::take(&mut spread.origins);
     let of = &|error, index: usize| of(error, origins.get(index).copied().unwrap_or(index));
     let mut numbering = BatchTaskCounter::default();
     for (index, request) in requests.iter_mut().enumerate() {
         numbering.add(request, options.key).map_err(|error| of(error, index))?;
         request.followed = options.follows;
     }
+
     requests[0].set_head(head.clone());
     requests[0].marks.barriers = Some(numbering.barriers).filter(|barriers| *barriers > 0);
     let named = requests.iter().filter(|request| head.flow && request.marks.barrier.is_none());
@@ -42,6 +44,7 @@ pub(crate) async fn accept_batch<N: NodeApi>(
     if !options.is_scheduled {
         cluster.hide_inputs(&mut requests, &|tasks| placed(tasks, options)).await?;
     }
+
     let fits = requests.len() <= TASKS_PER_REQUEST_MAX && dependencies(&requests) <= DEPENDENCIES_MAX;
     let is_direct = fits && numbering.barriers == 0;
     let mut accepted = match in_earlier_form(cluster, &requests, is_direct, head.flow, options, of).await? {
@@ -59,6 +62,7 @@ pub(crate) async fn accept_batch<N: NodeApi>(
             writer.submit(numbering.tasks as usize <= TASKS_PER_REQUEST_MAX).await?
         }
     };
+
     names.truncate(accepted.task_ids.len());
     (accepted.names, accepted.devices) = (names, spread.devices(&accepted.task_ids));
     Ok(accepted)
@@ -90,12 +94,14 @@ async fn in_earlier_form<N: NodeApi>(
     let second = convert(cluster, direct, &|error, index| of(error, places[index])).await?;
     let old = OldMembers::of(cluster).await;
     let first = (!options.is_scheduled).then(|| compute(usize::MAX, || as_first_release(&second, &unset, is_flow)));
+
     // A new task keeps the digits of its numbers.
     let is_exact = |first: &[NewTask]| first.iter().zip(&second).all(|(a, b)| a.payload.len() == b.payload.len());
     let may_be_direct = is_direct || old.need_direct(&second);
     let prefers_first = may_be_direct && old.first_release && first.as_deref().is_some_and(is_exact);
     let mut forms = vec![placed(second, options)];
     forms.extend(first.map(|first| placed(first, options)));
+
     let usual = may_be_direct.then(|| forms.remove(usize::from(prefers_first)));
     let found = exist(cluster, forms.iter().map(|form| form[0].clone()).collect()).await;
     Ok(forms.into_iter().zip(found).find_map(|(form, found)| found.then_some(form)).or(usual))

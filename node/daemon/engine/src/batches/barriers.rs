@@ -32,7 +32,8 @@ impl<N: NodeApi> ClusterOperations<N> {
 
 /// Retries the barriers that have ended without a result, as far as this task waits for them.
 async fn retry_barriers<N: NodeApi>(cluster: &ClusterOperations<N>, task: TaskId) {
-    let (mut open, mut failed) = (vec![task], Vec::new());
+    let mut open = vec![task];
+    let mut failed = Vec::new();
     while let Some(id) = open.pop() {
         let Ok(report) = cluster.node().task(id).await else { continue };
         let Some(spec) = report.spec.filter(|spec| spec.batch.is_some()) else { continue };

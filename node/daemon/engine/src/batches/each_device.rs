@@ -85,6 +85,7 @@ pub(super) async fn spread<N: NodeApi>(
         spread.requests = requests;
         return Ok(spread);
     }
+
     // The places that each request has now, and whether it has one for each device.
     let mut places: Vec<(Vec<u32>, bool)> = Vec::new();
     for (index, mut request) in requests.into_iter().enumerate() {
@@ -95,6 +96,7 @@ pub(super) async fn spread<N: NodeApi>(
             spread.add(request, index);
             continue;
         };
+
         let all = devices(cluster, &request, &|error, _| of(error, index)).await?;
         let placed = spread.each(&request, index, how, all);
         if placed.is_empty() {
@@ -106,6 +108,7 @@ pub(super) async fn spread<N: NodeApi>(
             let why = if why.is_empty() { "the cluster has no such device".to_owned() } else { why.join("; ") };
             return Err(of(InvalidRequest::new("each_device", format!("no device would run it: {why}")), index).into());
         }
+
         places.push((placed, true));
     }
     Ok(spread)
@@ -153,7 +156,9 @@ impl PerDeviceRequests {
     ) -> Vec<u32> {
         let now_ms = clock::now().wall_ms;
         let until = how.later_seconds.map(|seconds| now_ms.saturating_add((seconds * 1_000.0) as u64));
-        let (mut placed, mut wave, mut before) = (Vec::new(), Vec::new(), Vec::new());
+        let mut placed = Vec::new();
+        let mut wave = Vec::new();
+        let mut before = Vec::new();
         for (device, name, part) in all {
             let (runs, why, cause) = match part {
                 DeviceParticipation::NotMeant => continue,
@@ -171,15 +176,18 @@ impl PerDeviceRequests {
                     (false, Some(ReasonKind::NeverSeen.words()), Some(ReasonKind::NeverSeen.into()))
                 }
             };
+
             let at = runs.then_some(self.requests.len());
             self.devices.push((
                 at.map(|at| at - self.barriers),
                 DeviceShareView { device: name.clone(), task_id: None, why, cause },
             ));
+
             let Some(at) = at else { continue };
             if how.rolling.is_some_and(|most| wave.len() >= most as usize) {
                 before = std::mem::take(&mut wave);
             }
+
             let mut own = request.clone();
             own.name = Some(own.name.map_or_else(|| name.clone(), |given| format!("{given}-{name}")));
             own.requirements.only_devices = vec![device.to_string()];
@@ -205,7 +213,8 @@ impl PerDeviceRequests {
 /// Gives the dependencies of a request their new places.
 fn relink(links: &mut TaskLinks, places: &[(Vec<u32>, bool)]) -> Result<(), InvalidRequest> {
     let ids = links.ids.len();
-    let (mut new, mut uses) = (Vec::new(), links.uses.clone());
+    let mut new = Vec::new();
+    let mut uses = links.uses.clone();
     for (at, earlier) in links.new.iter().enumerate() {
         // Only earlier tasks can be named.
         let Some((now, is_spread)) = places.get(*earlier as usize) else { continue };
@@ -218,7 +227,9 @@ fn relink(links: &mut TaskLinks, places: &[(Vec<u32>, bool)]) -> Result<(), Inva
         }
         new.extend(now);
     }
-    (links.new, links.uses) = (new, uses);
+
+    links.new = new;
+    links.uses = uses;
     Ok(())
 }
 

@@ -51,6 +51,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         let BatchState { found, mut view, wanted, barriers, .. } =
             BatchState::of(self, batch, TaskFilter::first(BATCH_TASKS_SHOWN_MAX, Status::ALL)).await?;
         view.more = view.total > BATCH_TASKS_SHOWN_MAX;
+
         let report = |task| self.node().task(task);
         let reports = each(wanted.iter().copied(), |(_, task)| report(task)).await;
         let barriers = each(barriers.into_iter(), report).await;
@@ -60,6 +61,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             .flatten()
             .filter_map(|report| Some((report.id, extra_name(report)?)))
             .collect();
+
         let mut reports: BTreeMap<u32, (TaskId, Option<TaskReport>)> =
             wanted.into_iter().zip(reports).map(|((index, task), report)| (index, (task, report.ok()))).collect();
         let names = self.names().await;
@@ -89,6 +91,7 @@ fn row(
     };
     let word = status.map_or("unknown", Status::word).to_owned();
     let after = after.into_iter().map(|dep| called.get(&dep).cloned().unwrap_or_else(|| dep.to_string())).collect();
+
     let base = FlowTaskView {
         name: None,
         task_id: task.map(|task| task.to_string()),
@@ -103,6 +106,7 @@ fn row(
         started_at: None,
         finished_at: None,
     };
+
     let Some(view) = view else { return base };
     FlowTaskView {
         name: view.name,

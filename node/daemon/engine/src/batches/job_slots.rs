@@ -41,7 +41,9 @@ impl<'a> JobDemands<'a> {
 
     /// Sets the slots of each lane, and corrects a limit that blames the tasks themselves.
     pub(super) fn apply(&self, timeline: &mut TimelineView, peers: &[PeerReport], names: &dyn DeviceNames) {
-        let (mut all_slots, mut all_speed, mut cramped_speed) = (0_u32, 0, 0);
+        let mut all_slots = 0_u32;
+        let mut all_speed = 0;
+        let mut cramped_speed = 0;
         for record in peers.iter().filter_map(|peer| peer.record.as_ref()) {
             let name = names.name(record.device);
             let Some(lane) = timeline.lanes.iter_mut().find(|lane| lane.device == name) else { continue };
@@ -50,16 +52,19 @@ impl<'a> JobDemands<'a> {
             lane.can_help = !lane.attempts.is_empty() || !lane.offline && could_run(self.spec, record);
             if lane.can_help {
                 let speed = u64::from(record.capacity.speed_permille.unwrap_or(1000));
-                (all_slots, all_speed) = (all_slots.saturating_add(slots), all_speed + speed);
+                all_slots = all_slots.saturating_add(slots);
+                all_speed += speed;
                 cramped_speed += if lacks_memory { speed } else { 0 };
             }
         }
 
         let Some(limit) = timeline.limit.as_mut().filter(|limit| limit.code == "tasks") else { return };
         if self.jobs < all_slots {
-            (limit.code, limit.text) = ("jobs".to_owned(), "--jobs".to_owned());
+            limit.code = "jobs".to_owned();
+            limit.text = "--jobs".to_owned();
         } else if cramped_speed > 0 && 2 * cramped_speed >= all_speed {
-            (limit.code, limit.text) = ("memory".to_owned(), "memory".to_owned());
+            limit.code = "memory".to_owned();
+            limit.text = "memory".to_owned();
         }
     }
 }

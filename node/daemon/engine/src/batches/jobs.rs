@@ -56,7 +56,9 @@ fn single_row(task: &TaskReport, names: &KnownDevices) -> JobView {
     let seconds = started_ms.map(|ms| clock::now().wall_ms.saturating_sub(ms) as f64 / 1e3);
 
     let mut row = JobView::default();
-    (row.id, row.kind, row.name) = (view.task_id, "task".to_owned(), view.name);
+    row.id = view.task_id;
+    row.kind = "task".to_owned();
+    row.name = view.name;
     row.command = view.command.or(view.task_type);
     row.by_status.insert(view.status, 1);
     row.suspended = is_suspended(task).into();
@@ -88,7 +90,8 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// Finds the open or the `ended` jobs through so many of the newest tasks.
     async fn find_jobs(&self, ended: bool, tasks_max: u32) -> Result<JobOverview, ApiProblem> {
-        let (node, names) = (self.node(), self.names().await);
+        let node = self.node();
+        let names = self.names().await;
         let ends = Status::ALL.iter().copied().filter(|status| status.is_terminal());
         let (which, most) = if ended { (ends.collect(), ENDED_MAX) } else { (open_statuses(), OPEN_MAX) };
         let (mut tasks, _) = node.list(tasks_max, which).await?;
@@ -131,6 +134,7 @@ impl<N: NodeApi> ClusterOperations<N> {
                 rows.extend(left.take(most).map(|task| single_row(task, &names)));
                 continue;
             };
+
             let working =
                 tasks_of(Some(batch)).filter(|task| matches!(task.status, Status::Assigned | Status::Running));
             row.devices.extend(working.filter_map(|task| Some(names.name(task.device?))));
@@ -174,17 +178,24 @@ impl<N: NodeApi> ClusterOperations<N> {
                 row.fetch_device.clone_from(&map.device);
             }
         }
-        (row.id, row.kind, row.name, row.command) = (view.batch_id, view.kind, view.name, view.description);
-        (row.by_status, row.progress, row.eta_seconds) = (view.by_status, Some(view.progress), view.eta_seconds);
+        row.id = view.batch_id;
+        row.kind = view.kind;
+        row.name = view.name;
+        row.command = view.description;
+        row.by_status = view.by_status;
+        row.progress = Some(view.progress);
+        row.eta_seconds = view.eta_seconds;
         row.submitted_at = view.submitted_at;
         row.devices.extend(map.iter().filter(|_| is_over).flat_map(|map| map.progress.devices.keys().cloned()));
 
         let count = if is_over { SAMPLE_MAX } else { usize::from(row.command.is_none()) };
-        if let Some(commands) = commands_of(batch, map.as_ref()).filter(|_| count > 0)
+        if let Some(commands) = commands_of(batch, map.as_ref())
+            && count > 0
             && let Ok(state) = BatchState::of(self, commands, TaskFilter::first(count * count, Status::ALL)).await
         {
             let ids: Vec<_> = state.wanted.iter().map(|(_, task)| *task).collect();
-            let (chosen, names) = (Vec::from_iter(sample(&ids, count)), self.names().await);
+            let chosen = Vec::from_iter(sample(&ids, count));
+            let names = self.names().await;
             for task in each(chosen.into_iter(), |(task, _)| self.node().task(task)).await.iter().flatten() {
                 let task = single_row(task, &names);
                 row.command = row.command.or(task.command);
@@ -220,7 +231,8 @@ impl<N: NodeApi> ClusterOperations<N> {
             Some((report.cause, report.device.zip(success)))
         });
 
-        let (names, mut remarks) = (self.names().await, JobRemarks::default());
+        let names = self.names().await;
+        let mut remarks = JobRemarks::default();
         for (cause, success) in read.await.into_iter().flatten() {
             let success = success.map(|(device, has_errors)| (names.name(device), has_errors));
             remarks.add(
@@ -238,7 +250,9 @@ impl<N: NodeApi> ClusterOperations<N> {
         map: Option<&MapJob>,
     ) -> Result<Vec<(TaskId, Option<Status>)>, ApiProblem> {
         let mut tasks = Vec::new();
-        if let Some(node) = self.node().driver_handle().filter(|_| map.is_some()) {
+        if let Some(node) = self.node().driver_handle()
+            && map.is_some()
+        {
             tasks.extend(node.aliases().group(&job.to_string()).await.into_iter().map(|task| (task, None)));
         }
         if let Some(commands) = commands_of(job, map) {

@@ -69,6 +69,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         // The ids of the first tasks depend on that of the batch, so it cannot depend on all tasks.
         let batch = new_batch_id(options.key.map(|key| (key, &[][..])), clock::now().wall_ms).with_part(0);
         let (next, ids, first_ids, sizes, system_tasks, pins, kinds, locks) = Default::default();
+
         Ok(Self {
             cluster,
             blobs,
@@ -94,7 +95,8 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
 
     /// Adds requests that are numbered, and whose dependencies are resolved.
     pub(super) async fn add(&mut self, requests: Vec<TaskRequest>) -> Result<(), ApiProblem> {
-        let (before, of) = (self.ids.len() + self.next.0.len(), self.of);
+        let before = self.ids.len() + self.next.0.len();
+        let of = self.of;
         let of = |error, index| of(error, before + index);
         let guest = self.cluster.guest_of(None).await?;
         for (index, mut task) in
@@ -121,6 +123,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
                 InvalidRequest::new("tasks", format!("has more than {PARTS_MAX} parts of {PART_BYTES} bytes")).into()
             );
         }
+
         let (mut blobs, mut pins) = stage(self.blobs, &mut tasks).await?;
         // Until a task is submitted, only its part can keep the blobs that it reads without naming them.
         let mut unnamed: BTreeSet<_> =
@@ -128,12 +131,15 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         blobs.iter().for_each(|blob| _ = unnamed.remove(&blob.hash));
         pins.push(self.blobs.pin(unnamed.iter().copied()));
         blobs.extend(unnamed.iter().filter_map(|hash| self.blobs.here(hash)));
+
         let packed = compute(usize::MAX, || self.seal(&mut tasks).map(|()| pack(&tasks)))?;
         let part = self.blobs.put(&packed[..], Some(packed.len() as u64), u64::MAX).await?;
         self.pins.extend(pins.into_iter().chain([self.blobs.pin([part.hash])]));
         if blobs.len() >= BLOBS_PER_TASK_MAX {
-            (blobs, self.due_now) = (Vec::new(), self.sizes.len());
+            blobs = Vec::new();
+            self.due_now = self.sizes.len();
         }
+
         let blobs: Vec<BlobRef> = [part].into_iter().chain(blobs).collect();
         let idempotency_key = Some(self.key(format_args!("part-{}", self.sizes.len())));
         let spec = TaskSpec { blobs, idempotency_key, ..never_run(BATCH_PART_KEPT_AS) };
@@ -156,10 +162,12 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
                 size.1 += 1;
                 continue;
             }
+
             size.0 += 1;
             self.kinds.add(task);
             self.first_ids.extend((self.first_ids.len() < TASKS_PER_REQUEST_MAX).then_some(id));
         }
+
         self.sizes.push(size);
         Ok(())
     }
@@ -169,6 +177,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         if !self.next.0.is_empty() {
             self.store_part().await?;
         }
+
         let mut digest = blake3::Hasher::new();
         compute(usize::MAX, || self.ids.iter().for_each(|id| _ = digest.update(&id.0)));
         let manifest =
@@ -176,15 +185,18 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
         let mut first = manifest.task();
         first.spec.idempotency_key = Some(self.key("batch"));
         first.spec.extra = self.head.encode_sorted();
+
         let mut system_tasks: Vec<_> = [first].into_iter().chain(std::mem::take(&mut self.system_tasks)).collect();
         place_in(self.batch, &mut system_tasks);
         let due_now = if all_now { self.sizes.len() } else { self.due_now };
         self.first_ids.truncate(self.sizes[..due_now].iter().map(|size| size.0 as usize).sum());
+
         let exists = self.exists(&manifest).await?;
         system_tasks.truncate(if exists { 1 } else { usize::MAX });
         let accepted = self.cluster.node().submit(system_tasks, self.options.disks).await?;
         for number in 1..=if exists { 0 } else { due_now } {
-            let (manifest, system_task) = (accepted.tasks[0], accepted.tasks[number]);
+            let manifest = accepted.tasks[0];
+            let system_task = accepted.tasks[number];
             let part = self.batch.with_part(number as u16);
             if let Err(problem) = submit_part(self.cluster, manifest, system_task, part, self.options.disks).await {
                 // A repeated request would get the cancelled batch, so this one stays, and its parts follow later.
@@ -196,6 +208,7 @@ impl<'a, N: NodeApi> LargeBatchWriter<'a, N> {
                 return Err(problem);
             }
         }
+
         let accepted = AcceptedTasks { tasks: self.first_ids, ..accepted };
         Ok(answer(self.cluster, self.batch, self.head, accepted, &self.kinds, None).await)
     }

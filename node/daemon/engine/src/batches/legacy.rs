@@ -26,6 +26,7 @@ pub(super) async fn view<N: NodeApi>(
     if tasks.is_empty() {
         return Ok(None);
     }
+
     // In the order of submission.
     tasks.reverse();
     let found = BatchFound {
@@ -34,17 +35,20 @@ pub(super) async fn view<N: NodeApi>(
         rounds: Vec::new(),
         tasks: Vec::new(),
     };
+
     let names = cluster.names().await;
     let silent = silent.iter().map(|device| names.name(*device)).collect();
     let since = tasks.iter().map(|task| task.submitted_wall_ms).min().unwrap_or_default();
     let mut view = BatchView::new(&found, silent, &BatchHead::default(), since, clock::now().wall_ms);
     noted.clone_into(&mut view.batch_id);
+
     let mut wanted = (0..).zip(&tasks).filter(|(_, task)| which.contains(&task.status));
     let row = |(index, report): (u32, &TaskReport)| {
         let TaskView { task_id, status, name, device, error, .. } = TaskView::new(report, &names);
         let input = input(report.spec.as_ref(), &report.payload, limit);
         BatchTaskView { index, task_id, status, name, input, device, error }
     };
+
     view.tasks = wanted.by_ref().take(limit).map(row).collect();
     view.more = wanted.next().is_some();
     shorten(view.tasks.iter_mut().filter_map(|task| task.input.as_mut()), &[]);

@@ -70,17 +70,19 @@ async fn accept_lines<N: NodeApi>(
     let head: HeadLine = parse_line(&lines.next().await?.unwrap_or_default())
         .map_err(|error| InvalidRequest::new("body", why(error)))?;
     let head = BatchHead::new(head.name, head.description, false)?;
-    let (mut requests, mut next) = (lines.next_lot().await?, lines.next_lot().await?);
+    let mut requests = lines.next_lot().await?;
+    let mut next = lines.next_lot().await?;
     if requests.is_empty() {
         return Err(InvalidRequest::new("tasks", "has no tasks").into());
     }
     if next.is_empty() {
         return accept_batch(cluster, requests, head, options, &InvalidRequest::of_tasks).await;
     }
+
     requests[0].set_head(head.clone());
     clock::confirmed().await;
-    let (mut writer, mut numbering) =
-        (LargeBatchWriter::new(cluster, head, options, &InvalidRequest::of_tasks)?, BatchTaskCounter::default());
+    let mut writer = LargeBatchWriter::new(cluster, head, options, &InvalidRequest::of_tasks)?;
+    let mut numbering = BatchTaskCounter::default();
     while !requests.is_empty() {
         for request in &mut requests {
             let index = numbering.tasks as usize;
@@ -91,10 +93,12 @@ async fn accept_lines<N: NodeApi>(
             }
             numbering.add(request, options.key).map_err(|error| error.of_tasks(index))?;
         }
+
         cluster.hide_inputs(&mut requests, &|tasks| tasks).await?;
         writer.add(requests).await?;
         requests = if next.is_empty() { lines.next_lot().await? } else { std::mem::take(&mut next) };
     }
+
     writer.submit(false).await
 }
 
@@ -106,13 +110,15 @@ impl TaskLines<'_> {
             let (buffer, used) = &mut self.buffer;
             if let Some(at) = memchr::memchr(b'\n', &buffer[*used + searched..]) {
                 let line = &buffer[*used..*used + searched + at];
-                (*used, searched) = (*used + searched + at + 1, 0);
+                *used = *used + searched + at + 1;
+                searched = 0;
                 let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii();
                 if !line.is_empty() {
                     return Ok(Some(line.to_vec()));
                 }
                 continue;
             }
+
             buffer.drain(..std::mem::take(used));
             searched = buffer.len();
             match self.body.next().await {
@@ -125,6 +131,7 @@ impl TaskLines<'_> {
                 None if buffer.is_empty() => return Ok(None),
                 None => buffer.push(b'\n'),
             }
+
             self.bytes += buffer.len() - searched;
             if self.bytes > BATCH_BYTES_MAX {
                 let why = format!("is longer than {}", show_size(BATCH_BYTES_MAX as u64));
@@ -135,7 +142,8 @@ impl TaskLines<'_> {
 
     /// The next tasks, as many as fit into a part; none at the end.
     async fn next_lot(&mut self) -> Result<Vec<TaskRequest>, ApiProblem> {
-        let (mut lines, mut bytes) = (Vec::new(), 0);
+        let mut lines = Vec::new();
+        let mut bytes = 0;
         while lines.len() < TASKS_PER_REQUEST_MAX
             && bytes < PART_BYTES
             && let Some(line) = self.next().await?
@@ -143,6 +151,7 @@ impl TaskLines<'_> {
             bytes += line.len();
             lines.push(line);
         }
+
         let first = self.tasks;
         self.tasks += lines.len();
         if self.tasks > LARGE_BATCH_TASKS_MAX {
@@ -152,6 +161,7 @@ impl TaskLines<'_> {
             )
             .into());
         }
+
         compute(bytes, || {
             let parse = |(index, line): (usize, &Vec<u8>)| parse_line(line).map_err(|error| error.of_tasks(index));
             let mut requests: Vec<_> = (first..).zip(&lines).map(parse).collect::<Result<_, _>>()?;

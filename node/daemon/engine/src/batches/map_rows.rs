@@ -22,9 +22,13 @@ pub(super) async fn find<N: NodeApi>(
 ) -> Vec<(u32, TaskId)> {
     // The report has the failures.
     let is_wanted = filter.limit > 0 && filter.which.contains(&Status::Running);
-    let Some(node) = cluster.node().driver_handle().filter(|_| is_wanted) else { return Vec::new() };
+    let Some(node) = cluster.node().driver_handle() else { return Vec::new() };
+    if !is_wanted {
+        return Vec::new();
+    }
     let mut tasks = Vec::from_iter(node.aliases().group(&job.to_string()).await.into_iter().enumerate());
-    let (from, limit) = (filter.from as usize, filter.limit.min(total));
+    let from = filter.from as usize;
+    let limit = filter.limit.min(total);
     // Commands start roughly in the order of their numbers, and the open ones are the newest.
     let middle = if filter.which.contains(&Status::Completed) { from + limit / 2 } else { tasks.len() };
     tasks.sort_by_key(|(at, _)| at.abs_diff(middle));

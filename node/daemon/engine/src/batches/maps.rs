@@ -98,7 +98,8 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// Stores a report, and returns the number of disks that have it.
     #[doc(hidden)]
     pub async fn report_map_job(&self, id: &str, mut progress: MapProgress) -> Result<usize, ApiProblem> {
-        let (job, number) = (job_id(id)?, progress.number.max(1));
+        let job = job_id(id)?;
+        let number = progress.number.max(1);
         let mut report = note(job, number, &progress);
         while report.payload.len() > PAYLOAD_BYTES_MAX && progress.commands.pop().is_some() {
             report = note(job, number, &progress);
@@ -129,7 +130,7 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         let next = job.next_run(self, TaskFilter::first(0, &[])).await;
         let no_retry = next.as_ref().map_or(&job, |(next, _)| next).why_no_retry();
-        let hold = job.holds.last().copied().filter(|_| !job.has_agent);
+        let hold = if !job.has_agent { job.holds.last().copied() } else { None };
         Ok(MapJobView {
             batch_id: batch.to_string(),
             devices: job.devices(self).await,
@@ -283,16 +284,18 @@ impl MapJob {
         own: BatchView,
         filter: TaskFilter<'_>,
     ) -> BatchView {
-        let (progress, is_running) = (&self.progress, self.is_running());
+        let progress = &self.progress;
+        let is_running = self.is_running();
         let mut view = BatchView { kind: MAP_KIND.to_owned(), by_status: BTreeMap::new(), ..own };
         (view.total, view.completed, view.failed, view.cancelled, view.forgotten) = Default::default();
-        view.eta_seconds = progress.eta_seconds.filter(|_| is_running);
+        view.eta_seconds = if is_running { progress.eta_seconds } else { None };
         count(&mut view, Status::Completed.word(), progress.completed as usize);
         count(&mut view, Status::Failed.word(), progress.failed as usize);
 
         let mut rows = self.listed_rows(cluster, &mut view).await;
         rows.retain(|row| Status::from_word(&row.status).is_some_and(|status| filter.which.contains(&status)));
-        let (mut attached, gaps) = (progress.total, &progress.handed_over);
+        let mut attached = progress.total;
+        let gaps = &progress.handed_over;
         if let Some((batch, files)) = self.detached() {
             // The detached commands have the places between the others, and then those behind them.
             attached =
@@ -399,14 +402,16 @@ impl MapJob {
         };
 
         // With `-N`, a command stands for several files. Rounding the sums keeps the total exact.
-        let (mut commands_so_far, mut files_so_far) = (0, 0);
+        let mut commands_so_far = 0;
+        let mut files_so_far = 0;
         for (word, number) in &commands.by_status {
             commands_so_far += *number as u64;
             let sum = (commands_so_far * files as u64 / commands.total as u64) as usize;
             count(view, word, sum - files_so_far);
             files_so_far = sum;
         }
-        (view.eta_seconds, view.more) = (commands.eta_seconds, filter.limit > 0 && commands.more);
+        view.eta_seconds = commands.eta_seconds;
+        view.more = filter.limit > 0 && commands.more;
 
         let rows = rows_of(cluster, wanted, 1, |_| None).await;
         rows.into_iter().map(|row| BatchTaskView { input: None, ..row }).collect()

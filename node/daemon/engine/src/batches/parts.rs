@@ -50,7 +50,8 @@ pub(super) fn stored_bytes(task: &NewTask) -> usize {
 }
 
 pub(super) fn pack(tasks: &[NewTask]) -> Vec<u8> {
-    let (tasks, mut cbor) = (Vec::from_iter(tasks.iter().map(|task| (&task.spec, &task.payload))), Vec::new());
+    let tasks = Vec::from_iter(tasks.iter().map(|task| (&task.spec, &task.payload)));
+    let mut cbor = Vec::new();
     let written = ciborium::into_writer(&tasks, &mut cbor);
     debug_assert!(written.is_ok(), "writing plain data to memory cannot fail");
     miniz_oxide::deflate::compress_to_vec(&cbor, COMPRESSION)

@@ -51,14 +51,18 @@ impl ClusterOperations<NodeHandle> {
                 if batch.due > now {
                     continue;
                 }
+
                 batch.pause = (2 * batch.pause).min(PAUSE_MAX);
-                if let Some(manifest) = LargeBatchManifest::of(report).filter(|_| here.is_synced)
+                if let Some(manifest) = LargeBatchManifest::of(report)
+                    && here.is_synced
                     && let Err(problem) = batch.attend(&self, report.id, &manifest, *turn == 0).await
                 {
                     tracing::warn!(batch = %manifest.batch, error = %problem.detail, "cannot submit more tasks now");
                 }
+
                 batch.due = Instant::now() + batch.pause.max(TURN * (*turn).min(3) as u32);
             }
+
             // Another batch may arrive meanwhile.
             let due = watched.values().map(|batch| batch.due).fold(now + TURN, Instant::min);
             tokio::time::sleep_until(due).await;
@@ -84,6 +88,7 @@ impl WatchedBatch {
             cluster.node().cancel(kept_as).await?;
             return Ok(());
         }
+
         let parts = manifest.parts.len() as u16;
         let next = (1..=parts).find(|number| is_open(status(*number))).unwrap_or(parts + 1);
         let before = statuses(cluster, manifest.batch.with_part(next - 1)).await;
@@ -91,6 +96,7 @@ impl WatchedBatch {
             // Offline devices may store the previous part, still unsubmitted.
             return Ok(());
         }
+
         let mut open = 0.0;
         for number in (1..next).filter(|number| !self.ended.contains(number)).collect::<Vec<_>>() {
             let part = if number + 1 == next {
@@ -103,6 +109,7 @@ impl WatchedBatch {
                 count => open += count as f64 / part.len() as f64,
             }
         }
+
         match system_task(next) {
             Some(system_task) if open < 1.0 => {
                 let part = manifest.batch.with_part(next);
@@ -160,7 +167,8 @@ pub(super) async fn submit_part<N: NodeApi>(
         .retain(|task| task.spec.batch.is_none_or(|place| known.get(place.index as usize).is_none_or(Option::is_none)));
     let mut tasks = tasks.into_iter().peekable();
     while tasks.peek().is_some() {
-        let (mut lot, mut bytes) = (Vec::new(), 0);
+        let mut lot = Vec::new();
+        let mut bytes = 0;
         while let Some(task) = tasks.next_if(|_| bytes < LOT_BYTES) {
             bytes += stored_bytes(&task);
             lot.push(task);

@@ -121,30 +121,36 @@ impl JoinedParts<'_> {
         let begun = (1..=count).find(|number| is_open(system_task(*number))).unwrap_or(count);
         let mut counted = stream::iter(1..=begun).map(|number| ask(number, &[])).buffered(PARTS_AT_ONCE);
         let mut unsubmitted = Vec::new();
+
         for (number, &PartSize(tasks, _)) in (1..).zip(&manifest.parts) {
-            let (first, batch) = (self.found.statuses.len(), manifest.batch.with_part(number));
+            let first = self.found.statuses.len();
+            let batch = manifest.batch.with_part(number);
             let mut part = counted.next().await.and_then(Result::ok);
             let has_wanted = |(part, _): &(BatchFound, _)| {
                 part.statuses.iter().flatten().any(|status| self.filter.which.contains(status))
             };
+
             if self.matching <= self.filter.limit
                 && first as u32 + tasks > self.filter.from
                 && part.as_ref().is_some_and(has_wanted)
             {
                 part = ask(number, self.filter.which).await.ok();
             }
+
             let system_task = system_task(number);
             let none =
                 || (BatchFound { batch, statuses: Vec::new(), rounds: Vec::new(), tasks: Vec::new() }, Vec::new());
             let (part, silent) = part.unwrap_or_else(none);
             self.silent.extend(silent);
             self.add(part, tasks);
+
             // The task of a part is purged before the tasks in it, so these have never been submitted.
             let stands_for = match system_task {
                 _ if is_open(system_task) => Status::Pending,
                 Some(_) if self.silent.is_empty() || !is_open(system_tasks.statuses[0]) => Status::Cancelled,
                 _ => continue,
             };
+
             let missing = self.found.statuses[first..].iter_mut().filter(|status| status.is_none());
             let missing = missing.map(|status| *status = Some(stands_for)).count();
             if missing > 0 || is_open(system_task) {
@@ -184,6 +190,7 @@ impl BatchState {
         let mut joined =
             JoinedParts { filter, found, matching: 0, barriers: Vec::new(), silent: silent.into_iter().collect() };
         let mut unsubmitted = Vec::new();
+
         match &manifest {
             Some((_, manifest)) => unsubmitted = joined.add_parts(cluster, &own, manifest).await,
             None if is_large && !joined.silent.is_empty() => {
@@ -195,11 +202,13 @@ impl BatchState {
                 joined.add(own, tasks);
             }
         }
+
         let JoinedParts { mut found, matching, barriers, silent, .. } = joined;
         // A few retried tasks do not set the pace while others have yet to run for the first time.
         if found.statuses.iter().zip(&found.rounds).any(|(status, round)| *round == 0 && is_open(*status)) {
             found.rounds.clear();
         }
+
         let now_ms = clock::now().wall_ms;
         // The device that accepted the batch may not have known the time.
         let by_id = Some(batch_wall_ms(batch)).filter(|by_id| clock::are_comparable(*by_id, now_ms)).unwrap_or(0);
@@ -212,6 +221,7 @@ impl BatchState {
             let since = round_began(cluster, task).await;
             view.eta_seconds = since.and_then(|since| eta_seconds(&found, silent.is_empty(), since, now_ms));
         }
+
         view.more = matching > filter.limit;
         let matches = |index: u32| found.statuses[index as usize].is_some_and(|status| filter.which.contains(&status));
         let wanted = found.tasks.iter().copied().filter(|(index, _)| *index >= filter.from && matches(*index));
@@ -229,10 +239,14 @@ impl BatchState {
                 barrier,
             ))
         };
+
         let mut all: Vec<_> = each(self.barriers.iter().copied(), before).await.into_iter().flatten().collect();
-        if let Some((last, _)) = self.wanted.last().filter(|_| self.view.more) {
+        if let Some((last, _)) = self.wanted.last()
+            && self.view.more
+        {
             all.retain(|((before, ..), _)| before <= last);
         }
+
         all.extend(self.wanted.iter().map(|(index, task)| ((*index, true, None), *task)));
         all.sort_unstable();
         all.into_iter().map(|((_, is_users, _), task)| (task, usize::from(is_users))).collect()

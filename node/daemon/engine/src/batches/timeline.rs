@@ -75,19 +75,24 @@ fn lanes_of(tasks: &[(TaskReport, usize)], now_ms: u64) -> BTreeMap<DeviceId, Ti
         let begun: Vec<_> = task.attempts.iter().filter_map(|it| Some((it, state_of(task, it)?))).collect();
         for (at, (attempt, state)) in begun.iter().enumerate() {
             let lane = lanes.entry(attempt.device).or_default();
-            let outcome = task.outcome.as_ref().filter(|_| task.decided == Some(attempt.epoch));
+            let outcome = if task.decided == Some(attempt.epoch) { task.outcome.as_ref() } else { None };
             let phases = outcome.map(AttemptPhases::of).unwrap_or_default();
             lane.installations.extend(phases.installed);
 
             let mut shown = TimelineAttempt::default();
-            (shown.task_id, shown.name) = (task.id.to_string(), extra_name(task));
-            (shown.state, shown.repeated, shown.weight) = (*state, at > 0, *weight);
-            (shown.fetch_ms, shown.store_ms) = (phases.fetch_ms, phases.store_ms);
+            shown.task_id = task.id.to_string();
+            shown.name = extra_name(task);
+            shown.state = *state;
+            shown.repeated = at > 0;
+            shown.weight = *weight;
+            shown.fetch_ms = phases.fetch_ms;
+            shown.store_ms = phases.store_ms;
             shown.suspensions = phases.suspensions;
             shown.suspensions.extend(current_suspension(task, attempt, now_ms));
             match attempt.started_wall_ms.filter(|ms| *ms > 0 && *state != TimelineState::Lost) {
                 Some(from_ms) => {
-                    (shown.from_ms, shown.to_ms) = (from_ms, attempt.finished_wall_ms.unwrap_or(now_ms).max(from_ms));
+                    shown.from_ms = from_ms;
+                    shown.to_ms = attempt.finished_wall_ms.unwrap_or(now_ms).max(from_ms);
                     lane.attempts.push(shown);
                 }
                 None => {
@@ -126,7 +131,8 @@ impl<N: NodeApi> ClusterOperations<N> {
             Some((TaskReport { payload: rc_scheduler::Bytes::default(), ..report }, weight))
         };
         let tasks: Vec<_> = each(chosen.into_iter(), read).await.into_iter().flatten().collect();
-        let (peers, names) = (self.node().peers().await?, self.names().await);
+        let peers = self.node().peers().await?;
+        let names = self.names().await;
 
         let now_ms = clock::now().wall_ms;
         let mut lanes = lanes_of(&tasks, now_ms);
@@ -148,7 +154,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
 
         let mut timeline = TimelineView::default();
-        (timeline.from_ms, timeline.to_ms) = (from_ms, to_ms);
+        timeline.from_ms = from_ms;
+        timeline.to_ms = to_ms;
         for (device, mut lane) in lanes {
             lane.device = names.name(device);
             lane.installations.retain(|[_, end_ms]| *end_ms > from_ms);

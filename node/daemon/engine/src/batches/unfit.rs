@@ -65,7 +65,10 @@ pub(super) async fn unfit<N: NodeApi>(
         let waits = matches!(found.status, Status::Pending | Status::Queued)
             && !is_prepared
             && !fits_after_restart(&found.rows);
-        if let Some((_, why)) = nearest(&found.rows).filter(|_| waits) {
+
+        if let Some((_, why)) = nearest(&found.rows)
+            && waits
+        {
             let cause = CodedReason::closest_device(&found.rows);
             unfit.push(UnfitView { task_id: task.to_string(), tasks: kind.tasks, why, cause });
         }

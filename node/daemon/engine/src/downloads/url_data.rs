@@ -55,6 +55,7 @@ impl UrlTransfers<'_> {
         if spec.task_type != CommandPayload::TASK_TYPE || !mentions(&json, b"\"url\"") {
             return Ok(json);
         }
+
         let mut payload = CommandPayload::decode(&json);
         let mut entries = payload.data.clone().read().unwrap_or_default();
         let mut notices = String::new();
@@ -63,13 +64,16 @@ impl UrlTransfers<'_> {
             entry.blob = Some(self.fetch(&self.wanted(spec, url).await?, &mut pins, &mut notices).await?.to_string());
             entry.executable.get_or_insert(true);
         }
+
         if pins.is_empty() {
             return Ok(json);
         }
+
         payload.data.set(entries);
         if !notices.is_empty() {
             payload.add_variable(NOTICE_VARIABLE, notices);
         }
+
         Ok(payload.encode().get().into())
     }
 
@@ -125,6 +129,7 @@ impl UrlTransfers<'_> {
                 Err(error) => return Err(PayloadError::Blob(error)),
             }
         }
+
         let message = "the devices that have it did not send it".to_owned();
         Err(failed(DownloadError::new(ErrorClass::NetworkError, message), Vec::new()))
     }

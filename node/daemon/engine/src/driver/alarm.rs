@@ -41,6 +41,7 @@ impl DeadlineTimer {
         if self.armed == Some(wake) {
             return;
         }
+
         self.armed = Some(wake);
         #[cfg(any(target_os = "linux", target_os = "android"))]
         if let Some(timer) = &self.kernel {
@@ -52,6 +53,7 @@ impl DeadlineTimer {
                 }
             }
         }
+
         let left = wake.map_or(SLEEP_MAX, |wake| Duration::from_micros(wake.since(clock::now().mono).0));
         self.sleep.as_mut().reset(Instant::now() + left.min(SLEEP_MAX));
     }
@@ -102,7 +104,8 @@ mod kernel {
                 tv_sec: i64::try_from(us / 1_000_000).unwrap_or(i64::MAX),
                 tv_nsec: (us % 1_000_000 * 1_000) as _,
             };
-            let (it_interval, it_value) = (time(0), time(us));
+            let it_interval = time(0);
+            let it_value = time(us);
             // Setting the timer also resets its count of expirations, which is never read.
             let spec = Itimerspec { it_interval, it_value };
             let set = timerfd_settime(self.0.get_ref(), TimerfdTimerFlags::ABSTIME, &spec);

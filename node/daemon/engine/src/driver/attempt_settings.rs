@@ -36,6 +36,7 @@ pub(super) fn of(
     if PURE_TASK_TYPES.contains(&start.spec.task_type.as_str()) {
         return AttemptSettings::default();
     }
+
     let scope = AttemptScope {
         is_for_guest: may_be_for_guest(start, view),
         guest: guest_of(start.task, view),
@@ -58,7 +59,9 @@ fn has_transient_results(start: &StartAttempt, view: SchedulerView<'_>) -> bool 
 }
 
 fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) -> RerunOptions {
-    let (spec, record, submitter) = (&*start.spec, view.record(start.task), acceptor(start, view));
+    let spec = &*start.spec;
+    let record = view.record(start.task);
+    let submitter = acceptor(start, view);
     let failures = || record.into_iter().flat_map(|record| record.failures());
     let has_declined = |device| {
         let is_decline = |cause: RerunCause| cause.fault() == rc_scheduler::DeviceFault::Unable;
@@ -134,7 +137,8 @@ fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<CacheSco
 /// A guest's task gets no volume. A member with version 0.2.0 submits the replicas and large batches of guests unchecked.
 fn granted_volume(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
     let name = volume_permission(&start.spec)?.strip_prefix(VOLUME_PREFIX)?;
-    let (device, members) = (acceptor(start, view)?, view.members());
+    let device = acceptor(start, view)?;
+    let members = view.members();
     (members.may_serve(device) && (!has_guests(view) || checks_guests(view, device))).then(|| name.to_owned())
 }
 
@@ -160,7 +164,10 @@ fn may_be_for_guest(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
 
 /// The guest whose task this is.
 pub(super) fn guest_of(task: TaskId, view: SchedulerView<'_>) -> Option<DeviceId> {
-    let record = view.record(task).filter(|_| view.members().is_certified())?;
+    let record = view.record(task)?;
+    if !view.members().is_certified() {
+        return None;
+    }
     TaskParties::of(record, view.spec(task).and_then(marked_guest)).guest(|device| !view.members().may_serve(device))
 }
 

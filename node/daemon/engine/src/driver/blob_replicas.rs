@@ -20,7 +20,9 @@ pub(crate) fn replica_hosts(view: SchedulerView<'_>, task: Option<&TaskSpec>) ->
     let mut hosts: BTreeSet<_> = view.members().replica_hosts().collect();
     let online = view.peers().filter(|peer| peer.liveness == Liveness::Online && hosts.remove(&peer.device));
     let mut online: Vec<_> = online.map(|peer| peer.device).collect();
-    if let Some(spec) = task.filter(|_| online.len() > 1) {
+    if let Some(spec) = task
+        && online.len() > 1
+    {
         let rows = view.plan(spec).rows;
         online.sort_by_cached_key(|device| rows.iter().position(|row| row.device == *device).unwrap_or(usize::MAX));
     }
@@ -49,7 +51,8 @@ impl NodeHandle {
 
     /// Waits as long as the device makes progress.
     async fn share_with(&self, mut left: Vec<TaskId>, device: DeviceId) -> Option<()> {
-        let (mut pause, mut deadline) = (PAUSE_FIRST, Instant::now() + STORE_TIME_MAX);
+        let mut pause = PAUSE_FIRST;
+        let mut deadline = Instant::now() + STORE_TIME_MAX;
         let mut is_sent = false;
         loop {
             let before = left.len();
@@ -61,7 +64,9 @@ impl NodeHandle {
                 }
                 left
             };
-            (left, is_sent) = (self.query(look).await.ok()?, true);
+
+            left = self.query(look).await.ok()?;
+            is_sent = true;
             if left.is_empty() {
                 return Some(());
             } else if left.len() < before {
@@ -69,6 +74,7 @@ impl NodeHandle {
             } else if Instant::now() >= deadline {
                 return None;
             }
+
             sleep(pause).await;
             pause = (pause * 2).min(PAUSE_MAX);
         }

@@ -440,7 +440,10 @@ async fn stored(
         }
     }
 
-    if let Some(home) = to.home.filter(|_| outcome.is_ok() && !refs.awaited.is_empty()) {
+    if let Some(home) = to.home
+        && outcome.is_ok()
+        && !refs.awaited.is_empty()
+    {
         // If that device has no room now, its client fetches the files later.
         stop.run_until_cancelled(blobs.deliver(&refs.awaited, home)).await;
     }

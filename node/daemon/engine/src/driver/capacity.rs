@@ -173,12 +173,14 @@ pub(super) fn is_news(published: &Capacity, now: &Capacity) -> bool {
             *now = published;
         }
     }
+
     let is_short = |has: &Capacity| has.memory_available_bytes < Some(memory_floor_bytes(has));
     let is_memory_scarce = is_short(published) || is_short(now);
     let mut now = now.clone();
     let part = |total: Option<u64>| total.map_or(1, |total| i128::from(total / 20)).max(1);
     settle(published.cpu_usage_ppm, &mut now.cpu_usage_ppm, 100_000);
     settle(published.load_milli, &mut now.load_milli, i128::from(published.load_milli.unwrap_or(0) / 4).max(500));
+
     // Suspended commands and new replicas depend on the last of the memory.
     let memory_step = part(published.memory_total_bytes) / if is_memory_scarce { 5 } else { 1 };
     settle(published.memory_available_bytes, &mut now.memory_available_bytes, memory_step);

@@ -131,7 +131,9 @@ impl<W: BatchSink> DiskWriter<W> {
         if self.mode != DiskMode::Working {
             self.drop_now(&entries);
         }
-        let (mut batch, mut text) = (WriteBatch::new(), Vec::with_capacity(256));
+
+        let mut batch = WriteBatch::new();
+        let mut text = Vec::with_capacity(256);
         for entry in entries {
             match put(&mut batch, &mut text, &entry) {
                 Ok(()) => continue,
@@ -146,6 +148,7 @@ impl<W: BatchSink> DiskWriter<W> {
             // Neither a frame from a peer nor a submit can carry an entry this large.
             tracing::error!("an entry exceeds the size limit of the log and was not written");
         }
+
         self.push(batch, Some(upto));
     }
 
@@ -156,6 +159,7 @@ impl<W: BatchSink> DiskWriter<W> {
         if entries.iter().any(|entry| matches!(entry, DiskEntry::PurgedNumbers(..))) {
             return;
         }
+
         let mut removals = WriteBatch::new();
         for entry in entries {
             if let DiskEntry::Drop(task) = entry
@@ -164,13 +168,16 @@ impl<W: BatchSink> DiskWriter<W> {
                 self.dropped.insert(task.0, self.next_place);
             }
         }
+
         if removals.is_empty() {
             return;
         }
+
         for mut held in std::mem::take(&mut self.held) {
             self.leave_out_dropped(&mut held);
             self.held.push_back(held);
         }
+
         // If the writer has no room, they follow in their turn, like all others.
         if self.writer.submit(vec![(self.next_number, removals)]).is_ok() {
             self.next_number += 1;
@@ -240,6 +247,7 @@ impl<W: BatchSink> DiskWriter<W> {
                     change.healthy = Some(false);
                     tracing::error!(%error, "the disk accepts no new records, so this device accepts no new tasks");
                 }
+
                 self.mode = DiskMode::Full { retry: now + RETRY, probe: None };
                 if let Some(at) = self.flights.iter().position(|(number, _)| *number == upto)
                     && let Some((_, place)) = self.flights.remove(at)
@@ -253,6 +261,7 @@ impl<W: BatchSink> DiskWriter<W> {
             WriterEvent::Failed(error) => tracing::error!(%error, "the disk failed: check it, then restart the node"),
             WriterEvent::Loaded { .. } => {}
         }
+
         change.persisted = self.settle();
         change
     }

@@ -21,7 +21,8 @@ pub(super) struct UnansweredTasks(pub(super) NodeHandle, pub(super) Vec<TaskId>)
 
 impl Drop for UnansweredTasks {
     fn drop(&mut self) {
-        let (node, tasks) = (self.0.detached(), std::mem::take(&mut self.1));
+        let node = self.0.detached();
+        let tasks = std::mem::take(&mut self.1);
         boxed::spawn(async move {
             // A task may have ended.
             drop(futures_util::future::join_all(tasks.into_iter().rev().map(|task| node.cancel(task))).await);
@@ -56,7 +57,8 @@ pub(super) async fn copy_beside_work(
     // The tasks that start last come first.
     all.sort_by_cached_key(|(task, blob)| (length(blob).checked_ilog2(), std::cmp::Reverse(*task)));
 
-    let (mut next, mut copied) = (0, BTreeSet::new());
+    let mut next = 0;
+    let mut copied = BTreeSet::new();
     while !hosts.is_empty() && next < all.len() {
         let link_is_free = until(|| {
             blobs
@@ -66,8 +68,12 @@ pub(super) async fn copy_beside_work(
         });
         drop(timeout(YIELD_TIME_MAX, link_is_free).await);
 
-        let (first, mut portion, mut bytes) = (next, Vec::new(), 0);
-        while let Some(item) = all.get(next).filter(|_| bytes < PORTION_BYTES) {
+        let first = next;
+        let mut portion = Vec::new();
+        let mut bytes = 0;
+        while let Some(item) = all.get(next)
+            && bytes < PORTION_BYTES
+        {
             next += 1;
             if is_needed(item) && !copied.contains(&item.1) && !portion.contains(&item.1) {
                 bytes += length(&item.1);

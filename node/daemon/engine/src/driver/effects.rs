@@ -81,6 +81,7 @@ impl Driver {
                 DiskEntry::Forget(..) | DiskEntry::PurgedNumbers(..) | DiskEntry::Clock { .. } => {}
             }
         }
+
         self.disk.persist(upto, entries);
     }
 

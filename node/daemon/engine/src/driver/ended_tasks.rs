@@ -36,9 +36,11 @@ pub(super) fn ended_part(
             None => on_disk.push(task),
         }
     }
+
     if on_disk.is_empty() {
         return answer(to, Ok(EndedPart { rows, next, ran }));
     }
+
     let done = move |records: Vec<super::keys::StoredEntries>| {
         rows.extend(records.into_iter().filter_map(|kept| row(&FactRecord::from_facts(kept.facts))).filter(counts));
         answer(to, Ok(EndedPart { rows, next, ran }));

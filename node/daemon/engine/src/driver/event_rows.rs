@@ -96,6 +96,7 @@ fn closed_row(view: SchedulerView<'_>, task: TaskId, epoch: Epoch, at: u64) -> O
         _ => None,
     })?;
     let row = attempt_row(view, EventKind::Attempt, task, epoch, at);
+
     match close {
         LeaseEnd::Finished(outcome) if outcome.waits_for_data() => {
             Some(EventRow { text: AttemptEnd::NoData.outcome().to_owned(), ..row })

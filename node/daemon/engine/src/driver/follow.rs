@@ -53,7 +53,11 @@ impl NodeHandle {
     /// As [`NodeHandle::task`].
     pub async fn live_state(&self, task: TaskId) -> Result<Option<AttemptProgress>, DriverError> {
         let report = self.task(task).await?;
-        let Some(attempt) = report.attempts.last().filter(|_| !report.status.is_terminal()) else { return Ok(None) };
+        let Some(attempt) = report.attempts.last() else { return Ok(None) };
+        if report.status.is_terminal() {
+            return Ok(None);
+        }
+
         let live = self.live();
         let key = (task, attempt.epoch);
         let ask = async {
@@ -124,6 +128,7 @@ impl LogFollower {
             let counts = |epoch| report.decided.is_none_or(|decided| epoch <= decided);
             let later = |attempt: &&AttemptReport| after.is_none_or(|after| attempt.epoch > after);
             let next = report.attempts.iter().filter(later).find(|attempt| counts(attempt.epoch)).cloned();
+
             if let Some(attempt) = next {
                 self.reported = ReportedOutput::default();
                 last = Some(self.attempt(attempt).await?);
@@ -158,12 +163,14 @@ impl LogFollower {
             let over = is_over(&report, attempt.epoch);
             let stay = self.stay && !over;
             let all = self.read_any(&report, &attempt, stay).await?;
+
             if all || !stay {
                 let now = self.handle.task(self.task).await?;
                 if present(&now, attempt.clone()).epoch != attempt.epoch {
                     self.reported.all = false;
                     continue;
                 }
+
                 let row = now.attempts.iter().find(|row| row.epoch == attempt.epoch);
                 let started = self.reported.attempt || row.is_some_and(|row| row.started_wall_ms.is_some());
                 let next = now.attempts.iter().any(|row| row.epoch > attempt.epoch);
@@ -175,6 +182,7 @@ impl LogFollower {
                 }
                 return Ok(attempt);
             }
+
             let out = self.out.clone();
             tokio::select! {
                 () = out.closed() => return Err(GONE),
@@ -189,15 +197,18 @@ impl LogFollower {
         if self.read_record(report, from).await? {
             return Ok(true);
         }
+
         let live = self.handle.live().clone();
         let mut devices = vec![from.device, live.me(), from.guardian];
         devices.extend(report.acceptor);
         devices.extend(self.handle.replica_set(self.task).await?);
+
         let mut asked = Vec::new();
         for device in devices {
             if asked.contains(&device) {
                 continue;
             }
+
             asked.push(device);
             let is_source = device == from.device;
             // While the attempt continues, its device may come back with the output that a copy lacks.
@@ -206,6 +217,7 @@ impl LogFollower {
             let stay = stay && is_source;
             let request = LiveRequest::Follow { key: (self.task, from.epoch), from: self.reported.at, stay };
             let mut opening = pin!(timeout(ANSWER_TIME_MAX, live.open(device, request)));
+
             let opened = loop {
                 tokio::select! {
                     opened = &mut opening => break opened,
@@ -215,6 +227,7 @@ impl LogFollower {
                     return Ok(true);
                 }
             };
+
             let Ok(Ok(stream)) = opened else { continue };
             match self.read_from(stream, from, stay, may_skip).await? {
                 FollowOutcome::All => return Ok(true),
@@ -236,6 +249,7 @@ impl LogFollower {
         {
             return Ok(true);
         }
+
         let Some(pieces) = StoredOutput::journal(&self.handle, report, from.epoch).await else { return Ok(false) };
         for piece in pieces {
             let piece = piece.rest_from(self.reported.at);
@@ -243,6 +257,7 @@ impl LogFollower {
                 self.output(from, piece).await?;
             }
         }
+
         self.reported.all = true;
         Ok(true)
     }
@@ -264,6 +279,7 @@ impl LogFollower {
                 }
             }
         }));
+
         let out = self.out.clone();
         let mut until = (!stay).then(|| Instant::now() + ANSWER_TIME_MAX);
         loop {
@@ -273,6 +289,7 @@ impl LogFollower {
                     None => std::future::pending().await,
                 }
             };
+
             let frame = tokio::select! {
                 biased;
                 frame = frames.recv() => frame,
@@ -290,6 +307,7 @@ impl LogFollower {
                     continue;
                 }
             };
+
             until = until.map(|_| Instant::now() + ANSWER_TIME_MAX);
             match frame {
                 Some(LiveFrame::Output(piece)) if !may_skip && piece.at > self.reported.at => {
@@ -318,7 +336,9 @@ impl LogFollower {
         if std::mem::replace(&mut self.reported.attempt, true) {
             return Ok(());
         }
-        let (epoch, attempt, device) = (from.epoch, from.attempt, from.device);
+        let epoch = from.epoch;
+        let attempt = from.attempt;
+        let device = from.device;
         self.emit(LogEvent::Attempt { epoch, attempt, device }).await
     }
 

@@ -74,18 +74,22 @@ impl NodeHandle {
         subsystems.counter.ask(Arc::new(weak.clone()));
         subsystems.stores.set_records(Box::new(weak.clone()));
         subsystems.checkup.set_driver(Box::new(weak.clone()));
+
         let cluster = CheckpointCluster {
             driver: weak.clone(),
             registrar: subsystems.registrar.clone(),
             policy: subsystems.policy.clone(),
         };
+
         subsystems
             .checkpoints
             .on_trouble(cluster.clone().listener(subsystems.notify.notifier.clone(), subsystems.name.clone()));
         subsystems.checkpoints.set_cluster(Box::new(cluster));
+
         let registrar = subsystems.registrar.clone();
         subsystems.blobs.set_roles(move || registrar.guest_test());
-        let (view, telemetry) = (driver.core.view(), &driver.telemetry);
+        let view = driver.core.view();
+        let telemetry = &driver.telemetry;
         subsystems.blobs.set_driver(view.me(), move |tasks, device| weak.share(tasks, device));
         Self {
             requests: RequestSender::Strong(requests),

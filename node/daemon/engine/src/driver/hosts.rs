@@ -33,7 +33,8 @@ impl MemberAddresses {
 fn ip(address: &Multiaddr) -> Option<IpAddr> {
     let text = address.to_string();
     let mut parts = text.split('/').skip(1);
-    let (family, value) = (parts.next()?, parts.next()?);
+    let family = parts.next()?;
+    let value = parts.next()?;
     matches!(family, "ip4" | "ip6").then(|| value.parse().ok())?
 }
 

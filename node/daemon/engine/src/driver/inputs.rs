@@ -31,6 +31,7 @@ impl Driver {
             }
             event => event,
         };
+
         let update = self.disk.handle(clock::now().mono, event);
         if let Some(healthy) = update.healthy {
             self.feed(SchedulerInput::Storage { healthy });
@@ -38,6 +39,7 @@ impl Driver {
             capacity.blocked.remove(&Blocked::Storage);
             self.publish(capacity);
         }
+
         if let Some(upto) = update.persisted {
             self.feed(SchedulerInput::Persisted { upto });
         }
@@ -114,6 +116,7 @@ impl Driver {
                 if self.capacity.withdraw_local_types() {
                     self.update_capacity(self.capacity.current().clone());
                 }
+
                 let device = self.links.up(peer, address, &mut self.disk);
                 self.attempts.blobs().peer_up(device);
                 self.note_compression(device);
@@ -189,7 +192,8 @@ impl Driver {
 
     /// Handles new statements: the network has already closed the connections to devices that are out.
     pub(super) fn statements_changed(&mut self) {
-        let (client, events) = (self.links.client(), self.telemetry.events());
+        let client = self.links.client();
+        let events = self.telemetry.events();
         let Some(belongs) = self.membership.save_statements(client, &mut self.disk, events, self.core.view()) else {
             return;
         };

@@ -38,7 +38,9 @@ impl InternetProbe {
     pub(crate) fn check(&mut self, wanted: bool, route: Option<bool>, now: MonoTime) {
         if route == Some(false) {
             // The device may connect to another network next.
-            (self.known, self.next, self.pause) = (None, now, PAUSE_MIN);
+            self.known = None;
+            self.next = now;
+            self.pause = PAUSE_MIN;
             return;
         }
         if wanted && self.running.is_none() && now >= self.next && !self.targets.is_empty() {
@@ -60,7 +62,8 @@ impl InternetProbe {
         self.running = None;
         self.known = Some((reached, now + VALID_TIME));
         if reached {
-            (self.next, self.pause) = (now + VALID_TIME, PAUSE_MIN);
+            self.next = now + VALID_TIME;
+            self.pause = PAUSE_MIN;
         } else {
             self.next = now + self.pause;
             self.pause = TimeSpan(self.pause.0 * 2).min(PAUSE_MAX);
@@ -128,7 +131,8 @@ mod tests {
         let target = taken.local_addr().unwrap();
         drop(taken);
         let mut internet = InternetProbe::new(vec![target]);
-        let (mut now, mut asked) = (0, Vec::new());
+        let mut now = 0;
+        let mut asked = Vec::new();
         while now < 4_000 {
             internet.check(true, None, at(now));
             if internet.running.is_some() {

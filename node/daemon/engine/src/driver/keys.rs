@@ -61,6 +61,7 @@ pub(crate) fn decode_record(record: TaskRecord) -> StoredEntries {
     for damage in &record.damage {
         tracing::error!(%task, %damage, "part of a task's record is damaged");
     }
+
     let mut kept = StoredEntries { facts: Vec::with_capacity(record.entries.len()), ..StoredEntries::default() };
     for (key, value) in record.entries {
         if key == TOMB_KEY {
@@ -144,7 +145,8 @@ mod tests {
 
     #[test]
     fn keys_are_distinct_and_short() {
-        let (a, b) = (DeviceId([1; 16]), DeviceId([2; 16]));
+        let a = DeviceId([1; 16]);
+        let b = DeviceId([2; 16]);
         let inc = |boots, wakes| Incarnation { boots, wakes };
         let keys = [
             FactKey::Submitted(a),
@@ -186,8 +188,8 @@ mod tests {
     fn the_stored_format_of_purged_tasks_never_changes() {
         let by = DeviceId([1; 16]);
         let committed = Fact::Committed(rc_scheduler::CommittedFact { round: 0, term: 3, by, disks: 2 });
-        let (plain, value) =
-            (written(|out| write_value(&committed, out)), written(|out| write_ended(&committed, 7, out)));
+        let plain = written(|out| write_value(&committed, out));
+        let value = written(|out| write_ended(&committed, 7, out));
         let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         assert_eq!(hex(&value), "0884000350010101010101010101010101010101010200000007");
         let tombstone = Tombstone { hash: u64::MAX, ended_s: 9, numbers: vec![(by, 1 << 33)] };

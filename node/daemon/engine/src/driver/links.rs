@@ -55,6 +55,7 @@ impl PeerLinks {
             tracing::debug!(device = %to, "cannot reach this device");
             return;
         };
+
         let bytes = wire::encode(message);
         let sent = match message {
             PeerMessage::Beat(beat) if !beat.reply => self.client.ask(peer, bytes),

@@ -74,7 +74,9 @@ mod tests {
 
     #[test]
     fn an_attempt_is_reported_once_if_it_still_runs() {
-        let (long, ended, short) = (TaskId([1; 16]), TaskId([2; 16]), TaskId([3; 16]));
+        let long = TaskId([1; 16]);
+        let ended = TaskId([2; 16]);
+        let short = TaskId([3; 16]);
         let late = MonoTime(LONG.0 / 2);
         let mut runs =
             LongRuns(vec![(long, Epoch(1), MonoTime(0)), (ended, Epoch(1), MonoTime(0)), (short, Epoch(1), late)]);

@@ -80,7 +80,8 @@ mod tests {
     #[test]
     fn programs_hosts_and_paths_are_found() {
         let read = |task_type: &str, extra: &str, payload: &str| {
-            let (task_type, extra) = (task_type.to_owned(), extra.as_bytes().into());
+            let task_type = task_type.to_owned();
+            let extra = extra.as_bytes().into();
             let TaskNeeds { program, paths } =
                 read_needs(&TaskSpec { task_type, extra, ..TaskSpec::idempotent() }, payload.as_bytes());
             (program, paths.join(" "))

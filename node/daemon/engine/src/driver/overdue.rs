@@ -67,7 +67,8 @@ mod tests {
 
     #[test]
     fn tasks_are_taken_out_once() {
-        let (soon, later) = (TaskId([1; 16]), TaskId([2; 16]));
+        let soon = TaskId([1; 16]);
+        let later = TaskId([2; 16]);
         let mut overdue = StartDeadlines([(soon, NOW), (later, NOW + 5)].into());
         assert_eq!(overdue.take(NOW), []);
         assert_eq!(overdue.take(NOW + 1), [soon]);

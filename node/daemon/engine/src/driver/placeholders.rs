@@ -74,12 +74,14 @@ pub(super) async fn filled(
             }
             None => body.to_vec(),
         };
+
         if let Some(files) = inline_outputs(&body) {
             store_inline_files(&files, blobs).await?;
             if let Some(guest) = guest {
                 files.contents().for_each(|(hash, _)| blobs.note_made_for(guest, hash));
             }
         }
+
         left.insert(name, String::from_utf8_lossy(&body).into_owned());
     }
 

@@ -163,6 +163,7 @@ impl NodeHandle {
             }
             note_input_sizes(&mut task.spec, &sizes);
         }
+
         let after: BTreeSet<_> = tasks.iter().flat_map(|task| task.spec.after.iter().copied()).collect();
         let ends = after.into_iter().map(|task| async move {
             match self.task(task).await {
@@ -173,6 +174,7 @@ impl NodeHandle {
                 Err(error) => Err(error),
             }
         });
+
         let ends: Vec<_> = stream::iter(ends).buffer_unordered(ASKED_AT_ONCE).try_collect().await?;
         let ended: DependencyEnds = ends.into_iter().flatten().collect();
         self.query(move |driver| {

@@ -142,11 +142,13 @@ impl Driver {
             self.membership.begin_leaving();
             self.update_capacity(self.capacity.current().clone());
         }
+
         let own = self.core.view().own();
         let running = ((own.active_tasks + own.queued_tasks) as usize).saturating_sub(self.immovable_replicas());
         if self.membership.is_leaving() && (running == 0 || force) {
             self.store_for_others(false);
         }
+
         LeaveProgress {
             id: me,
             has_begun: self.membership.is_leaving(),

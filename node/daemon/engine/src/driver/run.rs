@@ -114,10 +114,12 @@ impl DriverLoop {
             let Ok(event) = self.sources.disk.try_recv() else { break };
             self.driver.handle_disk(event);
         }
+
         for _ in 0..TURN_MAX {
             let Ok(event) = self.sources.executor.try_recv() else { break };
             self.driver.handle_executor(event);
         }
+
         for _ in 0..TURN_MAX {
             let Some(event) = self.sources.network.try_next() else { break };
             if self.sources.statements.has_changed().unwrap_or(false) {
@@ -128,6 +130,7 @@ impl DriverLoop {
             self.driver.handle_network(event);
             self.driver.cancel_barred();
         }
+
         for _ in 0..TURN_MAX {
             let Ok(request) = self.requests.try_recv() else { break };
             self.driver.handle_request(request);

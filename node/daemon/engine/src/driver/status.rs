@@ -33,6 +33,7 @@ fn status(driver: &Driver, name: String) -> NodeStatus {
     let online = || view.peers().filter(|peer| peer.liveness == Liveness::Online);
     // A forgotten device that is back works as long as it is online.
     let guests = online().filter(|peer| view.members().has_left(peer.device)).count();
+
     NodeStatus {
         id: view.me(),
         name,
@@ -67,6 +68,7 @@ fn metrics(driver: &Driver, name: String) -> MetricsReport {
     for peer in report::peers(view, clock::now().mono, driver.links.peers(), |_| false) {
         *peers.entry(peer.state).or_default() += 1;
     }
+
     let network = driver.links.client().stats();
     MetricsReport {
         counts: driver.telemetry.counts().clone(),

@@ -46,7 +46,9 @@ impl StoredStream {
         if let Some(blob) = self.whole.take()
             && let Ok(bytes) = handle.blobs().load(blob, STREAM_BYTES_MAX).await
         {
-            (self.bytes, self.exact, self.is_cut) = (bytes, true, false);
+            self.bytes = bytes;
+            self.exact = true;
+            self.is_cut = false;
         }
         self
     }
@@ -67,20 +69,24 @@ impl StoredOutput {
             output_order: Vec<usize>,
             result: serde_json::Value,
         }
+
         let named = report.outcome.as_ref().map(|outcome| BodyBlobs::of(&outcome.body)).unwrap_or_default();
-        let (blobs, is_removed) = (handle.blobs(), report.are_files_removed());
+        let blobs = handle.blobs();
+        let is_removed = report.are_files_removed();
         let bytes = match named.body {
             Some(_) if is_removed && named.long_body().is_some() => None,
             Some(_) if !handle.gets_output_of(report) => None,
             Some(blob) => blobs.load(blob, blobs.payload_bytes_max()).await.ok(),
             None => Some(report.outcome.as_ref().map(|outcome| outcome.body.to_vec()).unwrap_or_default()),
         };
+
         let body: StoredOutputBody = match bytes {
             Some(bytes) => serde_json::from_slice(&bytes).unwrap_or_default(),
             None => StoredOutputBody { truncated: true, ..StoredOutputBody::default() },
         };
         let result = Some(body.result).filter(serde_json::Value::is_object);
         let result: ResultOutput = result.and_then(|result| serde_json::from_value(result).ok()).unwrap_or_default();
+
         // If a program could not be started, the explanation is only in the result.
         let is_command = result.return_code.is_some();
         let kept = |text: String, said: String| if text.is_empty() && is_command { said } else { text };
@@ -89,6 +95,7 @@ impl StoredOutput {
             StoredStream::new(OutputStream::Stderr, kept(body.stderr, result.stderr), body.stderr_base64),
         ];
         let blobs = [("stdout", result.stdout_blob), ("stderr", result.stderr_blob)];
+
         for (stream, (name, hash)) in streams.iter_mut().zip(blobs) {
             // Older versions do not say which stream is longer.
             stream.is_cut = body.truncated && (body.cut.is_empty() || body.cut.iter().any(|cut| cut == name));
@@ -96,6 +103,7 @@ impl StoredOutput {
             stream.whole =
                 hash.and_then(|hash| named.made.iter().chain(&named.awaited).find(|blob| blob.hash == hash).copied());
         }
+
         Self { streams, order: body.output_order }
     }
 
@@ -113,9 +121,11 @@ impl StoredOutput {
     fn pieces(self) -> Option<Vec<OutputChunk>> {
         let whole = self.streams.each_ref().map(|stored| stored.bytes.len());
         let order = if whole.contains(&0) { whole.to_vec() } else { self.order };
-        let (mut pieces, mut done) = (Vec::new(), [0_usize; 2]);
+        let mut pieces = Vec::new();
+        let mut done = [0_usize; 2];
         for (turn, length) in order.into_iter().enumerate().filter(|(_, length)| *length > 0) {
-            let (stored, offset) = (&self.streams[turn % 2], done[turn % 2]);
+            let stored = &self.streams[turn % 2];
+            let offset = done[turn % 2];
             let bytes = stored.bytes.get(offset..offset.checked_add(length)?)?.to_vec();
             let at = (done[0] + done[1]) as u64;
             pieces.push(OutputChunk { at, stream: stored.stream, offset: offset as u64, bytes });

@@ -149,13 +149,15 @@ mod tests {
 
     fn submitted(payload: &str) -> Fact {
         let spec = wire::encode_spec(&TaskSpec { task_type: "command".into(), ..TaskSpec::idempotent() });
-        let (by_inc, payload) = (Incarnation::default(), payload.as_bytes().into());
+        let by_inc = Incarnation::default();
+        let payload = payload.as_bytes().into();
         Fact::Submitted(SubmittedFact { by: ME, by_inc, number: 1, nonce: 1, wall_ms: 1, spec, payload })
     }
 
     #[test]
     fn a_task_is_open_until_the_end_of_its_last_round_is_committed_in_whatever_order_that_is_heard() {
-        let (by_inc, verdict) = (Incarnation::default(), TaskVerdict::Cancelled);
+        let by_inc = Incarnation::default();
+        let verdict = TaskVerdict::Cancelled;
         let facts = [
             submitted(&serde_json::json!({ "stdin_blob": BlobHash([2; 32]) }).to_string()),
             Fact::Settled(SettledFact { round: 0, term: 1, by: ME, by_inc, verdict }),
@@ -163,7 +165,8 @@ mod tests {
             Fact::Reopened(ReopenedFact { round: 1, by: ME, settled_term: 1, epoch: Epoch(0) }),
         ];
         let of = |order: &[usize]| of_stored(ME, &order.iter().map(|at| facts[*at].clone()).collect::<Vec<_>>());
-        let (open, ended) = (of(&[0]), of(&[0, 1, 2]));
+        let open = of(&[0]);
+        let ended = of(&[0, 1, 2]);
         assert!(open.is_some() && ended.is_some() && open != ended);
         for order in [&[0, 1][..], &[2, 0], &[0, 1, 2, 3], &[3, 2, 1, 0]] {
             assert_eq!(of(order), open, "{order:?}");

@@ -32,7 +32,8 @@ pub(crate) struct DriverTelemetry {
 impl DriverTelemetry {
     /// `spans` is set if the owner has configured a receiver for them.
     pub(crate) fn new(view: SchedulerView<'_>, spans: Option<SpanExporter>, notifier: Notifier) -> Self {
-        let (news, log) = (broadcast::Sender::new(NEWS_MAX), EventLog::new(view.incarnation().boots));
+        let news = broadcast::Sender::new(NEWS_MAX);
+        let log = EventLog::new(view.incarnation().boots);
         Self { news, log, counts: MetricCounts::default(), spans, notifier, nameless: BTreeSet::new() }
     }
 

@@ -66,12 +66,14 @@ impl NodeHandle {
         while !open.is_empty() && !ended.is_closed() {
             let mut round = JoinSet::new();
             for task in open.drain(..) {
-                let (handle, turns) = (self.clone(), Arc::clone(&turns));
+                let handle = self.clone();
+                let turns = Arc::clone(&turns);
                 round.spawn(async move {
                     let _turn = turns.acquire().await;
                     (task, handle.task(task).await)
                 });
             }
+
             while let Some(Ok((task, report))) = round.join_next().await {
                 match report {
                     Ok(report) if !report.status.is_terminal() => open.push(task),
@@ -79,6 +81,7 @@ impl NodeHandle {
                     report => drop(ended.send((task, report)).await),
                 }
             }
+
             tokio::time::sleep(ELSEWHERE_PAUSE).await;
         }
     }

@@ -110,11 +110,14 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobR
         kept,
         out,
     } = watch;
+
     let mut known = sampler.capabilities().clone();
     kept.add_blob_cache(blobs.evictor());
     blobs.limit_uploads(published.upload_rate_max);
-    let (usage, listed) = (published.cpu_usage_ppm, ListedBlobs::default());
+    let usage = published.cpu_usage_ppm;
+    let listed = ListedBlobs::default();
     let mut warm_keys = warm.keys();
+
     let mut publisher = CapacityPublisher {
         owner,
         grants: None,
@@ -127,6 +130,7 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobR
         published,
         out: out.clone(),
     };
+
     let mut idle_sampler = Some(sampler);
     let mut sampling: Option<JoinHandle<DeviceSampler>> = None;
     let mut round = 0u32;
@@ -225,6 +229,7 @@ pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobR
                         false
                     }
                 };
+
         if !publisher.publish(&mut controller, &known, news).await {
             return;
         }
@@ -237,7 +242,8 @@ async fn measure_speed(speed: &mut Option<SpeedMeter>, owner: &mut OwnerSettings
     if let Some(meter) = speed.filter(|meter| meter.is_due(now))
         && let Ok(meter) = tokio::task::spawn_blocking(move || meter.repeat(now)).await
     {
-        (*speed, owner.speed_permille) = (Some(meter), meter.permille());
+        *speed = Some(meter);
+        owner.speed_permille = meter.permille();
     }
 }
 
@@ -295,11 +301,13 @@ impl CapacityPublisher {
         // Blobs that give way would otherwise keep large tasks from a device whose cache has filled its disk.
         let with_cache = |free: u64| free.saturating_add(self.blobs.evictable_bytes() + self.kept.original_bytes());
         capacity.storage_available_bytes = capacity.storage_available_bytes.map(with_cache);
+
         let was_high = self.own.is_some_and(is_high);
         if measured {
             self.usage = smooth(self.usage, capacity.cpu_usage_ppm);
             self.own = smooth(self.own, known.own_cpu_permille.map(|permille| permille.saturating_mul(1000)));
         }
+
         capacity.cpu_usage_ppm = self.usage;
         // The scheduler counts consecutive high measurements, so it needs each of them, and the first lower one.
         let counts = measured && (was_high || self.own.is_some_and(is_high));
@@ -311,6 +319,7 @@ impl CapacityPublisher {
         if self.grants.is_none() && !gives_up && !counts && !is_news(&self.published, &capacity) {
             return true;
         }
+
         self.published = capacity.clone();
         self.out.send(CapacityUpdate { capacity, own_cpu_ppm, gives_up, grants: self.grants.take() }).await.is_ok()
     }

@@ -43,7 +43,8 @@ impl EventLog {
     #[must_use]
     pub fn new(boots: u32) -> Self {
         let (signal, _) = watch::channel(false);
-        let (count, open) = (AtomicU64::new(0), AtomicBool::new(false));
+        let count = AtomicU64::new(0);
+        let open = AtomicBool::new(false);
         Self(Arc::new(EventLogInner { boots, count, open, ring: Mutex::default(), signal }))
     }
 
@@ -59,6 +60,7 @@ impl EventLog {
             self.0.count.fetch_add(1, Ordering::Relaxed);
             return;
         }
+
         let mut ring = self.ring();
         if ring.listeners == 0 && now.since(*ring.left.get_or_insert(now)) > LINGER {
             ring.rows = VecDeque::new();
@@ -66,10 +68,12 @@ impl EventLog {
             self.0.open.store(false, Ordering::Release);
             return;
         }
+
         let Some(row) = row() else { return };
         if ring.rows.len() == ROWS_MAX {
             ring.rows.pop_front();
         }
+
         ring.rows.push_back(Arc::new(row));
         self.0.count.fetch_add(1, Ordering::Relaxed);
         drop(ring);

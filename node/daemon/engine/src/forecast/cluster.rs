@@ -123,6 +123,7 @@ impl ForecastCluster {
             last_change: begin,
             open: 0,
         };
+
         let members: Vec<_> = machines
             .iter()
             .map(|machine| ClusterMember {
@@ -133,17 +134,20 @@ impl ForecastCluster {
                 revoked: false,
             })
             .collect();
+
         for machine in machines {
             let incarnation = Incarnation { boots: 1, wakes: 0 };
             let durable =
                 DurableState { incarnation, members: members.clone(), series: Some(1), ..DurableState::default() };
             let mut seed = [0; 32];
             seed[..16].copy_from_slice(&machine.id.0);
+
             let core = Scheduler::restore(machine.id, SchedulerConfig::default(), seed, durable, this.at(start))
                 .map_err(|error| ForecastError::Broken(error.to_string()))?;
             let mut capacity = machine.capacity.clone();
             // Nobody knows whether the imagined commands compute.
             capacity.notes.remove(rc_scheduler::CPU_WATCH_NOTE);
+
             let device = ForecastDevice {
                 core,
                 capacity: capacity.clone(),
@@ -151,12 +155,14 @@ impl ForecastCluster {
                 running: BTreeMap::new(),
                 wake: None,
             };
+
             this.devices.insert(machine.id, device);
             this.push(
                 start,
                 machine.id,
                 ForecastEvent::Input(Box::new(SchedulerInput::Capacity(Box::new(capacity.clone())))),
             );
+
             let mut free = capacity.clone();
             let mut ends: Vec<_> = capacity.blocked_until_wall_ms.iter().map(|(by, until)| (*until, *by)).collect();
             ends.sort_unstable();
@@ -170,6 +176,7 @@ impl ForecastCluster {
                     ForecastEvent::Input(Box::new(SchedulerInput::Capacity(Box::new(free.clone())))),
                 );
             }
+
             for other in machines.iter().filter(|other| other.id != machine.id) {
                 this.push(start + HOP, machine.id, ForecastEvent::Input(Box::new(SchedulerInput::PeerUp(other.id))));
             }
@@ -187,6 +194,7 @@ impl ForecastCluster {
         self.open = arrivals.len();
         self.open_dependencies = arrivals.iter().map(|arrival| arrival.after.len()).collect();
         self.dependents.clear();
+
         let mut last = self.begin;
         for (index, arrival) in arrivals.iter().enumerate() {
             // Tasks that already run are submitted first; the others keep their order.
@@ -200,31 +208,37 @@ impl ForecastCluster {
                 self.submit(index, arrival, at);
             }
         }
+
         for device in self.devices.values() {
             let until = device.capacity.blocked_until_wall_ms.values().max();
             let ms = until.map_or(0, |until| until.saturating_sub(self.wall_ms));
             last = last.max(self.begin + TimeSpan::from_ms(ms));
         }
+
         let began = Instant::now();
         let ids: Vec<_> = self.devices.keys().copied().collect();
         for id in ids {
             self.drain(id, arrivals, run);
         }
+
         let mut steps = 0_u64;
         while let Some(Reverse((at, _, device, slot))) = self.queue.pop() {
             steps += 1;
             if steps.is_multiple_of(EVENTS_PER_CHECK) && began.elapsed() > WORK_TIME_MAX {
                 return Err(ForecastError::TooLong);
             }
+
             let busy = self.devices.values().any(|device| !device.running.is_empty());
             if self.open == 0 || (!busy && at > last.max(self.last_change) + QUIET_MAX) {
                 break;
             }
+
             self.now = at;
             if let Some(event) = self.events.remove(&slot) {
                 self.handle(device, event, arrivals, run);
             }
         }
+
         self.explain_misfits();
         Ok(std::mem::take(&mut self.predictions))
     }
@@ -274,6 +288,7 @@ impl ForecastCluster {
                 if device.running.get(&(task, epoch)) != Some(&AttemptClock::Running { ends_at: self.now }) {
                     return;
                 }
+
                 device.running.remove(&(task, epoch));
                 self.last_change = self.now;
                 self.open = self.open.saturating_sub(1);
@@ -285,17 +300,21 @@ impl ForecastCluster {
                 if let Some((_, _, until)) = prediction.and_then(|prediction| prediction.runs.as_mut()) {
                     *until = self.now.0.saturating_sub(self.begin.0) / 1_000;
                 }
+
                 if let Some(index) = self.tasks.get(&task).copied() {
                     self.release(index, arrivals);
                 }
+
                 let ended = ended(None, self.now.since(begin));
                 SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(ended) }
             }
         };
+
         let now = self.at(self.now);
         if let Some(device) = self.devices.get_mut(&id) {
             device.core.handle(now, input);
         }
+
         self.drain(id, arrivals, run);
     }
 
@@ -339,14 +358,17 @@ impl ForecastCluster {
                 }
             }
             Effect::Start(start) => {
-                let (task, epoch) = (start.task, start.epoch);
+                let task = start.task;
+                let epoch = start.epoch;
                 let index = self.tasks.get(&task).copied().or_else(|| index_of(&start.payload, arrivals));
                 let Some(index) = index else { return };
                 self.tasks.insert(task, index);
+
                 let (length, _) = run(&arrivals[index], id);
                 let from = self.now.0.saturating_sub(self.begin.0) / 1_000;
                 self.predictions[index].runs = Some((id, from, from));
                 self.last_change = self.now;
+
                 let started = SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Started };
                 self.push(self.now, id, ForecastEvent::Input(Box::new(started)));
                 self.run_for(TimeSpan(length.0.max(1)), id, task, epoch);

@@ -28,6 +28,7 @@ pub(super) fn forecast(
     let like = |device: DeviceId| {
         machines.iter().find(|machine| machine.id == device).and_then(|machine| machine.like).unwrap_or(device)
     };
+
     let mut wanted: Vec<_> = match asked.replay {
         None => reports.iter().filter(|report| !report.status.is_terminal()).collect(),
         Some(span) => {
@@ -36,12 +37,14 @@ pub(super) fn forecast(
             reports.iter().filter(ended).collect()
         }
     };
+
     wanted.retain(|report| report.spec.is_some());
     wanted.sort_by_key(|report| (report.submitted_wall_ms, report.id));
     wanted.drain(..wanted.len().saturating_sub(TASKS_MAX));
     let places: BTreeMap<TaskId, usize> = (0..).zip(&wanted).map(|(at, report)| (report.id, at)).collect();
     let ended: BTreeSet<TaskId> =
         reports.iter().filter(|report| report.status.is_terminal()).map(|report| report.id).collect();
+
     // Tasks with a dependency that is unknown here.
     let mut unknown_dependencies = BTreeMap::new();
     let begin = wanted.first().map_or(now_wall_ms, |report| report.submitted_wall_ms);
@@ -52,9 +55,12 @@ pub(super) fn forecast(
         let deps = || spec.after.iter().filter(|_| waits);
         let after: BTreeSet<usize> = deps().filter_map(|dep| places.get(dep).copied()).collect();
         let unknown = |dep: &&TaskId| !places.contains_key(dep) && !ended.contains(dep);
-        if let Some(dep) = deps().find(unknown).filter(|_| asked.replay.is_none()) {
+        if let Some(dep) = deps().find(unknown)
+            && asked.replay.is_none()
+        {
             unknown_dependencies.insert(index, *dep);
         }
+
         let mut spec = rc_scheduler::TaskSpec {
             after: Vec::new(),
             uses: Vec::new(),
@@ -62,6 +68,7 @@ pub(super) fn forecast(
             payload_blob: None,
             ..spec
         };
+
         // Any device that allows software would install it.
         spec.required_permissions.retain(|name| !name.starts_with(rc_scheduler::Capacity::SOFTWARE_PREFIX));
         // Recorded running times are looked up by this name.
@@ -70,6 +77,7 @@ pub(super) fn forecast(
             metadata.name.set(name);
             spec.extra = metadata.encode();
         }
+
         let mut ran = TimeSpan(0);
         let runs_at = report.attempts.last().filter(|_| asked.replay.is_none()).and_then(|attempt| {
             let device = Some(attempt.device).filter(|device| ids.contains(device))?;
@@ -79,6 +87,7 @@ pub(super) fn forecast(
             spec.requirements.only_devices = [device].into();
             ran = TimeSpan::from_ms(now_wall_ms.saturating_sub(started));
         }
+
         let at = asked.replay.map_or(0, |_| report.submitted_wall_ms - begin);
         let acceptor = report.acceptor.filter(|by| ids.contains(by)).or_else(|| ids.first().copied());
         let Some(acceptor) = acceptor else { continue };
@@ -95,6 +104,7 @@ pub(super) fn forecast(
             after: if unknown_dependencies.contains_key(&index) { vec![index] } else { after.into_iter().collect() },
         });
     }
+
     let run = |arrival: &TaskArrival, device: DeviceId| -> (TimeSpan, EstimateBasis) {
         if let Some((_, run)) = arrival.own.filter(|(at, _)| *at == device) {
             return (run, EstimateBasis::Own);
@@ -104,17 +114,21 @@ pub(super) fn forecast(
             ((run, basis), _) => (TimeSpan(run.0.saturating_sub(arrival.ran.0)), basis),
         }
     };
+
     let mut cluster = ForecastCluster::start(&machines, if asked.replay.is_some() { begin } else { now_wall_ms })?;
     let mut predictions = cluster.play(&arrivals, &run)?;
     for (index, arrival) in arrivals.iter().enumerate() {
         let open = arrival.after.iter().find(|dep| predictions[**dep].runs.is_none());
-        if let Some(dep) = open.filter(|_| predictions[index].runs.is_none()) {
+        if let Some(dep) = open
+            && predictions[index].runs.is_none()
+        {
             predictions[index].misfit = Some(match unknown_dependencies.get(&index) {
                 Some(dep) => format!("waits for {dep}, which is unknown here"),
                 None => format!("waits for {}, which would not run", wanted[*dep].id),
             });
         }
     }
+
     let tasks = wanted.iter().zip(&arrivals).zip(predictions).map(|((report, arrival), prediction)| {
         let device = prediction.runs.map_or(arrival.acceptor, |(device, ..)| device);
         let basis = run(arrival, device).1;
@@ -129,6 +143,7 @@ pub(super) fn forecast(
             basis,
         }
     });
+
     let tasks: Vec<TaskForecast> = tasks.collect();
     Ok(ClusterForecast { makespan_ms: tasks.iter().filter_map(|task| Some(task.runs?.2)).max().unwrap_or(0), tasks })
 }
@@ -154,9 +169,11 @@ fn machines(peers: &[PeerReport], asked: &ForecastChanges) -> Result<Vec<Forecas
         .filter(here)
         .filter_map(|peer| Some(ForecastMachine { id: peer.id, capacity: peer.record.clone()?.capacity, like: None }))
         .collect();
+
     for (number, extra) in asked.add.iter().enumerate() {
         machines.push(ForecastMachine { id: extra_id(number), capacity: extra.capacity.clone(), like: extra.like });
     }
+
     if machines.is_empty() {
         return Err(ForecastError::Asked("no device is left to simulate".to_owned()));
     }

@@ -168,12 +168,14 @@ impl Checkup {
         if self.driver.get()?.has_met_member().await {
             return None;
         }
+
         let own: Vec<_> = self.listening.borrow().iter().filter_map(host_and_port).collect();
         let others: Vec<_> = given.iter().filter_map(host_and_port).filter(|at| !own.contains(at)).collect();
         // All devices may have the same settings, which name this one.
         if others.is_empty() && given.iter().any(|at| host_and_port(at).is_some()) {
             return None;
         }
+
         let attempt = |address: String| async move {
             let result = match timeout(CONNECT_TIME_MAX, network::connect(&address)).await {
                 Ok(Ok(_)) => "it accepts connections, but no member has answered".to_owned(),
@@ -214,6 +216,7 @@ impl Checkup {
         let asked =
             linked.iter().take(ASKED_MAX).map(|peer| async { (device_id(peer), self.ask(*peer, &question).await) });
         let MulticastStatus { is_on, problem, heard } = self.client.multicast();
+
         let mut report = CheckupReport {
             multicast: is_on,
             multicast_problem: problem,
@@ -226,6 +229,7 @@ impl Checkup {
             relayed: linked.iter().filter(|peer| self.client.address(peer).is_none()).map(device_id).collect(),
             ..CheckupReport::default()
         };
+
         let outsiders = &report.outsiders;
         let unknown = heard.iter().filter(|(peer, _)| linked.is_empty() && !outsiders.contains(&device_id(peer)));
         let tried = unknown.take(ASKED_MAX).flat_map(|(peer, all)| all.iter().filter_map(socket).map(|at| (*peer, at)));
@@ -237,6 +241,7 @@ impl Checkup {
         report.accepting = open.chain(linked.iter().filter(|peer| heard.contains_key(peer))).map(device_id).collect();
         report.unreached = unreached;
         report.twins = self.history().told_of_twins_at.is_some_and(|at| at.elapsed() < TWINS_TIME);
+
         for (device, answer) in answers {
             match answer {
                 Some(answer) => report.checked.push(answer),
@@ -257,6 +262,7 @@ impl Checkup {
                 if twins {
                     self.history().told_of_twins_at = Some(Instant::now());
                 }
+
                 let ahead = |ms: u64| i64::try_from(ms).ok()?.checked_sub_unsigned(clock::system_ms());
                 Some(PeerCheckup {
                     device: device_id(&peer),
@@ -291,6 +297,7 @@ impl Checkup {
             host.into_iter().flat_map(|host| question.ports.iter().take(PORTS_MAX).map(move |port| (host, *port)));
         let ports = join_all(tried.map(|(host, port)| async move { (port, connect(host, port).await) })).await;
         let multicast = self.client.multicast();
+
         CheckupReply {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             wall_ms: clock::known_ms(),

@@ -60,12 +60,14 @@ pub(super) async fn add_waiting_results<N: NodeApi>(
             None => {
                 let name = short(view.name.as_ref().or(view.description.as_ref()).unwrap_or(&view.batch_id));
                 let mut new = trouble(TroubleKind::ResultsWaiting, TroubleSeverity::Note, &name);
-                (new.key, new.batch_id) = (Some(format!("{id} {}", job.progress.number)), Some(view.batch_id));
+                new.key = Some(format!("{id} {}", job.progress.number));
+                new.batch_id = Some(view.batch_id);
                 found.push(new.saying(format!("the results of {name} are not written yet"), "", advice));
                 found.len() - 1
             }
         };
-        (found[waiting].attach_line, found[waiting].remedy_device) = (Some(line), Some(device));
+        found[waiting].attach_line = Some(line);
+        found[waiting].remedy_device = Some(device);
     }
     Ok(())
 }

@@ -31,7 +31,8 @@ const LISTED_MAX: usize = 10;
 const NAME_CHARS_MAX: usize = 50;
 
 pub(super) async fn troubles<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<Vec<TroubleView>, ApiProblem> {
-    let (names, mut found) = (cluster.names().await, Vec::new());
+    let names = cluster.names().await;
+    let mut found = Vec::new();
 
     let failed = failed_tasks(cluster).await?;
     let mut jobs = groups(failed.iter(), |task| batches::job_of(task).ok_or(task.id)).into_iter();
@@ -114,7 +115,8 @@ pub(super) fn short(name: &str) -> String {
 fn about(kind: TroubleKind, severity: TroubleSeverity, task: &TaskView, count: usize) -> TroubleView {
     let name = task.name.as_ref().or(task.command.as_ref()).or(task.task_type.as_ref()).unwrap_or(&task.task_id);
     let mut about = trouble(kind, severity, &short(name));
-    (about.task_id, about.count) = (Some(task.task_id.clone()), Some(count));
+    about.task_id = Some(task.task_id.clone());
+    about.count = Some(count);
     about
 }
 
@@ -130,7 +132,8 @@ async fn failed_job<N: NodeApi>(
     let is_cause = |task: &&&TaskReport| !matches!(task.error, Some((ErrorClass::DependencyFailed, _)));
     let task = TaskView::new(tasks.iter().find(is_cause).unwrap_or(&tasks[0]), names);
     let mut job = about(TroubleKind::TaskFailed, TroubleSeverity::Failure, &task, tasks.len());
-    (job.key, job.at) = (Some(format!("{} {}", tasks[0].id, ended_ms(tasks[0]))), task.finished_at);
+    job.key = Some(format!("{} {}", tasks[0].id, ended_ms(tasks[0])));
+    job.at = task.finished_at;
     let cause = Vec::from_iter(task.device.into_iter().chain(task.error.map(|error| error.message))).join(": ");
 
     let batch_of = batches::job_of;
@@ -149,7 +152,9 @@ async fn failed_job<N: NodeApi>(
         let no_retry = map.and_then(|map| map.why_no_retry());
         job.no_retry = no_retry.is_some() || tasks[0].are_files_removed();
         job.name = short(&whole.name.or(whole.description).unwrap_or_else(|| batch.to_string()));
-        (job.batch_id, job.count, job.total) = (Some(whole.batch_id), Some(failed), Some(whole.total));
+        job.batch_id = Some(whole.batch_id);
+        job.count = Some(failed);
+        job.total = Some(whole.total);
         let title = format!("{failed} of {} tasks of {} have failed", whole.total, job.name);
         return Some(job.saying(title, &cause, no_retry.unwrap_or_else(|| format!("see `rc-node show {batch}`"))));
     }
@@ -196,7 +201,8 @@ async fn add_retried<N: NodeApi>(
             note.name = short(&whole.name.or(whole.description).unwrap_or(whole.batch_id));
         }
         let id = note.batch_id.clone().unwrap_or_else(|| tasks[0].id.to_string());
-        (note.key, note.no_retry) = (Some(format!("retried {id}")), true);
+        note.key = Some(format!("retried {id}"));
+        note.no_retry = true;
         let title = format!("{} has failed, and is being retried", note.name);
         found.push(note.saying(title, "", format!("`rc-node wait {id}` waits for the result")));
     }
@@ -212,7 +218,8 @@ fn is_stuck(task: &TaskReport) -> bool {
 fn stuck(tasks: &[&TaskReport], names: &KnownDevices) -> TroubleView {
     let task = TaskView::new(tasks[0], names);
     let mut stuck = about(TroubleKind::TaskStuck, TroubleSeverity::Warning, &task, tasks.len());
-    (stuck.key, stuck.at) = (Some(format!("waits {}", task.task_id)), task.submitted_at.clone());
+    stuck.key = Some(format!("waits {}", task.task_id));
+    stuck.at = task.submitted_at.clone();
 
     let what = if tasks.len() > 1 { format!("{} tasks", tasks.len()) } else { stuck.name.clone() };
     let cause = optional_words(task.cause.as_ref(), task.detail.as_ref()).unwrap_or_default();

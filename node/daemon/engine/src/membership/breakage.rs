@@ -37,7 +37,9 @@ struct RemovalEffect<'a> {
 
 fn broken(kind: &str, name: &str, what: &str) -> BreakageView {
     let mut view = BreakageView::default();
-    (view.kind, view.name, view.text) = (kind.to_owned(), name.to_owned(), format!("the {kind} {name} {what}"));
+    view.kind = kind.to_owned();
+    view.name = name.to_owned();
+    view.text = format!("the {kind} {name} {what}");
     view
 }
 
@@ -86,6 +88,7 @@ impl RemovalEffect<'_> {
         let runs_in = |service: &&String| {
             job.tasks.iter().any(|task| task.spec.required_permissions.contains(&replica_permission(service)))
         };
+
         let what = if let Some(service) = self.query.service.as_ref().filter(runs_in) {
             format!("would stop working: it runs in the service {service}")
         } else if let Some(name) = self.query.task_type.as_ref().filter(|name| job.task_types.contains(name)) {

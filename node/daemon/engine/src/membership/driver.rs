@@ -91,7 +91,8 @@ impl OwnMembership {
         if !(member.retired || member.revoked) {
             return;
         }
-        let (device, is_me) = (member.device, member.device == view.me());
+        let device = member.device;
+        let is_me = member.device == view.me();
         if !is_me {
             tracing::info!(name = name_of(view, device), %device, "device left the cluster, or was removed from it");
         } else if !self.is_leaving {
@@ -117,11 +118,13 @@ impl OwnMembership {
             }
             return None;
         };
+
         let before = self.statements.take();
         match statements::write(&mut batch, before.as_ref(), &all) {
             Ok(()) => disk.put_batch(batch),
             Err(error) => tracing::error!(%error, "cannot save the statements about the cluster's devices"),
         }
+
         report_members(before.as_ref(), &all, events, view);
         Some(belongs(self.statements.insert(all)))
     }
@@ -135,10 +138,12 @@ impl OwnMembership {
             Some(DeviceStanding::Waiting) => Some(WAITS),
             Some(DeviceStanding::Revoked | DeviceStanding::Unknown) => Some(REVOKED),
         };
+
         let was = std::mem::replace(&mut self.out, out);
         if was == out || self.is_leaving {
             return None;
         }
+
         let mut capacity = capacity.clone();
         match out {
             Some(why) => {

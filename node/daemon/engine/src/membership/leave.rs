@@ -62,16 +62,19 @@ impl NodeHandle {
         let (hosts, unnamed, gone) = look.await?;
         let handovers = self.blobs().handovers(&hosts, unnamed).await;
         let deadline = Instant::now() + BLOBS_TIME_MAX;
+
         let hand_over = |handover: BlobHandover| async move {
             let mut is_only_here = handover.is_only_here;
             if Instant::now() < deadline {
-                let (blobs, blob) = (self.blobs(), [handover.blob]);
+                let blobs = self.blobs();
+                let blob = [handover.blob];
                 let copying = blobs.copying(&blob);
                 let holders = blobs.replicate_among(&blob, handover.copies, handover.candidates, copying.time).await;
                 is_only_here &= self.share_records(&handover.tasks, &holders).await.is_empty();
             }
             usize::from(is_only_here)
         };
+
         let left = stream::iter(handovers).map(hand_over).buffer_unordered(HANDOVERS_AHEAD);
         let mut left: usize = left.collect::<Vec<_>>().await.into_iter().sum();
         // These are on one disk, and go to the device whose user will ask for them, unless that is gone for good.

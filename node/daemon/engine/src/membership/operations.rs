@@ -51,15 +51,18 @@ impl<N: NodeApi> ClusterOperations<N> {
         if !(1..=INVITED_MAX).contains(&devices) {
             return Err(InvalidRequest::new("devices", format!("must be from 1 to {INVITED_MAX}")).into());
         }
+
         let time = match request.time {
             None | Some(Value::Null) => Ok(INVITATION_TIME_DEFAULT),
             Some(Value::String(text)) => parse_duration(&text),
             Some(value) => parse_duration(&value.to_string()),
         };
+
         let time = time.map_err(|error| InvalidRequest::new("for", error.to_string()))?;
         if time.is_zero() || time > INVITATION_TIME_MAX {
             return Err(InvalidRequest::new("for", "must be longer than zero and at most 7d").into());
         }
+
         let role = request.role.as_deref().map(read_role).transpose()?.unwrap_or_default();
         let phrase = read_phrase(request.phrase.as_deref())?;
         self.invitations()?.invite(devices, time, role, phrase.as_ref()).map_err(|error| match error {
@@ -88,7 +91,8 @@ impl<N: NodeApi> ClusterOperations<N> {
     pub async fn forget_device(&self, device: &str) -> Result<ForgottenDevice, ApiProblem> {
         let devices = ListedDevices::of(self).await?;
         let peer = devices.find(device)?;
-        let (id, name) = (peer.id, devices.name(peer.id));
+        let id = peer.id;
+        let name = devices.name(peer.id);
         if peer.me {
             let problem = ApiProblem::new(ErrorCode::DeviceOnline, "it is this device");
             return Err(problem.hint("to take this device out of the cluster, run `rc-node leave`"));
@@ -97,6 +101,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             let problem = ApiProblem::new(ErrorCode::DeviceOnline, format!("{} is online", shell_word(&name)));
             return Err(problem.hint("run `rc-node leave` on that device: it hands its tasks over first"));
         }
+
         match self.node().registrar().filter(|registrar| registrar.is_certified()) {
             Some(registrar) => {
                 let let_in = registrar.roles().into_iter().filter(|(_, (_, by))| *by == Some(id)).map(|(kept, _)| kept);
@@ -104,6 +109,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             }
             None => self.node().forget(id).await?,
         }
+
         Ok(ForgottenDevice { id: id.to_string(), name })
     }
 
@@ -111,7 +117,8 @@ impl<N: NodeApi> ClusterOperations<N> {
     #[doc(hidden)]
     pub async fn certify(&self, request: CertifyRequest) -> Result<CertifiedView, ApiProblem> {
         let devices = ListedDevices::of(self).await?;
-        let (mut workers, without) = (devices.ids(&request.workers)?, devices.ids(&request.without)?);
+        let mut workers = devices.ids(&request.workers)?;
+        let without = devices.ids(&request.without)?;
         // A phone leaves the house, and may be lost.
         let is_phone =
             |peer: &&PeerReport| peer.record.as_ref().is_some_and(|at| at.capacity.role == Some(Role::Mobile));
@@ -130,9 +137,12 @@ impl<N: NodeApi> ClusterOperations<N> {
         request: MemberChangeRequest,
     ) -> Result<MembershipUpdate, ApiProblem> {
         let node = self.node().driver_handle();
-        if let Some(node) = node.filter(|_| device.parse::<DeviceId>().is_err()) {
+        if let Some(node) = node
+            && device.parse::<DeviceId>().is_err()
+        {
             node.fetch_names(0, usize::MAX).await?;
         }
+
         let devices = ListedDevices::of(self).await?;
         // A device that was revoked is not listed any more, but has an id.
         let id = match device.parse() {
@@ -141,9 +151,11 @@ impl<N: NodeApi> ClusterOperations<N> {
         };
         let phrase = read_phrase(request.phrase.as_deref())?;
         let registrar = self.registrar()?;
+
         let told = match change {
             MemberChange::Revoke => {
-                let (keeps, mut out) = (devices.ids(&request.keep)?, registrar.with_guests(id));
+                let keeps = devices.ids(&request.keep)?;
+                let mut out = registrar.with_guests(id);
                 out.retain(|device| !keeps.contains(device));
                 let last_numbers = match node {
                     Some(node) => node.last_numbers(out).await?,
@@ -157,6 +169,7 @@ impl<N: NodeApi> ClusterOperations<N> {
                 registrar.set_role(id, read_role(&role)?, phrase.as_ref()).await
             }
         };
+
         let PropagationStatus { heard, not_yet } = told.map_err(|error| explain(error, &devices))?;
         let mut secrets = Vec::new();
         if matches!(change, MemberChange::Revoke) {
@@ -164,6 +177,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             let all = self.list_secrets().await.unwrap_or_default().into_iter();
             secrets.extend(all.filter(|secret| secret.device_ids.contains(&id.to_string())).map(|secret| secret.name));
         }
+
         let list = |ids: BTreeSet<DeviceId>| ids.into_iter().map(|device| devices.name(device)).collect();
         Ok(MembershipUpdate {
             id: id.to_string(),

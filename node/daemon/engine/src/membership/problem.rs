@@ -31,6 +31,7 @@ impl From<MembershipError> for ApiProblem {
             | MembershipError::Unknown
             | MembershipError::Randomness(_) => "",
         };
+
         let problem = Self::new(ErrorCode::Membership, error.to_string());
         if hint.is_empty() { problem } else { problem.hint(hint) }
     }

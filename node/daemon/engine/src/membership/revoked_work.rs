@@ -93,6 +93,7 @@ impl RevokedWork {
         {
             return false;
         }
+
         let round = record.resolve().round;
         record.facts().all(|fact| match fact {
             Fact::Submitted(it) => self.cutoffs.get(&it.by).is_some_and(|last| it.number > *last || round > 0),

@@ -111,6 +111,7 @@ impl NodeHandle {
         if records_of.is_empty() || online.is_empty() {
             return Ok(false);
         }
+
         let query = RosterQuery { records_of, ..RosterQuery::default() };
         let asked = online.iter().cycle().skip(first % online.len()).take(count.min(online.len()));
         let asked: Vec<_> = asked.map(|device| PROTOCOL.ask::<_, RosterReply>(&client, *device, &query)).collect();
@@ -132,9 +133,11 @@ impl NodeHandle {
         let here = move |driver: &mut Driver| (driver.online(), RosterReply::to(&own, driver.core.view()));
         let ((client, mut online), here) = self.query(here).await?;
         online.retain(|device| !of.contains(device));
+
         let query = RosterQuery { numbers_of: of, ..RosterQuery::default() };
         let asked: Vec<_> = online.iter().map(|at| PROTOCOL.ask::<_, RosterReply>(&client, *at, &query)).collect();
-        let (mut numbers, mut is_complete) = (BTreeMap::from_iter(here.numbers), true);
+        let mut numbers = BTreeMap::from_iter(here.numbers);
+        let mut is_complete = true;
         for reply in join_all(asked).await {
             match reply {
                 Ok(reply) => raise(&mut numbers, reply.numbers),
@@ -143,6 +146,7 @@ impl NodeHandle {
                 Err(_) => is_complete = false,
             }
         }
+
         if !is_complete {
             // Older versions list their newest open tasks.
             let which = Status::ALL.iter().copied().filter(|status| !status.is_terminal()).collect();

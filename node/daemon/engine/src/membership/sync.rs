@@ -113,6 +113,7 @@ async fn answer(
                     });
                 }
             }
+
             client.statements().is_some()
         }
         SIGN_OUT => {
@@ -132,6 +133,7 @@ async fn answer(
         }
         _ => false,
     };
+
     stream.write_u8(done.into()).await?;
     stream.flush().await
 }

@@ -47,7 +47,8 @@ impl PrometheusText {
 
     fn histogram(&mut self, name: &str, help: &str, buckets: &DurationBuckets) {
         self.family(name, "histogram", help);
-        let (bucket, mut sum) = (format!("{name}_bucket"), 0);
+        let bucket = format!("{name}_bucket");
+        let mut sum = 0;
         let ends = BOUNDS.iter().map(ToString::to_string).chain(["+Inf".to_owned()]);
         for (end, count) in ends.zip(buckets.counts) {
             sum += count;
@@ -62,7 +63,8 @@ impl PrometheusText {
 #[must_use]
 pub fn render(report: &MetricsReport, blobs: Option<BlobStats>) -> String {
     let mut page = PrometheusText(String::with_capacity(16 * 1024));
-    let (counts, status) = (&report.counts, &report.status);
+    let counts = &report.counts;
+    let status = &report.status;
     let build = [("version", env!("CARGO_PKG_VERSION"))];
     page.family("rcnode_build_info", "gauge", "Always 1; the label is the running version.");
     page.line("rcnode_build_info", &build, 1);

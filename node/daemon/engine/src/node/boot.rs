@@ -79,7 +79,9 @@ impl BootState {
         tokio::task::spawn_blocking(move || {
             let Self { mut storage, durable, known, versions, seeds, ports, alerts, disk_found, .. } = self;
             let mut restore = SchedulerRestore::new(me, config, seed, durable, clock::now())?;
-            let (mut blobs, mut aliases, mut last_end_s) = (Vec::new(), AliasIndex::default(), 0);
+            let mut blobs = Vec::new();
+            let mut aliases = AliasIndex::default();
+            let mut last_end_s = 0;
             storage.for_each_task(|record| {
                 let task = TaskId(record.task);
                 let kept = decode_record(record);
@@ -93,6 +95,7 @@ impl BootState {
                     }
                 }
             })?;
+
             let (core, ran_least) = (restore.finish(clock::now()), TimeSpan::from_secs(last_end_s.into()));
             Ok(RestoredNode {
                 core,
@@ -155,7 +158,8 @@ fn read(data_dir: &Path) -> Result<BootState, NodeError> {
         }
     }
     if let Some((ran_s, series)) = storage.cell(CLOCK_CELL).and_then(decode_clock) {
-        (durable.ran_s, durable.series) = (ran_s, Some(series));
+        durable.ran_s = ran_s;
+        durable.series = Some(series);
     }
     // A device that has left is neither listed by its name nor looked for.
     let left = |device| durable.members.iter().any(|m| m.device == device && (m.retired || m.revoked));
@@ -182,6 +186,7 @@ fn count_up(log_dir: &Path, storage: &mut LogStore, report: &RecoveryReport) -> 
             None
         }
     };
+
     let counted = counter.as_ref().and_then(DurableCounter::value).unwrap_or(0);
     // A new counter holds no information yet.
     let certain = counted > 0 && counter.as_ref().is_some_and(DurableCounter::is_certain);
@@ -194,6 +199,7 @@ fn count_up(log_dir: &Path, storage: &mut LogStore, report: &RecoveryReport) -> 
     let mut batch = WriteBatch::new();
     let fits = batch.put_cell(BOOTS_CELL, &boots.to_be_bytes());
     debug_assert!(fits.is_ok(), "a short name and four bytes are within the limits");
+
     let logged = storage.commit(&batch);
     if let Some(Ok(())) = counted {
         if let Err(error) = logged {
@@ -202,6 +208,7 @@ fn count_up(log_dir: &Path, storage: &mut LogStore, report: &RecoveryReport) -> 
     } else {
         logged?;
     }
+
     Ok(Incarnation { boots, wakes: 0 })
 }
 
@@ -221,12 +228,15 @@ fn tell(report: &RecoveryReport) -> Vec<String> {
             cut.segment, cut.offset, cut.bytes
         ));
     }
+
     for damage in &report.damage {
         tracing::error!(%damage, "the task log is damaged; the rest of it is used");
     }
+
     if report.damage_count > report.damage.len() as u64 {
         tracing::error!(places = report.damage_count, "the task log is damaged in more places than listed");
     }
+
     found.extend(report.damage.iter().take(DAMAGE_SHOWN_MAX).map(|damage| format!("damaged: {damage}")));
     let more = report.damage_count.saturating_sub(DAMAGE_SHOWN_MAX as u64);
     if more > 0 {

@@ -30,6 +30,7 @@ pub(crate) async fn create_sandbox(config: &NodeConfig) -> Result<Sandbox, NodeE
     leave_former_roots(&config.data_dir, &work_root);
     // Creates it, so that it is found among the node's own files.
     work_roots::data_base(&config.data_dir, &work_root);
+
     let program = config.worker_program.clone().map_or_else(own_executable, Ok).map_err(NodeError::Workers)?;
     let sandbox = SandboxConfig { program, work_root, tier_max: SandboxTier::Namespaces };
     let sandbox = Sandbox::new(sandbox).await.map_err(NodeError::Workers)?;
@@ -42,15 +43,19 @@ pub(crate) async fn create_sandbox(config: &NodeConfig) -> Result<Sandbox, NodeE
         sandbox.use_groups(tokio::task::spawn_blocking(find).await?).await;
         sandbox
     };
-    let (isolation, own_network) = (sandbox.tier().text(), sandbox.own_network());
+
+    let isolation = sandbox.tier().text();
+    let own_network = sandbox.own_network();
     tracing::info!(isolation, own_network, cpu_limits = sandbox.limits_cpu(), "sandbox for commands is ready");
     let report = sandbox.report();
     for shortfall in &report.shortfalls {
         tracing::warn!(shortfall, "the sandbox is weaker than it could be");
     }
+
     if let Some(advice) = report.advice {
         tracing::warn!(advice, "the sandbox can be made stronger");
     }
+
     for path in config.software.iter().filter(|path| is_closed(path, sandbox.other_user())) {
         let path = path.display();
         tracing::warn!(%path, "commands cannot use this software: they run as another user, who cannot read it");
@@ -82,7 +87,9 @@ pub(crate) async fn after_trial(
 /// Opens the work directories of failed commands, also if no commands run now: they have to expire.
 pub(crate) async fn open_kept_dirs(config: &NodeConfig, kept: KeptDirs) -> Result<(), NodeError> {
     let root = work_roots::existing(&config.data_dir);
-    let (bytes_max, count_max, time_max) = (config.keep_failed_bytes, config.keep_failed_dirs, config.keep_failed_time);
+    let bytes_max = config.keep_failed_bytes;
+    let count_max = config.keep_failed_dirs;
+    let time_max = config.keep_failed_time;
     let open = move || root.map(|root| kept.open_once(&root, KeptLimits { bytes_max, count_max, time_max }));
     tokio::task::spawn_blocking(open).await?;
     Ok(())
@@ -91,7 +98,8 @@ pub(crate) async fn open_kept_dirs(config: &NodeConfig, kept: KeptDirs) -> Resul
 /// Opens the installed software. A node that cannot still does its other work.
 #[cfg(unix)]
 pub(crate) async fn environments(config: &mut NodeConfig, sandbox: Arc<Sandbox>) -> Option<LocalEnvironments> {
-    let (bytes_max, provides) = (config.packages.bytes_max, config.packages.provides.clone());
+    let bytes_max = config.packages.bytes_max;
+    let provides = config.packages.provides.clone();
     let settings = EnvironmentSettings { data_dir: config.data_dir.clone(), bytes_max, provides };
     let opened = EnvironmentStore::open(settings, sandbox).await;
     if let Err(error) = &opened {
@@ -152,7 +160,9 @@ pub(crate) fn scripts(
 ) -> Vec<Arc<dyn TaskHandler>> {
     let network = config.allow.contains(TaskPermission::NetworkAccess.as_str());
     let program = |(name, argv): (&String, &Vec<String>)| -> Arc<dyn TaskHandler> {
-        let (name, argv, sandbox) = (name.clone(), argv.clone(), Arc::clone(sandbox));
+        let name = name.clone();
+        let argv = argv.clone();
+        let sandbox = Arc::clone(sandbox);
         Arc::new(OwnProgram {
             warm: config.warm_scripts.get(&name).copied(),
             pool: Arc::clone(pool),
@@ -197,6 +207,7 @@ impl OwnProgram {
             Some(time) => command.with_warm_program(Arc::clone(&self.pool), time, self.version(&files)),
             None => command.with_warm_pool(Arc::clone(&self.pool)),
         };
+
         // Without a file sandbox, a request for certain files would be refused.
         let held = command.enforces().contains(&FILESYSTEM);
         ScriptHandler::new(&self.name, &argv, if held { files } else { Vec::new() }, Arc::new(command))

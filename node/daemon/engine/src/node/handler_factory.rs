@@ -126,7 +126,10 @@ impl HandlerFactory {
 
         let own_paths = Arc::new(own_files::find(&config, self.private.clone()));
         let mut offer = GrantedOffer::default();
-        let (mut handler, mut scripts, mut environments, mut tier) = (None, Vec::new(), None, None);
+        let mut handler = None;
+        let mut scripts = Vec::new();
+        let mut environments = None;
+        let mut tier = None;
         if let Some((sandbox, ungranted)) = self.commands.clone() {
             sandbox.protect(Arc::clone(&own_paths));
             tier = self.sandbox.get_or_init(|| sandbox.report()).tier;

@@ -150,9 +150,11 @@ impl DeviceMonitor {
 }
 
 async fn vault(config: &NodeConfig, keypair: &Keypair) -> Result<Arc<SecretVault>, NodeError> {
-    let (path, why) = (config.data_dir.join(IDENTITY_FILE), "it is no Ed25519 key".to_owned());
+    let path = config.data_dir.join(IDENTITY_FILE);
+    let why = "it is no Ed25519 key".to_owned();
     let identity = DeviceIdentity::of_keypair(keypair).ok_or(IdentityError::Damaged { path, why })?;
-    let (dir, accepts) = (config.data_dir.join(SECRETS_DIR), config.secrets);
+    let dir = config.data_dir.join(SECRETS_DIR);
+    let accepts = config.secrets;
     Ok(tokio::task::spawn_blocking(move || Arc::new(SecretVault::open(dir, identity, accepts))).await?)
 }
 

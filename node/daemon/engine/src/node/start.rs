@@ -92,7 +92,8 @@ pub(crate) async fn assemble(config: &mut NodeConfig, options: StartOptions) -> 
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(|error| NodeError::Randomness(error.to_string()))?;
     let mut network = rc_p2p::NetworkConfig::new(keypair.clone(), secret.clone());
-    (network.statements, network.promised) = (boot.statements.take(), boot.promised);
+    network.statements = boot.statements.take();
+    network.promised = boot.promised;
     let mut stored = boot.restore(id, scheduler_config(config), seed).await?;
 
     if let Some(warning) = multicast::warning(config.mdns, device.platform()) {
@@ -103,11 +104,13 @@ pub(crate) async fn assemble(config: &mut NodeConfig, options: StartOptions) -> 
     let listening = network.listening.subscribe();
     let subsystems = start_subsystems(config, &device, &network, &mut stored).await?;
 
-    let (notifier, mut useless) = (subsystems.notify.notifier.clone(), take(&mut stored.alerts));
+    let notifier = subsystems.notify.notifier.clone();
+    let mut useless = take(&mut stored.alerts);
     useless.retain(|(name, end)| !notifier.restore_end(name, end));
     let spans = config.otlp.take().map(|to| SpanExporter::start(to, id, device.name.clone()));
     let telemetry = DriverTelemetry::new(stored.core.view(), spans, notifier);
-    let (incoming, client) = (network.client.take_incoming(), network.client.clone());
+    let incoming = network.client.take_incoming();
+    let client = network.client.clone();
     let (driver, sources) = build_driver(config, stored, device, network, &subsystems, telemetry)?;
     let (driver, handle) = DriverLoop::new(driver, sources, subsystems.clone());
     if let Some(incoming) = incoming {
@@ -145,11 +148,13 @@ async fn start_network(
     if !config.listen.is_empty() {
         network.listen.clone_from(&config.listen);
     }
+
     network.peers = config.peers.iter().chain(&stored.seeds).cloned().collect();
     network.known.clone_from(&stored.known);
     network.mdns = config.mdns;
     let has_members = !network.peers.is_empty() || !network.known.is_empty();
     network.limits.silence_max = Some(SILENCE_MAX);
+
     let ports = ListenPorts::new(network.listen.clone(), stored.ports.take());
     network.known.push((network.keypair.public().to_peer_id(), ports.used()));
     let statements = network.statements.clone();
@@ -184,23 +189,29 @@ async fn start_subsystems(
     network: &StartedNetwork,
     stored: &mut RestoredNode,
 ) -> Result<NodeSubsystems, NodeError> {
-    let (id, client, listening) = (stored.core.view().me(), &network.client, network.listening.subscribe());
+    let id = stored.core.view().me();
+    let client = &network.client;
+    let listening = network.listening.subscribe();
     let notes_dir = config.data_dir.join(CHECKPOINTS_DIR);
     let notes = tokio::task::spawn_blocking(move || NoteShelf::open(&notes_dir)).await?;
     stored.blobs.extend(notes.claims());
+
     let volumes_dir = config.data_dir.join(identity::VOLUMES_DIR);
     let shelf = tokio::task::spawn_blocking(move || VolumeShelf::open(&volumes_dir)).await?;
     stored.blobs.extend(shelf.claims());
     let blobs = blobs(config, client, take(&mut stored.blobs)).await?;
     let shared: Arc<dyn PeerNetwork> = Arc::new(client.clone());
     boxed::spawn(clock::learn(Arc::downgrade(&shared), network.has_members));
+
     let registrar = MembershipRegistrar::new(client.clone(), network.signing_key.clone());
-    let (peers, store) =
-        ((id, Arc::clone(&shared)), (blobs.clone(), config.data_dir.join(identity::BLOBS_DIR).join("downloads")));
-    let (policy, permit) = (device.policy.clone(), device.handlers.download_permit.clone());
+    let peers = (id, Arc::clone(&shared));
+    let store = (blobs.clone(), config.data_dir.join(identity::BLOBS_DIR).join("downloads"));
+    let policy = device.policy.clone();
+    let permit = device.handlers.download_permit.clone();
     let downloads = tokio::task::spawn_blocking(move || UrlDownloader::open(peers, store, policy, permit)).await?;
     let software = SoftwareProvisioner::new(config, id, Arc::clone(&shared));
     software.regrant(&device.handlers.config, &blobs, device.handlers.environments.clone()).await?;
+
     let checkpoints = CheckpointRepository::new(id, notes, blobs.clone(), Arc::clone(&shared));
     let volumes = VolumeRegistry::new(id, shelf, blobs.clone(), Arc::clone(&shared));
     device.hubs.programs.network.get_or_init(|| (Arc::clone(&shared), id));
@@ -250,7 +261,8 @@ async fn blobs(
     tasks: Vec<(TaskId, TaskBlobs)>,
 ) -> Result<BlobRepository, NodeError> {
     let dir = config.data_dir.join(identity::BLOBS_DIR);
-    let (limits, network) = (config.blobs, Arc::new(ResumingNetwork(client.clone())));
+    let limits = config.blobs;
+    let network = Arc::new(ResumingNetwork(client.clone()));
     let runtime = tokio::runtime::Handle::current();
     let opened = tokio::task::spawn_blocking(move || {
         let _within = runtime.enter();
@@ -279,12 +291,14 @@ fn build_driver(
         device.hubs.kept,
         subsystems.checkpoints.clone(),
     );
+
     let (disk_tell, disk_events) = mpsc::unbounded_channel();
     // An error means that the driver has ended and needs no more events.
     let tell = move |event| drop(disk_tell.send(event));
     let writer = StorageWriter::start(stored.storage, DISK_QUEUE_MAX, tell).map_err(NodeError::Thread)?;
     let (capacity, capacity_events) =
         device.monitor.start(subsystems.blobs.clone(), subsystems.volumes.clone(), subsystems.software.offer());
+
     let sources = EventSources {
         disk: disk_events,
         executor: executor_events,
@@ -293,6 +307,7 @@ fn build_driver(
         capacity: capacity_events,
         statements: network.client.statement_changes(),
     };
+
     let peers = PeerDirectory::new(&stored.known, stored.versions, device.hubs.hosts);
     let served = ServiceIndex::new(stored.core.view(), subsystems.forwarder.changes().clone());
     let driver = Driver {

@@ -137,7 +137,8 @@ mod tests {
     #[test]
     fn granted_paths_are_published_with_and_without_links() {
         let dir = tempfile::tempdir().unwrap();
-        let (real, link) = (dir.path().canonicalize().unwrap().join("films"), dir.path().join("link"));
+        let real = dir.path().canonicalize().unwrap().join("films");
+        let link = dir.path().join("link");
         std::fs::create_dir(&real).unwrap();
         #[cfg(unix)]
         std::os::unix::fs::symlink(&real, &link).unwrap();

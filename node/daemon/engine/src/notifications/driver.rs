@@ -33,14 +33,18 @@ pub(crate) fn note(notifier: &Notifier, event: &SchedulerEvent, view: SchedulerV
 
 /// Whether this device hears nobody, and has ended a task without a result that another device may still be running.
 fn may_be_well_elsewhere(task: TaskId, view: SchedulerView<'_>) -> bool {
-    let Some(record) = view.record(task).filter(|_| view.hears_nobody()) else { return false };
+    let Some(record) = view.record(task) else { return false };
+    if !view.hears_nobody() {
+        return false;
+    }
     let is_closed = |epoch| record.facts().any(|fact| matches!(fact, Fact::Closed(closed) if closed.epoch == epoch));
     let is_held = |fact: &Fact| matches!(fact, Fact::Leased(it) if it.to != view.me() && it.epoch > record.resolve().floor && !is_closed(it.epoch));
     record.resolve().good.is_none() && record.facts().any(is_held)
 }
 
 fn settled(notifier: &Notifier, task: TaskId, view: SchedulerView<'_>) -> Option<TaskEnd> {
-    let (settled, spec) = (view.record(task)?.resolve().settled?, view.spec(task)?);
+    let settled = view.record(task)?.resolve().settled?;
+    let spec = view.spec(task)?;
     match settled.verdict {
         TaskVerdict::Result(_) => notifier.task_completed(task, spec, settled.round > 0),
         // The task that it depends on was reported.
@@ -76,6 +80,7 @@ impl NodeHandle {
                 };
                 Some(watched(device, view.device(device), presence))
             };
+
             let others = view.members().iter().map(|member| member.device).filter(|device| *device != view.me());
             let me = watched(view.me(), Some(view.own()), DevicePresence::Online);
             (view.incarnation(), me, others.filter_map(other).collect())

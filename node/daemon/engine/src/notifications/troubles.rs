@@ -47,8 +47,11 @@ impl<N: NodeApi> ClusterOperations<N> {
 impl ClusterOperations<NodeHandle> {
     /// Looks at the devices and the store whenever the node is awake, while there is a target.
     pub(crate) async fn watch_devices(self) {
-        let (node, notifier) = (self.node(), self.node().notifier());
-        let (mut devices, mut store, mut incarnation) = (OfflineWatch::default(), StoreWatch::default(), None);
+        let node = self.node();
+        let notifier = self.node().notifier();
+        let mut devices = OfflineWatch::default();
+        let mut store = StoreWatch::default();
+        let mut incarnation = None;
         loop {
             notifier.next_look().await;
             let Ok((current, me, others)) = node.watched_devices().await else { return };
@@ -66,7 +69,8 @@ impl ClusterOperations<NodeHandle> {
 
     /// Looks at the tasks whose ends may begin or end a trouble.
     pub(crate) async fn watch_jobs(self) {
-        let (node, notifier) = (self.node(), self.node().notifier());
+        let node = self.node();
+        let notifier = self.node().notifier();
         loop {
             let end = notifier.next_end().await;
             let found = match end.task.parse() {
@@ -79,6 +83,7 @@ impl ClusterOperations<NodeHandle> {
                 Err(DriverError::Busy) => notifier.postpone(&end),
                 Err(_) => true,
             };
+
             if is_done && notifier.save(node).await.is_ok() {
                 node.delete_task_end(end.name).await;
             }
@@ -93,7 +98,8 @@ impl ClusterOperations<NodeHandle> {
         let at_ms = task.attempt().and_then(|attempt| attempt.finished_wall_ms.or(attempt.started_wall_ms));
         let at_ms = at_ms.filter(|at_ms| *at_ms > 0).unwrap_or_else(|| end.time_or(task.submitted_wall_ms));
         if is_bad_end(task.status) && end.key.is_none() {
-            let (name, id) = (self.node().name().to_string(), notifier.device().to_string());
+            let name = self.node().name().to_string();
+            let id = notifier.device().to_string();
             let report = self.describe(task, &job).await.field("decided_by", name).field("decided_by_id", id);
             notifier.alert(end, report, at_ms);
             return false;
@@ -111,6 +117,7 @@ impl ClusterOperations<NodeHandle> {
                     _ => return notifier.postpone(end),
                 }
             }
+
             let map = match job.map_job {
                 Some(id) => self.show_map_job(&id.to_string()).await.ok(),
                 None => None,
@@ -123,8 +130,8 @@ impl ClusterOperations<NodeHandle> {
     }
 
     async fn describe(&self, task: &TaskReport, job: &TaskJob) -> TroubleReport {
-        let (group, output) =
-            (timeout(DETAIL_TIME_MAX, self.job_name(job)), timeout(DETAIL_TIME_MAX, self.tail(task.id)));
+        let group = timeout(DETAIL_TIME_MAX, self.job_name(job));
+        let output = timeout(DETAIL_TIME_MAX, self.tail(task.id));
         let (group, output, map) = tokio::join!(group, output, timeout(DETAIL_TIME_MAX, self.map_state(job)));
         let report = failure_report(task, job, group.ok().flatten(), &output.unwrap_or_default(), &self.names().await);
         match map {

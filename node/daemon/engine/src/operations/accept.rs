@@ -45,6 +45,7 @@ pub(crate) async fn accept<N: NodeApi>(
             detail: None,
             cause: None,
         };
+
         if accepted.tasks.len() <= PLACED_MAX {
             add_placement(cluster, *task, &mut view, &names).await;
         }

@@ -115,7 +115,8 @@ pub(crate) fn as_first_release(tasks: &[NewTask], without_timeout: &[bool], is_f
 pub(crate) fn without_barriers(requests: &[TaskRequest]) -> Option<Vec<TaskRequest>> {
     // For each request, the places of the tasks that it stands for now.
     let mut stands_for: Vec<BTreeSet<u32>> = Vec::new();
-    let (mut direct, mut dependencies) = (Vec::new(), 0);
+    let mut direct = Vec::new();
+    let mut dependencies = 0;
     for request in requests {
         let TaskLinks { ids, new, uses, .. } = &request.links;
         let earlier = |place: &u32| stands_for[*place as usize].iter().copied();
@@ -127,16 +128,19 @@ pub(crate) fn without_barriers(requests: &[TaskRequest]) -> Option<Vec<TaskReque
                 *used = u32::try_from(ids.len() + links.new.binary_search(&task).ok()?).ok()?;
             }
         }
+
         dependencies += links.new.len();
         if links.new.len() > AFTER_MAX || dependencies > SOUGHT_DEPENDENCIES_MAX {
             return None;
         }
+
         if request.marks.barrier.is_some() {
             stands_for.push(links.new.into_iter().collect());
         } else {
             stands_for.push([u32::try_from(direct.len()).ok()?].into());
             direct.push(TaskRequest { links, marks: BarrierMarks::default(), ..request.clone() });
         }
+
         if direct.len() > TASKS_PER_REQUEST_MAX {
             return None;
         }
@@ -150,6 +154,7 @@ pub(crate) async fn exist<N: NodeApi>(cluster: &ClusterOperations<N>, mut tasks:
     if let Some(blobs) = cluster.node().blobs() {
         drop(stage(blobs, &mut tasks).await);
     }
+
     let mut ids: Vec<Option<TaskId>> = Vec::new();
     for mut task in tasks {
         let earlier = task.after_new.drain(..).map(|place| *ids.get(place as usize)?).collect::<Option<Vec<_>>>();
@@ -158,6 +163,7 @@ pub(crate) async fn exist<N: NodeApi>(cluster: &ClusterOperations<N>, mut tasks:
             task.keyed_id().ok()?
         }));
     }
+
     let until = tokio::time::Instant::now() + SEARCH_TIME_MAX;
     let search = |id: Option<TaskId>| async move {
         let Some(id) = id else { return false };

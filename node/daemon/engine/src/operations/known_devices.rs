@@ -118,6 +118,7 @@ impl<N: NodeApi> ClusterOperations<N> {
                 known.permissions.extend(capacity.permissions);
                 known.given.push((peer.id, capacity.name));
             }
+
             known.distinct = distinct(known.given.iter().map(|(id, name)| (*id, name.as_str())));
             cached.1 = KnownDevices(Arc::new(known));
             cached.0 = Some(Instant::now());

@@ -42,11 +42,13 @@ pub(crate) async fn resolve<N: NodeApi>(
     if !requests.iter().any(foreign) {
         return Ok(());
     }
+
     let offered = cluster.names().await;
     let unknown = |request: &TaskRequest| foreign(request) && !offered.offers(request.task_type());
     if !requests.iter().any(unknown) {
         return Ok(());
     }
+
     let modules = modules(cluster).await?;
     for (index, request) in requests.iter_mut().enumerate().filter(|(_, request)| unknown(request)) {
         if let Some(registered) = modules.get(request.task_type()) {

@@ -114,7 +114,8 @@ impl<N: NodeApi> ClusterOperations<N> {
             Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::Ambiguous) => problem,
             resolved => return resolved,
         };
-        let (query, open) = (AliasQuery { text: text.to_owned(), of_batch: false }, self.open_tasks().await?);
+        let query = AliasQuery { text: text.to_owned(), of_batch: false };
+        let open = self.open_tasks().await?;
         let named = best_tasks(matching(&query, &open).collect());
         // A full list may lack another one.
         if open.len() >= LISTED_MAX as usize {
@@ -179,7 +180,8 @@ impl<N: NodeApi> ClusterOperations<N> {
             }
         }
 
-        let (lower, all) = (text.to_ascii_lowercase(), self.newest_batches().await?);
+        let lower = text.to_ascii_lowercase();
+        let all = self.newest_batches().await?;
         let begins = |batch: &BatchId| !lower.is_empty() && batch.to_string().starts_with(&lower);
         Ok(NameMatches { named, begun: all.into_iter().filter(begins).collect() })
     }

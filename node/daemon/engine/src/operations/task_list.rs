@@ -34,6 +34,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         if !(1..=LIST_MAX).contains(&limit) {
             return Err(InvalidRequest::new("limit", format!("must be 1 to {LIST_MAX}")).into());
         }
+
         let open_of = query.open_of.take();
         let wanted = TaskListFilter::new(self, query).await?;
         // One more tells whether there are more.
@@ -44,6 +45,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             Some(_) => (LIST_MAX, open_statuses()),
             None => (enough, Vec::new()),
         };
+
         let with_stored = open_of.is_some();
         let (mut reports, silent) = match open_of {
             Some(task_type) => self.node().open_of(task_type).await?,
@@ -51,6 +53,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         };
         let is_cut = reports.len() >= LIST_MAX as usize;
         reports.retain(|report| wanted.wants(report) && (with_stored || !only_stores(report)));
+
         let names = self.names().await;
         let shown = &reports[..reports.len().min(limit as usize)];
         let mut views: Vec<_> = shown.iter().map(|report| TaskView::new(report, &names)).collect();
@@ -60,6 +63,7 @@ impl<N: NodeApi> ClusterOperations<N> {
                 .zip(node.checkpoints(shown, &names).await)
                 .for_each(|(view, found)| view.checkpoint = found);
         }
+
         Ok(TaskListing {
             tasks: views,
             has_more: reports.len() > limit as usize,
@@ -106,12 +110,14 @@ impl TaskListFilter {
                 InvalidRequest::new("status", format!("{word:?} is unknown; {}", did_you_mean(&word, &words)))
             })
         };
+
         let device = match &query.device {
             Some(text) => {
                 Some(cluster.names_now().await.find(text).map_err(|error| InvalidRequest::new("device", error))?)
             }
             None => None,
         };
+
         Ok(Self {
             status: query.status.map(status).transpose()?,
             task_type: query.task_type,

@@ -84,12 +84,14 @@ impl ScheduleWatch {
             _ => now.mono,
         };
         self.since = Some((incarnation, since));
+
         let is_online = |device: DeviceId| {
             let mut peers = view.peers();
             peers.any(|peer| peer.device == device && peer.liveness == Liveness::Online)
         };
         let reports = system_tasks.of_type(view, task_type).filter_map(|task| report::kept(view, task, now));
         let open: Vec<_> = reports.filter(|report| !report.status.is_terminal()).collect();
+
         // Most devices store no schedule, and need not look at the others.
         let others: Vec<_> = match open[..] {
             [] => Vec::new(),
@@ -100,6 +102,7 @@ impl ScheduleWatch {
             let turn = if is_far_back { ON_STANDBY } else { turn(view.me(), others.iter().copied(), report.id) };
             (report, turn)
         };
+
         let stored = open.into_iter().map(place).collect();
         LocalSchedules { stored, since, is_synced: view.is_synced() }
     }

@@ -43,7 +43,7 @@ impl ScheduleLog {
     /// The time up to which this device has nothing to do, in milliseconds since 1970 (rule 32c).
     pub(super) fn done_ms(&self, spec: &ScheduleSpec, times: &DueTimes) -> u64 {
         // An earlier version of the schedule may have had another zone.
-        let offset_s = self.mark.offset_s.filter(|_| self.mark.done_ms > spec.begun_ms);
+        let offset_s = if self.mark.done_ms > spec.begun_ms { self.mark.offset_s } else { None };
         times.done_after(self.mark.done_ms, offset_s).max(spec.after_ms)
     }
 
@@ -55,17 +55,20 @@ impl ScheduleLog {
         let is_missed = |run: &ScheduleRun| run.end.as_ref().is_some_and(|end| end.0 == SkippedRun::Missed.word());
         self.runs.sort_by_cached_key(|run| (key(run), run.end.is_none(), is_missed(run), run.at_ms));
         self.runs.dedup_by_key(|run| key(run));
+
         // The same if one side has left out a due time for which the other one has submitted a run.
         let submitted: BTreeSet<_> =
             self.runs.iter().filter(|run| run.skipped.is_none()).map(|run| run.due_ms).collect();
         self.runs.retain(|run| run.skipped.is_none() || !submitted.contains(&run.due_ms));
         self.runs.sort_by_key(|run| run.at_ms);
+
         // The due times that a long run holds back must not push it out.
         let mut old = self.runs.len().saturating_sub(RUNS_KEPT);
         let mut spare = self.runs.iter().filter(|run| run.may_be_open()).count().saturating_sub(RUNS_KEPT / 2);
         self.runs.retain(|run| {
             let goes = old > 0 && (!run.may_be_open() || spare > 0);
-            (old, spare) = (old - usize::from(goes), spare - usize::from(goes && run.may_be_open()));
+            old -= usize::from(goes);
+            spare -= usize::from(goes && run.may_be_open());
             !goes
         });
     }

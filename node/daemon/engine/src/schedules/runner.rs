@@ -67,6 +67,7 @@ impl<N: NodeApi> ClusterOperations<N> {
                 newest_entries::<ScheduleKind>(here.stored.iter().filter(|_| knows).map(|(report, _)| report));
             let on_standby = here.stored.iter().filter(|(_, turn)| *turn == ON_STANDBY);
             on_standby.for_each(|(report, _)| stored.retain(|_, schedule| schedule.stored_as != report.id));
+
             for schedule in stored.values() {
                 let Some((report, turn)) = here.stored.iter().find(|(report, _)| report.id == schedule.stored_as)
                 else {
@@ -79,6 +80,7 @@ impl<N: NodeApi> ClusterOperations<N> {
                     now_ms + PAUSE_MS_AGAIN
                 }));
             }
+
             next_ms = next_ms.min(runner.look_for_trouble(&self, stored.into_values().collect()).await);
             let pause_ms = next_ms.saturating_sub(clock::now().wall_ms).clamp(PAUSE_MS_MIN, PAUSE_MS_MAX);
             let until = clock::now().mono + TimeSpan::from_ms(pause_ms);
@@ -104,7 +106,8 @@ impl ScheduleRunner {
         let now_ms = clock::now().wall_ms;
         // Until then, a due time that nobody has done may only be waiting for its turn.
         let begin_ms = self.since_ms + TURN_MAX as u64 * TURN_MS;
-        let (mut logs_now, mut next_ms) = (None, u64::MAX);
+        let mut logs_now = None;
+        let mut next_ms = u64::MAX;
         for schedule @ ScheduleEntry { metadata: spec, name, stored_as, .. } in &stored {
             let known = self.known.entry(spec.id.clone()).or_default();
             let has_acted = known.done_ms >= self.since_ms;
@@ -113,6 +116,7 @@ impl ScheduleRunner {
                     let Ok(all) = logs(cluster).await else { return now_ms + PAUSE_MS_AGAIN };
                     logs_now = Some(all);
                 }
+
                 let log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
                 let runs = seen_runs(cluster, spec, &log).await;
                 let health = ScheduleHealth { spec, log: &log, runs: &runs, now_ms };
@@ -121,14 +125,17 @@ impl ScheduleRunner {
                 if !is_doubtful && (trouble.is_some() || health.has_recovered()) {
                     cluster.schedule_trouble_seen(name, trouble.as_ref());
                 }
+
                 known.look = (health.next_look_ms(), *stored_as);
-                let (is_rare, runs) = (health.is_rare(), with_ends(runs));
+                let is_rare = health.is_rare();
+                let runs = with_ends(runs);
                 if is_rare && runs.iter().zip(&log.runs).any(|(now, before)| before.may_be_open() && !now.may_be_open())
                 {
                     // The next look tries again.
                     _ = log.store(cluster, schedule, runs).await;
                 }
             }
+
             next_ms = next_ms.min(if known.look.0 > now_ms { known.look.0 } else { u64::MAX });
         }
         next_ms
@@ -155,12 +162,14 @@ impl ScheduleRunner {
         {
             known.marked = schedule.stored_as;
         }
+
         let done_ms = known.done_ms.max(spec.after_ms);
         let next = times.next(done_ms).filter(|_| !spec.paused);
         let Some(next_ms) = next else { return Ok(now_ms + PAUSE_MS_MAX) };
         if next_ms > now_ms {
             return Ok(next_ms);
         }
+
         let mut sight = ScheduleState {
             now_ms,
             due_ms: times.last(now_ms).unwrap_or(next_ms).max(next_ms),
@@ -172,25 +181,31 @@ impl ScheduleRunner {
             missed: spec.missed(),
             overlap: spec.overlap(),
         };
+
         let following_ms = times.next(sight.due_ms);
         if let ScheduleStep::Wait(until_ms) = sight.step_before(following_ms) {
             return Ok(until_ms);
         }
+
         // Only now is it worth asking the other devices.
         if logs_now.is_none() {
             *logs_now = Some(logs(cluster).await?);
         }
+
         let mut log = logs_now.as_mut().and_then(|logs| logs.remove(&spec.id)).unwrap_or_default();
         known.done_ms = known.done_ms.max(log.done_ms(spec, &times));
         sight.done_ms = known.done_ms;
         if sight.done_ms < sight.due_ms && is_left_to_others(cluster, schedule, &work()?).await {
             return Ok(now_ms + PAUSE_MS_MAX);
         }
+
         let mut runs = if sight.done_ms < sight.due_ms { seen_runs(cluster, spec, &log).await } else { Vec::new() };
         let going = runs.iter().map(|seen| seen.standing).filter(|standing| standing.is_going()).max();
         if going.is_some() {
-            (sight.is_busy, known.busy_ms) = (true, now_ms);
+            sight.is_busy = true;
+            known.busy_ms = now_ms;
         }
+
         let step = sight.step_before(following_ms);
         let due_ms = sight.due_ms;
         let skipped = |status: SkippedRun, why: &str| ScheduleRun {
@@ -199,9 +214,11 @@ impl ScheduleRunner {
             skipped: Some((StateWord::Known(status), why.to_owned())),
             ..ScheduleRun::default()
         };
+
         if !matches!(step, ScheduleStep::Wait(_)) {
             known.look.0 = known.look.0.min(now_ms + PAUSE_MS_AGAIN);
         }
+
         let run = match step {
             ScheduleStep::Done => return Ok(now_ms),
             ScheduleStep::Wait(until_ms) => return Ok(until_ms),
@@ -227,6 +244,7 @@ impl ScheduleRunner {
                 }
             }
         };
+
         tracing::info!(schedule = schedule.name, due = times.show(due_ms), run = ?step, "a schedule was due");
         log.mark = DoneMark { done_ms: due_ms, offset_s: times.offset_s(due_ms), next_ms: following_ms };
         log.store(cluster, schedule, [with_ends(runs), vec![run]].concat()).await?;

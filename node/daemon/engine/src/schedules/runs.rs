@@ -72,11 +72,13 @@ impl SeenRun {
         if seen.view.status == SkippedRun::Missed.word() {
             return seen;
         }
+
         let is_current = seen.run.at_ms >= spec.begun_ms;
         if let Some(Ok(task)) = seen.run.task.as_ref().map(|task| task.parse())
             && let Ok(report) = cluster.node().task(task).await
         {
-            (seen.standing, seen.view.status) = (standing(&report, is_current), report.status.word().to_owned());
+            seen.standing = standing(&report, is_current);
+            seen.view.status = report.status.word().to_owned();
             seen.open = vec![task];
             seen.describe(cluster, report).await;
         } else if let Some(Ok(batch)) = seen.run.batch.as_ref().map(|batch| batch.parse()) {
@@ -88,7 +90,7 @@ impl SeenRun {
     async fn describe<N: NodeApi>(&mut self, cluster: &ClusterOperations<N>, report: TaskReport) {
         let names = cluster.names().await;
         self.view.device = report.device.map(|device| names.name(device));
-        self.view.cause = report.cause.filter(|_| report.error.is_none());
+        self.view.cause = if report.error.is_none() { report.cause } else { None };
         self.view.detail = report.error.map(|(class, message)| format!("{class}: {message}")).or(report.detail);
     }
 
@@ -102,6 +104,7 @@ impl SeenRun {
             true if counts.cancelled > 0 => Status::Cancelled,
             true => Status::Completed,
         };
+
         let mut detail = format!("{} of {} tasks completed", counts.completed, counts.total);
         if !counts.is_over() {
             let asked = each(state.wanted.clone().into_iter(), |(_, task)| cluster.node().task(task));
@@ -110,14 +113,18 @@ impl SeenRun {
             // The batch is open, whatever its tasks have said a moment later.
             let unasked = if counts.more { RunStanding::Waiting } else { RunStanding::Follows };
             self.standing = RunStanding::of_run(reports.iter().map(|it| standing(it, is_current)).chain([unasked]));
+
             if let Some(first) = reports.iter().find(|report| standing(report, is_current) == self.standing)
                 && let Some(why) = optional_words(first.cause.as_ref(), first.detail.as_ref())
                 && self.standing == RunStanding::Stranded
             {
-                (status, detail) = (Status::Pending, format!("{detail}; {why}"));
+                status = Status::Pending;
+                detail = format!("{detail}; {why}");
             }
         }
-        (self.view.status, self.view.detail) = (status.word().to_owned(), Some(detail));
+
+        self.view.status = status.word().to_owned();
+        self.view.detail = Some(detail);
     }
 
     /// The reason why it waits or has failed, if one is known.
@@ -155,7 +162,10 @@ pub(super) async fn make_way<N: NodeApi>(
         if !seen.standing.gives_way(overlap) {
             continue;
         }
-        if let Some(node) = cluster.node().driver_handle().filter(|_| seen.standing == RunStanding::Stranded) {
+
+        if let Some(node) = cluster.node().driver_handle()
+            && seen.standing == RunStanding::Stranded
+        {
             // Its device may only be out of reach.
             for task in seen.open.iter().rev() {
                 node.withdraw(*task).await?;
@@ -165,11 +175,13 @@ pub(super) async fn make_way<N: NodeApi>(
         } else if let Some(Ok(batch)) = seen.run.batch.as_ref().map(|batch| batch.parse()) {
             cancel_all(cluster, batch).await?;
         }
+
         // Otherwise runs that replace each other before they start would never be a trouble.
         if seen.standing == RunStanding::Stranded || seen.run.due_ms.is_some() && !seen.is_working() {
             let why = seen.why().map_or_else(String::new, |why| format!(": {why}"));
             seen.view.detail = Some(format!("it still waited for a device when the next run came{why}"));
-            (seen.view.cause, seen.standing) = (None, RunStanding::Ended);
+            seen.view.cause = None;
+            seen.standing = RunStanding::Ended;
             SkippedRun::Missed.word().clone_into(&mut seen.view.status);
         }
     }

@@ -164,7 +164,8 @@ pub(super) async fn devices<N: NodeApi>(
     name: &str,
     work: &ScheduledWork,
 ) -> Result<BTreeMap<String, String>, ApiProblem> {
-    let (tasks, names) = (requests(name, work, None)?.tasks, cluster.names_now().await);
+    let tasks = requests(name, work, None)?.tasks;
+    let names = cluster.names_now().await;
     let id = |name: &str| Some((name.to_owned(), names.find(name).ok()?.to_string()));
     Ok(tasks.iter().flat_map(TaskRequest::devices_named).filter_map(id).collect())
 }

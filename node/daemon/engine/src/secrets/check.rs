@@ -36,6 +36,7 @@ impl SecretDistributor {
             // The accepting device may have a later key.
             drop(look(&node).await);
         }
+
         let heads: Vec<_> = proofs.keys().filter_map(|name| self.vault.head(name)).collect();
         let is_reader = |id| heads.iter().all(|head| head.audience.readers.iter().any(|key| key.id() == id));
         let used = digests(&node, &start.spec, &is_reader).await?;
@@ -56,11 +57,14 @@ async fn digests(
     spec: &TaskSpec,
     is_reader: &(dyn Fn(DeviceId) -> bool + Sync),
 ) -> Result<BTreeMap<TaskId, String>, ApprovalError> {
-    let (mut known, mut open, mut visits) = (BTreeMap::new(), used_tasks(spec), 0);
+    let mut known = BTreeMap::new();
+    let mut open = used_tasks(spec);
+    let mut visits = 0;
     while let Some(task) = open.pop() {
         if known.contains_key(&task) {
             continue;
         }
+
         // Each task is visited before and after those that it uses.
         visits += 1;
         let report = node.task(task).await.map_err(unreadable)?;
@@ -68,11 +72,13 @@ async fn digests(
         if visits > 2 * USED_MAX || !report.device.is_some_and(is_reader) {
             return Err(ApprovalError::Refused("the task uses a result from a device that does not have its secrets"));
         }
+
         let unknown: Vec<_> = used_tasks(&spec).into_iter().filter(|used| !known.contains_key(used)).collect();
         if !unknown.is_empty() {
             open.extend([task].into_iter().chain(unknown));
             continue;
         }
+
         let payload = match spec.payload_blob {
             Some(blob) => node.blobs().load(blob, node.blobs().payload_bytes_max()).await.map_err(unreadable)?,
             None => report.payload.to_vec(),

@@ -53,7 +53,8 @@ impl KnownSecrets {
 
 /// The members, starting with this device.
 async fn members(node: &NodeHandle, names: &KnownDevices) -> Result<Vec<DeviceFacts>, ApiProblem> {
-    let (keys, is_trusted) = (node.device_keys().await?, trust(node));
+    let keys = node.device_keys().await?;
+    let is_trusted = trust(node);
     let facts = |peer: PeerReport| {
         let has = peer.record.as_ref().map(|record| &record.capacity);
         DeviceFacts {
@@ -76,13 +77,15 @@ fn has(peers: &[PeerReport], device: DeviceId, name: &str) -> bool {
 }
 
 fn view(head: &SecretHead, peers: &[PeerReport], names: &KnownDevices) -> SecretView {
-    let (mut view, readers) = (SecretView::default(), || head.audience.readers.iter().copied());
+    let mut view = SecretView::default();
+    let readers = || head.audience.readers.iter().copied();
     view.name.clone_from(&head.name);
     view.devices = listed(readers(), names);
     view.pending = listed(readers().filter(|key| !has(peers, key.id(), &head.name)), names);
     view.submitters = listed(head.audience.submitters.iter().copied(), names);
     view.device_ids = head.audience.all().map(|key| key.id().to_string()).collect();
-    (view.changed_at, view.changed_by) = (timestamp::known(head.number), names.name(head.author.id()));
+    view.changed_at = timestamp::known(head.number);
+    view.changed_by = names.name(head.author.id());
     view
 }
 
@@ -97,18 +100,22 @@ pub(crate) async fn require_secrets<N: NodeApi>(
     if !tasks.iter().any(|task| task.spec.required_permissions.contains(SECRETS_CAPABILITY)) {
         return Ok(());
     }
+
     let placed = |(error, index)| ApiProblem::from(at(error, index));
     if let Some(stored) = stored {
         stored.pin_software(tasks);
         return approve(tasks, first, |name, digest| Ok(stored.proof(name, digest))).map_err(placed);
     }
+
     let node = cluster.secrets_node()?;
     secrets::catch_up(node).await;
     let vault = &node.secrets().vault;
     if approve(tasks, first, |name, digest| vault.approve(name, digest).ok_or_else(String::new)).is_ok() {
         return Ok(());
     }
-    let (known, names) = (secrets::look(node).await?, cluster.names().await);
+
+    let known = secrets::look(node).await?;
+    let names = cluster.names().await;
     let why_not = |name: &str| match known.get(name) {
         Ok(head) => {
             let devices = listed(head.audience.all(), &names).join(" or ");
@@ -153,7 +160,9 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
         if !trust(node)(by) || !trust(node)(node.secrets().identity().key().id()) {
             return Err(not_changed("only members and workers may change secrets".to_owned()));
         }
-        let (known, names) = (secrets::look(node).await?, cluster.names_now().await);
+
+        let known = secrets::look(node).await?;
+        let names = cluster.names_now().await;
         let members = members(node, &names).await?;
         let remaining = |head: &SecretHead| head.audience.remaining(&members, trust(node)(head.author.id()));
         let remaining = known.get(name).map(remaining).unwrap_or_default();
@@ -162,6 +171,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
             let hint = "if those devices are gone for good, remove them from the cluster first";
             return Err(not_changed(format!("{name} can only be changed on {devices}")).hint(hint));
         }
+
         Ok(Self { cluster, node, name, known, names, members, remaining })
     }
 
@@ -192,7 +202,8 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
         value: &[u8],
     ) -> Result<SecretView, ApiProblem> {
         let Self { cluster, node, name, .. } = self;
-        let (vault, older) = (&node.secrets().vault, self.known.newest.get(name));
+        let vault = &node.secrets().vault;
+        let older = self.known.newest.get(name);
         let keeps_key = vault.head(name).is_some_and(|held| held.audience.all().all(|key| audience.includes(key)));
         let mut schedules = if keeps_key { ScheduleUses::default() } else { self.schedules(&audience).await? };
         let (number, stamps) = self.order(edit);
@@ -202,26 +213,32 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
         if serde_json::to_vec(&version).is_ok_and(|json| json.len() > PAYLOAD_BYTES_MAX) {
             return Err(invalid("value")("is too long for so many devices".to_owned()));
         }
+
         let head = version.head.clone();
         let entry = NewEntry::<SecretKind> { name, metadata: &head, payload: &version.content, blobs: &[] };
         cluster.catalog().add(&entry, None).await?;
         secrets::adopt(node, version).await?;
+
         // Removals stay for the devices that are away.
         let (replaced, mut others): (Vec<_>, Vec<_>) =
             self.known.entries.iter().partition(|entry| entry.metadata.name == name);
         others.retain(|entry| entry.metadata.is_removal());
         others.sort_by_key(|entry| Reverse(entry.metadata.number));
+
         let replaced = replaced.into_iter().chain(others.into_iter().skip(REMOVALS_MAX));
         cluster.catalog().remove_versions(replaced.map(|entry| entry.stored_as).collect()).await?;
         drop(timeout(SPREAD_TIME_MAX, announce(node, &head, older)).await);
         let mut view = view(&head, &node.peers().await?, &self.names);
-        (view.kept_schedules, view.stopped_schedules) = (schedules.kept, schedules.stopped);
+        view.kept_schedules = schedules.kept;
+        view.stopped_schedules = schedules.stopped;
         Ok(view)
     }
 
     /// The schedules and services that use the secret. Their approvals outlast the key, unless a device made it that is not trusted.
     async fn schedules(&self, audience: &SecretAudience) -> Result<ScheduleUses, ApiProblem> {
-        let (vault, catalog, mut uses) = (&self.node.secrets().vault, self.cluster.catalog(), ScheduleUses::default());
+        let vault = &self.node.secrets().vault;
+        let catalog = self.cluster.catalog();
+        let mut uses = ScheduleUses::default();
         let is_trusted = vault.head(self.name).is_some_and(|held| trust(self.node)(held.author.id()));
         for (schedule, entry) in catalog.list::<ScheduleKind>().await? {
             let tasks = catalog.payload(&entry).await.ok().and_then(|work| work.approvals).unwrap_or_default().tasks;
@@ -229,6 +246,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
             if proofs.is_empty() {
                 continue;
             }
+
             let is_approved = proofs.iter().all(|(digest, proof)| vault.approves(self.name, digest, proof));
             if is_trusted && is_approved && !audience.readers.is_empty() {
                 uses.digests.extend(proofs.into_iter().map(|(digest, _)| digest.clone()));
@@ -237,6 +255,7 @@ impl<'a, N: NodeApi> SecretChange<'a, N> {
                 uses.stopped.push(schedule);
             }
         }
+
         let is_approved = |it: &TaskApproval| {
             it.proofs.get(self.name).is_some_and(|proof| is_trusted && vault.approves(self.name, &it.digest, proof))
         };
@@ -283,14 +302,17 @@ impl<N: NodeApi> ClusterOperations<N> {
     #[doc(hidden)]
     pub async fn list_secrets(&self) -> Result<Vec<SecretView>, ApiProblem> {
         let node = self.secrets_node()?;
-        let (known, peers, names) = (secrets::look(node).await?, node.peers().await?, self.names().await);
+        let known = secrets::look(node).await?;
+        let peers = node.peers().await?;
+        let names = self.names().await;
         Ok(known.present().map(|head| view(head, &peers, &names)).collect())
     }
 
     /// Seals a value to devices.
     #[doc(hidden)]
     pub async fn set_secret(&self, name: &str, request: SecretRequest) -> Result<SecretView, ApiProblem> {
-        let (value, named) = (request.bytes().map_err(invalid("value"))?, self.devices_named(&request).await?);
+        let value = request.bytes().map_err(invalid("value"))?;
+        let named = self.devices_named(&request).await?;
         let secrets = self.secrets_node()?.secrets();
         let _changing = secrets.changing.lock().await;
         let change = SecretChange::begin(self, name, secrets.identity().key().id()).await?;
@@ -298,11 +320,13 @@ impl<N: NodeApi> ClusterOperations<N> {
         if is_new && change.known.present().count() >= SECRETS_MAX {
             return Err(invalid("name")(format!("is one secret too many; the limit is {SECRETS_MAX}")));
         }
+
         let audience = match (named.is_empty(), is_new) {
             (true, true) => SecretAudience::by_default(&change.members, request.force),
             (true, false) => change.remaining.clone().with(&change.members, &[], request.force),
             (false, _) => SecretAudience::default().with(&change.members, &named, request.force),
         };
+
         let edit = if named.is_empty() && !is_new { SecretEdit::SetValue } else { SecretEdit::Replace };
         change.store(edit, audience.map_err(invalid("devices"))?, &value).await
     }
@@ -310,16 +334,19 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// Seals the present value to further devices. A device that does not have the value asks one that does.
     #[doc(hidden)]
     pub async fn share_secret(&self, name: &str, request: SecretRequest) -> Result<SecretView, ApiProblem> {
-        let (node, devices) = (self.secrets_node()?, self.devices_named(&request).await?);
+        let node = self.secrets_node()?;
+        let devices = self.devices_named(&request).await?;
         if devices.is_empty() || request.value.is_some() || request.value_base64.is_some() {
             return Err(invalid("devices")("must name a device, and no value goes with it".to_owned()));
         }
+
         let me = node.secrets().identity().key().id();
         let change = SecretChange::begin(self, name, me).await?;
         let readers = &change.known.get(name)?.audience.readers;
         if node.secrets().vault.value(name).is_some() {
             return self.share_for(me, name, &devices, request.force).await;
         }
+
         let call = SecretCall::Share { name: name.to_owned(), devices, force: request.force };
         let mut why = format!(
             "no device with the value is online: {}",
@@ -355,7 +382,8 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// Seals the value that counts to the devices that were chosen on the other side of a split.
     pub(crate) async fn merge_secret(&self, rival: &SecretVersion) -> Result<(), ApiProblem> {
-        let (secrets, name) = (self.secrets_node()?.secrets(), &rival.head.name);
+        let secrets = self.secrets_node()?.secrets();
+        let name = &rival.head.name;
         let _changing = secrets.changing.lock().await;
         if secrets.vault.merged_audience(rival).is_none() {
             return Ok(());

@@ -93,9 +93,12 @@ pub(super) fn check_ports(
     own_port: Option<u16>,
     others: &BTreeMap<String, ServiceEntry>,
 ) -> Result<(), InvalidRequest> {
-    let Some(own_port) = own_port.filter(|_| task.spec.requirements.enforced.contains(OWN_NETWORK)) else {
+    let Some(own_port) = own_port else {
         return Ok(());
     };
+    if !task.spec.requirements.enforced.contains(OWN_NETWORK) {
+        return Ok(());
+    }
     let port_of = |service: &ConnectedService| match others.get(&service.name) {
         Some(other) => service.port.or(other.metadata.options.port),
         None => service.port.or((service.name == own_name).then_some(own_port)),

@@ -147,10 +147,13 @@ pub(crate) fn records(view: SchedulerView<'_>) -> impl Iterator<Item = &DeviceRe
 impl Driver {
     /// Sends the records of entries and replicas to the devices that lack them, and decides what is to be done.
     fn keep_services(&mut self) -> KeptServices {
-        let (view, index, revoked) = (self.core.view(), &mut self.tasks.services, &self.tasks.revoked);
+        let view = self.core.view();
+        let index = &mut self.tasks.services;
+        let revoked = &self.tasks.revoked;
         index.tasks.retain(|task, _| view.record(*task).is_some_and(|record| !record.resolve().is_reportable()));
 
-        let (mut catalog, mut standby) = (LocalCatalog::default(), BTreeSet::new());
+        let mut catalog = LocalCatalog::default();
+        let mut standby = BTreeSet::new();
         for (task, version) in index.tasks.iter().filter(|(task, _)| !revoked.bars(view, **task)) {
             match (version, view.spec(*task)) {
                 (Some((name, version)), _) => catalog.add_version(view, name, *version),
@@ -180,6 +183,7 @@ impl Driver {
             if !view.members().may_serve(newest.resolve().submitted?.by) && replicas.iter().any(leads_elsewhere) {
                 return None;
             }
+
             // When an older release scales or restarts a service, only the payload keeps the options.
             let is_published =
                 options.publish || replicas.iter().any(|it| !it.is_ending && options_of(view, it.task).publish);
@@ -238,13 +242,17 @@ impl Driver {
 
     /// A guest stores no records of others, and knows only the replicas that devices list.
     fn seen_replicas(&self) -> BTreeMap<TaskId, SeenReplica> {
-        let (view, mut seen) = (self.core.view(), BTreeMap::new());
+        let view = self.core.view();
+        let mut seen = BTreeMap::new();
         for replica in self.tasks.services.tasks.keys().filter_map(|task| ReplicaState::of(view, *task)) {
-            let (service, revision) = (replica.id.service.to_owned(), replica.id.revision);
-            let (device, failure) = (replica.holder.map(|record| record.device), replica.failure.map(str::to_owned));
+            let service = replica.id.service.to_owned();
+            let revision = replica.id.revision;
+            let device = replica.holder.map(|record| record.device);
+            let failure = replica.failure.map(str::to_owned);
             let phase = replica.is_ending.then_some(ReplicaPhase::Stopping);
             let trouble =
                 last_failure(view, &replica).filter(|it| it.is_current && !replica.is_ending).map(|it| it.error);
+
             seen.insert(
                 replica.task,
                 SeenReplica {
@@ -260,14 +268,20 @@ impl Driver {
                 },
             );
         }
+
         for record in records(view) {
             for (id, note) in listed_replicas(&record.capacity) {
                 let Some((Ok(task), note)) = ReplicaNote::decode(note).map(|it| (it.task.parse(), it)) else {
                     continue;
                 };
-                let (service, revision, device) = (id.service.to_owned(), id.revision, Some(record.device));
+
+                let service = id.service.to_owned();
+                let revision = id.revision;
+                let device = Some(record.device);
                 if !view.keeps(task) {
-                    let (phase, stage, trouble) = (Some(note.phase), note.stage, note.crash_loop.map(str::to_owned));
+                    let phase = Some(note.phase);
+                    let stage = note.stage;
+                    let trouble = note.crash_loop.map(str::to_owned);
                     seen.insert(
                         task,
                         SeenReplica {
@@ -285,6 +299,7 @@ impl Driver {
                 } else if let Some(replica) = seen.get_mut(&task).filter(|replica| replica.device == device) {
                     replica.phase.get_or_insert(note.phase);
                 }
+
                 if let Some(replica) = seen.get_mut(&task) {
                     replica.unsaved_file = record.capacity.notes.get(&format!("{UNSAVED_NOTE_PREFIX}{id}")).cloned();
                     replica.restarts = record.capacity.notes.get(&format!("{RESTARTS_NOTE_PREFIX}{id}")).cloned();

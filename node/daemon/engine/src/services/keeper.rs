@@ -66,7 +66,8 @@ pub(crate) async fn publish_replicas(node: NodeHandle) {
 
 /// Runs until the node stops.
 pub(crate) async fn keep_services(cluster: ClusterOperations<NodeHandle>) {
-    let (node, mut keeper) = (cluster.node(), ServiceKeeper::default());
+    let node = cluster.node();
+    let mut keeper = ServiceKeeper::default();
     let mut changes = node.forwarder().changes().subscribe();
     let mut publisher = ServicePublisher::default();
     while let Ok(here) = node.keep_services().await {
@@ -78,22 +79,26 @@ pub(crate) async fn keep_services(cluster: ClusterOperations<NodeHandle>) {
             here.arrived.notified().await;
             continue;
         }
+
         let Some(turn) = here.turn else {
             keeper.wanted.clear();
             sleep(SYNC_PAUSE).await;
             continue;
         };
+
         let judged = || here.services.iter().filter(|service| turn == 0 && !service.may_be_well_elsewhere);
         keeper.states.retain(|name, _| judged().any(|service| service.name == *name));
         keeper.failed.retain(|name, _| judged().any(|service| service.name == *name));
         for service in judged() {
             keeper.report(&cluster, service).await;
         }
+
         for step in keeper.due_steps(&here, turn, node.forwarder().hub()) {
             if let Ok(Err(problem)) = timeout(STEP_TIME_MAX, carry_out(&cluster, step)).await {
                 tracing::warn!(?step, error = %problem.detail, "cannot update a service or the catalog now");
             }
         }
+
         match keeper.wake_at {
             Some(at) => drop(timeout_at(at, changes.changed()).await),
             None => drop(changes.changed().await),
@@ -132,11 +137,13 @@ async fn start(cluster: &ClusterOperations<NodeHandle>, definition: TaskId, numb
     let id = ReplicaId { service: &service, revision: spec.revision, number };
     let mut task = ServiceKind::read_payload(&stored.payload)?.task(id).ok_or(DriverError::NotFound)?;
     let has_volume = volume_permission(&task.spec).is_some() || reads_volume(&task.spec);
+
     match cluster.guest_of(Some(definition)).await? {
         Some(_) if has_volume => return Err(ApiProblem::volume_refused("a guest's service gets no volume".to_owned())),
         Some(guest) => mark_guest(&mut task.spec, guest),
         None => {}
     }
+
     let task = node.submit_replica(task).await?;
     if node.task(task).await?.status.is_terminal() {
         node.reopen(task).await?;
@@ -146,7 +153,8 @@ async fn start(cluster: &ClusterOperations<NodeHandle>, definition: TaskId, numb
 
 /// Fetches a blob, and keeps it here until this is dropped.
 async fn hold(blobs: BlobRepository, blob: BlobRef) {
-    let (_pin, mut pause) = (blobs.pin([blob.hash]), PAUSE_MIN);
+    let _pin = blobs.pin([blob.hash]);
+    let mut pause = PAUSE_MIN;
     while blobs.ensure_with_members(blob.hash, Some(blob.bytes)).await.is_err() {
         sleep(pause).await;
         pause = PAUSE_MAX.min(2 * pause);
@@ -167,9 +175,11 @@ impl ServiceKeeper {
     /// The last device can only run a service if it has fetched the files and the software before.
     fn stand_by(&mut self, node: &NodeHandle, here: &KeptServices) {
         self.standby.retain(|blob, _| here.standby.contains(blob));
-        for blob in here.standby.iter().filter(|_| here.is_working) {
-            let fetch = || AbortOnDropHandle::new(boxed::spawn(hold(node.blobs().clone(), *blob)));
-            self.standby.entry(*blob).or_insert_with(fetch);
+        if here.is_working {
+            for blob in &here.standby {
+                let fetch = || AbortOnDropHandle::new(boxed::spawn(hold(node.blobs().clone(), *blob)));
+                self.standby.entry(*blob).or_insert_with(fetch);
+            }
         }
         if here.turn == Some(0) && !here.services.is_empty() {
             node.software().signals().task_arrived();
@@ -177,7 +187,8 @@ impl ServiceKeeper {
     }
 
     fn due_steps(&mut self, here: &KeptServices, turn: usize, hub: &ReplicaHub) -> Vec<KeeperStep> {
-        let (now, mut due) = (Instant::now(), Vec::new());
+        let now = Instant::now();
+        let mut due = Vec::new();
         let steps = &here.steps;
         self.wanted.retain(|step, _| steps.contains(step));
         self.done.retain(|_, (at, _)| at.elapsed() < 2 * PAUSE_MAX);
@@ -193,6 +204,7 @@ impl ServiceKeeper {
                     continue;
                 }
             }
+
             let last = self.done.get(&step).copied();
             if self.has_come(turn_at) && last.is_none_or(|(at, pause)| self.has_come(at + pause)) {
                 let pause = last.map_or(PAUSE_MIN, |(_, pause)| PAUSE_MAX.min(2 * pause));
@@ -208,19 +220,26 @@ impl ServiceKeeper {
     }
 
     async fn report(&mut self, cluster: &ClusterOperations<NodeHandle>, service: &KeptService) {
-        let (notifier, name, key) = (cluster.node().notifier(), &service.name, trouble_key(&service.name));
+        let notifier = cluster.node().notifier();
+        let name = &service.name;
+        let key = trouble_key(&service.name);
         let known = self.failed.insert(name.clone(), service.failures.iter().map(|it| it.attempt).collect());
         let failure = service
             .failures
             .iter()
             .find(|it| it.is_current || known.as_ref().is_some_and(|known| !known.contains(&it.attempt)));
-        let Some(wanted) = service.wanted.filter(|_| notifier.has_targets()) else { return };
+        let Some(wanted) = service.wanted else { return };
+        if !notifier.has_targets() {
+            return;
+        }
+
         let is_open = notifier.phase(&key) % 2 == 1;
         let trouble = |title: String, cause: &str| {
             let report = TroubleReport::new("service_failing", &title, cause).field("service", name.as_str());
             report.job(name).hint(&format!("rc-node serve show {name}"))
         };
-        if let Some(failure) = failure.filter(|_| !is_open)
+        if let Some(failure) = failure
+            && !is_open
             && let Ok(report) = cluster.node().task(failure.attempt.0).await
         {
             let device = cluster.names().await.name(failure.device);
@@ -228,6 +247,7 @@ impl ServiceKeeper {
             let trouble = trouble(format!("the service {name} fails on {device}"), &failure.error);
             notifier.raise(&key, trouble.device(&device).output(&output).field("task_id", report.id.to_string()));
         }
+
         let is_steady = match (wanted.min > 0 && service.ready == 0, service.is_steady) {
             (true, _) => false,
             (false, true) => true,
@@ -236,10 +256,12 @@ impl ServiceKeeper {
                 return;
             }
         };
+
         let state = self.states.entry(name.clone()).or_insert((is_steady, Instant::now()));
         if state.0 != is_steady {
             *state = (is_steady, Instant::now());
         }
+
         let since = state.1;
         if is_steady && is_open && self.has_come(since + STEADY_TIME) {
             notifier.end(&key, &format!("the service {name} is well again"));

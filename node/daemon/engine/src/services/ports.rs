@@ -36,7 +36,8 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// Opens a port that leads to a service; by default its own port on the loopback.
     #[doc(hidden)]
     pub async fn forward(&self, name: &str, listen: Option<SocketAddr>) -> Result<OpenPort, ApiProblem> {
-        let (service, node) = (self.service_named(name).await?, self.serving_node()?);
+        let service = self.service_named(name).await?;
+        let node = self.serving_node()?;
         if !node.may_connect(node.notifier().device()).await {
             return Err(ApiProblem::new(ErrorCode::MayNotSubmit, "so it may not connect to services"));
         }
@@ -48,7 +49,9 @@ impl<N: NodeApi> ClusterOperations<N> {
 
 /// Serves a port of the owner's settings. One with an address opens before its service exists.
 pub(crate) async fn keep_port(node: NodeHandle, rule: ForwardRule) {
-    let (cluster, service, mut pause) = (ClusterOperations::new(node.clone()), &rule.service, PAUSE_MIN);
+    let cluster = ClusterOperations::new(node.clone());
+    let service = &rule.service;
+    let mut pause = PAUSE_MIN;
     loop {
         let opened = match rule.listen {
             Some(address) => open(&node, service, address),
@@ -64,13 +67,16 @@ pub(crate) async fn keep_port(node: NodeHandle, rule: ForwardRule) {
             }
             Err(_) => {}
         }
+
         let is_listed = async || node.replicas(service).await.is_some_and(|listed| !listed.is_empty());
-        let (mut changes, was_listed) = (node.forwarder().changes().subscribe(), is_listed().await);
+        let mut changes = node.forwarder().changes().subscribe();
+        let was_listed = is_listed().await;
         if was_listed {
             sleep(pause).await;
         } else {
             drop(timeout(pause, async { while changes.changed().await.is_ok() && !is_listed().await {} }).await);
         }
+
         pause = PAUSE_MAX.min(2 * pause);
     }
 }

@@ -93,7 +93,8 @@ impl ServiceNotes {
     pub(super) async fn read(node: &NodeHandle, service: &str) -> Self {
         let service = service.to_owned();
         let notes = node.query(move |driver| {
-            let (view, key) = (driver.core.view(), format!("{KILLED_NOTE_PREFIX}{service}"));
+            let view = driver.core.view();
+            let key = format!("{KILLED_NOTE_PREFIX}{service}");
             Self {
                 publishers: publishers(view)
                     .map(|it| (it.device, PublicationState::of(&it.capacity, &service)))

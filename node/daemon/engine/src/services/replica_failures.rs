@@ -31,7 +31,8 @@ fn of_running(view: SchedulerView<'_>, replica: &ReplicaState<'_>, error: &str) 
 
 fn failed_attempt(view: SchedulerView<'_>, replica: &ReplicaState<'_>) -> Option<ReplicaFailure> {
     let record = view.record(replica.task)?;
-    let (floor, is_last) = (record.resolve().floor, replica.failure.is_some());
+    let floor = record.resolve().floor;
+    let is_last = replica.failure.is_some();
     let leases_after = |epoch| record.facts().filter(|it| matches!(it, Fact::Leased(it) if it.epoch > epoch)).count();
     let failed = record.facts().filter_map(|fact| {
         let Fact::Closed(closed) = fact else { return None };

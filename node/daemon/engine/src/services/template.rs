@@ -99,6 +99,7 @@ fn check(task: &TaskRequest, payload: &JsonFields, env: &JsonFields) -> Result<(
         (has("terminal"), "payload.terminal", "a service has no terminal"),
         (env.contains_key(WARM_VARIABLE), "payload.env", "a service is not a warm process"),
     ];
+
     match refused.into_iter().find(|(is_set, ..)| *is_set) {
         Some((_, field, why)) => Err(InvalidRequest::new(field, format!("cannot be set: {why}"))),
         None => Ok(()),
@@ -112,6 +113,7 @@ fn request(name: &str, json: &RawValue, options: &ServeOptions) -> Result<TaskRe
     if task.task_type != CommandPayload::TASK_TYPE {
         return Err(InvalidRequest::new("task_type", "must be `command`"));
     }
+
     let no_object = |field: &'static str| move |_| InvalidRequest::new(field, "must be an object");
     let mut payload: JsonFields = serde_json::from_str(task.payload.get()).map_err(no_object("payload"))?;
     let env = serde_json::from_str::<Option<JsonFields>>(payload.get("env").map_or("null", |env| env.get()));
@@ -121,11 +123,13 @@ fn request(name: &str, json: &RawValue, options: &ServeOptions) -> Result<TaskRe
     if options.port.is_none() && payload.get("argv").is_some_and(|argv| argv.get().contains(r#""{port}""#)) {
         return Err(InvalidRequest::new("payload.argv", "has `{port}`, but the service has no `port` (--port)"));
     }
+
     let mut with_options = || {
         env.insert(OPTIONS_VARIABLE.to_owned(), to_raw_value(&serde_json::to_string(options)?)?);
         payload.insert("env".to_owned(), to_raw_value(&env)?);
         to_raw_value(&payload)
     };
+
     task.payload = with_options().map_err(no_object("payload"))?;
     task.name.get_or_insert_with(|| name.to_owned());
     task.labels.insert(SERVICE_LABEL.to_owned(), name.to_owned());
@@ -151,6 +155,7 @@ pub(super) async fn of<N: NodeApi>(
             InvalidRequest::too_large("task.payload", format!("has more than {PAYLOAD_BYTES_MAX} bytes")).into()
         );
     }
+
     task.spec.required_permissions.insert(SERVE_PERMISSION.to_owned());
     task.spec.requirements.enforced.extend((options.port.is_some() && !has_network).then(|| OWN_NETWORK.to_owned()));
     task.spec.required_permissions.extend(options.stop_timeout.map(|_| STOP_TIMEOUT_CAPABILITY.to_owned()));
@@ -158,6 +163,7 @@ pub(super) async fn of<N: NodeApi>(
     if options.image_defaults && (options.publish || volume_permission(&task.spec).is_some()) {
         task.spec.required_permissions.insert(IMAGE_SERVICES_CAPABILITY.to_owned());
     }
+
     task.spec.timeout = NO_TIMEOUT;
     task.spec.retry = RetryPolicy {
         max_retries: u32::MAX,
@@ -167,6 +173,7 @@ pub(super) async fn of<N: NodeApi>(
         retry_on: Some(ErrorClass::ALL.iter().copied().collect()),
         crash_limit: 0,
     };
+
     cluster.serving_node()?.finish_replica(&mut task).await?;
     let mut what = input(Some(&task.spec), &task.payload, 1).unwrap_or_default();
     shorten(std::iter::once(&mut what), &[]);

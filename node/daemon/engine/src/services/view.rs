@@ -139,7 +139,8 @@ async fn earlier_attempt<N: NodeApi>(node: &N, task: TaskId, names: &(dyn Device
 /// Whether a service may only run on devices that have left. Its replicas then fail at once, and none is there to ask.
 async fn is_deserted<N: NodeApi>(cluster: &ClusterOperations<N>, name: &str) -> Option<bool> {
     let template = cluster.catalog().payload(&cluster.service_named(name).await.ok()?).await.ok()?;
-    let (only, peers) = (template.spec()?.requirements.only_devices, cluster.node().peers().await.ok()?);
+    let only = template.spec()?.requirements.only_devices;
+    let peers = cluster.node().peers().await.ok()?;
     Some(!only.is_empty() && !peers.iter().any(|peer| only.contains(&peer.id)))
 }
 
@@ -150,11 +151,16 @@ pub(super) async fn of<N: NodeApi>(
     spec: ServiceSpec,
     replicas: &BTreeMap<TaskId, SeenReplica>,
 ) -> ServiceView {
-    let (names, mut view) = (cluster.names().await, ServiceView::default());
-    let (mut ready, mut old, mut waits, mut failure) = (0, 0, Vec::new(), None);
+    let names = cluster.names().await;
+    let mut view = ServiceView::default();
+    let mut ready = 0;
+    let mut old = 0;
+    let mut waits = Vec::new();
+    let mut failure = None;
+
     for (task, seen) in replicas.iter().filter(|(_, seen)| seen.service == name) {
-        let (is_new, is_ready) =
-            (seen.revision == spec.revision, seen.phase.is_some_and(ReplicaPhase::takes_connections));
+        let is_new = seen.revision == spec.revision;
+        let is_ready = seen.phase.is_some_and(ReplicaPhase::takes_connections);
         let mut row = ReplicaView::default();
         let state = match (seen.phase, &seen.failure, seen.device) {
             (Some(phase), ..) => phase.word(),
@@ -171,11 +177,15 @@ pub(super) async fn of<N: NodeApi>(
                 "waiting"
             }
         };
+
         failure = failure.or(seen.trouble.clone().filter(|_| is_new));
         if row.detail.is_none() && seen.device.is_some() {
             row.detail = seen.trouble.clone().or(awaited(cluster.node(), *task, seen, &spec.options).await);
         }
-        (row.task_id, row.revision, row.state) = (task.to_string(), seen.revision, state.to_owned());
+
+        row.task_id = task.to_string();
+        row.revision = seen.revision;
+        row.state = state.to_owned();
         row.device = seen.device.map(|device| names.name(device));
         row.restarts = match &seen.restarts {
             None if seen.phase.is_some() => earlier_attempt(cluster.node(), *task, &names).await,
@@ -187,10 +197,12 @@ pub(super) async fn of<N: NodeApi>(
         old += usize::from(!is_new && seen.phase != Some(ReplicaPhase::Stopping));
         view.tasks.push(row);
     }
+
     view.tasks.sort_by(|a, b| (b.revision, &a.device).cmp(&(a.revision, &b.device)));
     if spec.replicas > 0 && view.tasks.is_empty() && is_deserted(cluster, name).await == Some(true) {
         waits.push((ReplicaWait::Unfit, Some("every device that it may run on has left the cluster".to_owned())));
     }
+
     let is_unfit = waits.iter().any(|(wait, _)| *wait == ReplicaWait::Unfit);
     let stuck = waits.iter().filter(|(wait, _)| *wait != ReplicaWait::Passing).count();
     let is_stopping = view.tasks.iter().any(|row| row.state == ReplicaPhase::Stopping.word());
@@ -203,12 +215,16 @@ pub(super) async fn of<N: NodeApi>(
         count if ready > 0 && ready + stuck >= count && !is_stopping => ServiceStatus::Partial,
         _ => ServiceStatus::Starting,
     };
+
     let is_changing = matches!(view.status, ServiceStatus::Starting | ServiceStatus::Updating);
     let of_replica =
         |row: &ReplicaView| Some(format!("the replica on {}: {}", row.device.as_ref()?, row.detail.as_ref()?));
     let progress = view.tasks.iter().filter(|_| is_changing).find_map(of_replica);
     view.detail = failure.or(waits.pop().and_then(|(_, words)| words)).or(progress);
-    (view.port, view.ready, view.idle) = (spec.options.port, spec.options.ready, spec.options.idle);
+    view.port = spec.options.port;
+    view.ready = spec.options.ready;
+    view.idle = spec.options.idle;
+
     if let Some(node) = cluster.node().driver_handle() {
         view.host = spec.options.publish.then(|| published_host(name));
         view.replicas_max = spec.replicas_max;
@@ -217,7 +233,10 @@ pub(super) async fn of<N: NodeApi>(
         let failure = node.withdrawal(name).await;
         view.withdrawn = failure.map(|it| format!("{}; see `rc-node logs {}`", it.error, it.attempt.0));
     }
-    (view.name, view.replicas, view.revision, view.command) =
-        (name.to_owned(), spec.replicas, spec.revision, spec.what);
+
+    view.name = name.to_owned();
+    view.replicas = spec.replicas;
+    view.revision = spec.revision;
+    view.command = spec.what;
     view
 }

@@ -54,14 +54,17 @@ impl AttachedSources {
                     "cannot get a program, an archive, the project's files or a wheel that was built for it: {error}"
                 ))
             };
+
             let blob = blobs.ensure_for_task(*hash, None).await.map_err(|failed| missing(failed.error))?;
             if name.ends_with(".json") && blob.bytes > PIP_FILES_BYTES_MAX {
                 return Err(missing(BlobError::TooLong { limit: PIP_FILES_BYTES_MAX }));
             }
+
             fs::copy(blobs.file(*hash).await.map_err(missing)?, dir.pack().join(name))
                 .await
                 .map_err(SoftwareFailure::of_device)?;
         }
+
         Ok(Self { sources: local.sources().with_attachments(&dir.pack()), dir, attachments })
     }
 

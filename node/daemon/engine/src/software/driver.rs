@@ -25,7 +25,8 @@ impl NodeHandle {
     /// but for replicas whose devices all have it.
     pub(crate) async fn software_demands(&self) -> Result<Option<(Vec<SoftwareDemand>, Duration)>, DriverError> {
         self.query(|driver| {
-            let (view, begun) = (driver.core.view(), Instant::now());
+            let view = driver.core.view();
+            let begun = Instant::now();
             let demands = view.tasks_with_software().next().map(|_| demands(view))?;
             let is_met = demands.iter().all(|demand| demand.devices.iter().all(|device| device.is_ready));
             let has_tasks = view.tasks_with_software().any(|task| !view.spec(task).is_some_and(is_replica));
@@ -37,7 +38,8 @@ impl NodeHandle {
     /// The ids of the locks of open tasks on this device, each with whether one of them was submitted here.
     pub(crate) async fn software_in_use(&self) -> Result<BTreeMap<String, bool>, DriverError> {
         self.query(|driver| {
-            let (view, mut in_use) = (driver.core.view(), BTreeMap::<String, bool>::new());
+            let view = driver.core.view();
+            let mut in_use = BTreeMap::<String, bool>::new();
             for task in view.tasks_with_software() {
                 let Some(id) = view.spec(task).and_then(software_of) else { continue };
                 let submitted = view.record(task).and_then(|record| record.resolve().submitted);
@@ -122,11 +124,13 @@ fn demands(view: SchedulerView<'_>) -> Vec<SoftwareDemand> {
             Status::Assigned => state.lease.is_some_and(|lease| !online.contains(&lease.to)),
             _ => false,
         };
+
         let is_looked_after = online.contains(&submitted.by) && view.members().may_serve(submitted.by);
         let is_mine = if is_replica(spec) { keeper_turn(view) == 0 } else { waits && (is_own || !is_looked_after) };
         if !is_mine {
             continue;
         }
+
         let is_alike = |TaskGroup { spec: other, .. }: &TaskGroup<'_>| {
             (&other.required_permissions, &other.requirements) == (&spec.required_permissions, &spec.requirements)
         };
@@ -135,6 +139,7 @@ fn demands(view: SchedulerView<'_>) -> Vec<SoftwareDemand> {
             let demand = SoftwareDemand { id: id.to_owned(), ..SoftwareDemand::default() };
             groups.push(TaskGroup { spec, demand, waiting: 0 });
         }
+
         let Some(TaskGroup { demand, waiting, .. }) = groups.get_mut(at) else { continue };
         *waiting += usize::from(waits);
         let may_start = spec.after.is_empty() || record.facts().any(|fact| matches!(fact, Fact::DepDone(_)));

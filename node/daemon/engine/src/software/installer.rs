@@ -71,7 +71,8 @@ impl From<SoftwareFailure> for InstallObstacle {
 
 impl From<InstallError> for InstallObstacle {
     fn from(error: InstallError) -> Self {
-        let (why, is_lasting) = (error.to_string(), !matches!(error, InstallError::NoRoom(_)));
+        let why = error.to_string();
+        let is_lasting = !matches!(error, InstallError::NoRoom(_));
         let note =
             if matches!(error, InstallError::Lacks(_)) { SoftwareNote::Lacks(why) } else { SoftwareNote::Failed(why) };
         Self { note, is_lasting }
@@ -84,7 +85,8 @@ impl SoftwareInstaller {
     }
 
     pub(super) fn offer(&self, platform: &SoftwarePlatform) -> SoftwareOffer {
-        let (mut ready, mut asked) = (self.environments.ready(), locked(&self.asked));
+        let mut ready = self.environments.ready();
+        let mut asked = locked(&self.asked);
         asked.retain(|state| !state.has_failed() || state.since.elapsed() < FAILURE_TIME);
         ready.sort_by_key(|id| asked.iter().position(|state| state.id == *id).unwrap_or(usize::MAX));
         let notes =
@@ -108,11 +110,14 @@ impl SoftwareInstaller {
         let all = self.environments.list();
         let bytes = |id: &String| all.iter().find(|known| known.locks.contains(id)).map_or(0, |known| known.bytes);
         status.installed = self.environments.ready().iter().map(|id| (id.clone(), bytes(id))).collect();
+
         for state in locked(&self.asked).iter() {
             if let Some(SoftwareNote::Failed(why) | SoftwareNote::Lacks(why)) = &state.note {
                 let mut view = SoftwareActivityView::default();
-                (view.id, view.with, view.text, view.failed) =
-                    (Some(state.id.clone()), state.with.clone(), why.clone(), true);
+                view.id = Some(state.id.clone());
+                view.with = state.with.clone();
+                view.text = why.clone();
+                view.failed = true;
                 status.activities.push(view);
             }
         }
@@ -182,6 +187,7 @@ pub(super) async fn begin(node: &NodeHandle, id: String, lock: Option<BlobHash>,
     if id.len() > 64 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Err(SoftwareFailure::of_device("the software's id is not valid"));
     }
+
     let lasting =
         |state: &InstallState| (state.id == id && state.is_lasting).then(|| (state.with.clone(), state.note.clone()));
     let failure = locked(&installer.asked).iter().find_map(lasting);
@@ -235,11 +241,13 @@ impl Installation<'_> {
                 self.installer.protect(self.node).await;
             }
         };
+
         let outcome = tokio::select! {
             outcome = self.install(lock) => outcome,
             // The record says why the device does nothing.
             () = paused => Ok(()),
         };
+
         let with = self.progress.view().with;
         match outcome {
             Ok(()) if self.only_fetches => {}
@@ -288,7 +296,8 @@ impl Installation<'_> {
     }
 
     async fn install_for(&self, lock: Option<BlobHash>, platform: &SoftwarePlatform) -> Result<(), InstallObstacle> {
-        let (environments, blobs) = (&self.installer.environments, self.node.blobs());
+        let environments = &self.installer.environments;
+        let blobs = self.node.blobs();
         if environments.ready().iter().any(|id| id == self.id) {
             return Ok(());
         }
@@ -352,7 +361,8 @@ impl Installation<'_> {
         platform: &SoftwarePlatform,
         digest: &str,
     ) -> Result<(BlobHash, rc_node_store::blobs::PinGuard), SoftwareFailure> {
-        let (blobs, mut tries) = (self.node.blobs(), 0);
+        let blobs = self.node.blobs();
+        let mut tries = 0;
         let call = SoftwareCall::Pack { lock: lock.clone(), platform: platform.clone() };
         let asking = |source: &str| self.step(format!("waiting for {source} to download the software"));
         loop {
@@ -363,6 +373,7 @@ impl Installation<'_> {
                     _ => return Err(SoftwareFailure::wrong_answer()),
                 },
             };
+
             self.step("fetching the software".to_owned());
             let (pin, mut fetch) = (blobs.pin([root]), Box::pin(blobs.ensure_with_members(root, None)));
             let fetched = loop {
@@ -373,6 +384,7 @@ impl Installation<'_> {
                 let text = format!("fetching {} of {}", show_size(arrival.bytes_done), show_size(arrival.bytes));
                 self.progress.step(text, arrival.bytes_done, arrival.bytes);
             };
+
             tries += 1;
             match fetched {
                 Ok(_) => return Ok((root, pin)),

@@ -48,7 +48,9 @@ impl SoftwareJobs {
         let tell = progress.outcome.clone();
         let end = tell.subscribe();
         running.insert(key.clone(), progress.clone());
-        let (work, running, stopped) = (work(progress), Arc::clone(&self.running), self.stopped.clone());
+        let work = work(progress);
+        let running = Arc::clone(&self.running);
+        let stopped = self.stopped.clone();
         boxed::spawn(async move {
             let outcome = stopped.run_until_cancelled(work).await;
             locked(&running).remove(&key);
@@ -95,12 +97,15 @@ impl JobProgress {
     /// Names the software that the job is about.
     pub(super) fn name(&self, with: Vec<String>, id: Option<&str>) {
         let mut view = locked(&self.view);
-        (view.with, view.id) = (with, id.map(str::to_owned));
+        view.with = with;
+        view.id = id.map(str::to_owned);
     }
 
     pub(super) fn step(&self, text: String, bytes_done: u64, bytes_total: u64) {
         let mut view = locked(&self.view);
-        (view.text, view.bytes_done, view.bytes_total) = (text, bytes_done, bytes_total);
+        view.text = text;
+        view.bytes_done = bytes_done;
+        view.bytes_total = bytes_total;
     }
 
     pub(super) fn report(&self, progress: SoftwareProgress) {

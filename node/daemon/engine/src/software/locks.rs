@@ -140,7 +140,8 @@ impl LockCatalog {
         entries.sort_by_key(|StoredLock { record, stored_as, .. }| {
             (Reverse((record.generation, record.is_removed, record.platforms)), *stored_as)
         });
-        let (mut catalog, mut seen) = (Self::default(), BTreeSet::new());
+        let mut catalog = Self::default();
+        let mut seen = BTreeSet::new();
         for entry in entries {
             if seen.insert((entry.name.clone(), entry.record.id.clone())) {
                 catalog.requests.entry(entry.name.clone()).or_default().push(entry);
@@ -148,6 +149,7 @@ impl LockCatalog {
                 catalog.outdated.push(entry.stored_as);
             }
         }
+
         for locks in catalog.requests.values_mut() {
             locks.sort_by_key(|StoredLock { record, .. }| {
                 (Reverse(record.generation), record.resolved_ms, record.id.clone())
@@ -241,7 +243,8 @@ pub(crate) async fn known(node: &NodeHandle, name: &str) -> Result<KnownLocks, A
     let cached = locked(&software.cache.0).get(name).filter(|(at, _)| is_valid(*at)).cloned();
     let Some((listed_at, locks)) = cached else { return look_up(node, name).await };
     if listed_at.elapsed() > REFRESH_AFTER {
-        let (node, name) = (node.detached(), name.to_owned());
+        let node = node.detached();
+        let name = name.to_owned();
         software.jobs.start(format!("refresh {name}"), |_| async move {
             look_up(&node, &name).await?;
             Ok(super::wire::SoftwareAnswer::Done)
@@ -257,6 +260,7 @@ async fn look_up(node: &NodeHandle, name: &str) -> Result<KnownLocks, ApiProblem
     let ids = catalog.of_request(name).iter().map(|lock| lock.record.id.clone());
     let entry = catalog.current(name).map(|lock| (lock.reference(), Arc::default()));
     let mut locks = KnownLocks { earlier: ids.filter(|id| Some(id) != current.as_ref()).collect(), current, entry };
+
     if catalog.of_request(name).is_empty() && !catalog.is_complete {
         // The devices that store the entry may all be offline.
         let cached = locked(&node.software().cache.0).get(name).map(|(_, known)| known.clone());
@@ -265,10 +269,12 @@ async fn look_up(node: &NodeHandle, name: &str) -> Result<KnownLocks, ApiProblem
             None => KnownLocks { current: packed_for(node, name).await, ..KnownLocks::default() },
         };
     }
+
     let mut cache = locked(&node.software().cache.0);
     if cache.len() >= CACHED_MAX {
         cache.clear();
     }
+
     if locks.current.is_some() {
         cache.insert(name.to_owned(), (listed_at, locks.clone()));
     } else {
@@ -280,7 +286,8 @@ async fn look_up(node: &NodeHandle, name: &str) -> Result<KnownLocks, ApiProblem
 /// The locks that online devices keep beside their packs, each device's newest first.
 pub(super) async fn beside_packs(node: &NodeHandle) -> Vec<LockRef> {
     let members = peers::members(node).await.unwrap_or_default();
-    let (devices, is_trusted) = (peers::survey(node, &members).await, peers::trust(node));
+    let devices = peers::survey(node, &members).await;
+    let is_trusted = peers::trust(node);
     let trusted = devices.into_iter().filter_map(|(peer, status)| status.filter(|_| is_trusted(peer.id)));
     trusted.flat_map(|status| status.packs).map(|(_, lock)| lock).collect()
 }
@@ -307,7 +314,8 @@ mod tests {
 
     /// An entry whose task has this number, and was stored so many days ago.
     fn entry(number: u8, id: &str, generation: u32, days: u64) -> StoredLock {
-        let (resolved_ms, mut stored_as) = (NOW - days * DAY, TaskId([number; 16]));
+        let resolved_ms = NOW - days * DAY;
+        let mut stored_as = TaskId([number; 16]);
         stored_as.0[..6].copy_from_slice(&resolved_ms.to_be_bytes()[2..]);
         let record = LockRecord { id: id.to_owned(), generation, resolved_ms, platforms: 1, is_removed: false };
         StoredLock { name: "n".to_owned(), record, blob: BlobHash([number; 32]), stored_as }

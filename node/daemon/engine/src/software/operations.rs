@@ -98,9 +98,10 @@ pub(crate) async fn require_software<N: NodeApi>(
         if task.spec.task_type != CommandPayload::TASK_TYPE || !may_have() {
             continue;
         }
+
         let invalid = |error: InvalidSoftware| at(InvalidRequest::new(FIELD, error.to_string()), index);
-        let (mut request, key) =
-            (SoftwareRequest::of_payload(&task.payload).map_err(invalid)?, &task.spec.idempotency_key);
+        let mut request = SoftwareRequest::of_payload(&task.payload).map_err(invalid)?;
+        let key = &task.spec.idempotency_key;
         if !request.is_empty() {
             if task.spec.requirements.requires_gpu && *has_cuda.get_or_init(|| any_cuda(node)).await {
                 request = request.for_gpu();
@@ -187,6 +188,7 @@ async fn resolve(node: &NodeHandle, with: SoftwareRequest, replaces: Option<Stri
     if !peers::may_submit(node, node.software().me()) {
         return Err(DriverError::Refused(CommandRefusal::MayNotSubmit).into());
     }
+
     super::attachments::publish(node, &with).await?;
     let name = locks::name_of(&with);
     let call = |from_debian| SoftwareCall::Resolve { with: with.clone(), replaces: replaces.clone(), from_debian };
@@ -195,6 +197,7 @@ async fn resolve(node: &NodeHandle, with: SoftwareRequest, replaces: Option<Stri
         _ => Err(SoftwareFailure::wrong_answer()),
     };
     let mut outcome = ask_sources(node, &name, &call(Vec::new()), &|_| {}).await;
+
     if let Err(failure) = &mut outcome
         && let absent = rc_node_software::absent_from_conda(&failure.message)
         && !absent.is_empty()
@@ -205,6 +208,7 @@ async fn resolve(node: &NodeHandle, with: SoftwareRequest, replaces: Option<Stri
             found => outcome = found,
         }
     }
+
     match outcome.and_then(id) {
         Ok(id) => Ok(id),
         Err(failure) if failure.kind == FailureKind::Mistake => Err(ResolveError::Mistake(failure.message)),
@@ -223,6 +227,7 @@ fn find<'a>(catalog: &'a LockCatalog, text: &str) -> Result<Vec<&'a StoredLock>,
     if let Some(locks) = named.map(|locks| Vec::from_iter(locks.iter().filter(is_kept))).find(|it| !it.is_empty()) {
         return Ok(locks);
     }
+
     let begun: Vec<_> = catalog.all().filter(is_kept).filter(|lock| lock.record.id.starts_with(text)).collect();
     match begun.len() {
         1 => Ok(begun),
@@ -287,8 +292,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         let named = find(&catalog, text)?;
         let view = list::one(node, &named[0].record.id).await?;
         let removed = |lock: &&StoredLock| (LockRecord { is_removed: true, ..lock.record.clone() }, lock.blob);
-        let (entries, ids): (Vec<_>, _) =
-            (named.iter().map(removed).collect(), named.iter().map(|it| it.record.id.clone()).collect());
+        let entries: Vec<_> = named.iter().map(removed).collect();
+        let ids = named.iter().map(|it| it.record.id.clone()).collect();
         locks::add(node, &named[0].name, &entries).await?;
         peers::announce(node, ids).await?;
         Ok(view)

@@ -118,7 +118,8 @@ impl PackShelf {
 
     async fn save(&self) {
         let _turn = self.saving.lock().await;
-        let (dir, listed) = (self.dir.clone(), Vec::from_iter(locked(&self.kept).iter().map(|it| it.0.clone())));
+        let dir = self.dir.clone();
+        let listed = Vec::from_iter(locked(&self.kept).iter().map(|it| it.0.clone()));
         let write = move || {
             fs::create_dir_all(&dir)?;
             durable::replace(&dir.join(LIST_FILE), &serde_json::to_vec(&listed)?, PRIVATE, Survives::Crash)
@@ -142,8 +143,11 @@ impl PackShelf {
         lock: LockRef,
         digest: String,
     ) -> Result<BlobHash, SoftwareFailure> {
-        let (mut options, path) = (WalkOptions::default(), dir.pack());
-        (options.is_confirmed, options.is_undated, options.selection) = (true, true, TreeSelection::Data);
+        let mut options = WalkOptions::default();
+        let path = dir.pack();
+        options.is_confirmed = true;
+        options.is_undated = true;
+        options.selection = TreeSelection::Data;
         let walked = spawn_blocking(move || LocalTree::walk(&path, &options)).await;
         let tree = walked.map_err(SoftwareFailure::of_device)?.map_err(|error| failed(error.into()))?;
         let sink = PinningSink { blobs: &self.blobs, pins: Mutex::default() };
@@ -155,8 +159,10 @@ impl PackShelf {
     /// Makes a directory of a pack whose blobs are here. Packages are links to their blobs.
     #[cfg(unix)]
     pub(super) async fn unpack(&self, root: BlobHash) -> Result<ScratchDir, SoftwareFailure> {
-        let (dir, source) = (self.scratch().await?, CheckedFiles { blobs: &self.blobs, last: Default::default() });
-        let (mut options, last) = (rc_node_tree::UnpackOptions::default(), std::sync::Arc::clone(&source.last));
+        let dir = self.scratch().await?;
+        let source = CheckedFiles { blobs: &self.blobs, last: Default::default() };
+        let mut options = rc_node_tree::UnpackOptions::default();
+        let last = std::sync::Arc::clone(&source.last);
         options.keeps_top = true;
         options.link = Some(Box::new(move |blob: BlobRef, mode: u32, _, path: &Path| {
             let file = locked(&last).take().filter(|(hash, _)| *hash == blob.hash && mode & 0o100 == 0);

@@ -114,7 +114,8 @@ pub(crate) async fn survey(node: &NodeHandle, members: &[SoftwarePeer]) -> Vec<(
 /// Tells all online devices that the catalog has changed. The others look again when they connect.
 pub(crate) async fn announce(node: &NodeHandle, removed: Vec<String>) -> Result<(), DriverError> {
     let limit = if removed.is_empty() { STATUS_TIME_MAX } else { CHANGE_TIME_MAX };
-    let (call, mut told) = (SoftwareCall::Changed { removed }, Vec::new());
+    let call = SoftwareCall::Changed { removed };
+    let mut told = Vec::new();
     for peer in members(node).await? {
         told.extend((peer.is_online && peer.is_recent).then(|| timeout(limit, ask(node, peer.id, &call))));
     }

@@ -102,15 +102,18 @@ impl WantedLock {
         if changed_at.is_some_and(|at| at > self.retried_at) {
             self.retry_pause = RETRY_MIN;
         }
-        let (is_retry_due, mut orders) = (now >= self.retried_at + self.retry_pause, Vec::new());
+        let is_retry_due = now >= self.retried_at + self.retry_pause;
+        let mut orders = Vec::new();
         self.asked.retain(|_, at| now < *at + ANSWER_TIME);
         if is_retry_due {
             self.standing_by.clear();
         }
 
         for demand in demands {
-            let (mut covered, mut has_ready) = (0, false);
-            let (mut fresh, mut failed) = (Vec::new(), Vec::new());
+            let mut covered = 0;
+            let mut has_ready = false;
+            let mut fresh = Vec::new();
+            let mut failed = Vec::new();
             for device in &demand.devices {
                 match &device.note {
                     _ if device.is_ready => (covered, has_ready) = (covered + device.free_slots, true),
@@ -119,9 +122,11 @@ impl WantedLock {
                     _ => covered += 1,
                 }
             }
+
             if has_ready && now < self.since + PATIENCE {
                 continue;
             }
+
             // Installing takes a while, so one device prepares for tasks that still wait for others.
             let wanted = demand.tasks.max(usize::from(!has_ready)).saturating_sub(covered);
             fresh.retain(|device| device.free_slots > 0 || !has_ready);
@@ -133,10 +138,12 @@ impl WantedLock {
             } else if demand.all_stand_by && is_retry_due {
                 orders.extend(failed.into_iter().map(|device| (device, InstallOrder::StandBy)));
             }
+
             for device in fresh {
                 self.asked.insert(device.id, now);
                 orders.push((device.id, InstallOrder::Install));
             }
+
             for device in spare {
                 if demand.all_stand_by && self.standing_by.insert(device.id) {
                     orders.push((device.id, InstallOrder::StandBy));
@@ -152,7 +159,9 @@ impl WantedLock {
 
 /// Runs until the node stops.
 pub(super) async fn run(node: &NodeHandle) {
-    let (software, mut wanted, mut pause) = (node.software(), BTreeMap::<String, WantedLock>::new(), PAUSE_MIN);
+    let software = node.software();
+    let mut wanted = BTreeMap::<String, WantedLock>::new();
+    let mut pause = PAUSE_MIN;
     loop {
         let Ok(looked) = node.software_demands().await else { return };
         let Some((demands, look_time)) = looked else {
@@ -161,10 +170,13 @@ pub(super) async fn run(node: &NodeHandle) {
             pause = PAUSE_MIN;
             continue;
         };
-        let (now, mut by_lock) = (Instant::now(), BTreeMap::<&str, Vec<&SoftwareDemand>>::new());
+
+        let now = Instant::now();
+        let mut by_lock = BTreeMap::<&str, Vec<&SoftwareDemand>>::new();
         for demand in &demands {
             by_lock.entry(&demand.id).or_default().push(demand);
         }
+
         wanted.retain(|id, _| by_lock.contains_key(id.as_str()));
         for (id, demands) in by_lock {
             let lock = wanted.entry(id.to_owned()).or_insert_with(|| WantedLock::new(now));
@@ -175,6 +187,7 @@ pub(super) async fn run(node: &NodeHandle) {
                 software.jobs.start(key, |_| order(node.clone(), id.to_owned(), orders));
             }
         }
+
         sleep(REST_MIN.max(look_time * REST_FACTOR)).await;
         let is_woken = timeout(pause, software.signals.wake.notified()).await.is_ok();
         pause = if is_woken { PAUSE_MIN } else { (2 * pause).min(PAUSE_MAX) };
@@ -263,7 +276,8 @@ mod tests {
 
     #[test]
     fn a_device_that_was_asked_counts_until_its_record_could_show_it() {
-        let (mut lock, demand) = (WantedLock::new(Instant::now()), demand(1, 1, "--"));
+        let mut lock = WantedLock::new(Instant::now());
+        let demand = demand(1, 1, "--");
         assert_eq!([0, 1_000, 3_000].map(|ms| asked(&mut lock, &demand, ms)), ["0", "", "0"]);
     }
 

@@ -33,7 +33,8 @@ pub(crate) async fn serve(node: NodeHandle, peer: DeviceId, stream: Box<dyn Peer
 /// The future is boxed, because an answer may lead to further calls.
 pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> BoxFuture<'static, CallOutcome> {
     Box::pin(async move {
-        let (software, is_trusted) = (node.software(), peers::trust(&node)(from));
+        let software = node.software();
+        let is_trusted = peers::trust(&node)(from);
         match call {
             SoftwareCall::Status => Ok(SoftwareAnswer::Status(Box::new(status(&node).await?))),
             SoftwareCall::Extend { id, platform } => {
@@ -70,7 +71,9 @@ pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> Bo
             SoftwareCall::Install { .. } => Err(SoftwareFailure::of_device("its system installs no software")),
             SoftwareCall::Changed { removed } => {
                 software.signals.cluster_changed();
-                if let Some(local) = software.local().filter(|_| !removed.is_empty()) {
+                if let Some(local) = software.local()
+                    && !removed.is_empty()
+                {
                     local.shelf.remove(&removed).await;
                     #[cfg(unix)]
                     super::installer::remove(&node, &removed).await;
@@ -94,7 +97,8 @@ fn local(node: &NodeHandle) -> Result<&LocalSoftware, SoftwareFailure> {
 }
 
 async fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
-    let (local, jobs) = (local(node)?, &node.software().jobs);
+    let local = local(node)?;
+    let jobs = &node.software().jobs;
     let status = DeviceSoftware {
         platform: Some(local.platform()),
         cannot_download: local.sources().micromamba().err().map(|error| error.to_string()),
@@ -108,6 +112,7 @@ async fn status(node: &NodeHandle) -> Result<DeviceSoftware, SoftwareFailure> {
         jobs: jobs.keys(),
         activities: jobs.activities(),
     };
+
     #[cfg(unix)]
     if let Some(installer) = local.installer.get() {
         return Ok(installer.described(status).await);
@@ -190,7 +195,8 @@ async fn resolve(
     if let Some(current) = other(&catalog).or(same) {
         return Ok(SoftwareAnswer::Lock(current));
     }
-    let (earlier, id) = (catalog.of_request(&name), lock.id.clone());
+    let earlier = catalog.of_request(&name);
+    let id = lock.id.clone();
     // An id that comes back keeps the platforms that were added to it.
     let (platforms, blob) = match earlier.iter().find(|known| known.record.id == id) {
         Some(known) => (known.record.platforms, known.blob),
@@ -214,7 +220,8 @@ async fn solve(
     with: &SoftwareRequest,
     progress: &JobProgress,
 ) -> Result<SoftwareLock, SoftwareFailure> {
-    let (local, members) = (local(node)?, peers::members(node).await?);
+    let local = local(node)?;
+    let members = peers::members(node).await?;
     if members.iter().all(|peer| peer.platform.is_none()) {
         let why = format!("no device runs commands with software; {}", peers::how_to_allow(members.iter()));
         return Err(SoftwareFailure::of_device(why));
@@ -261,6 +268,7 @@ async fn extend(node: NodeHandle, id: String, platform: SoftwarePlatform, progre
     } else if lock.sections.len() >= PLATFORMS_MAX {
         return Err(SoftwareFailure::of_device("the software has too many platforms; run `rc-node software update`"));
     }
+
     may_download_for(&node, &id).await?;
     progress.name(with.entries(), Some(&id));
     let report = |step| progress.report(step);
@@ -311,7 +319,8 @@ async fn renew(
 }
 
 async fn pack(node: &NodeHandle, from: LockRef, platform: SoftwarePlatform) -> CallOutcome {
-    let (shelf, pin) = (&local(node)?.shelf, node.blobs().pin([from.blob]));
+    let shelf = &local(node)?.shelf;
+    let pin = node.blobs().pin([from.blob]);
     let RequestedLock { with, lock, mut attachments } = RequestedLock::load(node.blobs(), &from).await?;
     let no_section = || SoftwareFailure::of_device(format!("no versions were chosen for {platform}"));
     let section = lock.section(&platform).ok_or_else(no_section)?.clone();
@@ -319,17 +328,20 @@ async fn pack(node: &NodeHandle, from: LockRef, platform: SoftwarePlatform) -> C
     if let Some(root) = shelf.root_of(&digest) {
         return Ok(SoftwareAnswer::Pack(root));
     }
+
     may_download_for(node, &from.id).await?;
     let own = node.clone();
     let end = node.software().jobs.start(digest.clone(), |progress| async move {
-        let (local, _pin) = (local(&own)?, pin);
+        let local = local(&own)?;
+        let _pin = pin;
         if let Some(root) = local.shelf.root_of(&digest) {
             return Ok(SoftwareAnswer::Pack(root));
         }
         attachments.retain(|name, _| !name.ends_with(".json") && !name.ends_with(ARCHIVE_SUFFIX));
         let attached = AttachedSources::fetch(local, own.blobs(), attachments).await?;
         progress.name(with.entries(), Some(&from.id));
-        let (dir, report) = (local.shelf.scratch().await?, |step| progress.report(step));
+        let dir = local.shelf.scratch().await?;
+        let report = |step| progress.report(step);
         let packed = noted(local, attached.sources.pack(&lock, &platform, &dir.pack(), &report).await);
         if let Err(SoftwareError::Withdrawn { refusing_hosts, .. }) = &packed
             && let Err(failure) = renew(&own, &from.id, &section, refusing_hosts, &progress).await

@@ -23,7 +23,8 @@ pub(crate) async fn ask_sources(
     call: &SoftwareCall,
     asking: &(dyn Fn(&str) + Sync),
 ) -> CallOutcome {
-    let (mut failures, mut lost_at) = (BTreeMap::new(), None);
+    let mut failures = BTreeMap::new();
+    let mut lost_at = None;
     let is_lost = |(_, failure): &(String, SoftwareFailure)| failure.kind == FailureKind::Lost;
     let (is_further, needs_apt) = match call {
         SoftwareCall::Resolve { with, from_debian, .. } => {
@@ -31,6 +32,7 @@ pub(crate) async fn ask_sources(
         }
         _ => (false, false),
     };
+
     let has_archive = matches!(call, SoftwareCall::Resolve { with, .. } if with.further().image.iter().any(|it| it.archive().is_some()));
     loop {
         let members = peers::members(node).await?;
@@ -44,6 +46,7 @@ pub(crate) async fn ask_sources(
                 && (has_archive || (needs_apt && status.as_ref().is_some_and(may_serve)));
             (!is_first, Reverse(status.as_ref().map(|status| promise(status, key))), place(peer, key))
         });
+
         for (peer, status) in devices {
             let outcome = match status {
                 Some(DeviceSoftware { builds: None, .. }) if matches!(call, SoftwareCall::Resolve { with, .. } if with.needs_capability()) => {
@@ -67,9 +70,11 @@ pub(crate) async fn ask_sources(
                 outcome => return outcome,
             }
         }
+
         if !failures.values().any(is_lost) || lost_at.get_or_insert_with(Instant::now).elapsed() > RETURN_TIME_MAX {
             return Err(nobody(failures.into_values().collect(), &members, is_trusted));
         }
+
         sleep(RETURN_PAUSE).await;
     }
 }
@@ -80,7 +85,8 @@ fn has_pack(status: &DeviceSoftware, key: &str) -> bool {
 
 /// The more a device promises, the earlier it is asked: one without Internet may take long to find that out.
 fn promise(status: &DeviceSoftware, key: &str) -> [bool; 7] {
-    let (is_working, reached) = (status.jobs.iter().any(|job| job == key), status.has_reached);
+    let is_working = status.jobs.iter().any(|job| job == key);
+    let reached = status.has_reached;
     [
         has_pack(status, key),
         status.cannot_download.is_none(),
@@ -125,6 +131,7 @@ fn nobody(
             format!("no device can download the packages; {}", Vec::from_iter(tried).join("; "))
         }
     };
+
     for (state, are_trusted) in [("offline", true), ("neither member nor worker", false)] {
         let is_meant = |peer: &&SoftwarePeer| is_trusted(peer.id) == are_trusted && peer.is_online != are_trusted;
         let others = members.iter().filter(|peer| peer.allows).filter(is_meant).take(NAMED_MAX);
@@ -133,5 +140,6 @@ fn nobody(
             message = format!("{message}; {state}: {}", names.join(", "));
         }
     }
+
     SoftwareFailure::of_device(message)
 }

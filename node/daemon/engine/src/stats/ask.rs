@@ -24,13 +24,16 @@ impl StatsCollector {
         let is_here = |peer: &&PeerReport| peer.me || DeviceState::answers(peer.state);
         let mut present: BTreeSet<_> = peers.iter().filter(is_here).map(|peer| peer.id).collect();
         let mut shares = BTreeMap::new();
+
         for _ in 0..ROUNDS {
             let ask = ShareAsk { from_wall_ms, to_wall_ms, by: ask.by, present: present.clone() };
             let mut round = JoinSet::new();
             for device in present.clone() {
-                let (counter, ask) = (self.clone(), ask.clone());
+                let counter = self.clone();
+                let ask = ask.clone();
                 round.spawn(async move { (device, counter.share_of(device, &ask).await) });
             }
+
             shares = BTreeMap::new();
             while let Some(Ok((device, share))) = round.join_next().await {
                 match share {
@@ -42,15 +45,18 @@ impl StatsCollector {
                     }
                 }
             }
+
             if shares.len() == ask.present.len() {
                 break;
             }
         }
+
         let mut report = StatsReport { from_wall_ms, to_wall_ms, by: ask.by, ..StatsReport::default() };
         for (device, DeviceStats { counts, partial, .. }) in &shares {
             report.counts.merge(counts);
             report.partial.extend(partial.then_some(*device));
         }
+
         for peer in &peers {
             let slots = peer.record.as_ref().map(|record| record.capacity.max_concurrent_tasks);
             match (shares.get(&peer.id), slots) {

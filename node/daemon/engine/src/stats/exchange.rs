@@ -118,6 +118,7 @@ impl StatsCollector {
         let mut next = EndedAsk { before: None, within, present: ask.present.clone(), limit: PART };
         let mut share = DeviceStats::default();
         let until = Instant::now() + COUNT_TIME_MAX;
+
         loop {
             match records.ended(next.clone()).await {
                 Ok(part) => {

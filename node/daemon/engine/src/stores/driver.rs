@@ -20,12 +20,14 @@ impl LocalRecords for WeakHandle {
             if evicted.is_empty() {
                 return answer(to, Ok(records));
             }
+
             let wanted = evicted.clone();
             let done = move |read: Vec<StoredEntries>| {
                 records
                     .extend(evicted.into_iter().zip(read.into_iter().map(|kept| FactRecord::from_facts(kept.facts))));
                 answer(to, Ok(records));
             };
+
             if !driver.disk.read(&wanted, done) {
                 tracing::debug!("the disk is too busy to read the files of tasks");
             }
@@ -35,7 +37,8 @@ impl LocalRecords for WeakHandle {
 
     async fn needs(&self, tasks: Vec<TaskId>) -> Result<OpenNeeds, DriverError> {
         self.call(move |driver, to| {
-            let (tasks, blobs) = (tasks.into_iter().collect(), driver.attempts.blobs());
+            let tasks = tasks.into_iter().collect();
+            let blobs = driver.attempts.blobs();
             answer(to, Ok(OpenNeeds::of(driver.core.view(), &tasks, |hash| blobs.is_whole(hash))));
         })
         .await

@@ -40,42 +40,51 @@ impl TaskFiles {
         if let Some((entry, _)) = entry_of(&spec) {
             blobs.values_mut().for_each(|name| *name = Some(format!("({entry})")));
         }
+
         let payload: Value = serde_json::from_slice(&submitted.payload).unwrap_or_default();
         let table = Some(&payload[INPUTS_FIELD]).filter(|_| spec.task_type == "command");
         let table = table.and_then(|table| InlineFiles::deserialize(table).ok()).unwrap_or_default();
         let mut inline: Vec<_> = table.hashes().collect();
         blobs.extend(inline.iter().map(|hash| (*hash, None)));
+
         let inputs = ["in", "data"].into_iter().filter_map(|field| payload[field].as_array()).flatten();
         for (hash, name) in inputs.filter_map(input_name) {
             blobs.entry(hash).and_modify(|known| *known = Some(name));
         }
+
         let mut name = |hash, name: &str| drop(blobs.insert(hash, Some(name.to_owned())));
         if let Some(blob) = spec.payload_blob {
             name(blob.hash, "(payload)");
         }
+
         let body = state.outcome.map_or(&[][..], |outcome| &outcome.body[..]);
         if let Some(blob) = BodyBlobs::of(body).long_body() {
             name(blob.hash, "(result)");
         }
+
         let mut has_work_dir = false;
         if spec.task_type == "command" {
             let result = &serde_json::from_slice::<Value>(body).unwrap_or_default()["result"];
             has_work_dir = result[KEPT_FIELD] == true;
             let files = ResultFiles::deserialize(result).unwrap_or_default();
             inline.extend(files.inline.hashes());
+
             let output = ResultOutput::deserialize(result).unwrap_or_default();
             let others = [
                 (files.archive.as_ref().map(|archive| &archive.blob), "(further files)"),
                 (output.stdout_blob.as_ref(), "(standard output)"),
                 (output.stderr_blob.as_ref(), "(standard error)"),
             ];
+
             let single = files.single().iter().map(|file| (Some(&file.blob), file.path.as_str()));
             let results = single.chain(others).filter_map(|(hash, path)| Some((hash?.parse().ok()?, path)));
             results.for_each(|(hash, path)| name(hash, path));
         }
+
         if let Some(blob) = BodyBlobs::of(body).short_body() {
             blobs.remove(&blob.hash);
         }
+
         let batch = spec.batch.map(|place| place.batch.whole());
         Some(Self {
             task,
@@ -126,6 +135,7 @@ impl OpenNeeds {
                 needs.retried = needs.retried.or((state.round > 0).then_some(open));
                 continue;
             }
+
             needs.used.extend(used_tasks(spec).filter(|used| tasks.contains(used)).map(|used| (used, open)));
             if let Some(submitted) = state.submitted.filter(|submitted| submitted.by == view.me())
                 && needs.borrowed.len() < BORROWED_MAX

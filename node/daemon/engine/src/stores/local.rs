@@ -38,7 +38,8 @@ impl StoreExchange {
                 answer.needs = async { self.records()?.needs(tasks).await }.await.map_err(|error| error.to_string())?;
             }
             StoreRequest::Remove { tasks } if tasks.len() <= TASKS_PER_REQUEST => {
-                let (kept, meant) = (self.kept.clone(), tasks.clone());
+                let kept = self.kept.clone();
+                let meant = tasks.clone();
                 spawn_blocking(move || kept.remove(&meant)).await.map_err(|error| error.to_string())?;
                 if !self.remove(tasks).await.map_err(|error| error.to_string())? {
                     return Err("its disk has not stored the removal; repeat the command when it has room".to_owned());
@@ -49,6 +50,7 @@ impl StoreExchange {
             }
             _ => return Err("the request is too long".to_owned()),
         }
+
         Ok(StoreAnswer { removed_bytes: self.blobs.removed_bytes() + self.kept.removed_bytes(), ..answer })
     }
 
@@ -74,9 +76,11 @@ impl StoreExchange {
 
     /// Removes the files of those tasks that have ended. Returns whether their records on disk say so.
     async fn remove(&self, tasks: Vec<TaskId>) -> Result<bool, DriverError> {
-        let (records, files) = (self.records()?, self.files(&tasks).await?);
+        let records = self.records()?;
+        let files = self.files(&tasks).await?;
         let facts = files.iter().filter_map(|files| Some((files.task, removal_fact(files.ended_round?))));
         records.annotate(facts.collect()).await?;
+
         let mut is_saved = Some(false);
         for _ in 0..DISK_PAUSES_MAX {
             is_saved = records.are_saved(tasks.clone()).await?;
@@ -85,6 +89,7 @@ impl StoreExchange {
             }
             sleep(DISK_PAUSE).await;
         }
+
         // Also if the disk is full: deleting the files makes room for the facts.
         let ended = files.iter().filter(|files| files.ended_round.is_some());
         ended.clone().flat_map(|files| &files.inline).for_each(|hash| _ = self.blobs.release(hash));
@@ -94,7 +99,8 @@ impl StoreExchange {
 
     /// The use of this device's store.
     pub(crate) fn summary(&self) -> StoreView {
-        let (usage, by_use) = (self.blobs.stats().usage, self.blobs.bytes_by_use());
+        let usage = self.blobs.stats().usage;
+        let by_use = self.blobs.bytes_by_use();
         let sum = |counts: fn(BlobUse) -> bool| -> u64 {
             by_use.iter().filter(|(used_as, _)| counts(**used_as)).map(|(_, bytes)| bytes).sum()
         };
@@ -112,16 +118,19 @@ impl StoreExchange {
         if limit == 0 {
             return self.summary();
         }
+
         let mut holdings = self.blobs.holdings();
         holdings.sort_unstable_by_key(|holding| (Reverse(holding.total_bytes), holding.blob.hash));
         let more = Some(holdings.len().saturating_sub(limit));
         holdings.truncate(limit);
+
         let tasks: BTreeSet<_> = holdings.iter().filter_map(|holding| holding.tasks.first().copied()).collect();
         let mut by_task = BTreeMap::new();
         for tasks in Vec::from_iter(tasks).chunks(TASKS_PER_REQUEST) {
             // Without the records, only the names of files and batches are missing.
             by_task.extend(self.files(tasks).await.into_iter().flatten().map(|files| (files.task, files)));
         }
+
         let view = |holding: &BlobHolding| {
             let saved = holding.tasks.first().copied().and_then(SnapshotOwner::of);
             let task = match &saved {
@@ -129,6 +138,7 @@ impl StoreExchange {
                 Some(_) => None,
                 None => holding.tasks.first(),
             };
+
             let files = task.and_then(|task| by_task.get(task));
             HoldingView {
                 blob: holding.blob.hash.to_string(),

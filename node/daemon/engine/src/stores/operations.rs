@@ -77,6 +77,7 @@ impl<'a> StoreRounds<'a> {
             let error = (reason == UnreachedReason::Failed).then(|| error.clone());
             Some(UnreachedStore { device: name(peer.id), device_id: peer.id.to_string(), reason, error })
         };
+
         StoresView {
             devices: answers.into_iter().map(named).collect(),
             unreached: self.peers.iter().filter_map(unreached).collect(),

@@ -88,8 +88,11 @@ impl<N: NodeApi> ClusterOperations<N> {
         if !(1..=IDS_MAX).contains(&ids.len()) {
             return Err(InvalidRequest::new("ids", format!("must have 1 to {IDS_MAX} entries")).into());
         }
+
         let mut rounds = StoreRounds::begin(self).await?;
-        let (mut view, mut tasks, mut internal) = (RemovedView::default(), BTreeSet::new(), BTreeSet::new());
+        let mut view = RemovedView::default();
+        let mut tasks = BTreeSet::new();
+        let mut internal = BTreeSet::new();
         let mut jobs = Vec::new();
         for text in ids {
             view.ids.push(match self.removal_target(text).await? {
@@ -118,6 +121,7 @@ impl<N: NodeApi> ClusterOperations<N> {
                 }
             });
         }
+
         let mut plan = RemovalPlan::of(&mut rounds, &(&tasks | &internal)).await;
         if !rounds.is_complete() {
             // Devices with an older version can only list their tasks.
@@ -125,14 +129,17 @@ impl<N: NodeApi> ClusterOperations<N> {
                 plan.needs.used.extend(open.spec.iter().flat_map(used_tasks).map(|used| (used, open.id)));
             }
         }
+
         plan.check()?;
         view.tasks = plan.tasks.intersection(&tasks).count();
         for tasks in Vec::from_iter(plan.tasks).chunks(TASKS_PER_REQUEST) {
             rounds.ask(&StoreRequest::Remove { tasks: tasks.to_vec() }).await;
         }
+
         for job in jobs {
             job.release(self).await;
         }
+
         let mut shared = BTreeMap::<_, u64>::new();
         for blobs in Vec::from_iter(plan.files.into_keys()).chunks(BLOBS_PER_REQUEST) {
             for (device, answer) in rounds.ask(&StoreRequest::Drop { blobs: blobs.to_vec() }).await {
@@ -140,6 +147,7 @@ impl<N: NodeApi> ClusterOperations<N> {
                 *sum = sum.saturating_add(answer.staying_bytes);
             }
         }
+
         let answers = rounds.ask(&StoreRequest::List { limit: 0 }).await;
         view.stores = rounds.view(answers, |device, answer| {
             let freed =
@@ -158,7 +166,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
 
         let found = async { Ok::<_, ApiProblem>(self.node().task(self.resolve_own(text).await?).await?) }.await;
-        let (is_last, is_id) = (text.eq_ignore_ascii_case("last"), text.parse::<TaskId>().is_ok());
+        let is_last = text.eq_ignore_ascii_case("last");
+        let is_id = text.parse::<TaskId>().is_ok();
         let task = match found {
             Ok(report) if is_last => {
                 let batch = report.spec.and_then(|spec| spec.batch);

@@ -113,21 +113,25 @@ where
                 of_span(&text.fields).map(Value::from)
             })
         });
+
         let mut line = Map::new();
         let timestamp = rfc3339(now.map_or(0, |now| now.as_millis() as u64));
         line.insert("timestamp".into(), timestamp.into());
         line.insert("level".into(), event.metadata().level().as_str().into());
         line.insert("service".into(), "rc-node".into());
+
         let instance = super::INSTANCE_ID.get().map(String::as_str);
         line.insert("instance_id".into(), instance.into());
         line.insert("sequence".into(), Value::Null);
         line.insert("trace_id".into(), trace.unwrap_or_default());
+
         let message = fields.remove("message").unwrap_or_else(|| "".into());
         line.insert("message".into(), message);
         line.insert("target".into(), super::target::shown(event.metadata().target()).into());
         if !fields.is_empty() {
             line.insert("fields".into(), fields.into());
         }
+
         writeln!(writer, "{}", Value::Object(line))
     }
 }

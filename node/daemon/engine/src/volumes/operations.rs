@@ -222,6 +222,7 @@ impl<N: NodeApi> ClusterOperations<N> {
                 users.push(StandingUser::Service(name));
             }
         }
+
         for (name, entry) in self.catalog().list::<ScheduleKind>().await? {
             let tasks = scheduled_requests(&name, &self.catalog().payload(&entry).await?).unwrap_or_default();
             let mut used =

@@ -123,7 +123,8 @@ impl ClusterOperations<NodeHandle> {
     ) -> Result<Option<bool>, ApiProblem> {
         // A client that leaves must not leave the service stopped.
         let restored = tokio::spawn(async move {
-            let (node, names) = (self.node(), self.names().await);
+            let node = self.node();
+            let names = self.names().await;
             let host = node.volume_host();
             let files = node.volumes().restore(&host, &names, &volume, root);
             let _pin = NodeHandle::blobs(node).pin(revision.map(|blob| blob.hash));

@@ -33,6 +33,7 @@ impl MapJob {
                 self.advice_to_resume()
             }
         };
+
         done.refused = wanted - done.tasks;
         Ok(BatchDone { why: (done.refused > 0).then_some(why), ..done })
     }

@@ -48,6 +48,7 @@ pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Optio
             Some(LeaseEnd::Released(why)) => (RerunCause::LostDevice, AttemptEnd::from(*why).words()),
             _ => (RerunCause::LostDevice, AttemptEnd::Lost.words()),
         };
+
         let device = crate::software::driver::record_of(view, lease.to)
             .map_or_else(|| lease.to.to_string(), |record| record.capacity.name.clone());
         Repetition::new(cause, &device, message).add_to(&mut attempts);
@@ -118,6 +119,7 @@ fn attempt(
     let live = live.filter(|live| live.epoch == lease.epoch);
     let is_current = [state.lease, state.copy].into_iter().flatten().any(|current| current.epoch == lease.epoch)
         && state.settled.is_none();
+
     let outcome = match closed.map(|closed| &closed.close) {
         Some(LeaseEnd::Finished(outcome)) if outcome.waits_for_data() => AttemptEnd::NoData.outcome(),
         Some(LeaseEnd::Finished(outcome)) => {
@@ -128,6 +130,7 @@ fn attempt(
         None if live.is_some_and(|live| live.started_wall_ms.is_some()) => OpenAttempt::Running.word(),
         None => OpenAttempt::Assigned.word(),
     };
+
     AttemptReport {
         epoch: lease.epoch,
         attempt: lease.attempt,

@@ -26,6 +26,7 @@ pub(in crate::driver) fn peers(
         twins: false,
         drops_large_packets: false,
     };
+
     let other = |peer: PeerSnapshot<'_>| PeerReport {
         id: peer.device,
         me: false,
@@ -48,6 +49,7 @@ pub(in crate::driver) fn peers(
         twins: peer.duplicate_identity,
         drops_large_packets: false,
     };
+
     let left = |device| view.members().has_left(device);
     // A device that has left is shown as long as it is online, because tasks may run there.
     let is_shown =

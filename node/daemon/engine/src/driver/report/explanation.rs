@@ -32,10 +32,13 @@ pub(crate) fn explain(
     let pause = || None;
     let rows = |_: &TaskSpec| explained.rows.clone();
     let mut status_now = status_now::by_facts(view, task, record, live.as_ref(), Some(&spec), pause, rows);
+
     if not_before.is_some() && status_now.reason == Some(Reason::Resources) {
-        (status_now.reason, status_now.detail) = (Some(Reason::BackoffUntil), None);
+        status_now.reason = Some(Reason::BackoffUntil);
+        status_now.detail = None;
         status_now.cause = Some(ReasonKind::WaitsForRetry.into());
     }
+
     let has_begun = status_now.status == Status::Running;
     Some(TaskExplanation {
         task: Some(task),
@@ -63,6 +66,7 @@ pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEn
     let missing = spec.after.iter().filter(|task| ended.get(*task) != Some(&Some(Status::Completed)));
     let missing = TaskSpec { after: missing.copied().collect(), ..TaskSpec::idempotent() };
     let lost = missing.after.iter().find_map(|task| Some((task, ended.get(task)?)));
+
     let error = lost.map(|(task, end)| {
         let message = match end {
             Some(status) => format!("dependency {task} did not complete: {status}"),
@@ -70,6 +74,7 @@ pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEn
         };
         (ErrorClass::DependencyFailed, message)
     });
+
     let of_request = || StatusNow::waits(Status::Pending, Reason::WaitingDependency, ReasonKind::WaitsForRequest);
     let status_now = status_now::dependencies(&FactRecord::default(), Some(&missing))
         .or_else(|| (!task.after_new.is_empty()).then(of_request))
@@ -96,7 +101,10 @@ pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEn
 /// The end of the pause after the failed attempt.
 fn not_before(task: TaskId, state: &ResolvedState<'_>, spec: &TaskSpec) -> Option<u64> {
     // While a copy is still running, no new attempt follows.
-    let (_, outcome) = state.failure().filter(|_| state.status() == Status::Retrying)?;
+    let (_, outcome) = state.failure()?;
+    if state.status() != Status::Retrying {
+        return None;
+    }
     let again = state.settled.is_none() && !status_now::is_last(state, Some(spec));
     let pause = spec.retry.delay(task, state.lease?.attempt).as_ms();
     again.then(|| outcome.finished_wall_ms.saturating_add(pause))

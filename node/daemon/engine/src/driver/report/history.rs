@@ -21,11 +21,13 @@ pub(crate) fn history(record: &FactRecord) -> Vec<HistoryRow> {
         (Fact::Reopened(one), Fact::Reopened(other)) => one.epoch == other.epoch && overtakes(one, record),
         _ => false,
     });
+
     let mut rows: Vec<_> = facts.iter().map(|fact| (rounds.place(fact), row(fact, record, &state))).collect();
     let lost =
         attempts(record, &state, None).into_iter().filter(|attempt| attempt.outcome == AttemptEnd::Lost.outcome());
     rows.extend(lost.map(|attempt| (rounds.end(attempt.epoch, None), loss(&attempt))));
     rows.sort_by_key(|(place, _)| *place);
+
     let with_attempt = |row: HistoryRow| {
         let lease = facts.iter().find_map(|fact| match fact {
             Fact::Leased(lease) if Some(lease.epoch) == row.epoch => Some(lease),
@@ -185,6 +187,7 @@ fn row(fact: &Fact, record: &FactRecord, state: &ResolvedState<'_>) -> HistoryRo
         Fact::Unknown { .. } if removed_round(fact).is_some() => ("files_removed", None, None, String::new(), false),
         Fact::Unknown { kind, body } => ("unknown", None, None, format!("kind {kind}, {} bytes", body.len()), false),
     };
+
     let to = match fact {
         Fact::Leased(lease) => Some(lease.to),
         _ => None,
@@ -196,6 +199,7 @@ fn row(fact: &Fact, record: &FactRecord, state: &ResolvedState<'_>) -> HistoryRo
         Fact::Closed(f) => ended_wall_ms(f),
         _ => None,
     };
+
     HistoryRow {
         fact: name,
         at_wall_ms: at_wall_ms.filter(|ms| *ms > 0),

@@ -120,6 +120,7 @@ pub(super) fn by_facts(
             .or_else(|| Some(StatusNow::waits(Status::Queued, Reason::Resources, lack?)))
             .unwrap_or_else(|| gone.map_or_else(|| waits(status, &rows), |device| went_offline(device, &rows)))
     };
+
     match status {
         Status::Pending | Status::Queued => {
             dependencies(record, spec).or_else(|| data_is_away(view, &state)).unwrap_or_else(for_a_device)
@@ -161,7 +162,9 @@ fn lack_of_room(view: SchedulerView<'_>, spec: &TaskSpec, device: DeviceId) -> O
     if spec.requirements.exclusive && *active_tasks.min(queued_tasks) > 0 {
         return Some(ReasonKind::WaitsToBeAlone { device: has.name.clone() });
     }
-    let (note, wanted) = (ReservationNote::of(has)?, Reservation::of(spec));
+
+    let note = ReservationNote::of(has)?;
+    let wanted = Reservation::of(spec);
     let lack = |resource: &str, (wanted, reserved, total): (u64, u64, u64), show: fn(u64) -> String| {
         (wanted.min(reserved) > 0 && wanted.saturating_add(reserved) > total).then(|| ReasonKind::WaitsForRoom {
             device: has.name.clone(),
@@ -171,6 +174,7 @@ fn lack_of_room(view: SchedulerView<'_>, spec: &TaskSpec, device: DeviceId) -> O
             task_count: note.tasks,
         })
     };
+
     lack("memory", (wanted.memory_bytes, note.all.memory_bytes, note.budget_bytes), show_size).or_else(|| {
         let cores = (wanted.cores_milli, note.all.cores_milli, has.cpu_cores_milli?.into());
         lack("cores", cores, |milli| (milli as f64 / 1_000.0).to_string())
@@ -193,7 +197,10 @@ fn data_is_away(view: SchedulerView<'_>, state: &ResolvedState<'_>) -> Option<St
     let outcome = state.data_wait()?;
     let is_online = |device| view.peers().any(|peer| peer.device == device && peer.liveness == Liveness::Online);
     let is_away = |device| device != view.me() && !is_online(device) && !view.members().has_left(device);
-    let (_, message) = outcome.error.as_ref().filter(|_| outcome.data_on().all(is_away))?;
+    let (_, message) = outcome.error.as_ref()?;
+    if !outcome.data_on().all(is_away) {
+        return None;
+    }
     Some(StatusNow::waits(
         Status::Queued,
         Reason::NotEnoughReplicas,
@@ -214,7 +221,8 @@ pub(super) fn waits(status: Status, rows: &[ExplanationRow]) -> StatusNow {
         // be slow.
         let has_slot = |row: &&ExplanationRow| row.unmet.is_empty() && row.active_tasks < row.max_concurrent_tasks;
         let free = rows.iter().filter(has_slot).count();
-        let (detail, cause) = (Some(why_it_waits(fit, free).to_owned()), Some(DeviceWait::of(fit, free).into()));
+        let detail = Some(why_it_waits(fit, free).to_owned());
+        let cause = Some(DeviceWait::of(fit, free).into());
         return StatusNow { status: word(Status::Queued), reason: Some(Reason::Resources), detail, cause };
     }
     match software_wait(rows) {

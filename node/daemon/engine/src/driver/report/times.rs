@@ -18,13 +18,16 @@ pub(super) fn drop_wrong(report: &mut TaskReport, now_ms: u64) {
             *wall_ms = 0;
         }
     };
+
     for attempt in &mut report.attempts {
         attempt.started_wall_ms.iter_mut().chain(&mut attempt.finished_wall_ms).for_each(check);
     }
+
     if let Some(outcome) = &mut report.outcome {
         check(&mut outcome.started_wall_ms);
         check(&mut outcome.finished_wall_ms);
     }
+
     if !are_comparable(report.submitted_wall_ms, now_ms) {
         let started = report.attempts.iter().filter_map(|attempt| attempt.started_wall_ms);
         report.submitted_wall_ms = started.filter(|ms| *ms > 0).min().unwrap_or(0);

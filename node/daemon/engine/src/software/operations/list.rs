@@ -31,19 +31,22 @@ impl SoftwareSurvey {
     }
 
     async fn view(&self, node: &NodeHandle, stored: StoredLock) -> SoftwareView {
-        let (mut view, id) = (SoftwareView::default(), &stored.record.id);
+        let mut view = SoftwareView::default();
+        let id = &stored.record.id;
         if let Some(loaded) = RequestedLock::load_soon(node.blobs(), &stored.reference()).await {
             view.with = loaded.with.entries();
             view.platforms = loaded.lock.sections.iter().map(platform).collect();
             view.notices = loaded.lock.notices.into_iter().collect();
         }
+
         view.id.clone_from(id);
         view.current = self.catalog.current(&stored.name).is_some_and(|current| current.record.id == *id);
         view.resolved_at = known(stored.record.resolved_ms);
         for (peer, status) in &self.devices {
             if let Some((_, bytes)) = status.installed.iter().find(|(installed, _)| installed == id) {
                 let mut installed = SoftwareInstallView::default();
-                (installed.device, installed.bytes) = (peer.name.clone(), *bytes);
+                installed.device = peer.name.clone();
+                installed.bytes = *bytes;
                 view.installed.push(installed);
             }
             view.packed_on.extend(status.packs.iter().any(|(_, lock)| lock.id == *id).then(|| peer.name.clone()));
@@ -54,21 +57,28 @@ impl SoftwareSurvey {
 
 fn platform(section: &LockSection) -> SoftwarePlatformView {
     let mut view = SoftwarePlatformView::default();
-    (view.platform, view.unsolved, view.bytes) =
-        (section.platform.to_string(), section.unsolved.clone(), section.bytes());
+    view.platform = section.platform.to_string();
+    view.unsolved = section.unsolved.clone();
+    view.bytes = section.bytes();
+
     let LockSection { conda, wheels, debian, npm, programs, .. } = section;
     let further = [(debian, "apt"), (npm, "npm"), (programs, "program")].map(|(list, name)| (list, false, Some(name)));
     for (packages, pip, source) in [(conda, false, None), (wheels, true, None)].into_iter().chain(further) {
         view.packages.extend(packages.iter().map(|package| {
             let mut view = SoftwarePackageView::default();
-            (view.name, view.version, view.pip) = (package.name.clone(), package.version.clone(), pip);
+            view.name = package.name.clone();
+            view.version = package.version.clone();
+            view.pip = pip;
             view.source = source.map(str::to_owned);
             view
         }));
     }
+
     view.packages.extend(section.image.iter().map(|image| {
         let mut view = SoftwarePackageView::default();
-        (view.name, view.version, view.source) = ("digest".to_owned(), image.digest.clone(), Some("image".to_owned()));
+        view.name = "digest".to_owned();
+        view.version = image.digest.clone();
+        view.source = Some("image".to_owned());
         view
     }));
     view
@@ -87,17 +97,21 @@ impl<N: NodeApi> ClusterOperations<N> {
     #[doc(hidden)]
     pub async fn list_software(&self) -> Result<SoftwareList, ApiProblem> {
         let node = self.software_node()?;
-        let (survey, mut list) = (SoftwareSurvey::take(node).await?, SoftwareList::default());
+        let survey = SoftwareSurvey::take(node).await?;
+        let mut list = SoftwareList::default();
         let mut locks: Vec<_> = survey.catalog.all().filter(|lock| !lock.record.is_removed).cloned().collect();
         locks.sort_by_key(|lock| Reverse(lock.record.resolved_ms));
         list.software = each(locks.into_iter(), |lock| survey.view(node, lock)).await;
+
         for (peer, status) in survey.devices {
             list.activities.extend(status.activities.into_iter().map(|mut activity| {
                 activity.device.clone_from(&peer.name);
                 activity
             }));
+
             let mut device = SoftwareDeviceView::default();
-            (device.device, device.device_id) = (peer.name, peer.id.to_string());
+            device.device = peer.name;
+            device.device_id = peer.id.to_string();
             device.has_packages = status.platform.as_ref().is_some_and(|platform| platform.has_packages());
             device.platform =
                 status.platform.map(|it| it.for_lock(&SoftwareLock::default()).into()).unwrap_or_default();

@@ -148,7 +148,8 @@ async fn send(
     mut queued: mpsc::Receiver<Vec<TraceSpan>>,
     dropped: Arc<AtomicU64>,
 ) {
-    let (mut silent, mut warned) = (false, false);
+    let mut silent = false;
+    let mut warned = false;
     while let Some(mut spans) = queued.recv().await {
         let until = Instant::now() + GATHER;
         while spans.len() < BATCH_MAX
@@ -156,6 +157,7 @@ async fn send(
         {
             spans.extend(more);
         }
+
         let body = Bytes::from(body(&spans, device, &name.to_string()));
         let (fate, pause) = deliver(&poster, &body).await;
         match fate {

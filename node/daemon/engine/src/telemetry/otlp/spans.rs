@@ -41,6 +41,7 @@ impl TraceSpan {
                 Some(error) => json!({"code": 2, "message": error}),
             },
         });
+
         if let Some(parent) = self.parent {
             span["parentSpanId"] = parent.to_string().into();
         }
@@ -85,6 +86,7 @@ pub(crate) fn of_task(
     let Some(submitted) = state.submitted.filter(|submitted| submitted.by == me && trace.sampled) else {
         return Vec::new();
     };
+
     let root = SpanId::of(task, "task", 0);
     let span = |name, epoch, start_wall_ms, end_wall_ms| TraceSpan {
         trace: trace.id,
@@ -96,6 +98,7 @@ pub(crate) fn of_task(
         attributes: Vec::new(),
         error: None,
     };
+
     let status = state.status();
     // Before this device's clock was set, it recorded a time in 1970.
     let submitted_ms = if are_comparable(submitted.wall_ms, now_ms) { submitted.wall_ms } else { now_ms };
@@ -103,6 +106,7 @@ pub(crate) fn of_task(
     whole.attributes = vec![("rcnode.task.id", task.to_string()), ("rcnode.task.status", status.word().to_owned())];
     whole.attributes.extend(spec.map(|spec| ("rcnode.task.type", spec.task_type.clone())));
     whole.error = (status != Status::Completed).then(|| status.word().to_owned());
+
     let mut spans = vec![whole];
     let mut closes: Vec<_> = record
         .facts()
@@ -114,6 +118,7 @@ pub(crate) fn of_task(
             _ => None,
         })
         .collect();
+
     closes.sort_by_key(|(epoch, ..)| *epoch);
     let mut ready = submitted_ms;
     for (epoch, by, outcome) in closes {
@@ -124,6 +129,7 @@ pub(crate) fn of_task(
         spans.push(attempt);
         ready = outcome.finished_wall_ms;
     }
+
     if state.outcome.is_some() {
         spans.push(span("commit", 0, ready, now_ms));
     }
