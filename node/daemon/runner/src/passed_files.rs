@@ -47,7 +47,8 @@ fn whole_inputs(payload: &str) -> Vec<ResultReference> {
 fn flattened(filled: &str) -> Option<String> {
     let payload = CommandPayload::decode(filled.as_bytes());
     let entries: Vec<Value> = payload.files.read_as().filter(|all: &Vec<Value>| all.iter().any(Value::is_array))?;
-    let (mut details, mut flat) = (payload.details(), Vec::new());
+    let mut details = payload.details();
+    let mut flat = Vec::new();
     let mut given = std::mem::take(&mut details.files).into_iter();
     for entry in entries {
         details.files.push(given.next().unwrap_or_default());
@@ -60,6 +61,7 @@ fn flattened(filled: &str) -> Option<String> {
         }
         details.files.resize(flat.len(), FileDetails::default());
     }
+
     let mut payload: Value = serde_json::from_str(filled).ok()?;
     payload.as_object_mut()?.insert("in".to_owned(), flat.into());
     with_variable(payload, &details)
@@ -79,6 +81,7 @@ pub fn with_passed_files(
     if !payload.contains("files") {
         return Ok(filled);
     }
+
     let all: BTreeMap<_, _> = bodies.iter().map(|(name, body)| (name, files_of(body))).collect();
     let is_command = task_type == CommandPayload::TASK_TYPE;
     let whole = if is_command { whole_inputs(payload) } else { Vec::new() };
@@ -86,6 +89,7 @@ pub fn with_passed_files(
         |reference: &&ResultReference| all.get(&reference.task).is_some_and(|left| left.archive.is_some());
     // A payload has room for one archive.
     let unpacked = whole.iter().find(has_archive);
+
     for reference in references(payload)?.into_iter().filter(is_whole_list) {
         let Some(left) = all.get(&reference.task) else { continue };
         let packed = || {
@@ -93,6 +97,7 @@ pub fn with_passed_files(
             let why = format!("it has only the first {first}; a command's `in` takes one list that is so long");
             (left.archive.is_some() && unpacked != Some(&reference)).then_some(why)
         };
+
         if let Some(why) = gap(left).or_else(packed) {
             return Err(InterpolationError::Missing {
                 why: format!("lacks files of task `{}`: {why}", reference.task),
@@ -100,9 +105,11 @@ pub fn with_passed_files(
             });
         }
     }
+
     if !is_command {
         return Ok(filled);
     }
+
     let whole: Vec<_> = whole.iter().filter_map(|reference| all.get(&reference.task)).collect();
     let filled = flattened(&filled).unwrap_or(filled);
     Ok(with_details(&filled, &whole, &all).unwrap_or(filled))
@@ -111,7 +118,8 @@ pub fn with_passed_files(
 /// A command's payload with the details of the files that it takes from `all`; from `whole` it takes everything.
 fn with_details(filled: &str, whole: &[&ResultFiles], all: &BTreeMap<&String, ResultFiles>) -> Option<String> {
     let payload = CommandPayload::decode(filled.as_bytes());
-    let (mut details, taken) = (payload.details(), payload.files.read()?);
+    let mut details = payload.details();
+    let taken = payload.files.read()?;
     details.files.resize(taken.len(), FileDetails::default());
     for (file, known) in taken.iter().zip(&mut details.files).filter(|(_, known)| known.mode.is_none()) {
         let lefts = whole.iter().copied().chain(all.values());
@@ -123,12 +131,14 @@ fn with_details(filled: &str, whole: &[&ResultFiles], all: &BTreeMap<&String, Re
             known.clone_from(found);
         }
     }
+
     if !whole.is_empty() {
         details.archive = whole.iter().find_map(|left| Some(left.archive.as_ref()?.blob.clone()));
         let left = whole.iter().filter_map(|left| left.details.as_ref());
         details.directories = left.flat_map(|left| left.directories.clone()).collect();
         details.links = whole.iter().flat_map(|left| left.links()).filter(|link| !link.hard).cloned().collect();
     }
+
     with_variable(serde_json::from_str(filled).ok()?, &details)
 }
 
@@ -154,8 +164,8 @@ mod tests {
             "files_details": {"files": [{"mode": 0o644}, {"mode": 0o600}]},
         });
         result.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-        let (payload, bodies) =
-            (payload.to_string(), [("x".to_owned(), json!({ "result": result }).to_string())].into());
+        let payload = payload.to_string();
+        let bodies = [("x".to_owned(), json!({ "result": result }).to_string())].into();
         let filled = with_passed_files(task_type, &payload, fill(&payload, &bodies, 1_000).unwrap(), &bodies);
         let filled: Value = serde_json::from_str(&filled.map_err(|error| error.to_string())?).unwrap();
         Ok(filled["env"][DETAILS_VARIABLE].as_str().map_or(Value::Null, |text| serde_json::from_str(text).unwrap()))
@@ -163,7 +173,8 @@ mod tests {
 
     #[test]
     fn a_task_gets_all_files_or_fails() {
-        let (all, packed) = (json!({"in": "{{tasks.x.result.files}}"}), json!({"files_archive": {"blob": "2"}}));
+        let all = json!({"in": "{{tasks.x.result.files}}"});
+        let packed = json!({"files_archive": {"blob": "2"}});
         let details = json!({"files": [{"mode": 0o644}, {"mode": 0o600}], "archive": "2"});
         assert_eq!(passed("command", &all, &packed), Ok(details));
         let one = json!({"in": ["{{tasks.x.result.files[1]}}"]});

@@ -181,7 +181,10 @@ impl ProgramSurvey {
         let known = slot.as_ref().map(|(list, ..)| Arc::clone(list)).unwrap_or_default();
         let asked = slot.as_ref().filter(|(_, asker, _)| *asker == job).map(|(.., asked)| asked);
         let is_fresh = asked.is_some_and(|asked| asked.elapsed() < FRESH);
-        let Some(network) = self.network_to(device).filter(|_| !is_fresh) else { return known };
+        let Some(network) = self.network_to(device) else { return known };
+        if is_fresh {
+            return known;
+        }
 
         let patience = match asked {
             None if is_optional => FURTHER_ANSWERS_TIME,

@@ -98,7 +98,9 @@ impl<'de> Visitor<'de> for CheckedJson {
 
 /// The approximate number of values in JSON text.
 fn values(json: &[u8]) -> usize {
-    let (mut values, mut in_string, mut escaped) = (1, false, false);
+    let mut values = 1;
+    let mut in_string = false;
+    let mut escaped = false;
     for byte in json {
         match byte {
             _ if escaped => escaped = false,

@@ -24,6 +24,7 @@ pub(super) async fn watch(executor: Weak<ExecutorInner>, wake: Arc<Notify>) {
             let Some(overdue) = inner.overdue(Instant::now()) else {
                 break;
             };
+
             for run in overdue {
                 let trace_id = run.trace_id();
                 tracing::warn!(

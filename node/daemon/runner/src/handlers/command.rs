@@ -189,7 +189,9 @@ impl CommandHandler {
         // Commands run as another user, who may not be able to enter all of root's `PATH`.
         let path = if shelter.other_user().is_some() { software::open_to_all(&path) } else { path };
         let data = DataCache::new(&work_root, &shelter);
-        let (hardware, software) = (Arc::default(), SoftwarePaths::default());
+        let hardware = Arc::default();
+        let software = SoftwarePaths::default();
+
         Self {
             shelter,
             work_root,
@@ -279,6 +281,7 @@ impl CommandHandler {
         env.extend(rc_node_sandbox::system_variables());
         env.push(("PATH".into(), self.path.clone()));
         env.push((system::ENCODING.0.into(), system::ENCODING.1.into()));
+
         let home = |below: Option<&str>| below.map_or_else(|| seen.home.clone(), |below| seen.home.join(below));
         env.extend(system::HOME_VARIABLES.map(|(name, below)| (name.into(), home(below).into())));
         env.extend(system::TMP_VARIABLES.map(|name| (name.into(), seen.tmp.clone().into())));
@@ -286,6 +289,7 @@ impl CommandHandler {
         env.extend(seen.is_nested().then(|| ("PYTHONUNBUFFERED".into(), "1".into())));
         // Compiled modules differ between devices, so the commands of a job would all change the same file.
         env.extend(payload.folder.iter().map(|_| ("PYTHONDONTWRITEBYTECODE".into(), "1".into())));
+
         // As after `cd` in a shell.
         env.extend(payload.cwd.iter().map(|cwd| ("PWD".into(), seen.work.join(cwd).into())));
         // Last, so that the payload's variables override those above.
@@ -441,6 +445,7 @@ impl CommandHandler {
                 ctx.cancel_token().run_until_cancelled(placeholders).await.ok_or_else(TaskError::stopped)?;
             self.check_named_programs(ctx, &payload, &inputs, environment).await?;
         }
+
         #[cfg(unix)]
         let _tunnel = self.prepare_agent(ctx, &mut payload, &inputs.dirs.work).await?;
         let mut session = self.accept_terminal(ctx, &payload).await?;
@@ -449,6 +454,7 @@ impl CommandHandler {
         if checkpoints.is_none() {
             inputs.restore_links(&self.dirs_seen(&inputs.dirs));
         }
+
         let kills = memory::SystemKills::now();
         let (ended, killed) = loop {
             let adjust = |program: &mut ProgramSpec| checkpoints.iter().for_each(|it| it.add_variable(program));
@@ -460,23 +466,27 @@ impl CommandHandler {
             let stdin = if checkpoints.is_some() { payload.stdin.clone() } else { payload.stdin.take() };
             let stdin = stdin_feed(ctx, stdin).await?;
             let memory_kills = bounds.memory_kills.clone();
-            let (timeout, saved) = (payload.timeout, checkpoints.as_deref_mut());
+            let timeout = payload.timeout;
+            let saved = checkpoints.as_deref_mut();
             let supervised = |process| supervise((ctx, ctx.cancelled()), process, stdin, timeout, bounds, saved);
             let mut ended = terminal::attend(ctx, session.take(), process, supervised).await;
             let killed = memory_kills.count() > 0;
             if let Some(group) = group {
                 group.remove().await;
             }
+
             let (Some(checkpoints), Ok(end)) = (&mut checkpoints, &mut ended) else { break (ended, killed) };
             if !Box::pin(checkpoints.starts_again(end, killed)).await {
                 break (ended, killed);
             }
         };
+
         #[cfg(unix)]
         agent::share_stored_files(ctx, &payload);
         if let Some(placeholders) = &inputs.placeholders {
             placeholders.withdraw();
         }
+
         #[cfg(unix)]
         inputs.mount_points.clear();
         inputs.replace_links();

@@ -57,6 +57,7 @@ impl TaskHandler for FileOperation {
             let message = "file_operation needs files, but the task's sandbox sets allow_filesystem to false";
             return Err(TaskError::new(ErrorClass::PermissionDenied, message));
         }
+
         // Other owners allow other directories.
         ctx.set_device_fault(Some(DeviceFault::Unable));
         let narrowed =
@@ -74,10 +75,12 @@ impl TaskHandler for FileOperation {
                 PathUse::Replace
             }
         };
+
         let place = roots.place(&path, usage)?;
         if let FileAction::Copy { to, .. } | FileAction::Move { to, .. } = &operation {
             roots.place(to, PathUse::Replace)?;
         }
+
         ctx.set_device_fault(None);
         let done = match operation {
             FileAction::Read { base64 } => return read(&ctx, &place, &path, base64).await,
@@ -105,6 +108,7 @@ impl TaskHandler for FileOperation {
             FileAction::Delete { recursive } => operations::delete(&place, recursive),
             FileAction::Hash => operations::hash(&place, &ctx),
         };
+
         let mut done = done.map_err(|error| failed(&path, &error))?;
         done["path"] = path.into();
         Ok(done)

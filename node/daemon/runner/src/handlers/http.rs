@@ -79,10 +79,12 @@ impl TaskHandler for HttpRequest {
             let message = "http_request needs the network, but the task's sandbox sets allow_network to false";
             return Err(TaskError::new(ErrorClass::PermissionDenied, message));
         }
+
         if let Some(json) = ctx.written_payload().and_then(|payload| written_field(payload, "json")) {
             // With all digits of its numbers.
             payload.body = json.into();
         }
+
         let limit = payload.timeout.unwrap_or(TIMEOUT_DEFAULT);
         tokio::select! {
             biased;

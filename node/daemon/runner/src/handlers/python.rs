@@ -63,12 +63,14 @@ impl TaskHandler for PythonEval {
             // Half of the worker's memory, because a value and the one it is computed from exist at the same time.
             memory_bytes: usize::try_from(memory_bytes / 2).unwrap_or(usize::MAX),
         };
+
         let request = WorkerFrame::new(&request, Vec::new()).map_err(|e| TaskError::invalid(e.to_string()))?;
         let mut sent = 0;
         let mut part = |part: &[u8]| {
             sent += part.len();
             ctx.output(OutputStream::Stdout, part);
         };
+
         let reply = tokio::select! {
             biased;
             // Dropping the request kills its worker, which is the only way to stop an evaluation.
@@ -77,6 +79,7 @@ impl TaskHandler for PythonEval {
                 reply.map_err(|error| explained(&ctx, error))?
             }
         };
+
         let reply: EvalReply =
             reply.message().map_err(|e| TaskError::task(format!("the worker sent an invalid reply: {e}")))?;
         report(&ctx, &reply, sent);

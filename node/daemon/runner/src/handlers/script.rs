@@ -23,7 +23,6 @@ use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskInfo, TaskSink};
 use rc_node_model::routes::OfferedHandler;
 use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_model::task_limits::TaskLimits;
 use rc_scheduler::RerunCause;
 
 /// Longest result, bytes.

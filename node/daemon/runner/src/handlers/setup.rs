@@ -94,17 +94,20 @@ pub(super) fn processes(setup: &HandlerSetup<'_>) -> Result<Vec<Arc<dyn TaskHand
     if !wants("python_eval") && !wants("wasm") {
         return Ok(handlers);
     }
+
     let launcher: Arc<dyn ProcessLauncher> = Arc::new(PlainLauncher::new().map_err(SetupError::Workers)?);
     let program = match setup.worker_program {
         Some(program) => program.to_owned(),
         None => WorkerPool::own_executable().map_err(SetupError::Workers)?,
     };
     let pool = |kind, limits: PoolLimits| WorkerPool::new(kind, Arc::clone(&launcher), program.clone(), limits);
+
     #[cfg(feature = "python")]
     if wants("python_eval") {
         use super::python::{PythonEval, WORKER_KIND};
         handlers.push(Arc::new(PythonEval::new(pool(WORKER_KIND, PoolLimits::default()))));
     }
+
     #[cfg(feature = "wasm")]
     if wants("wasm") {
         use super::wasm::{WORKER_KIND, WasmHandler};

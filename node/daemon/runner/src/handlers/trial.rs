@@ -29,6 +29,7 @@ pub async fn failing_types(program: &Path, allow: &std::collections::BTreeSet<St
         is_member: Arc::new(|_| false),
         command: None,
     };
+
     // The start of the node reports an error of the setup.
     let handlers = super::setup::processes(&setup).unwrap_or_default();
     let mut trials = Vec::new();
@@ -44,5 +45,6 @@ pub async fn failing_types(program: &Path, allow: &std::collections::BTreeSet<St
             Some((handler.task_type().to_owned(), why))
         });
     }
+
     futures_util::future::join_all(trials).await.into_iter().flatten().collect()
 }

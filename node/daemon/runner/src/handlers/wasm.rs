@@ -101,7 +101,10 @@ impl WasmHandler {
                         format!("`module` is the path {path:?}, but the device does not let tasks read files");
                     return Err(TaskError::new(ErrorClass::PermissionDenied, message));
                 };
-                let (files, path, asked) = (Arc::clone(files), path.clone(), ctx.limits().sandbox.clone());
+
+                let files = Arc::clone(files);
+                let path = path.clone();
+                let asked = ctx.limits().sandbox.clone();
                 let read = tokio::task::spawn_blocking(move || {
                     if !asked.admits(path.as_ref()) {
                         let message = format!("`module` is the path {path:?}, which the task's sandbox does not allow");
@@ -143,6 +146,7 @@ impl TaskHandler for WasmHandler {
         ctx.set_device_fault(Some(DeviceFault::Unable));
         let module = self.load(&ctx, &payload.module).await?;
         ctx.set_device_fault(None);
+
         let hash = *blake3::hash(&module).as_bytes();
         let time = ctx.limits().timeout.min(RUN_MAX);
         let bounds = self.bounds(&ctx, &payload, time);
@@ -155,6 +159,7 @@ impl TaskHandler for WasmHandler {
             ctx.output(OutputStream::Stderr, &stderr);
             return Ok(result);
         }
+
         let request = WasmRequest {
             module: hash,
             module_bytes: module.len(),
@@ -164,6 +169,7 @@ impl TaskHandler for WasmHandler {
             seed: if payload.pure { key } else { seed()? },
             reproducible: payload.pure,
         };
+
         let mut tail = module;
         tail.extend_from_slice(&payload.stdin);
         let frame = WorkerFrame::new(&request, tail).map_err(|e| TaskError::invalid(e.to_string()))?;
@@ -174,6 +180,7 @@ impl TaskHandler for WasmHandler {
                 ctx.output(stream, bytes);
             }
         };
+
         let frame = tokio::select! {
             biased;
             // Dropping the request kills its worker, which is the only way to stop a run.
@@ -182,10 +189,12 @@ impl TaskHandler for WasmHandler {
                 frame.map_err(|error| explained(&ctx, error))?
             }
         };
+
         let broken = |e| TaskError::task(format!("the worker sent an invalid reply: {e}"));
         let reply: WasmReply = frame.message().map_err(broken)?;
         let (stdout, stderr) = frame.tail.split_at(reply.stdout_bytes.min(frame.tail.len()));
         report(&ctx, &reply, stdout, stderr, sent);
+
         let result = result(reply.end, stdout, stderr, [reply.stdout_more, reply.stderr_more]);
         let result = result.map_err(|mut error| {
             if reply.memory_refused && error.class == ErrorClass::TaskError {
@@ -196,6 +205,7 @@ impl TaskHandler for WasmHandler {
             }
             explained(&ctx, error)
         })?;
+
         let whole = !reply.stdout_more && !reply.stderr_more;
         if request.reproducible && whole {
             let remembered = CachedResult { result: result.clone(), stdout: stdout.to_vec(), stderr: stderr.to_vec() };

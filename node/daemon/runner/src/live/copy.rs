@@ -69,10 +69,12 @@ async fn run(live: Weak<LiveFeedsInner>, device: DeviceId, signal: Arc<Notify>) 
         if rang {
             sleep(BATCH_TIME).await;
         }
+
         let Some(live) = live.upgrade().map(LiveFeeds) else { return };
         if !rang && live.retire(device) {
             return;
         }
+
         if let Err(error) = send(&live, device, &mut stream).await {
             tracing::debug!(%device, %error, "cannot send a copy of task output; trying again");
             stream = None;
@@ -90,17 +92,20 @@ async fn send(live: &LiveFeeds, device: DeviceId, stream: &mut Option<Box<dyn Pe
             let Some((sent, reading)) = sent.and_then(|sent| Some((sent, live.read(key, sent, PART_BYTES)?))) else {
                 break;
             };
+
             let done = reading.pieces.last().map_or(sent, |piece| piece.at + piece.bytes.len() as u64);
             let ends = reading.ended && done >= reading.end;
             if done == sent && !ends {
                 break;
             }
+
             let mut out = Vec::new();
             LiveFrame::About(key).encode(&mut out);
             reading.pieces.into_iter().for_each(|piece| LiveFrame::Output(piece).encode(&mut out));
             if ends {
                 LiveFrame::End(reading.end).encode(&mut out);
             }
+
             let put = async {
                 let stream = match stream {
                     Some(stream) => stream,
@@ -109,6 +114,7 @@ async fn send(live: &LiveFeeds, device: DeviceId, stream: &mut Option<Box<dyn Pe
                 stream.write_all(&out).await?;
                 stream.flush().await
             };
+
             timeout(SEND_TIME_MAX, put).await.map_err(|_| io::ErrorKind::TimedOut)??;
             locked(&live.0.book).set_sent(key, device, done);
             if ends {

@@ -76,7 +76,8 @@ impl OutputBuffer {
     /// Adds new output.
     pub(crate) fn write(&mut self, stream: OutputStream, chunk: &[u8]) {
         for part in chunk.chunks(PIECE_BYTES_MAX) {
-            let (at, offset) = (self.end, self.written[index(stream)]);
+            let at = self.end;
+            let offset = self.written[index(stream)];
             self.append(OutputChunk { at, stream, offset, bytes: part.to_vec() });
         }
     }

@@ -162,6 +162,7 @@ impl LiveLogStore {
         attempt.journal.trim(if is_needed { READER_FACTOR * bytes } else { bytes });
         self.cost = self.cost + attempt.journal.cost() - cost_before;
         attempt.ring();
+
         while self.cost > self.bounds.bytes {
             if !self.drop_one(Some(key)) {
                 let Some(largest) = self.attempts.values_mut().max_by_key(|attempt| attempt.journal.cost()) else {

@@ -36,7 +36,9 @@ impl ReaderPositions {
 
     /// A reader has disconnected. One that was announced is expected back.
     pub(super) fn remove(&mut self, reader: u64) {
-        if let Some(place) = self.places.remove(&reader).filter(|_| self.is_announced()) {
+        if let Some(place) = self.places.remove(&reader)
+            && self.is_announced()
+        {
             self.places.insert(ANNOUNCED, place);
         }
     }

@@ -120,11 +120,13 @@ async fn follow(
             let ended = told.is_some() && from == 0;
             return send(stream, &[if ended { LiveFrame::End(0) } else { LiveFrame::Absent }]).await;
         };
+
         let mut frames = Vec::new();
         if told.as_ref() != Some(&reading.state) {
             frames.push(LiveFrame::State(reading.state.clone()));
             told = Some(reading.state);
         }
+
         let more = !reading.pieces.is_empty();
         from = reading.pieces.last().map_or(from, |piece| piece.at + piece.bytes.len() as u64);
         frames.extend(reading.pieces.into_iter().map(LiveFrame::Output));
@@ -132,16 +134,19 @@ async fn follow(
         if done {
             frames.push(if reading.ended { LiveFrame::End(reading.end) } else { LiveFrame::Open(reading.end) });
         }
+
         send(stream, &frames).await?;
         if let Some(reader) = &reader {
             reader.at(from);
         }
+
         if done {
             return stream.shutdown().await;
         }
         if more {
             continue;
         }
+
         tokio::select! {
             // The follower sends nothing more, so a result means that it has disconnected.
             _ = stream.read_u8() => return Ok(()),

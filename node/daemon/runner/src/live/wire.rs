@@ -129,7 +129,8 @@ impl LiveFrame {
         Ok(match stream.read_u8().await? {
             ABSENT => Self::Absent,
             kind @ (STDOUT | STDERR) => {
-                let (at, offset) = (stream.read_u64().await?, stream.read_u64().await?);
+                let at = stream.read_u64().await?;
+                let offset = stream.read_u64().await?;
                 let bytes = PIECE_FRAME.read(stream).await?;
                 let stream = if kind == STDOUT { OutputStream::Stdout } else { OutputStream::Stderr };
                 Self::Output(OutputChunk { at, stream, offset, bytes })
@@ -164,6 +165,7 @@ pub async fn fuzz_decode<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<()>
         } else {
             assert_eq!(again, frame, "a frame must survive encoding");
         }
+
         if let LiveFrame::Output(piece) = frame {
             journal.take(piece);
             journal.trim(1 << 16);

@@ -116,7 +116,8 @@ impl CommandHandler {
             Ok::<_, TaskError>(real)
         };
         let paths = request.paths.iter().map(real).collect::<Result<_, _>>()?;
-        let (may_write, state_dir) = (ctx.limits().sandbox.writes, self.work_root.join(AGENTS_DIR));
+        let may_write = ctx.limits().sandbox.writes;
+        let state_dir = self.work_root.join(AGENTS_DIR);
         let variables = super::env_blob::variables(ctx, payload).await?;
         let start = AgentStart {
             work: request.work.clone(),
@@ -129,7 +130,8 @@ impl CommandHandler {
         let start = serde_json::to_vec(&start).map_err(|error| TaskError::invalid(error.to_string()))?;
 
         let [at, from_node, to_node] = AGENT_FILES.map(|name| work.join(name));
-        let (program, user) = (self.shelter.program().to_owned(), self.shelter.other_user());
+        let program = self.shelter.program().to_owned();
+        let user = self.shelter.other_user();
         let prepare = move || {
             directory_builder(0o700).recursive(true).create(&state_dir)?;
             give(&state_dir, user)?;

@@ -59,6 +59,7 @@ impl CommandCaches {
                 () = waiting => {}
             }
         }
+
         Ok(Self { turns, is_kept: scope.is_some_and(|scope| scope != CacheScope::Nobody) })
     }
 

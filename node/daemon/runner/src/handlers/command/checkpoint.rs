@@ -60,6 +60,7 @@ impl CommandHandler {
         let Some((repository, task)) = self.checkpoints.get().zip(ctx.task().parse().ok()) else {
             return Err(TaskError::new(ErrorClass::UnsupportedOperation, "this task runs without checkpoints"));
         };
+
         let place = if options.is_file { StateDirectory::of_file } else { StateDirectory::new };
         let dir = place(&inputs.dirs.work, &self.work_seen(inputs), &options.dir);
         let mut attempt = repository.begin(task, ctx.epoch(), dir, options.every);
@@ -67,6 +68,7 @@ impl CommandHandler {
             // The copy fails if that was not enough.
             blobs.make_disk_room(note.bytes.saturating_add(rc_node_base::disk_space::COMMAND_SPARE_BYTES)).await;
         }
+
         let name = options.dir.display();
         match Box::pin(attempt.restore(inputs.directory_mode())).await {
             Ok(()) => {}
@@ -81,6 +83,7 @@ impl CommandHandler {
                 return Err(TaskError::new(ErrorClass::ResourceExhausted, message));
             }
         }
+
         ctx.set_saves_on_stop(true);
         let ctx = ctx.clone();
         let output = OutputSpill::default();
@@ -129,6 +132,7 @@ impl CommandCheckpoints {
         if !matches!(ended.why, CommandEndCause::Exited) || has_lost_process {
             return false;
         }
+
         let code = ended.exit.code();
         self.is_whole = code == 0 || code == RESTART_CODE;
         // SIGKILL and SIGTERM come from the system, and 126 and 127 from a device that lacks a program.
@@ -136,6 +140,7 @@ impl CommandCheckpoints {
         if code != RESTART_CODE {
             return false;
         }
+
         let (has_changed, cause) = self.attempt.save().await;
         self.say(cause).await;
         self.idle_restarts = if has_changed { 0 } else { self.idle_restarts + 1 };

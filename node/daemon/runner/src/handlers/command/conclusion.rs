@@ -107,7 +107,8 @@ impl CommandHandler {
             return Err(error.with_result(result.to_value()));
         }
 
-        let (globs, is_inline) = (payload.output_globs.clone(), payload.has_inline_outputs);
+        let globs = payload.output_globs.clone();
+        let is_inline = payload.has_inline_outputs;
         if payload.beside.is_none()
             && (!globs.is_empty() || payload.umask.is_some() || inputs.may_have_results())
             && let Err(error) = outputs::store_outputs(ctx, Arc::clone(&inputs), globs, is_inline, &mut result).await
@@ -118,7 +119,8 @@ impl CommandHandler {
             return Err(error.with_result(result.to_value()));
         }
 
-        let (stdout, stderr) = (&result.output.stdout, &result.output.stderr);
+        let stdout = &result.output.stdout;
+        let stderr = &result.output.stderr;
         let needs = if code > 128 { unequipped::named_in(&payload, &inputs) } else { ShellNeeds::default() };
         let diagnosis = diagnose(ExitFacts {
             argv: &payload.argv,

@@ -36,6 +36,7 @@ impl CommandHandler {
             let message = format!("the task asks for a limit on {need}, which the device cannot enforce");
             return Err(TaskError::new(ErrorClass::UnsupportedOperation, message));
         }
+
         let network = asked.allow_network == Some(true);
         if network && !self.grants.network {
             return Err(granted_paths::refused(
@@ -44,6 +45,7 @@ impl CommandHandler {
                 "network_access",
             ));
         }
+
         let (mut read, mut write) = if asked.writes { (Vec::new(), paths) } else { (paths, Vec::new()) };
         read.extend(self.software.present());
         let processes_max = ctx.limits().processes_max;
@@ -51,6 +53,7 @@ impl CommandHandler {
         if !is_mounted && dirs.is_nested() {
             write.extend([dirs.home.clone(), dirs.tmp.clone()]);
         }
+
         let work = if is_mounted { &dirs.top } else { &dirs.work }.clone();
         Ok(AccessPolicy { work, network, read, write, processes_max, groups: Vec::new() })
     }

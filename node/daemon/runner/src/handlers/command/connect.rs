@@ -135,7 +135,8 @@ impl ServiceRoutes {
                 (None, None) => return Err(failed(io::Error::from(io::ErrorKind::Unsupported))),
             };
             let listener = ServiceListener::of_command(listener, origin);
-            let (connector, ended) = (Arc::clone(&connector), ended.clone());
+            let connector = Arc::clone(&connector);
+            let ended = ended.clone();
             tokio::spawn(async move { connector.forward(listener, &service, ended).await });
         }
         Ok(Some(guard))
@@ -144,7 +145,8 @@ impl ServiceRoutes {
 
 /// Replaces `{NAME}` in the arguments and variables of a program. `${NAME}` belongs to the shell.
 pub(super) fn fill_placeholder(program: &mut ProgramSpec, name: &str, value: &str) {
-    let (placeholder, of_shell) = (format!("{{{name}}}"), format!("${{{name}}}"));
+    let placeholder = format!("{{{name}}}");
+    let of_shell = format!("${{{name}}}");
     let values = program.env.iter_mut().map(|(_, value)| value);
     for word in program.args.iter_mut().chain(values) {
         if let Some(text) = word.to_str().filter(|text| text.contains(&placeholder)) {

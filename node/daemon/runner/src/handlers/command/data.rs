@@ -100,10 +100,12 @@ impl DataCache {
         if data.is_empty() {
             return Ok(TaskData::default());
         }
+
         let unsupported = |why| TaskError::new(ErrorClass::UnsupportedOperation, why);
         let store = ctx.blobs().and_then(|blobs| blobs.repository());
         let store = store.ok_or_else(|| unsupported("this task runs without access to blobs"))?;
-        let (pin, mut views) = (store.pin(data.iter().filter_map(|input| input.blob)), Vec::new());
+        let pin = store.pin(data.iter().filter_map(|input| input.blob));
+        let mut views = Vec::new();
         for input in data {
             let hash =
                 input.blob.ok_or_else(|| unsupported("a `url` in `data` was not downloaded before the start"))?;
@@ -112,6 +114,7 @@ impl DataCache {
                 views.push((input.clone(), view));
                 continue;
             }
+
             // A task of its own, which finishes the view for later commands if this one is stopped.
             let view = tokio::spawn(Arc::clone(self).view(ctx.clone(), store.clone(), hash, input.kind, name));
             let view = ctx.cancel_token().run_until_cancelled(view).await.ok_or_else(TaskError::stopped)?;
@@ -123,6 +126,7 @@ impl DataCache {
             })?;
             views.push((input.clone(), view));
         }
+
         Ok(TaskData { views, _pin: Some(pin) })
     }
 
@@ -144,7 +148,8 @@ impl DataCache {
         let views = self.views_of(hash);
         let mut views = views.lock().await;
         if let Some(at) = views.iter().position(|view| view.kind == kind && view.name == name) {
-            let (view, cache) = (views.swap_remove(at), Arc::clone(&self));
+            let view = views.swap_remove(at);
+            let cache = Arc::clone(&self);
             // A view that has changed is removed when the last task that uses it has ended.
             let intact = move || Ok((view.state() == ViewState::Intact).then(|| cache.used(view)));
             if let Some(view) = blocking(intact).await? {
@@ -152,7 +157,9 @@ impl DataCache {
                 return Ok(view);
             }
         }
-        let (root, exposure) = (&self.root, self.exposure);
+
+        let root = &self.root;
+        let exposure = self.exposure;
         let bytes_counted = views.iter().map(|view| view.bytes).sum();
         let order = ViewOrder { ctx: &ctx, store: &store, root, exposure, hash, kind, name, bytes_counted };
         let view = match order.make().await {
@@ -160,6 +167,7 @@ impl DataCache {
             Err(_) if !store.is_whole(&hash) => order.make().await,
             made => made,
         };
+
         let view = Arc::new(view?);
         views.push(Arc::clone(&view));
         let cache = Arc::clone(&self);
@@ -245,6 +253,7 @@ impl TaskData {
         if self.views.iter().all(|(_, view)| view.is_plainly_intact()) {
             return done;
         }
+
         let changed = move || {
             let data = self;
             Ok(data
@@ -253,6 +262,7 @@ impl TaskData {
                 .find(|(_, view)| view.state() == ViewState::Changed)
                 .map(|(input, _)| input.path.clone()))
         };
+
         let Some(path) = blocking(changed).await? else { return done };
         let message = format!(
             "{} of `data` (--data) is read-only, but was changed while the command ran; use --in for a private copy",

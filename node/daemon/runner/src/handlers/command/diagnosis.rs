@@ -72,14 +72,16 @@ pub(super) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
     let failure = |cause, message| Some(ExitDiagnosis { message, cause, ..ExitDiagnosis::default() });
     let no_memory = |cause, how: String| failure(Some(cause), format!("{}: {how}", AttemptOutcome::OUT_OF_MEMORY));
     let suspicion = |hint| {
-        let (message, cause) = (exited(), Some(SuspectedDevice));
+        let message = exited();
+        let cause = Some(SuspectedDevice);
         Some(ExitDiagnosis { message, hint: Some(hint), cause, missing: None, is_doubt: code == 0 })
     };
 
     let kill = if facts.may_be_own_kill() { SuspectedKill } else { Kill };
 
     // A shell goes on without a killed child, and may even succeed.
-    let (is_killed, is_large) = (code == KILLED_CODE, facts.peak_bytes >= VICTIM_BYTES_MIN);
+    let is_killed = code == KILLED_CODE;
+    let is_large = facts.peak_bytes >= VICTIM_BYTES_MIN;
     let is_victim = has_system_killed.map_or(is_killed, |has| has && (is_killed || mentions_kill(stderr)));
     if facts.was_hit || is_large && is_victim {
         let cause = if has_system_killed.is_some() || kill == Kill { OutOfMemory } else { SuspectedMemory };
@@ -144,7 +146,8 @@ mod tests {
 
     /// The cause and whether the command fails, on Linux without a kill, after one, on a Mac and on Android.
     fn causes(line: &str, code: i32, signal: Option<i32>, stderr: &str) -> [Option<(Option<RerunCause>, bool)>; 4] {
-        let (argv, software) = (["sh", "-c", line].map(String::from), SoftwareRequest::default());
+        let argv = ["sh", "-c", line].map(String::from);
+        let software = SoftwareRequest::default();
         [(Some(false), false), (Some(true), false), (None, false), (None, true)].map(
             |(has_system_killed, is_android)| {
                 let facts = ExitFacts {
@@ -185,8 +188,9 @@ mod tests {
 
     #[test]
     fn words_give_only_suspected_causes() {
-        let (fails, doubt, plain) =
-            (|cause| Some((Some(cause), true)), Some((Some(SuspectedDevice), false)), Some((None, true)));
+        let fails = |cause| Some((Some(cause), true));
+        let doubt = Some((Some(SuspectedDevice), false));
+        let plain = Some((None, true));
         let killed = fails(OutOfMemory);
         for (code, stderr, expected) in [
             (137, "", [fails(SuspectedKill), killed, killed, killed]),

@@ -155,7 +155,7 @@ pub(super) async fn copy_inputs(
     inputs.skips_unchanged = payload.skips_unchanged || payload.folder.is_some();
     let has_trees = !payload.input_trees.is_empty();
     // Other commands run as the same user, and could put a link in the way of a copy that takes long.
-    let locked = user.filter(|_| has_trees || !data.is_empty() || !payload.links.is_empty());
+    let locked = if has_trees || !data.is_empty() || !payload.links.is_empty() { user } else { None };
     locked.map_or(Ok(()), |_| system::take_back(work)).map_err(not_copied)?;
     let mut trees = payload.input_trees.clone();
     if let Some(folder) = &payload.folder {
@@ -166,8 +166,10 @@ pub(super) async fn copy_inputs(
         let mut paths = inner.chain(files).chain(payload.links.iter().map(|(path, _)| path));
         paths.try_for_each(|path| inputs.vacate(path)).map_err(not_copied)?;
     }
-    for (path, mode) in payload.directories.iter().filter(|_| !has_trees) {
-        inputs.make_directories(path, *mode).map_err(not_copied)?;
+    if !has_trees {
+        for (path, mode) in &payload.directories {
+            inputs.make_directories(path, *mode).map_err(not_copied)?;
+        }
     }
     for placement in &data {
         inputs.reserve(placement).map_err(not_copied)?;
@@ -179,7 +181,9 @@ pub(super) async fn copy_inputs(
             inputs.copy_in(&content[..], file).map_err(not_copied)?;
             continue;
         }
-        let (blob, file) = (ctx.blob(file.blob).await?, file.clone());
+
+        let blob = ctx.blob(file.blob).await?;
+        let file = file.clone();
         inputs.make_room(ctx, &blob)?;
         let store = ctx.blobs().and_then(|blobs| blobs.repository()).cloned();
         let copy = move || inputs.bring_in(&blob, &file, store.as_ref()).map(|()| inputs);
@@ -250,7 +254,8 @@ async fn complete_data(
 impl WorkDirSnapshot {
     pub(super) fn new(dirs: TaskDirs, user: Option<TaskUser>, umask: u32) -> io::Result<Self> {
         let began_ns = to_nanoseconds(fs::metadata(&dirs.work)?.modified()?).unwrap_or(0);
-        let (files, directories) = (BTreeMap::new(), BTreeMap::new());
+        let files = BTreeMap::new();
+        let directories = BTreeMap::new();
         Ok(Self {
             #[cfg(unix)]
             home_dir: dirs.home.clone(),
@@ -428,6 +433,7 @@ impl WorkDirSnapshot {
         let open =
             (input.details.linked && cfg!(unix)).then(|| File::open(self.dirs.work.join(&input.path))).transpose()?;
         let copied = self.finish(&input.path, file, mode, modified)?;
+
         *copied = CopiedInput {
             blob: input.inline.is_none().then_some(BlobRef { hash: input.blob, bytes }),
             is_inline: input.inline.is_some(),
@@ -449,6 +455,7 @@ impl WorkDirSnapshot {
                 if self.data_paths.contains(&path) {
                     continue;
                 }
+
                 let mark = FileStatus::at(&self.dirs.work.join(&path))?;
                 if mark.kind == FileKind::Directory {
                     self.directories.insert(path.clone(), mark.mode.unwrap_or(self.directory_mode()));
@@ -492,7 +499,8 @@ mod tests {
     #[test]
     fn a_copied_file_is_known_again_until_it_is_changed() {
         let dir = tempfile::tempdir().unwrap();
-        let (blob, work) = (dir.path().join("blob"), dir.path().join("work"));
+        let blob = dir.path().join("blob");
+        let work = dir.path().join("work");
         fs::write(&blob, "text").unwrap();
         fs::create_dir(&work).unwrap();
         let stat = |file: &Path| FileStatus::at(file).unwrap();
@@ -510,7 +518,8 @@ mod tests {
             ("private", false, &|file| fs::set_permissions(file, PermissionsExt::from_mode(0o600)).unwrap()),
             ("dated back", false, &|file| {
                 let changed = || fs::metadata(file).map(|about| (about.ctime(), about.ctime_nsec())).unwrap();
-                let (before, date) = (changed(), fs::metadata(file).unwrap().modified().unwrap());
+                let before = changed();
+                let date = fs::metadata(file).unwrap().modified().unwrap();
                 // Until the file system's clock moves on, the change leaves no trace.
                 while changed() == before {
                     fs::write(file, "next").unwrap();
@@ -529,7 +538,8 @@ mod tests {
                 details,
             };
             inputs.copy_in(File::open(&blob).unwrap(), &file).unwrap();
-            let (copied, path) = (&inputs.files[&file.path], work.join(&file.path));
+            let copied = &inputs.files[&file.path];
+            let path = work.join(&file.path);
             assert_eq!(copied.blob, Some(BlobRef { hash: file.blob, bytes: 4 }), "{what}");
             assert!(copied.is_unchanged(&stat(&path)), "{what}");
             change(&path);

@@ -323,8 +323,9 @@ impl CommandHandler {
     ) -> bool {
         // An attempt without a result has missed a program, and its caches may remember that.
         let result = done.as_ref().map_or_else(|error| error.result.as_deref(), Some);
-        let state = state.filter(|_| result.is_some());
-        let (returns, own_dirs) = (state.is_some(), dirs.clone());
+        let state = if result.is_some() { state } else { None };
+        let returns = state.is_some();
+        let own_dirs = dirs.clone();
         let compare = move || {
             state.into_iter().for_each(|state| state.keep(&own_dirs));
             let has_changes = lent.changes(&own_dirs).is_none_or(|changes| !changes.paths.is_empty());
@@ -348,7 +349,10 @@ impl CommandHandler {
 
     /// The mount that gives a command's folder the path that it has on the submitter's device.
     pub(super) fn alias(&self, ctx: &TaskContext, payload: &CheckedCommand) -> Option<FolderAlias> {
-        let folder = payload.folder.as_ref().filter(|_| self.shelter.tier() == SandboxTier::Namespaces)?;
+        let folder = payload.folder.as_ref()?;
+        if self.shelter.tier() != SandboxTier::Namespaces {
+            return None;
+        }
         let mut granted = self.granted_paths(ctx, payload).ok()?;
         granted.extend(self.software.present());
 

@@ -51,6 +51,7 @@ impl CommandHandler {
             }
             None => {}
         };
+
         if variable(ctx, GPU_VARIABLE).is_some() {
             let gpu = self.gpu(ctx);
             program
@@ -58,6 +59,7 @@ impl CommandHandler {
                 .extend(gpu.and_then(|gpu| gpu.files.nodes.first()).map(|node| ("RC_GPU_NODE".into(), node.into())));
             show(GPU_PERMISSION, gpu.map(GpuFiles::current_files));
         }
+
         let asked = variable(ctx, SENSORS_VARIABLE).into_iter().flat_map(|kinds| kinds.split(','));
         for kind in asked.filter(|kind| SENSOR_KINDS.contains(kind)) {
             // It may have been plugged in since the node started.

@@ -120,7 +120,8 @@ pub(super) fn with_changes(
     mut root: SystemRoot,
 ) -> io::Result<SystemRoot> {
     let top = &inputs.dirs.top;
-    let (all, mode) = (top.join(SystemRoot::OVERLAYS), top.metadata()?.mode());
+    let all = top.join(SystemRoot::OVERLAYS);
+    let mode = top.metadata()?.mode();
     if !all.exists() {
         system::set_mode(top, mode | 0o200)?;
         fs::create_dir(&all).and_then(|()| system::set_mode(&all, 0o711))?;

@@ -145,7 +145,8 @@ impl CommandHandler {
         let hosts = if has_own_network || detours.is_some() { routes.hosts(own_service) } else { Vec::new() };
         let listeners = routes.listeners();
         let sockets = matches!(access, ProgramAccess::Sockets) || !listeners.is_empty();
-        let (is_replica, mounts) = (replica::key_of(ctx).is_some(), inputs.data_mounts.clone());
+        let is_replica = replica::key_of(ctx).is_some();
+        let mounts = inputs.data_mounts.clone();
         let writes_proc = self.gpu(ctx).is_some_and(|gpu| gpu.maker == "nvidia");
         let system = match environment.system() {
             #[cfg(unix)]
@@ -189,7 +190,9 @@ impl CommandHandler {
         let mut process =
             process.map_err(|error| not_started(error, &payload.software, &self.software_remark(ctx, payload)))?;
         #[cfg(unix)]
-        if let Some(image) = inputs.image.as_ref().filter(|_| is_replica) {
+        if let Some(image) = inputs.image.as_ref()
+            && is_replica
+        {
             process.stop_signal = image.settings.stop_signal();
         }
         let sockets = process.take_sockets();

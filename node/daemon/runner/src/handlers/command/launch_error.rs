@@ -25,6 +25,7 @@ pub(super) fn not_started(error: LaunchError, software: &SoftwareRequest, remark
         }
         _ => return TaskError::new(ErrorClass::ResourceExhausted, error.to_string()),
     };
+
     let failed = |code: i32| {
         let mut why = format!("cannot start `{program}`: {}", strip_os_error_code(source));
         if code == 127 {
@@ -34,6 +35,7 @@ pub(super) fn not_started(error: LaunchError, software: &SoftwareRequest, remark
         let result = CommandResult::new(code, String::new(), format!("rc-node: {why}\n"));
         TaskError::task(why).with_result(result.to_value())
     };
+
     match source.kind() {
         ErrorKind::NotFound => failed(127),
         ErrorKind::PermissionDenied => failed(126),

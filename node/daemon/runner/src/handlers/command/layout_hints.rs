@@ -65,7 +65,8 @@ pub(super) fn hint(inputs: &WorkDirSnapshot, checkpoint: Option<&CheckpointOptio
     let mut paths =
         inputs.data_paths.iter().chain(inputs.files.keys()).take(INPUTS_MAX).filter(|_| inputs.folder.is_none());
     paths.find_map(|path| {
-        let (name, shown) = (Path::new(path.file_name()?), path.display());
+        let name = Path::new(path.file_name()?);
+        let shown = path.display();
         let tmp_dirs = [Path::new("/tmp"), Path::new("/rc-node/tmp"), &inputs.dirs.tmp];
         if tmp_dirs.iter().any(|dir| reports(MISSING, &dir.join(path))) || reports(&["symbolic link"], path) {
             let spelling = "use its relative path, or begin with `export HOME=$PWD TMPDIR=$PWD`";

@@ -198,7 +198,8 @@ mod tests {
     #[test]
     fn a_victim_that_was_never_measured_shows_in_the_peak() {
         let was_hit = |peak_mib: u64| {
-            let (earlier, kills) = (SystemKills(Some(u64::MAX)), SystemKills::read());
+            let earlier = SystemKills(Some(u64::MAX));
+            let kills = SystemKills::read();
             let mut watch = KillWatch { kills: [earlier; 2], has_had_children: true, ..KillWatch::default() };
             watch.note(20 << 20, earlier);
             watch.looked();

@@ -76,7 +76,9 @@ pub(super) fn reported(line: &str) -> Option<&str> {
     // The reports of two programs in a pipeline may run into each other.
     let line = if line.ends_with(": not found") { line.split_inclusive(": not found").next()? } else { line };
     let mut fields = line.rsplit(": ");
-    let (why, program, before) = (fields.next()?, fields.next()?, fields.next()?);
+    let why = fields.next()?;
+    let program = fields.next()?;
+    let before = fields.next()?;
     // Other programs write `NAME: not found`, too. A shell puts its name or the number of a line before that.
     let is_shell = before.ends_with("sh") || before.trim_start_matches("line ").parse::<u32>().is_ok();
     let is_missing =
@@ -126,6 +128,7 @@ pub(super) fn input_texts(inputs: &WorkDirSnapshot, names: &BTreeSet<String>) ->
     if names.is_empty() {
         return Vec::new();
     }
+
     let read = |(dir, path): (&Path, &Path)| {
         let name = path.file_name().filter(|name| name.to_str().is_some_and(|name| names.contains(name)))?;
         let work = OpenDirectory::open(&inputs.dirs.work).ok()?;
@@ -135,6 +138,7 @@ pub(super) fn input_texts(inputs: &WorkDirSnapshot, names: &BTreeSet<String>) ->
         file.take(SCRIPT_BYTES_MAX).read_to_end(&mut bytes).ok()?;
         (!bytes.contains(&0)).then(|| String::from_utf8_lossy(&bytes).into_owned())
     };
+
     let given = inputs.files.keys().map(|path| (Path::new(""), path.as_path()));
     given
         .chain(inputs.lent_folder.iter().flat_map(|folder| folder.paths()))

@@ -62,9 +62,11 @@ impl PipePumps {
         if let Some(pipe) = process.stdout.take() {
             pumps.read(OutputStream::Stdout, pipe);
         }
+
         if let Some(pipe) = process.stderr.take() {
             pumps.read(OutputStream::Stderr, pipe);
         }
+
         pumps.writer = process.stdin.take().zip(input).map(|(mut pipe, input)| {
             boxed::spawn(async move {
                 // An error means that the process closed its stdin early, which it may do.
@@ -78,13 +80,16 @@ impl PipePumps {
     }
 
     fn new(ctx: &TaskContext, whole: OutputSpill) -> Self {
-        let (ended, done) = (CancellationToken::new(), CancellationToken::new());
+        let ended = CancellationToken::new();
+        let done = CancellationToken::new();
         Self { readers: Vec::with_capacity(2), ended, done, writer: None, whole, ctx: ctx.clone() }
     }
 
     fn read(&mut self, stream: OutputStream, mut pipe: impl AsyncRead + PipeEnd + Send + Unpin + 'static) {
         let spill = if stream == OutputStream::Stdout { &self.whole.stdout } else { &self.whole.stderr }.clone();
-        let (ctx, ended, done) = (self.ctx.clone(), self.ended.clone(), self.done.clone());
+        let ctx = self.ctx.clone();
+        let ended = self.ended.clone();
+        let done = self.done.clone();
         let reader = async move { collect(&ctx, (stream, &mut pipe), &spill, (&ended, &done), |_| {}).await };
         self.readers.push(boxed::spawn(reader));
     }
@@ -131,6 +136,7 @@ pub(super) async fn collect(
             read = pipe.read(&mut buffer[..room]) => Some(read),
             () = async { sleep(SILENCE_MAX).await }, if cfg!(windows) && left.is_some() => break,
         };
+
         let chunk = match read {
             Some(Ok(count @ 1..)) => &buffer[..count],
             Some(_) => break,
@@ -139,6 +145,7 @@ pub(super) async fn collect(
                 continue;
             }
         };
+
         left = left.map(|left| left - chunk.len());
         let turn = match &placeholders {
             Some(placeholders) => placeholders.before_output(stream, ended).await,
@@ -147,6 +154,7 @@ pub(super) async fn collect(
         if stream == OutputStream::Stdout && placeholders.as_ref().is_some_and(|it| it.is_output_void()) {
             continue;
         }
+
         spill.lock().await.pass_on(ctx, stream, chunk).await;
         drop(turn);
         note(chunk);
@@ -155,6 +163,7 @@ pub(super) async fn collect(
             sleep(PAUSE).await;
         }
     }
+
     spill.lock().await.pass_on(ctx, stream, &[]).await;
 }
 
@@ -167,7 +176,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_reader_that_is_late_loses_nothing_although_the_pipe_stays_open() {
-        let (ctx, whole) = (TaskContext::detached("t"), OutputSpill::default());
+        let ctx = TaskContext::detached("t");
+        let whole = OutputSpill::default();
         let (reader, mut writer) = io::pipe().unwrap();
         let written = vec![b'x'; 2 * CHUNK_BYTES];
         writer.write_all(&written).unwrap();

@@ -62,6 +62,7 @@ impl StreamSpill {
         if self.bytes <= kept_max || self.bytes > STREAM_BYTES_MAX + self.extra_bytes {
             return;
         }
+
         let (mut draft, beginning) = match draft {
             Some(draft) => (draft, Vec::new()),
             None if before <= kept_max && ctx.blobs().is_some_and(|blobs| blobs.has_plenty()) => {
@@ -71,6 +72,7 @@ impl StreamSpill {
             // It is not stored, or could not be.
             None => return,
         };
+
         let written = async {
             draft.pipe.write_all(&beginning).await?;
             draft.pipe.write_all(chunk).await

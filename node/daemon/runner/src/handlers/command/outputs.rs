@@ -177,6 +177,7 @@ async fn store_archive(
             };
             entry.write(tokio::fs::File::from_std(file), &mut sink).await?;
         }
+
         archive::finish(&mut sink).await
     };
 

@@ -301,15 +301,19 @@ impl CommandHandler {
         command: &CheckedCommand,
         inputs: &WorkDirSnapshot,
     ) -> Option<CommandPlaceholders> {
-        let (scope, reruns) = (&ctx.settings().scope, &ctx.settings().reruns);
+        let scope = &ctx.settings().scope;
+        let reruns = &ctx.settings().reruns;
         let of_command = |dir| CommandPlaceholders::new(dir, ctx, &unequipped::named_in(command, inputs), &inputs.dirs);
         // A checkpoint or a volume would keep what the attempt has done without its program.
         let keeps_state = command.checkpoint.is_some() || command.volume.is_some();
         let has_own_path = command.env.iter().any(|(name, _)| name == "PATH");
         let is_excluded = cfg!(windows) || !command.may_move() || keeps_state || has_own_path || scope.has_old_layout;
-        let submitter = reruns.submitter.filter(|_| !is_excluded)?;
-        let (others, has_fallback) =
-            (reruns.permitted(RerunCause::Placeholder), reruns.permits_here(RerunCause::Fallback));
+        let submitter = reruns.submitter?;
+        if is_excluded {
+            return None;
+        }
+        let others = reruns.permitted(RerunCause::Placeholder);
+        let has_fallback = reruns.permits_here(RerunCause::Fallback);
         // A script that chooses among programs must not choose one that vanishes with its output, and that no device has.
         let may_be_misled = reruns.is_single && !unequipped::named_in(command, inputs).probed.is_empty();
         let allows_all = !reruns.has_named_devices && !may_be_misled;
@@ -358,7 +362,8 @@ impl CommandHandler {
             names.filter(|it| is_listed_name(it) && (may_fall_back(it) || is_offered(it))).cloned(),
         );
 
-        let (root, shell) = (self.work_root.clone(), self.programs.places.get()?.shell()?);
+        let root = self.work_root.clone();
+        let shell = self.programs.places.get()?.shell()?;
         let create = move || (!names.is_empty()).then(|| PlaceholderDir::create(&root, &shell, names)).transpose();
         // On a full disk, the command runs without them.
         let dir = tokio::task::spawn_blocking(create).await.ok()?.ok()?.map(Arc::new);

@@ -128,7 +128,8 @@ impl CommandHandler {
     }
 
     async fn keep_running(&self, run: &ReplicaRun<'_>) -> Result<Value, TaskError> {
-        let (ctx, mut ends) = (run.ctx, 0);
+        let ctx = run.ctx;
+        let mut ends = 0;
         while !ctx.is_cancelled() {
             let begun = Instant::now();
             let (end, stop) = self.run_once(run).await?;
@@ -137,6 +138,7 @@ impl CommandHandler {
                 let result = CommandResult::new(end.exit.code(), String::new(), String::new());
                 Err(TaskError::task(why).with_result(result.to_value()))
             };
+
             let how = match (stop, &end.why, end.exit.signal()) {
                 _ if ctx.is_cancelled() => break,
                 (Some(ReplicaStop::Unused), ..) => {
@@ -153,16 +155,19 @@ impl CommandHandler {
                 _ if let Some(hint) = run.image_hint() => format!("exited with code {} ({hint})", end.exit.code()),
                 _ => format!("exited with code {}", end.exit.code()),
             };
+
             run.replica.restarts(begun.elapsed(), &how);
             ends = if begun.elapsed() >= STEADY_RUN { 1 } else { ends + 1 };
             if ends == ENDS_MAX {
                 return failed(format!("the program ended {ends} times in a row; the last time it {how}"));
             }
+
             let pause = PAUSE_FIRST * (1 << (ends - 1));
             let notice = format!("rc-node: the program {how}; it starts again in {}\n", show_duration(pause));
             ctx.output(OutputStream::Stderr, notice.as_bytes());
             ctx.cancel_token().run_until_cancelled(tokio::time::sleep(pause)).await;
         }
+
         Err(TaskError::stopped())
     }
 
@@ -180,7 +185,7 @@ impl CommandHandler {
         };
         let adjust = |program: &mut ProgramSpec| port.into_iter().for_each(|port| name_port(program, port));
         let stdin = stdin_feed(ctx, payload.stdin.clone()).await?;
-        let of_device = declared.filter(|_| !has_own_network && cfg!(target_os = "linux"));
+        let of_device = if !has_own_network && cfg!(target_os = "linux") { declared } else { None };
         if of_device.is_some() {
             let mut words = payload.argv.iter().chain(payload.env.iter().map(|(_, value)| value));
             replica.free_declared_port(words.any(|word| word.contains("{port}") || word.contains("PORT"))).await;
@@ -196,7 +201,8 @@ impl CommandHandler {
         #[cfg(target_os = "linux")]
         locked(sandbox).clone_from(&process.entrance());
 
-        let (mut port, mut stop) = (port.map(|number| ProgramPort::new(number, sockets)), None);
+        let mut port = port.map(|number| ProgramPort::new(number, sockets));
+        let mut stop = None;
         if let Some(port) = &mut port
             && payload.software.has_image()
         {

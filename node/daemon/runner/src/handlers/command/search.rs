@@ -92,6 +92,7 @@ fn search_work(root: &OutputRoot, inputs: &WorkDirSnapshot, globs: &[String]) ->
         entries: 0,
         found: FoundOutputs { details, ..FoundOutputs::default() },
     };
+
     search.walk(&root.dir, Path::new(""), 0)?;
     if search.found.limit.is_none() {
         // The deepest first, so that a reader can remove them in this order.
@@ -99,6 +100,7 @@ fn search_work(root: &OutputRoot, inputs: &WorkDirSnapshot, globs: &[String]) ->
         let removed = removed.filter(|path| is_missed(inputs, globs, path) && !search.withholds(path));
         search.found.details.removed = removed.map(bytes_of).collect();
     }
+
     if inputs.folder.is_some() {
         // The search has not met the unchanged files.
         let is_input = |glob: &String| inputs.files.keys().any(|path| out_matches(glob.as_bytes(), &path_bytes(path)));
@@ -270,10 +272,12 @@ impl OutputSearch<'_> {
             if !self.has_other_kind(&path, about.kind) {
                 self.unmet.remove(path.as_path());
             }
+
             let is_asked = || self.globs.iter().any(|glob| Path::new(glob).starts_with(&path));
             if self.inputs.is_data(&path, &about) || (self.inputs.cache_dirs.contains(&path) && !is_asked()) {
                 continue;
             }
+
             if about.kind != FileKind::Directory {
                 self.file(dir, name, path, &about);
             } else if depth == 0 && self.inputs.is_reused && !self.may_match_below(name) {
@@ -293,6 +297,7 @@ impl OutputSearch<'_> {
                 }
             }
         }
+
         Ok(names.is_empty() && changed.is_none())
     }
 
@@ -333,23 +338,28 @@ impl OutputSearch<'_> {
         if self.inputs.secret_files.contains(&path) {
             return;
         }
+
         let copied = self.inputs.files.get(&path);
         if copied.is_none() && path == Path::new(TASK_FILE) {
             return;
         }
+
         let is_unchanged = copied.is_some_and(|copied| copied.is_unchanged(about));
         if !is_unchanged && self.withholds(&path) {
             return;
         }
+
         if !self.matches(&path) {
             if !is_unchanged {
                 self.leave(&path);
             }
             return;
         }
+
         if is_unchanged && copied.is_some_and(|copied| copied.in_tree.is_some()) {
             return;
         }
+
         if about.kind == FileKind::Link {
             return match link_target(self.inputs, &path) {
                 Ok(target) if is_in_scratch(&self.inputs.dirs, &target) => {
@@ -363,6 +373,7 @@ impl OutputSearch<'_> {
                 Err(error) => self.skip(&path, &format!("cannot be read: {error}"), SkipKind::Lost),
             };
         }
+
         if let Some(why) = self.root.why_not(&self.inputs.dirs, about) {
             let kind = if about.kind == FileKind::Regular { SkipKind::Lost } else { SkipKind::Special };
             return self.skip(&path, why, kind);
@@ -370,18 +381,21 @@ impl OutputSearch<'_> {
         if let Err(error) = dir.file(name) {
             return self.skip(&path, &format!("cannot be read: {error}"), SkipKind::Lost);
         }
+
         if about.names > 1 {
             let target = self.first_names.entry(about.inode).or_insert_with(|| bytes_of(&path)).clone();
             if target != bytes_of(&path) {
                 self.found.details.links.push(FileLink { path: bytes_of(&path), target, hard: true });
             }
         }
+
         // The files of an archive are too many to be listed.
         match copied.filter(|copied| copied.blob.is_some() || copied.is_inline || copied.in_tree.is_some()) {
             Some(_) if is_unchanged => self.found.details.unchanged.push(bytes_of(&path)),
             Some(copied) if copied.is_replaced(about) => self.found.details.replaced.push(bytes_of(&path)),
             _ => {}
         }
+
         if !(is_unchanged && self.inputs.skips_unchanged) {
             self.found.files.push(path);
         }
@@ -398,6 +412,7 @@ impl OutputSearch<'_> {
         if (is_usual && (given.is_some() || !is_empty)) || self.withholds(path) {
             return;
         }
+
         let has_files = self.found.files.last().is_some_and(|file| file.starts_with(path));
         if has_files || (is_empty || given.is_some()) && self.matches(path) {
             let details = FileDetails { path: Some(bytes_of(path)), mode: Some(mode), modified_ns, linked: false };
@@ -437,7 +452,8 @@ mod tests {
     #[test]
     fn only_regular_files_of_the_directory_are_stored() {
         let place = tempfile::tempdir().unwrap();
-        let (work, outside) = (place.path().join("work"), place.path().join("outside"));
+        let work = place.path().join("work");
+        let outside = place.path().join("outside");
         fs::create_dir_all(work.join("a/b")).unwrap();
         fs::create_dir_all(&outside).unwrap();
         fs::write(outside.join("secret.txt"), "secret").unwrap();

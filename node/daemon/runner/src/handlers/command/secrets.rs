@@ -32,6 +32,7 @@ impl CommandHandler {
         if payload.secrets.is_empty() {
             return Ok(Vec::new());
         }
+
         let approval = ctx.env().iter().find(|(name, _)| name == APPROVAL_VARIABLE);
         let approval: TaskApproval = approval.and_then(|(_, json)| serde_json::from_str(json).ok()).unwrap_or_default();
         let mut values = Vec::new();
@@ -45,8 +46,8 @@ impl CommandHandler {
             if let Some(place) = place {
                 placed.push((place.clone(), value.clone()));
             } else if let Some(path) = file.clone() {
-                let (inline, details) =
-                    (Some(value.as_slice().into()), FileDetails { mode: Some(0o600), ..FileDetails::default() });
+                let inline = Some(value.as_slice().into());
+                let details = FileDetails { mode: Some(0o600), ..FileDetails::default() };
                 payload.input_files.push(InputFile {
                     path,
                     blob: BlobHash([0; 32]),
@@ -65,6 +66,7 @@ impl CommandHandler {
             }
             values.push(value);
         }
+
         ctx.set_hidden_values(values);
         Ok(placed)
     }

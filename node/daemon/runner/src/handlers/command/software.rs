@@ -114,7 +114,8 @@ mod tests {
     #[test]
     fn another_user_gets_only_what_everybody_can_read() {
         let dir = tempfile::tempdir().unwrap();
-        let (open, closed) = (dir.path().join("open"), dir.path().join("closed"));
+        let open = dir.path().join("open");
+        let closed = dir.path().join("closed");
         for (path, mode) in [(&open, 0o755), (&closed, 0o700)] {
             fs::create_dir(path).unwrap();
             fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();

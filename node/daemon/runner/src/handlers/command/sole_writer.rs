@@ -23,10 +23,8 @@ pub(super) fn take_over(path: &Path) -> io::Result<File> {
     let lock = File::create(path)?;
     let mark = [OsStr::new(LOCK_VARIABLE), path.as_os_str()].join(OsStr::new("="));
     for _ in 0..TRIES {
-        let (mut system, kind) = (
-            System::new().map_err(|error| io::Error::other(error.to_string()))?,
-            ProcessRefreshKind::nothing().with_environ(UpdateKind::Always),
-        );
+        let mut system = System::new().map_err(|error| io::Error::other(error.to_string()))?;
+        let kind = ProcessRefreshKind::nothing().with_environ(UpdateKind::Always);
         system.refresh_processes_specifics(ProcessesToUpdate::All, true, kind);
         let killed = system.processes().values().filter(|it| it.environ().contains(&mark) && it.kill()).count();
         if killed == 0 && FileLock::try_lock(&lock).is_ok() {

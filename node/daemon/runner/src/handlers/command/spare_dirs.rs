@@ -33,7 +33,8 @@ pub(super) struct DirectoryTraits {
 }
 
 fn traits_of(dir: OwnedFd) -> io::Result<DirectoryTraits> {
-    let (mut names, mut value) = ([0_u8; 256], [0_u8; 256]);
+    let mut names = [0_u8; 256];
+    let mut value = [0_u8; 256];
     let length = flistxattr(&dir, &mut names[..])?;
     let mut attributes = names[..length].to_vec();
     for name in names[..length].split(|byte| *byte == 0).filter(|name| !name.is_empty()) {
@@ -43,7 +44,8 @@ fn traits_of(dir: OwnedFd) -> io::Result<DirectoryTraits> {
 
     let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
     futimens(&dir, &Timestamps { last_access: now, last_modification: now })?;
-    let (flags, it) = (ioctl_getflags(&dir).ok(), File::from(dir).metadata()?);
+    let flags = ioctl_getflags(&dir).ok();
+    let it = File::from(dir).metadata()?;
     Ok(DirectoryTraits { status: (it.ino(), it.mode(), it.uid(), it.gid(), it.size()), flags, attributes })
 }
 

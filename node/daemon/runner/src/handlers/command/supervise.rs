@@ -47,8 +47,10 @@ pub(super) async fn supervise(
     let suspended = processes.clone();
     let suspensions = ctx.suspension().follow(move |suspend| suspended.suspend(suspend));
 
-    let (is_replica, stop_time) = (bounds.may_rest, bounds.stop_time);
-    let (volume, placeholders) = (bounds.volume.clone(), bounds.placeholders.clone());
+    let is_replica = bounds.may_rest;
+    let stop_time = bounds.stop_time;
+    let volume = bounds.volume.clone();
+    let placeholders = bounds.placeholders.clone();
     let meter = UsageMeter::new(&process, bounds);
     volume.iter().for_each(|volume| volume.resume_snapshots(ctx, &processes));
     let spent = checkpoints.as_ref().map(|checkpoints| checkpoints.elapsed()).unwrap_or_default();

@@ -48,6 +48,7 @@ pub(super) async fn copy_trees(
     for tree in trees {
         inputs.make_directories(&tree.path, None).map_err(not_copied)?;
     }
+
     for InputTree { path, root } in trees {
         let bytes = TreeRoot::fetch(&source, *root).await.map_err(|failure| not_unpacked(ctx, failure))?.disk_bytes();
         inputs.make_room_for(ctx, bytes)?;
@@ -57,6 +58,7 @@ pub(super) async fn copy_trees(
         let dir = inputs.dirs.work.join(path);
         unpack(&source, *root, &dir, options).await.map_err(|failure| not_unpacked(ctx, failure))?;
     }
+
     let note = move || inputs.note_trees().map(|()| inputs);
     tokio::task::spawn_blocking(note).await.map_err(io::Error::other).flatten().map_err(not_copied)
 }

@@ -189,6 +189,7 @@ impl CommandHandler {
                     && reruns.permits_here(RerunCause::Fallback)
                     && command.checkpoint.is_none();
                 let awaited = started.iter().find(|name| missed.contains(**name) && !self.programs.has(name));
+
                 if let Some(name) = awaited
                     && needs.hides_errors
                     && inputs.placeholders.is_none()

@@ -48,6 +48,7 @@ fn find(dir: &OpenDirectory, path: &Path, inputs: Option<&WorkDirSnapshot>) -> O
             }
             _ => None,
         };
+
         if found.is_some() {
             return found;
         }
@@ -71,7 +72,9 @@ pub(super) async fn watch(ctx: &TaskContext, inputs: &Arc<WorkDirSnapshot>, repl
     let file = loop {
         // Activity during the rest counts, too.
         let (activity, ()) = tokio::join!(timeout(pause, replica.until_active()), sleep(rest));
-        let (began, inputs, task) = (Instant::now(), Arc::clone(inputs), ctx.task().to_owned());
+        let began = Instant::now();
+        let inputs = Arc::clone(inputs);
+        let task = ctx.task().to_owned();
         if let Ok(Some(file)) = tokio::task::spawn_blocking(move || written_file(&inputs, &task)).await {
             break file;
         }

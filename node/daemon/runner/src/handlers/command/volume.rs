@@ -66,7 +66,8 @@ impl CommandHandler {
 
         let copied = ctx.cancel_token().run_until_cancelled(Box::pin(volumes.copy_files(&wanted.name, &dir))).await;
         let copy = copied.ok_or_else(TaskError::stopped)?.map_err(|cause| unprovided(&wanted.name, &cause))?;
-        let (names_old_path, owner) = (names_old_path(payload, &inputs), inputs.user.map(|user| (user.uid, user.gid)));
+        let names_old_path = names_old_path(payload, &inputs);
+        let owner = inputs.user.map(|user| (user.uid, user.gid));
         let flattened = tokio::task::spawn_blocking(move || flatten(&dir, names_old_path, owner)).await;
         let names =
             flattened.map_err(|_| TaskError::stopped())?.map_err(|it| unprovided(&wanted.name, &it.to_string()))?;
@@ -132,7 +133,8 @@ impl CommandHandler {
 
         let dir = lease.dir().to_owned();
         let mut site = VolumeSite { seen: self.shelter.read_seen(&dir), dir, is_mounted, hidden: Vec::new() };
-        let (named, names_old_path) = (wanted.clone(), !keeps_folder && names_old_path(payload, &inputs));
+        let named = wanted.clone();
+        let names_old_path = !keeps_folder && names_old_path(payload, &inputs);
         let place = move || {
             let parts = match keeps_folder {
                 true => site.place_folder(&mut inputs)?,
@@ -149,12 +151,14 @@ impl CommandHandler {
         }
 
         let mut seen = vec![(PathBuf::new(), site.seen)];
-        for VolumePart { inner, place } in parts.iter().filter(|_| is_mounted) {
-            let aliased = inputs.alias.as_ref().and_then(|alias| alias.seen(place));
-            let plain =
-                place.strip_prefix("..").map_or_else(|_| work_seen.join(place), |it| work_seen.with_file_name(it));
-            let real = |path: PathBuf| inputs.image.as_ref().map(|image| image.real_path(&path)).unwrap_or(path);
-            seen.extend(aliased.into_iter().chain([plain]).map(real).map(|path| (inner.clone(), path)));
+        if is_mounted {
+            for VolumePart { inner, place } in parts.iter() {
+                let aliased = inputs.alias.as_ref().and_then(|alias| alias.seen(place));
+                let plain =
+                    place.strip_prefix("..").map_or_else(|_| work_seen.join(place), |it| work_seen.with_file_name(it));
+                let real = |path: PathBuf| inputs.image.as_ref().map(|image| image.real_path(&path)).unwrap_or(path);
+                seen.extend(aliased.into_iter().chain([plain]).map(real).map(|path| (inner.clone(), path)));
+            }
         }
         let linked = if is_mounted || keeps_folder { Vec::new() } else { parts };
         let work = inputs.dirs.work.clone();
@@ -213,7 +217,9 @@ impl CommandVolume {
 
     /// The last process has ended.
     pub(super) async fn processes_ended(&self, ctx: &TaskContext) -> Result<(), TaskError> {
-        let (work, dir, linked) = (self.work.clone(), self.granted(), self.linked.clone());
+        let work = self.work.clone();
+        let dir = self.granted();
+        let linked = self.linked.clone();
         let adopt = move || linked.iter().try_for_each(|part| adopt_replacement(&work, &dir, part));
         let adopted = tokio::task::spawn_blocking(adopt).await;
         self.forget_processes(ctx);

@@ -22,17 +22,21 @@ async fn needs_of(
     argv: &[String],
     (inputs, folder): (&WorkDirSnapshot, Option<&KeptFolder>),
 ) -> ShellNeeds {
-    let (mut needs, mut read) = (ShellNeeds::of(argv), BTreeSet::new());
+    let mut needs = ShellNeeds::of(argv);
+    let mut read = BTreeSet::new();
     for _ in 0..DEPTH_MAX {
         let unread = &needs.scripts - &read;
         let mut texts = input_texts(inputs, &unread);
-        if let Some(folder) = folder.filter(|_| !unread.is_empty()) {
+        if let Some(folder) = folder
+            && !unread.is_empty()
+        {
             let is_unread = |name: &[u8]| str::from_utf8(name).is_ok_and(|name| unread.contains(name));
             let is_script = |path: &[u8]| path.rsplit(|byte| *byte == b'/').next().is_some_and(is_unread);
             // The update of the folder reports a failure.
             let files = read_small_files(&TaskBlobs(ctx), folder.root, is_script, SCRIPTS_MAX).await;
             texts.extend(files.unwrap_or_default().into_iter().flat_map(String::from_utf8));
         }
+
         texts.iter().for_each(|text| needs.add_script(text));
         read.extend(unread);
     }

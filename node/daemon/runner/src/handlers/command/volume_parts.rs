@@ -81,14 +81,17 @@ impl VolumeSite {
             self.place(inputs, part)?;
         }
 
-        for name in view.into_iter().flatten().filter(|_| wanted.further.is_empty()) {
-            let (source, point) = (self.seen.join(name), top.join(name));
-            if self.is_mounted {
-                make_part(&self.dir, &point, owner)?;
-                inputs.data_mounts.push((source, wanted.dir.join(name)));
-                parts.push(VolumePart { inner: name.into(), place: wanted.dir.join(name) });
-            } else {
-                std::os::unix::fs::symlink(source, self.dir.join(point))?;
+        if wanted.further.is_empty() {
+            for name in view.into_iter().flatten() {
+                let source = self.seen.join(name);
+                let point = top.join(name);
+                if self.is_mounted {
+                    make_part(&self.dir, &point, owner)?;
+                    inputs.data_mounts.push((source, wanted.dir.join(name)));
+                    parts.push(VolumePart { inner: name.into(), place: wanted.dir.join(name) });
+                } else {
+                    std::os::unix::fs::symlink(source, self.dir.join(point))?;
+                }
             }
         }
         Ok(parts)
@@ -130,7 +133,8 @@ pub(super) fn adopt_replacement(
     top: &Path,
     VolumePart { inner, place: path }: &VolumePart,
 ) -> io::Result<()> {
-    let (mut parents, name) = (path.parent().unwrap_or(path).iter(), path.file_name().unwrap_or_default());
+    let mut parents = path.parent().unwrap_or(path).iter();
+    let name = path.file_name().unwrap_or_default();
     let parent = OpenDirectory::open(work).and_then(|top| parents.try_fold(top, |dir, name| dir.directory(name)));
     let is_replaced = |parent: &OpenDirectory| parent.status(name).is_ok_and(|it| it.kind == FileKind::Directory);
     let Some(parent) = parent.ok().filter(is_replaced) else { return Ok(()) };

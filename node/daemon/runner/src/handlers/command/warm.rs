@@ -98,6 +98,7 @@ impl CommandHandler {
             .map(|(time, _)| *time)
             .or(payload.warm)
             .filter(|_| !payload.software.has_image());
+
         let scope = &ctx.settings().scope;
         let affinity = scope.warm.as_ref().map(|(affinity, _)| *affinity);
         let task = idle_time.zip(affinity).map(|(idle_time, affinity)| {
@@ -106,16 +107,20 @@ impl CommandHandler {
             let is_shared = |name: &str| !ATTEMPT_VARIABLES.contains(&name) && !CHANGING_VARIABLES.contains(&name);
             let env: Vec<_> = ctx.env().iter().filter(|(name, _)| is_shared(name)).collect();
             let mut limits = TaskLimits { timeout: Duration::ZERO, ..ctx.limits().clone() };
-            (limits.stop_grace, limits.sandbox.seconds) = (Duration::ZERO, None);
+            limits.stop_grace = Duration::ZERO;
+            limits.sandbox.seconds = None;
+
             // Data or software that was damaged and made again has another path.
             let paths: Vec<_> = data.granted().chain(environment.granted()).collect();
             let shared =
                 format!("{:?}", (fields, env, scope, ctx.hidden_values(), limits, paths, &settings.own_program));
             WarmTask { settings, idle_time, affinity, key: blake3::hash(shared.as_bytes()) }
         });
+
         if variable(ctx, MEMORY_VARIABLE).is_some() {
             settings.pool.free_memory(task.as_ref().map(|task| task.key));
         }
+
         if let Some(gpu) = variable(ctx, GPU_VARIABLE) {
             settings.pool.free_gpu(gpu, task.as_ref().map(|task| task.key));
         }
@@ -130,7 +135,8 @@ impl CommandHandler {
         payload: CheckedCommand,
         umask: u32,
     ) -> Result<Value, TaskError> {
-        let (pool, kills) = (&task.settings.pool, SystemKills::now());
+        let pool = &task.settings.pool;
+        let kills = SystemKills::now();
         let (process, outcome) = loop {
             let input = open_input(ctx, payload.stdin.as_ref()).await?;
             let idle = pool.take(task.key).await;
@@ -140,12 +146,14 @@ impl CommandHandler {
                 None => self.start_warm(ctx, &task, &payload, umask).await?,
             };
             ctx.set_device_fault(None);
+
             let outcome = call::call(ctx, &mut process, input, payload.timeout).await;
             match outcome {
                 Ok(CallOutcome { end: CallEnd::Unread, .. }) if was_idle => process.end().await,
                 outcome => break (process, outcome),
             }
         };
+
         let (end, ended) = match outcome {
             Ok(CallOutcome { end, ended }) => (Some(end), Ok(ended)),
             Err(error) => (None, Err(error)),
@@ -153,6 +161,7 @@ impl CommandHandler {
         let mut stays = matches!(end, Some(CallEnd::Answered { .. })) && process.memory_kills.count() == 0;
         // The real answer may still come, and must not reach the next task.
         let is_json = || serde_json::from_slice::<IgnoredAny>(&ctx.captured().0.bytes).is_ok();
+
         if stays
             && (end != Some(CallEnd::Answered { is_one_line: true })
                 || task.settings.own_program.is_some() && !is_json())
@@ -160,13 +169,16 @@ impl CommandHandler {
             ctx.output(OutputStream::Stderr, NOT_KEPT.as_bytes());
             stays = false;
         }
-        let (globs, killed) = (payload.output_globs.clone(), process.memory_kills.count() > 0);
+
+        let globs = payload.output_globs.clone();
+        let killed = process.memory_kills.count() > 0;
         let done = self.conclude(ctx, payload, Arc::clone(&process.inputs), ended, killed, kills).await;
         if stays && done.is_ok() && !ctx.is_cancelled() && process.remove_outputs(globs).await {
             pool.put(task.key, variable(ctx, GPU_VARIABLE), task.idle_time, process);
         } else {
             process.end().await;
         }
+
         match (done, end) {
             (Err(error), Some(CallEnd::Stalled)) => Err(TaskError { result: error.result, ..TaskError::task(STALLED) }),
             (Err(_), Some(CallEnd::NotOneLine)) => Err(TaskError::invalid(NOT_ONE_LINE)),
@@ -183,13 +195,15 @@ impl CommandHandler {
     ) -> Result<WarmProcess, TaskError> {
         ctx.set_device_fault(Some(rc_scheduler::DeviceFault::Unable));
         // The process has guards of its own, which keep its software and data beyond this task.
-        let (environment, data) = (self.environment(ctx, payload)?, self.data.acquire(ctx, &payload.data).await?);
+        let environment = self.environment(ctx, payload)?;
+        let data = self.data.acquire(ctx, &payload.data).await?;
         let user = self.shelter.other_user();
         let dir = WorkDir::create(&self.work_root, user, TaskDirs::single, None).await?;
         let mut inputs =
             files::copy_inputs(ctx, &dir.dirs, payload, (data.placements(&self.shelter), &self.folders), user, umask)
                 .await?;
         inputs.is_reused = true;
+
         let task_file = inputs.create_own(TASK_FILE.as_ref()).map_err(not_prepared)?;
         // No other process of any node on this host has that name, so it identifies the children of this one.
         let name = dir.dirs.top.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -201,6 +215,7 @@ impl CommandHandler {
             program.env.retain(|(name, _)| ATTEMPT_VARIABLES.iter().all(|own| name != *own));
             program.env.extend(own);
         };
+
         let launched = self
             .launch(
                 ctx,
@@ -210,6 +225,7 @@ impl CommandHandler {
                 adjust,
             )
             .await?;
+
         let guards = (dir, data, environment, task.settings.pool.list(task.affinity));
         WarmProcess::new(launched, inputs, task_file, format!("RC_WARM={name}"), guards).map_err(not_prepared)
     }

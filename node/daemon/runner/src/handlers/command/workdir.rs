@@ -103,6 +103,7 @@ impl WorkDir {
             };
             dir.dirs.create(user).map(|()| dir)
         };
+
         let made = tokio::task::spawn_blocking(create).await.map_err(io::Error::other);
         made.flatten().map_err(|e| {
             TaskError::new(

@@ -45,6 +45,7 @@ pub(super) fn read(
     if size > bytes_max {
         return Err(too_long(bytes_max, "--max-file-size"));
     }
+
     let mut bytes = Vec::new();
     (&mut file).take(content_max + 1).read_to_end(&mut bytes)?;
     let small = bytes.len() as u64 <= content_max;
@@ -55,6 +56,7 @@ pub(super) fn read(
         (true, true) => Some(BASE64.encode(&bytes)),
         (true, false) => String::from_utf8(bytes).ok(),
     };
+
     match content {
         Some(content) => Ok(FileReadResult::Content { content, size: size_read, hash }),
         None => {
@@ -213,6 +215,7 @@ pub(super) fn list(place: &ResolvedPath<'_>) -> io::Result<Value> {
         let size = about.is_file().then(|| about.len());
         entries.push((entry.file_name(), kind(about.file_type()), size));
     }
+
     entries.sort();
     let entry = |(name, kind, size): (OsString, _, _)| {
         let mut entry = json!({"name": name.to_string_lossy(), "type": kind, "size": size});
@@ -222,6 +225,7 @@ pub(super) fn list(place: &ResolvedPath<'_>) -> io::Result<Value> {
         }
         entry
     };
+
     let shown: Vec<_> = entries.into_iter().map(entry).collect();
     Ok(json!({"entries": shown, "truncated": truncated}))
 }

@@ -32,6 +32,7 @@ impl FromStr for AllowedTarget {
                 (IpAddr::V4(text[..end].parse().map_err(|_| wrong())?), &text[end..])
             }
         };
+
         let (bits, port) = match rest.split_once(':') {
             Some((bits, port)) => (bits, Some(port.parse().map_err(|_| wrong())?)),
             None => (rest, None),

@@ -44,11 +44,14 @@ pub(super) async fn read(ctx: &TaskContext, body: &mut Incoming) -> Result<Respo
             },
         }
     }
+
     // Keeps the reason for a failure, because the blob store only reports that its source failed.
     let failed: Arc<OnceLock<TaskError>> = Arc::default();
     let told = Arc::clone(&failed);
-    let (mut total, bytes_max) = (0_u64, ctx.limits().file_bytes_max.min(BODY_BYTES_MAX));
+    let mut total = 0_u64;
+    let bytes_max = ctx.limits().file_bytes_max.min(BODY_BYTES_MAX);
     let by = if bytes_max < BODY_BYTES_MAX { " (--max-file-size)" } else { "" };
+
     let bounded = stream::once(async { Ok(Bytes::from(start)) }).chain(chunks).map(move |chunk| {
         let chunk = chunk.map_err(broken).and_then(|chunk: Bytes| {
             total += chunk.len() as u64;
@@ -62,6 +65,7 @@ pub(super) async fn read(ctx: &TaskContext, body: &mut Incoming) -> Result<Respo
             io::Error::other(text)
         })
     });
+
     let stored = ctx.put_blob(StreamReader::new(Box::pin(bounded))).await;
     stored.map(ResponseContent::Blob).map_err(|error| failed.get().cloned().unwrap_or(error))
 }

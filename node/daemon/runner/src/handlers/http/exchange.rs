@@ -99,18 +99,21 @@ async fn follow(
     for number in 0..=redirects_max {
         let connection = dialler.dial(&hop.url).await.inspect_err(|error| {
             // Owners allow different addresses. After a redirect, a server has already received the request.
-            if let Some(ctx) = ctx.filter(|_| number == 0)
+            if let Some(ctx) = ctx
+                && number == 0
                 && matches!(error.class, ErrorClass::PermissionDenied | ErrorClass::UnsupportedOperation)
             {
                 ctx.set_device_fault(Some(DeviceFault::Unable));
             }
         })?;
+
         let answer = hop.send_on(connection, dialler.proxy_for(&hop.url)).await?;
         match hop.redirect(&answer.response)? {
             Some(next) => hop = next,
             None => return Ok((hop.url, answer)),
         }
     }
+
     Err(TaskError::task(format!(
         "more than {redirects_max} redirects, the last one to {}",
         hop.url.host_str().unwrap_or_default()
@@ -136,6 +139,7 @@ pub(super) async fn ask(
             read.extend_from_slice(&part);
         }
     }
+
     let mut response = Response::new(read.freeze());
     *response.status_mut() = answer.response.status();
     *response.headers_mut() = std::mem::take(answer.response.headers_mut());
@@ -191,6 +195,7 @@ impl RedirectHop {
             Ok(request) => sender.send_request(request).await.map_err(|e| self.send_error(&e)),
             Err(error) => Err(error),
         };
+
         match sent {
             Ok(response) => Ok(StreamingResponse { response, redirected_to: None, driver }),
             Err(error) => {
@@ -223,12 +228,14 @@ impl RedirectHop {
         let mut request = Request::new(Full::new(self.body.clone()));
         *request.method_mut() = self.method.clone();
         *request.uri_mut() = path;
+
         let headers = request.headers_mut();
         headers.extend(self.headers.clone());
         headers.extend(proxy.and_then(|proxy| Some((PROXY_AUTHORIZATION, proxy.basic_auth()?.clone()))));
         headers.insert(HOST, host);
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
         headers.entry(ACCEPT).or_insert(HeaderValue::from_static("*/*"));
+
         let own = HeaderValue::from_static(concat!("rc-node/", env!("CARGO_PKG_VERSION")));
         headers.entry(USER_AGENT).or_insert(own);
         Ok(request)
@@ -243,6 +250,7 @@ impl RedirectHop {
             StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => false,
             _ => return Ok(None),
         };
+
         let Some(location) = answer.headers().get(LOCATION) else { return Ok(None) };
         let bad = |why: String| TaskError::task(format!("cannot follow the redirect: {why}"));
         let location = str::from_utf8(location.as_bytes()).map_err(|e| bad(e.to_string()))?;
@@ -251,6 +259,7 @@ impl RedirectHop {
         if self.url.scheme() == "https" && url.scheme() == "http" {
             return Err(bad("it leads from https to http".to_owned()));
         }
+
         let mut next = Self {
             url,
             typed: None,
@@ -258,12 +267,14 @@ impl RedirectHop {
             headers: self.headers.clone(),
             body: self.body.clone(),
         };
+
         if to_get {
             next.method = Method::GET;
             next.body = Bytes::new();
             next.headers.remove(CONTENT_TYPE);
             next.headers.remove(CONTENT_LENGTH);
         }
+
         if next.url.origin() != self.url.origin() {
             // Credentials for one server must not be sent to another.
             next.headers.remove(AUTHORIZATION);

@@ -94,7 +94,8 @@ pub(super) struct PrintCollector {
 
 impl PrintCollector {
     pub(super) fn new(bytes_max: usize, send_part: SendPart) -> Self {
-        let (text, last) = (String::new(), Instant::now());
+        let text = String::new();
+        let last = Instant::now();
         Self { text, more: false, bytes_max, sent: 0, at_once: LINES_AT_ONCE, last, send_part }
     }
 
@@ -152,6 +153,7 @@ pub(super) fn evaluate(
         let text = format!("UnicodeError: `{half}` is half a character, which is not supported; write the whole one");
         return Err((EvalFailure::Raised, format!("{text}{SUBSET_NOTE}")));
     }
+
     // Trims a single line, because leading spaces would be an indentation error.
     let code = if expression.contains('\n') { expression.to_owned() } else { expression.trim().to_owned() };
     let begin = Instant::now();
@@ -165,6 +167,7 @@ pub(super) fn evaluate(
     if value.deep_host_size() > RESULT_BYTES_MAX {
         return Err(too_large());
     }
+
     match json(&value, 0) {
         Some(result) => Ok(EvalValue { result, repr: None }),
         None => {
@@ -217,6 +220,7 @@ fn json(value: &MontyObject, depth: usize) -> Option<Value> {
     if depth > RESULT_DEPTH_MAX {
         return None;
     }
+
     let list = |items: &[MontyObject]| items.iter().map(|item| json(item, depth + 1)).collect::<Option<Vec<_>>>();
     Some(match value {
         MontyObject::None => Value::Null,

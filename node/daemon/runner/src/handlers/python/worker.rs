@@ -34,8 +34,10 @@ fn watch_memory() -> Option<mpsc::Sender<(u64, mpsc::Receiver<()>)>> {
     if rustix::process::getrlimit(rustix::process::Resource::Data).current.is_some() {
         return None;
     }
+
     let peak = || own_usage().memory_bytes_max.unwrap_or(0);
-    let (at_start, (watch, evaluations)) = (peak(), mpsc::channel::<(u64, mpsc::Receiver<()>)>());
+    let at_start = peak();
+    let (watch, evaluations) = mpsc::channel::<(u64, mpsc::Receiver<()>)>();
     let look = move || {
         for (bytes_max, ended) in evaluations {
             while ended.recv_timeout(LOOK_EVERY) == Err(mpsc::RecvTimeoutError::Timeout) {

@@ -141,6 +141,7 @@ impl WasmInterpreter {
             .tables(16)
             .memories(1)
             .build();
+
         let limits = WasmLimiter { store, memory_refused: false };
         let mut store = Store::new(&self.engine, WasmHostState { wasi, limits });
         store.limiter(|state| &mut state.limits);
@@ -149,6 +150,7 @@ impl WasmInterpreter {
             fuel: bounds.fuel.unwrap_or(u64::MAX),
             store: &mut store,
         };
+
         let end = run
             .start(&self.linker, module, call)
             .unwrap_or_else(|WasmRunError(why, text)| WasmOutcome::Failed(why, text));
@@ -177,6 +179,7 @@ impl WasmRun<'_> {
         // The start function runs without checks of the clock. If it takes too long, the pool kills this worker.
         let all = self.fuel;
         self.set_fuel(all)?;
+
         let instance = linker.instantiate_and_start(&mut *self.store, module);
         let instance = match instance {
             Ok(instance) => instance,
@@ -184,11 +187,13 @@ impl WasmRun<'_> {
         };
         self.fuel = self.store.get_fuel().unwrap_or(0);
         self.set_fuel(0)?;
+
         if let Some(begin) = instance.get_func(&*self.store, "_initialize")
             && let Err(end) = self.call(begin, &[], &mut [])?
         {
             return Ok(end);
         }
+
         match call {
             WasmCall::Program(_) => {
                 let start = self.export(&instance, module, START)?;
@@ -293,7 +298,8 @@ fn no_function(module: &Module, name: &str) -> String {
 fn check_imports(module: &Module) -> Result<(), WasmRunError> {
     for import in module.imports() {
         if import.module() != wasi::MODULE || !wasi::offers(import.name()) {
-            let (from, name) = (short(import.module()), short(import.name()));
+            let from = short(import.module());
+            let name = short(import.name());
             let offered = format!("only functions of `{}` are available", wasi::MODULE);
             return Err(WasmRunError::unfit(format!("the module imports `{name}` from `{from}`; {offered}")));
         }
@@ -312,6 +318,7 @@ fn parameters(name: &str, types: &[ValType], args: &[Value]) -> Result<Vec<Val>,
         let message = format!("`{name}` takes {} parameters, and `args` has {}", types.len(), args.len());
         return Err(WasmRunError::unfit(message));
     }
+
     let one = |(index, (ty, arg)): (usize, (&ValType, &Value))| {
         let integer = || arg.as_i64().or_else(|| arg.as_u64().map(u64::cast_signed));
         let value = match ty {
@@ -325,6 +332,7 @@ fn parameters(name: &str, types: &[ValType], args: &[Value]) -> Result<Vec<Val>,
             ValType::F64 => arg.as_f64().map(|x| Val::F64(x.into())),
             _ => None,
         };
+
         let wrong = || WasmRunError::unfit(format!("`args[{index}]` of `{name}` must be of type {ty:?}"));
         value.ok_or_else(wrong)
     };

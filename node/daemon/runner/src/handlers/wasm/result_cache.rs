@@ -54,12 +54,14 @@ impl ResultCache {
         if bytes > BYTES_MAX / 2 {
             return;
         }
+
         let mut kept = self.kept();
         if let Some(before) = kept.by_key.insert(key, result) {
             kept.bytes -= before.bytes();
         } else {
             kept.order.push_back(key);
         }
+
         kept.bytes += bytes;
         while kept.bytes > BYTES_MAX || kept.order.len() > ENTRIES_MAX {
             let Some(oldest) = kept.order.pop_front() else { return };

@@ -223,6 +223,7 @@ fn define(linker: &mut Linker<WasmHostState>) -> Result<(), wasmi::errors::Linke
         };
         linker.func_new(MODULE, name, FuncType::new(params, [ValType::I32]), refuse)?;
     }
+
     linker.func_wrap(MODULE, "proc_exit", |code: i32| -> Result<(), Error> { Err(Error::i32_exit(code)) })?;
     linker.func_wrap(
         MODULE,
@@ -231,6 +232,7 @@ fn define(linker: &mut Linker<WasmHostState>) -> Result<(), wasmi::errors::Linke
             with(&mut c, |guest, wasi| sizes(guest, &wasi.args, count, bytes))
         },
     )?;
+
     linker.func_wrap(MODULE, "args_get", |mut c: Caller<'_, WasmHostState>, list: u32, text: u32| -> WasiResult {
         with(&mut c, |guest, wasi| texts(guest, &wasi.args, list, text))
     })?;
@@ -241,6 +243,7 @@ fn define(linker: &mut Linker<WasmHostState>) -> Result<(), wasmi::errors::Linke
             with(&mut c, |guest, wasi| sizes(guest, &wasi.env, count, bytes))
         },
     )?;
+
     linker.func_wrap(
         MODULE,
         "environ_get",
@@ -248,6 +251,7 @@ fn define(linker: &mut Linker<WasmHostState>) -> Result<(), wasmi::errors::Linke
             with(&mut c, |guest, wasi| texts(guest, &wasi.env, list, text))
         },
     )?;
+
     linker.func_wrap(
         MODULE,
         "clock_res_get",
@@ -255,6 +259,7 @@ fn define(linker: &mut Linker<WasmHostState>) -> Result<(), wasmi::errors::Linke
             with(&mut c, |guest, _| if clock > 3 { Err(INVAL) } else { guest.put_u64(out, 1_000) })
         },
     )?;
+
     linker.func_wrap(
         MODULE,
         "clock_time_get",
@@ -262,12 +267,14 @@ fn define(linker: &mut Linker<WasmHostState>) -> Result<(), wasmi::errors::Linke
             with(&mut c, |guest, wasi| if clock > 3 { Err(INVAL) } else { guest.put_u64(out, wasi.now(clock)) })
         },
     )?;
+
     linker.func_wrap(MODULE, "random_get", |mut c: Caller<'_, WasmHostState>, at: u32, bytes: u32| -> WasiResult {
         with(&mut c, |guest, wasi| {
             wasi.random.fill(guest.slice_mut(at, bytes)?);
             Ok(())
         })
     })?;
+
     linker.func_wrap(
         MODULE,
         "fd_read",
@@ -275,6 +282,7 @@ fn define(linker: &mut Linker<WasmHostState>) -> Result<(), wasmi::errors::Linke
             with(&mut c, |guest, wasi| read(guest, wasi, fd, list, n, out))
         },
     )?;
+
     linker.func_wrap(
         MODULE,
         "fd_write",
@@ -282,6 +290,7 @@ fn define(linker: &mut Linker<WasmHostState>) -> Result<(), wasmi::errors::Linke
             with(&mut c, |guest, wasi| write(guest, wasi, fd, list, n, out))
         },
     )?;
+
     linker.func_wrap(MODULE, "fd_fdstat_get", |mut c: Caller<'_, WasmHostState>, fd: u32, out: u32| -> WasiResult {
         with(&mut c, |guest, _| guest.put_stream(fd, out, 24))
     })?;
@@ -292,6 +301,7 @@ fn define(linker: &mut Linker<WasmHostState>) -> Result<(), wasmi::errors::Linke
             with(&mut c, |guest, _| guest.put_stream(fd, out, 64))
         },
     )?;
+
     linker.func_wrap(
         MODULE,
         "poll_oneoff",
@@ -358,6 +368,7 @@ fn read(guest: &mut GuestMemory<'_>, wasi: &mut WasiContext, fd: u32, list: u32,
     if fd != 0 {
         return Err(BADF);
     }
+
     let mut total = 0;
     for index in 0..n.min(BUFFERS_MAX) {
         let (at, bytes) = guest.buffer(list, index)?;
@@ -371,6 +382,7 @@ fn read(guest: &mut GuestMemory<'_>, wasi: &mut WasiContext, fd: u32, list: u32,
             break;
         }
     }
+
     guest.put_u32(out, length(total)?)
 }
 

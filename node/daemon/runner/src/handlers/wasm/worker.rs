@@ -44,6 +44,7 @@ impl WasmWorker {
         });
         let spoilt = matches!(end, WasmOutcome::Failed(WasmFailure::Broken, _));
         let after = own_usage();
+
         let reply = WasmReply {
             end,
             stdout_bytes: stdout.bytes.len(),
@@ -53,6 +54,7 @@ impl WasmWorker {
             cpu_micros: after.cpu_micros.zip(before.cpu_micros).map(|(after, before)| after.saturating_sub(before)),
             memory_bytes: after.memory_bytes_max,
         };
+
         let mut tail = stdout.bytes;
         tail.extend_from_slice(&stderr.bytes);
         let mut frame = WorkerFrame::new(&reply, tail)?;

@@ -152,6 +152,7 @@ impl WorkerPool {
         // The semaphore is never closed.
         let _permit = inner.permits.acquire().await.map_err(|_| TaskError::stopped())?;
         let bytes = request.to_bytes().map_err(|e| TaskError::invalid(e.to_string()))?;
+
         loop {
             let idle = if usual { inner.idle().workers.pop() } else { None };
             let (mut worker, warm) = match idle {
@@ -159,6 +160,7 @@ impl WorkerPool {
                 None => (inner.start(memory_bytes).await?, false),
             };
             let answer = timeout(limit.saturating_add(DEADLINE_SLACK), worker.ask(&bytes, cpu_percent, part));
+
             match answer.await {
                 Ok(Ok(reply)) => {
                     inner.put_back(worker, reply.spoilt || !usual);
@@ -196,13 +198,16 @@ impl WorkerPoolInner {
                 stack_bytes: Some(STACK_BYTES),
             },
         };
+
         let failed = |message: String| TaskError::new(ErrorClass::ResourceExhausted, message);
         let mut process = self.launcher.launch(program).await.map_err(|e| failed(e.to_string()))?;
         let pipes = process.stdin.take().zip(process.stdout.take());
         let (stdin, stdout) = pipes.ok_or_else(|| failed("cannot connect to the worker process".to_owned()))?;
         // Nobody reads the worker's stderr. Closed, it cannot block the worker.
         process.stderr = None;
-        let (stdout, idle_since) = (BufReader::new(stdout), Instant::now());
+
+        let stdout = BufReader::new(stdout);
+        let idle_since = Instant::now();
         Ok(WorkerProcess { process, stdin, stdout, requests: 0, memory_bytes, idle_since })
     }
 
@@ -275,6 +280,7 @@ impl WorkerProcess {
                 part(&frame.tail);
             }
         };
+
         // A worker has one thread.
         let Some(percent) = cpu_percent.filter(|percent| *percent < 100.0) else { return exchange.await };
         let reply = tokio::select! {

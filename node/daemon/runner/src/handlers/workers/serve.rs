@@ -28,10 +28,12 @@ pub(in crate::handlers) fn serve(mut answer: impl FnMut(WorkerFrame) -> io::Resu
         }
         Ok(())
     };
+
     // A restriction that this system lacks is no error; the device record says what the device enforces.
     if restrict_worker(&WorkerGrants::default()).is_err() {
         return ExitCode::FAILURE;
     }
+
     match serve() {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,

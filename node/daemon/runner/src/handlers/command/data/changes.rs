@@ -99,7 +99,9 @@ pub(super) struct ChangeDetector {
 
 impl ChangeDetector {
     pub(super) fn new(dir: &Path, exposure: DataExposure) -> io::Result<Self> {
-        let (all, sample, state) = (FileDigest::default(), Default::default(), ViewState::Intact);
+        let all = FileDigest::default();
+        let sample = Default::default();
+        let state = ViewState::Intact;
         let mut made =
             Self { exposure, all, entries: 0, directories: 0, all_bytes: 0, own_bytes: 0, sample, watch: None, state };
         walk(dir, |path, about| {
@@ -114,6 +116,7 @@ impl ChangeDetector {
             made.all_bytes += about.blocks() * 512;
             made.own_bytes += if is_link { 0 } else { about.blocks() * 512 };
         })?;
+
         if made.is_large() {
             // Starts the watch.
             made.state(dir);
@@ -160,6 +163,7 @@ impl ChangeDetector {
             self.watch = self.watch.take().or(fresh);
             self.all.compare(walked.map(|()| now))
         };
+
         self.state = self.state.max(state);
         self.state
     }
@@ -190,7 +194,8 @@ impl ChangeWatch {
 
     /// Whether nothing was reported since the last call.
     fn is_quiet(&self) -> bool {
-        let (mut events, mut is_quiet) = ([0_u8; 4096], true);
+        let mut events = [0_u8; 4096];
+        let mut is_quiet = true;
         loop {
             match rustix::io::read(&self.0, &mut events[..]) {
                 Ok(1..) => is_quiet = false,

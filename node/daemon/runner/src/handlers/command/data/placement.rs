@@ -159,6 +159,7 @@ pub(super) fn replicate(from: &Path, to: &Path, method: DataMethod) -> io::Resul
     } else {
         fs::copy(from, to)?;
     }
+
     // Some file systems keep no dates.
     drop(File::open(to).and_then(|copy| copy.set_modified(metadata.modified()?)));
     Ok(())

@@ -142,7 +142,8 @@ impl ViewOrder<'_> {
         }
 
         let Self { hash, kind, exposure, .. } = *self;
-        let (root, name) = (self.root.to_owned(), self.name.clone());
+        let root = self.root.to_owned();
+        let name = self.name.clone();
         let view = blocking(move || {
             set_mode(&dir.0, RUNNABLE)?;
             let changes = ChangeDetector::new(&dir.0, exposure)?;
@@ -171,7 +172,9 @@ impl ViewOrder<'_> {
     }
 
     async fn place(&self, blob: PathBuf, mode: u32, path: PathBuf) -> Result<(), TaskError> {
-        let (from, to, may_link) = (blob.clone(), path.clone(), self.exposure != DataExposure::Writable);
+        let from = blob.clone();
+        let to = path.clone();
+        let may_link = self.exposure != DataExposure::Writable;
         let unlinked = move || (!(may_link && link(&from, mode, None, &to)?)).then(|| fs::metadata(&from)).transpose();
         let Some(about) = blocking(unlinked).await? else { return Ok(()) };
         self.reserve(about.len()).await?;
@@ -183,13 +186,15 @@ impl ViewOrder<'_> {
         let source = CheckedBlobs { ctx: self.ctx, files: Arc::default() };
         let not_unpacked = |failure| not_unpacked(self.ctx, failure);
         let mut bytes = TreeRoot::fetch(&source, self.hash).await.map_err(not_unpacked)?.disk_bytes();
-        let (top, may_link) = (path.clone(), self.exposure != DataExposure::Writable);
+        let top = path.clone();
+        let may_link = self.exposure != DataExposure::Writable;
         let prepare = move || {
             let can_link = may_link && fs::hard_link(root, &top).and_then(|()| fs::remove_file(&top)).is_ok();
             fs::create_dir(top).map(|()| can_link)
         };
         let mut options = UnpackOptions::default();
         options.read_only = true;
+
         if blocking(prepare).await? {
             for entry in find_entries(&source, self.hash, |_| true).await.map_err(not_unpacked)? {
                 bytes = bytes.saturating_sub(entry.large().map_or(0, |blob| blob.bytes));
@@ -201,6 +206,7 @@ impl ViewOrder<'_> {
                     .map_or(Ok(false), |from| link(from, mode, date_ns.map(from_nanoseconds), to))
             }));
         }
+
         self.reserve(bytes).await?;
         unpack(&source, self.hash, &path, options).await.map_err(not_unpacked)
     }

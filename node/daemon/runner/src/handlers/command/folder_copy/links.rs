@@ -44,7 +44,8 @@ impl RestoredLink {
     /// Puts the copy back unless the command has changed the link, so that writes through the link are results.
     fn put_back(&self, inputs: &mut WorkDirSnapshot) -> io::Result<()> {
         let top = OpenDirectory::open(&inputs.dirs.top)?;
-        let (path, aside) = (inputs.dirs.work.join(&self.path), inputs.dirs.top.join(&self.aside));
+        let path = inputs.dirs.work.join(&self.path);
+        let aside = inputs.dirs.top.join(&self.aside);
         // Opening them proves that no link is on the way.
         open_parent(&top, &self.aside)?;
         let is_reached = open_parent(&top, &Path::new(TASK_DIRS[0]).join(&self.path)).is_ok();
@@ -52,7 +53,9 @@ impl RestoredLink {
 
         if is_reached && path.read_link().is_ok_and(|target| target == self.target) {
             fs::remove_file(&path).and_then(|()| fs::rename(aside, &path))?;
-            if let Some(file) = inputs.files.get_mut(&self.path).filter(|_| is_unchanged) {
+            if let Some(file) = inputs.files.get_mut(&self.path)
+                && is_unchanged
+            {
                 file.mark = FileStatus::at(&path)?;
             }
             return Ok(());
@@ -78,10 +81,15 @@ impl RestoredLink {
 impl WorkDirSnapshot {
     /// Makes the links, for a command that sees its directories at `seen`.
     pub(in super::super) fn restore_links(&mut self, seen: &TaskDirs) {
-        let Some(folder) = self.folder.clone().filter(|_| cfg!(unix) && self.dirs.is_nested()) else { return };
+        let Some(folder) = self.folder.clone() else { return };
+        if !cfg!(unix) || !self.dirs.is_nested() {
+            return;
+        }
+
         for (number, link) in folder.hints.links.iter().enumerate() {
             let Some(below) = path_below(&link.path.0) else { continue };
-            let (path, original) = (folder.dir().join(&below), link.target.to_path());
+            let path = folder.dir().join(&below);
+            let original = link.target.to_path();
             let reached = without_dots(&folder.origin.path.join(below).with_file_name("").join(&original));
             let mut others = self.data_paths.iter().chain(&self.cache_dirs);
             if !self.has_entry(&path) || others.any(|other| other.starts_with(&path)) {
@@ -101,6 +109,7 @@ impl WorkDirSnapshot {
                 self.links.push(RestoredLink { path, target, original, aside, status, outside });
             }
         }
+
         self.shared_mount = self.share_mount();
     }
 
@@ -164,7 +173,8 @@ impl WorkDirSnapshot {
 
     fn swap(&self, path: &Path, aside: &Path, target: &[u8]) -> io::Result<FileStatus> {
         open_parent(&OpenDirectory::open(&self.dirs.work)?, path)?;
-        let (path, aside) = (self.dirs.work.join(path), self.dirs.top.join(aside));
+        let path = self.dirs.work.join(path);
+        let aside = self.dirs.top.join(aside);
         fs::create_dir(aside.with_file_name("")).and_then(|()| system::set_mode(&aside.with_file_name(""), 0o755))?;
         fs::rename(&path, &aside)?;
         system::symlink(target, &path).inspect_err(|_| drop(fs::rename(&aside, &path)))?;

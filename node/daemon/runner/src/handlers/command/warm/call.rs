@@ -62,14 +62,19 @@ pub(super) async fn call(
 ) -> Result<CallOutcome, TaskError> {
     warm.describe(ctx).map_err(not_prepared)?;
     let WarmProcess { process, stdin, stdout, stderr, meter, mark, .. } = warm;
-    let (whole, answered, done) = (OutputSpill::default(), CancellationToken::new(), CancellationToken::new());
+    let whole = OutputSpill::default();
+    let answered = CancellationToken::new();
+    let done = CancellationToken::new();
     // A suspension and the end of the task compete for this decision, so that no suspended process stays.
     let is_suspended = Arc::new(OnceLock::new());
-    let (suspend, decision) = (process.suspender(), Arc::clone(&is_suspended));
+    let suspend = process.suspender();
+    let decision = Arc::clone(&is_suspended);
     let suspender = move |wanted| !*decision.get_or_init(|| true) || suspend(wanted);
+
     let control = async {
         let _done = done.clone().drop_guard();
-        let (mut written, awaits_input) = (0, process.input_probe());
+        let mut written = 0;
+        let awaits_input = process.input_probe();
         let (mut end, why) = tokio::select! {
             biased;
             _ = process.wait() => (CallEnd::Ended, CommandEndCause::Exited),
@@ -87,6 +92,7 @@ pub(super) async fn call(
             }
             ended = watch(ctx, meter, awaits_input, &answered) => ended,
         };
+
         if matches!(why, CommandEndCause::Exited) {
             if ioctl_fionread(&*stdin) == Ok(written) && !answered.is_cancelled() {
                 end = CallEnd::Unread;
@@ -97,10 +103,13 @@ pub(super) async fn call(
         {
             process.stop(&process.processes(), vec![mark.clone()], ctx.stop_grace()).await;
         }
+
         process.kill_tree(vec![mark.clone()]).await;
         Ok::<_, TaskError>((Some(end), why, process.wait().await.map_err(wait_failed)?))
     };
-    let (mut lines, mut is_whole) = (0, false);
+
+    let mut lines = 0;
+    let mut is_whole = false;
     let count_lines = |chunk: &[u8]| {
         // Only the difference between one line and more matters.
         lines += chunk.iter().filter(|byte| **byte == b'\n').take(2).count();
@@ -110,11 +119,13 @@ pub(super) async fn call(
             answered.cancel();
         }
     };
+
     let (controlled, (), ()) = tokio::join!(
         control,
         collect(ctx, (OutputStream::Stdout, stdout), &whole.stdout, (&done, &done), count_lines),
         collect(ctx, (OutputStream::Stderr, stderr), &whole.stderr, (&done, &done), |_| {}),
     );
+
     let (end, why, exit) = controlled?;
     meter.usage.cpu_micros = meter.usage.cpu_micros.max(exit.usage.cpu_micros.unwrap_or(0));
     ctx.add_usage(meter.report());
@@ -130,7 +141,8 @@ async fn exchange(
     written: &mut u64,
     answered: &CancellationToken,
 ) -> std::io::Result<bool> {
-    let (mut chunk, mut is_ended) = (Vec::with_capacity(INPUT_BYTES), false);
+    let mut chunk = Vec::with_capacity(INPUT_BYTES);
+    let mut is_ended = false;
     while input.read_buf(&mut chunk).await? > 0 {
         if is_ended || chunk[..chunk.len() - 1].contains(&b'\n') {
             return Ok(false);
@@ -139,9 +151,11 @@ async fn exchange(
         write(stdin, &chunk, written).await;
         chunk.clear();
     }
+
     if !is_ended {
         write(stdin, b"\n", written).await;
     }
+
     answered.cancelled().await;
     // A program that prints a line while it starts would read the blank together with the task.
     until_read(stdin).await?;

@@ -130,6 +130,7 @@ async fn keep(
         let _ = tokio::io::copy(&mut *stderr, &mut tokio::io::sink()).await;
         std::future::pending::<()>().await;
     };
+
     let is_woken = tokio::select! {
         biased;
         _ = child.wait() => false,
@@ -140,6 +141,7 @@ async fn keep(
         () = exceeds_limits(meter, time) => false,
         () = drop_stderr => false,
     };
+
     // The runtime may not have noticed the latest output yet.
     let [printed, late] = [stdout.as_fd(), stderr.as_fd()].map(|pipe| ioctl_fionread(pipe).unwrap_or(0));
     if is_woken
@@ -148,6 +150,7 @@ async fn keep(
     {
         return Some(process);
     }
+
     process.end().await;
     None
 }

@@ -51,7 +51,8 @@ impl WarmProcess {
         let LaunchedCommand { mut process, bounds, group, .. } = launched;
         let pipes = process.stdin.take().zip(process.stdout.take()).zip(process.stderr.take());
         let ((stdin, stdout), stderr) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
-        let (memory_kills, inputs) = (bounds.memory_kills.clone(), Arc::new(inputs));
+        let memory_kills = bounds.memory_kills.clone();
+        let inputs = Arc::new(inputs);
         let meter = ProcessMeter::new(&process, bounds);
         Ok(Self { process, stdin, stdout, stderr, meter, memory_kills, inputs, mark, task_file, group, guards })
     }

@@ -119,6 +119,7 @@ impl DiskCount {
                 if self.files > FILES_MAX + bounds.files_given {
                     return Some(ExceededLimit::FileCount);
                 }
+
                 if seen.is_dir() {
                     open.push(entry.path());
                 }

@@ -40,6 +40,7 @@ pub(super) fn read_command(ctx: &TaskContext, json: &Value) -> Result<CheckedCom
         ctx.set_device_fault(None);
         return Ok(payload);
     };
+
     // The first release does not know faults of devices, and retries only such a class.
     Err(TaskError::new(ErrorClass::ResourceExhausted, why))
 }

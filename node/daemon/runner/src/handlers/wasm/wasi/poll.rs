@@ -47,6 +47,7 @@ pub(super) fn poll(
     if n == 0 || n > SUBSCRIPTIONS_MAX {
         return Err(INVAL.into());
     }
+
     let subscriptions: Vec<_> = (0..n).map(|index| read(guest, wasi, list, index)).collect::<Result<_, _>>()?;
     let nanos = subscriptions.iter().map(|subscription| subscription.nanos).min().unwrap_or(0);
     // Checked before the sleep, so that a call with an invalid pointer fails at once.
@@ -54,6 +55,7 @@ pub(super) fn poll(
     if nanos >= LONG_SLEEP_NANOS {
         wasi.send_live_now();
     }
+
     sleep(wasi, nanos)?;
     let mut count = 0;
     for subscription in subscriptions.iter().filter(|subscription| subscription.nanos <= nanos) {
@@ -63,6 +65,7 @@ pub(super) fn poll(
         event[10] = subscription.kind;
         count += 1;
     }
+
     guest.put_u32(out, count)?;
     Ok(PollCompleted)
 }
@@ -74,6 +77,7 @@ fn read(guest: &GuestMemory<'_>, wasi: &mut WasiContext, list: u32, index: u32) 
     let field = |offset: u32| at.checked_add(offset).ok_or(FAULT);
     let userdata = guest.u64(at)?;
     let kind = guest.u8(field(8)?)?;
+
     let nanos = match kind {
         0 => {
             let clock = guest.u32(field(16)?)?;
