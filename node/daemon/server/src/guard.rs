@@ -81,6 +81,7 @@ pub(super) fn from_here(request: &Request) -> Result<(), ApiProblem> {
         )
         .hint("use an address or localhost in the URL"));
     }
+
     let changes = !matches!(*request.method(), Method::GET | Method::HEAD);
     if changes && let Some(origin) = one(headers, &header::ORIGIN)? {
         let from = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));

@@ -15,7 +15,8 @@ pub(crate) async fn explain<N: NodeApi>(app: &AppState<N>, path: &str, problem: 
 
 async fn described<N: NodeApi>(app: &AppState<N>, code: ErrorCode, path: &str, mut problem: ApiProblem) -> ApiProblem {
     let mut parts = path.strip_prefix("/v1/").unwrap_or_default().split('/');
-    let (kind, id) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default().to_ascii_lowercase());
+    let kind = parts.next().unwrap_or_default();
+    let id = parts.next().unwrap_or_default().to_ascii_lowercase();
     match code {
         ErrorCode::NotFound => {
             if let Ok(batch) = id.parse()

@@ -10,7 +10,8 @@ use tokio::time::{Instant, MissedTickBehavior};
 impl<N: NodeApi> AppState<N> {
     /// Records the node's metrics until it stops.
     pub async fn record_series(self) {
-        let (mut before, mut at) = (None::<Box<MetricsReport>>, Instant::now());
+        let mut before = None::<Box<MetricsReport>>;
+        let mut at = Instant::now();
         let mut ticks = tokio::time::interval(STEP);
         // After a suspend, what was missed has no metrics.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -24,7 +25,8 @@ impl<N: NodeApi> AppState<N> {
                     SeriesSample { now: &now, before, minutes, own, has_readings: self.node().has_readings().await };
                 self.series().add(&step, &peers, clock::now().wall_ms);
             }
-            (before, at) = (Some(now), Instant::now());
+            before = Some(now);
+            at = Instant::now();
         }
     }
 }

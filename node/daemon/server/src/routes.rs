@@ -135,6 +135,7 @@ pub fn tcp_frontend<N: NodeApi>(app: AppState<N>, token: ApiToken, manual: &'sta
         bridge: Arc::clone(app.bridge()),
         questions: [PLAN.path(), SIMULATE.path(), WAIT.path()],
     };
+
     let mut table = table();
     docs::register(&mut table, manual);
     let common = common(&mut table).merge(invitations::for_browsers(&app));

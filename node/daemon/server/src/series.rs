@@ -157,12 +157,14 @@ impl MetricSeries {
             let mean = mean(rings.steps.iter().rev().take(MEAN_OF));
             push(&mut rings.means, mean, MEANS_KEPT);
         }
+
         rings.devices.retain(|device, _| peers.iter().any(|peer| peer.id == *device));
         let steps = rings.steps.len();
         for peer in peers.iter().take(DEVICES_MAX) {
             let ring = rings.devices.entry(peer.id).or_insert_with(|| vec![(UNKNOWN, UNKNOWN); steps - 1].into());
             push(ring, if peer.me || step.has_readings { load(peer) } else { (UNKNOWN, UNKNOWN) }, KEPT);
         }
+
         rings.last_ms = Some(wall_ms);
     }
 

@@ -23,6 +23,7 @@ pub(super) async fn with_token(token: &ApiToken, request: Request) -> String {
     let body = if is_short { tokio::time::timeout(BODY_TIME_MAX, body).await.ok().flatten() } else { None };
     let body = body.and_then(|body| String::from_utf8(body.to_vec()).ok());
     let kind = " -H 'Content-Type: application/json'";
+
     let (note, before, data) = match body.as_deref() {
         Some("") => (String::new(), String::new(), String::new()),
         body => match body.and_then(written) {
@@ -33,6 +34,7 @@ pub(super) async fn with_token(token: &ApiToken, request: Request) -> String {
             None => (String::new(), String::new(), format!("{kind} -d @FILE")),
         },
     };
+
     let implied = if data.is_empty() { Method::GET } else { Method::POST };
     let method = if head.method == implied { String::new() } else { format!(" -X {}", head.method) };
     let path = shell_word(&token.path().to_string_lossy());

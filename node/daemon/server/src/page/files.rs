@@ -71,7 +71,8 @@ static APP: LazyLock<String> = LazyLock::new(|| {
 /// A module as a block that takes its imports from `modules` and leaves its exports there. Comments and indentation stay
 /// behind, so no string may span lines.
 fn as_block(module: &PageAsset) -> String {
-    let (mut block, mut exports) = (String::from("{\n"), Vec::new());
+    let mut block = String::from("{\n");
+    let mut exports = Vec::new();
     for line in module.text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with("//")) {
         // The formatter spreads a long import over several lines.
         if line.starts_with("import ") || line.starts_with("} from ") {
@@ -88,6 +89,7 @@ fn as_block(module: &PageAsset) -> String {
         }
         block.push('\n');
     }
+
     format!("{block}modules[\"./{}\"] = {{ {} }}\n}}\n", module.name, exports.join(", "))
 }
 
@@ -101,6 +103,7 @@ pub(crate) fn answer(name: &str, asked: &HeaderMap) -> Option<Response> {
         let text = if name == "app.js" { APP.as_str() } else { asset.text };
         Body::from(Bytes::from_static(text.as_bytes())).into_response()
     };
+
     let headers = response.headers_mut();
     for (name, value) in [
         (header::CONTENT_TYPE, asset.kind),
@@ -111,6 +114,7 @@ pub(crate) fn answer(name: &str, asked: &HeaderMap) -> Option<Response> {
     ] {
         headers.insert(name, HeaderValue::from_static(value));
     }
+
     if let Ok(version) = HeaderValue::from_str(&VERSION) {
         headers.insert(header::ETAG, version);
     }

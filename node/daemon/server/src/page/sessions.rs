@@ -215,7 +215,8 @@ mod tests {
         };
         assert!(sign_in(true, true).invite_key.is_none() && sign_in(false, false).invite_key.is_none());
         let NewSession { cookie, invite_key, .. } = sign_in(false, true);
-        let (key, session) = (invite_key.unwrap(), BrowserSessions::load(dir.path()).find(&cookie).unwrap());
+        let key = invite_key.unwrap();
+        let session = BrowserSessions::load(dir.path()).find(&cookie).unwrap();
         assert!(session.has_invite_key(&key) && !session.has_invite_key(&cookie));
         assert!(!std::fs::read_to_string(dir.path().join(FILE)).unwrap().contains(&key));
     }

@@ -21,14 +21,17 @@ async fn arrival<N: NodeApi>(
     query: Result<Query<ArrivalQuery>, QueryRejection>,
 ) -> Result<Json<ArrivalView>, ApiProblem> {
     let invalid = |why: String| ApiProblem::new(ErrorCode::InvalidRequest, why);
-    let (Query(query), store) = (query?, blobs::of(&app)?);
+    let Query(query) = query?;
+    let store = blobs::of(&app)?;
     let hashes: Vec<_> = query.blobs.split(',').map(blobs::read_hash).collect::<Result<_, _>>()?;
     if hashes.len() > ARRIVAL_BLOBS_MAX {
         return Err(invalid(format!("blobs has {} entries; the limit is {ARRIVAL_BLOBS_MAX}", hashes.len())));
     }
+
     let device = query.device_id.map(|id| id.parse::<DeviceId>()).transpose();
     let device = device.map_err(|error| invalid(format!("device_id: {error}")))?;
-    let (here, names) = (store.arrival(&hashes).await, app.names().await);
+    let here = store.arrival(&hashes).await;
+    let names = app.names().await;
     let peer = match device {
         Some(device) if device == app.node().status().await?.id => None,
         Some(device) => {
@@ -39,6 +42,7 @@ async fn arrival<N: NodeApi>(
         None if here.bytes_done < here.bytes => None,
         None => store.furthest_receiver(&hashes).await,
     };
+
     let named = peer.map(|(device, _)| (names.name(device), device.to_string()));
     Ok(Json(ArrivalView::new(named, peer.map_or(here, |(_, there)| there))))
 }

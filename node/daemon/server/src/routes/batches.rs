@@ -53,6 +53,7 @@ pub(super) async fn submit<N: NodeApi>(
         }
         return Ok(accepted_reply(accepted?));
     }
+
     let body = body::read_many(&headers, body, app.payload_bytes_max()).await?;
     let request = compute(body.len(), move || parse_batch(&body))?;
     Ok(accepted_reply(app.submit_batch(request, &options).await?))

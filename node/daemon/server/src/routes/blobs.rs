@@ -50,6 +50,7 @@ pub(super) async fn put<N: NodeApi>(
     // Only a pipe has no length, and it cannot be read twice.
     let _upload = length.is_none().then(|| app.delay_restart());
     app.make_disk_room(length.unwrap_or(0)).await;
+
     let mut rest = body.into_data_stream();
     let mut broken = None;
     let source = (&mut rest).inspect_err(|error| broken = Some(ends_early(error)));
@@ -77,7 +78,8 @@ async fn put_draft<N: NodeApi>(State(app): State<AppState<N>>, body: Body) -> Re
 }
 
 async fn missing<N: NodeApi>(State(app): State<AppState<N>>, body: Body) -> Result<Json<BlobList>, ApiProblem> {
-    let (blobs, mut asked) = (of(&app)?, parse_json::<BlobList>(&read_short(body).await?)?);
+    let blobs = of(&app)?;
+    let mut asked = parse_json::<BlobList>(&read_short(body).await?)?;
     asked.blobs.retain(|hash| blobs.expect_task(hash).is_none());
     Ok(Json(asked))
 }
@@ -111,6 +113,7 @@ pub(super) async fn get<N: NodeApi>(
             return Ok(([(header::CONTENT_RANGE, text)], problem).into_response());
         }
     };
+
     let length = range.end - range.start;
     let partial = length != whole;
     let content_range = format!("bytes {}-{}/{whole}", range.start, range.end.saturating_sub(1));
@@ -118,12 +121,14 @@ pub(super) async fn get<N: NodeApi>(
     if partial {
         *response.status_mut() = StatusCode::PARTIAL_CONTENT;
     }
+
     let headers = response.headers_mut();
     let mut set = |name, text: String| {
         if let Ok(value) = HeaderValue::from_str(&text) {
             headers.insert(name, value);
         }
     };
+
     set(header::CONTENT_TYPE, "application/octet-stream".to_owned());
     set(header::ACCEPT_RANGES, "bytes".to_owned());
     set(header::ETAG, format!("\"{hash}\""));
@@ -161,6 +166,7 @@ fn part(text: &str, whole: u64) -> RequestedRange {
     let Some((from, to)) = text.trim().strip_prefix("bytes=").and_then(|text| text.split_once('-')) else {
         return RequestedRange::Whole;
     };
+
     let number = |text: &str| if text.is_empty() { Some(None) } else { text.trim().parse::<u64>().ok().map(Some) };
     match (number(from), number(to)) {
         (Some(Some(from)), Some(to)) => {
@@ -188,7 +194,8 @@ fn with_reasons(mut list: BlobsView, holdings: &[BlobHolding]) -> BlobsView {
     for view in &mut list.blobs {
         let used_as = view.blob.parse().ok().and_then(|hash: BlobHash| uses.get(&hash));
         let (word, words) = used_as.copied().unwrap_or(("member", "part of a directory"));
-        (view.reason, view.reason_text) = (Some(word.to_owned()), Some(words.to_owned()));
+        view.reason = Some(word.to_owned());
+        view.reason_text = Some(words.to_owned());
     }
     list
 }

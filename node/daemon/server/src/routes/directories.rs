@@ -27,10 +27,13 @@ async fn put<N: NodeApi>(
     query: Result<Query<DirectoryQuery>, QueryRejection>,
     body: Body,
 ) -> Result<(StatusCode, Json<CommandFile>), ApiProblem> {
-    let (blobs, path) = (blobs::of(&app)?, query?.0.path.unwrap_or_else(|| ".".to_owned()));
-    let (mut rest, mut broken) = (body.into_data_stream(), None);
+    let blobs = blobs::of(&app)?;
+    let path = query?.0.path.unwrap_or_else(|| ".".to_owned());
+    let mut rest = body.into_data_stream();
+    let mut broken = None;
     let source = (&mut rest).inspect_err(|error| broken = Some(ends_early(error)));
     let stored = store_tar(blobs, StreamReader::new(source.map_err(io::Error::other)), &blobs.spool_dir()).await;
+
     // An archive has padding after its end.
     discard(&mut rest).await;
     let stored = stored.map_err(|failure| {
@@ -40,6 +43,8 @@ async fn put<N: NodeApi>(
             TreeFailure::Tree(error) => InvalidRequest::new("body", error.to_string()).into(),
         })
     })?;
-    let (blob, bytes) = (stored.root.hash.to_string(), Some(stored.bytes));
+
+    let blob = stored.root.hash.to_string();
+    let bytes = Some(stored.bytes);
     Ok((StatusCode::CREATED, Json(CommandFile { blob, bytes, directory: Some(true), executable: None, path })))
 }

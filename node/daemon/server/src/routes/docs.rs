@@ -34,12 +34,14 @@ async fn topics(
         anchor: None,
         excerpt: None,
     };
+
     let of_hit = |hit: ManualHit| TopicView {
         topic: hit.page.topic.into(),
         title: hit.title,
         anchor: Some(hit.anchor),
         excerpt: Some(hit.excerpt),
     };
+
     Ok(Json(match query?.0.search {
         Some(words) => search(manual, &words).into_iter().map(of_hit).collect(),
         None => PAGES.iter().map(of_page).collect(),

@@ -82,11 +82,13 @@ pub(super) async fn events<N: NodeApi>(
     let kinds = query.kind.as_deref().map(kinds).transpose()?;
     let filter = EventFilter { task, task_type: query.task_type, device, kinds };
     let follow = query.follow != Some(false);
+
     let reader = match last {
         Some(last) => log.listen_after(last),
         None if follow => log.listen(),
         None => log.listen_from_start(),
     };
+
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let sse = !accepted.contains("jsonl");
     // A client that reconnects before its first event continues from here.
@@ -96,6 +98,7 @@ pub(super) async fn events<N: NodeApi>(
         if let Some(begin) = begin {
             return Some((Ok::<_, Infallible>(Bytes::from(begin)), (app, reader, filter, None)));
         }
+
         let mut chunk = String::new();
         while chunk.is_empty() {
             let batch = if follow { patient(&mut reader).await } else { Some(reader.ready()?) };
@@ -106,8 +109,10 @@ pub(super) async fn events<N: NodeApi>(
                 None => {}
             }
         }
+
         Some((Ok(Bytes::from(chunk)), (app, reader, filter, None)))
     });
+
     let kind = if sse { "text/event-stream" } else { "application/jsonl" };
     let headers = [(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "no-cache")];
     Ok((headers, Body::from_stream(chunks)).into_response())

@@ -93,7 +93,8 @@ async fn show_to_browser<N: NodeApi>(
 /// The same code as `rc-node invite` prints, with the margin of four modules that scanners expect.
 fn qr_picture(ticket: &str) -> Option<String> {
     let code = QrCode::with_error_correction_level(ticket.to_ascii_uppercase(), EcLevel::L).ok()?;
-    let (width, mut path) = (code.width(), String::new());
+    let width = code.width();
+    let mut path = String::new();
     for (at, _) in code.into_colors().into_iter().enumerate().filter(|(_, colour)| *colour == Color::Dark) {
         write!(path, "M{} {}h1v1h-1z", at % width + 4, at / width + 4).ok()?;
     }

@@ -40,12 +40,14 @@ pub(super) async fn logs<N: NodeApi>(
         // Browsers connect again whenever a stream ends; this status tells them to stop.
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
+
     let events = app.node().logs(app.resolve(&id).await?, query.follow).await?;
     let state = (app, events, LogLines::default(), LogLineEncoder { sse, from, place: LogPlace::default() }, false);
     let chunks = stream::unfold(state, move |(app, mut events, mut lines, mut writer, done)| async move {
         if done {
             return None;
         }
+
         let mut chunk = Vec::new();
         let mut done = false;
         // An event may produce no line yet, e.g. for half a character.
@@ -58,11 +60,14 @@ pub(super) async fn logs<N: NodeApi>(
             }
             done = events.is_closed() && events.is_empty();
         }
+
         if done {
             lines.flush().into_iter().for_each(|line| writer.put(&mut chunk, line));
         }
+
         Some((Ok::<_, Infallible>(Bytes::from(chunk)), (app, events, lines, writer, done)))
     });
+
     let kind = if sse { "text/event-stream" } else { "application/jsonl" };
     let headers = [(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "no-cache")];
     Ok((headers, Body::from_stream(chunks)).into_response())
@@ -82,6 +87,7 @@ impl LogLineEncoder {
         if self.sse {
             self.place.pass(&line);
         }
+
         let line = match &self.from {
             Some(from) => from.rest(&before, line),
             None => Some(line),
@@ -89,6 +95,7 @@ impl LogLineEncoder {
         let Some(line) = line else { return };
         // Plain data can always be serialized.
         let json = serde_json::to_string(&line).unwrap_or_default();
+
         let text = if self.sse {
             format!("id: {}\nevent: {}\ndata: {json}\n\n", self.place, line.event())
         } else {

@@ -50,7 +50,8 @@ async fn test<N: NodeApi>(
     State(app): State<AppState<N>>,
     query: Result<Query<NotifyTestQuery>, QueryRejection>,
 ) -> Result<Json<Vec<NotifyTargetView>>, ApiProblem> {
-    let (name, node) = (query?.0.name, app.notifying_node()?);
+    let name = query?.0.name;
+    let node = app.notifying_node()?;
     Ok(Json(node.notifier().test_targets(node, &app.names().await, name.as_deref()).await?))
 }
 

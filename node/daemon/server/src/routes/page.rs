@@ -70,7 +70,8 @@ pub(super) async fn sign_in<N: NodeApi>(
     guard::from_here(&request)?;
     let open = app.page().reached(guard::is_near(&request))?;
     let is_encrypted = request.headers().get(header::ORIGIN).is_some_and(|from| from.as_bytes().starts_with(b"https:"));
-    let (browser, is_private) = (browser(request.headers()), open.is_private(guard::is_near(&request)));
+    let browser = browser(request.headers());
+    let is_private = open.is_private(guard::is_near(&request));
     let body = axum::body::to_bytes(request.into_body(), BODY_BYTES_MAX).await;
     let body =
         body.map_err(|_| ApiProblem::new(ErrorCode::TooLarge, format!("a code has less than {BODY_BYTES_MAX} bytes")))?;
@@ -81,16 +82,19 @@ pub(super) async fn sign_in<N: NodeApi>(
     })?;
     let NewSession { session, cookie: secret, invite_key } =
         signed_in.map_err(|error| ApiProblem::new(ErrorCode::Storage, error.to_string()))?;
+
     let cookie = format!(
         "{}={secret}; Path=/; HttpOnly; SameSite=Strict; Max-Age={}{}",
         open.cookie(),
         SESSION_TTL.as_secs(),
         if is_encrypted { "; Secure" } else { "" },
     );
+
     let mut response = Json(session_view(&session, Some(&session))).into_response();
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {
         response.headers_mut().insert(header::SET_COOKIE, cookie);
     }
+
     if let Some(key) = invite_key.and_then(|key| HeaderValue::from_str(&key).ok()) {
         response.headers_mut().insert(INVITE_KEY, key);
     }
@@ -151,6 +155,7 @@ fn browser(headers: &HeaderMap) -> String {
         ("CriOS/", "Chrome"),
         ("Safari/", "Safari"),
     ]);
+
     let system = first(&[
         ("Android", "Android"),
         ("iPhone", "iPhone"),
@@ -159,6 +164,7 @@ fn browser(headers: &HeaderMap) -> String {
         ("Windows", "Windows"),
         ("Linux", "Linux"),
     ]);
+
     match (program, system) {
         (Some(program), Some(system)) => format!("{program}, {system}"),
         (Some(one), None) | (None, Some(one)) => one.to_owned(),

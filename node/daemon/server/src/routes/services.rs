@@ -69,7 +69,8 @@ async fn forward<N: NodeApi>(
     let read =
         |text: String| listen_address(&text).map_err(|why| InvalidRequest::new("listen", format!("{text:?} {why}")));
     let (address, serving) = app.forward(&name, query?.0.listen.map(read).transpose()?).await?;
-    let (serving, mut view) = (AbortOnDropHandle::new(tokio::spawn(serving)), ForwardView::default());
+    let serving = AbortOnDropHandle::new(tokio::spawn(serving));
+    let mut view = ForwardView::default();
     view.listen = address.to_string();
     let line = Bytes::from(format!("{}\n", serde_json::json!(view)));
     let lines = stream::iter([line]).chain(stream::pending()).map(move |line| {

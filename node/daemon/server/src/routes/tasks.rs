@@ -41,9 +41,11 @@ pub(super) async fn list<N: NodeApi>(
     if let Some(searched) = listing.searched {
         headers.insert("rc-searched", HeaderValue::from(searched));
     }
+
     if listing.has_more {
         headers.insert("rc-more", HeaderValue::from_static("true"));
     }
+
     if !listing.silent.is_empty() {
         // Other characters are not allowed in a header.
         let is_plain = |name: &str| name.bytes().all(|byte| byte.is_ascii_graphic() && byte != b',');
@@ -53,6 +55,7 @@ pub(super) async fn list<N: NodeApi>(
             headers.insert("rc-silent", value);
         }
     }
+
     Ok((headers, Json(listing.tasks)))
 }
 

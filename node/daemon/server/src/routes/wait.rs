@@ -35,10 +35,12 @@ pub(super) async fn wait<N: NodeApi>(
         let message = format!("has {} entries; the limit is {IDS_MAX}", request.ids.len());
         return Err(InvalidRequest::new("ids", message).into());
     }
+
     let mut ids = Vec::with_capacity(request.ids.len());
     for id in &request.ids {
         ids.push(app.resolve(id).await?);
     }
+
     let ends = app.node().wait_many(ids).await?;
     let takes_inline = large::takes_inline(&headers);
     let lines = stream::unfold((app, ends), move |(app, mut ends)| async move {
@@ -58,16 +60,20 @@ pub(super) async fn wait<N: NodeApi>(
                 }
                 Err(problem) => line(&mut chunk, &UnreportedTask::new(id, problem)),
             }
+
             if chunk.len() >= CHUNK_BYTES {
                 break;
             }
+
             match ends.try_recv() {
                 Ok(ready) => next = ready,
                 Err(_) => break,
             }
         }
+
         Some((Ok::<_, Infallible>(Bytes::from(chunk)), (app, ends)))
     });
+
     let kind = [(header::CONTENT_TYPE, "application/jsonl")];
     Ok((kind, Body::from_stream(lines)).into_response())
 }

@@ -56,10 +56,13 @@ impl<N: NodeApi> ListenerContext<N> {
     /// Serves until the client leaves, until an idle connection is evicted for a new one, or, when the node stops,
     /// until the current answer is sent.
     pub(super) async fn serve(mut self, stream: Box<dyn DuplexIo>, slot: ConnectionSlot) {
-        let (api, slot, is_near) = (self.api, Arc::new(slot), self.is_near);
+        let api = self.api;
+        let slot = Arc::new(slot);
+        let is_near = self.is_near;
         let owner = Arc::clone(&slot);
         let service = service_fn(move |request: Request<Incoming>| {
-            let (busy, api) = (ConnectionSlot::begin(&owner), Arc::clone(&api));
+            let busy = ConnectionSlot::begin(&owner);
+            let api = Arc::clone(&api);
             async move {
                 let mut request = request.map(Body::new);
                 if is_near {
@@ -72,12 +75,14 @@ impl<N: NodeApi> ListenerContext<N> {
                 Ok::<_, Infallible>(answer.map(|body| busy.until_sent(body)))
             }
         });
+
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(HEAD_TIME_MAX)
             .max_headers(HEADERS_MAX)
             .max_buf_size(HEAD_BYTES_MAX)
             .serve_connection(TokioIo::new(stream), service);
+
         tokio::pin!(connection);
         let mut last = false;
         let ended = loop {
@@ -99,6 +104,7 @@ impl<N: NodeApi> ListenerContext<N> {
                 }
             }
         };
+
         if let Err(error) = ended {
             tracing::debug!(%error, "a client's connection ended early");
         }

@@ -75,7 +75,8 @@ pub async fn serve_https<N: NodeApi>(
                 Ok((stream, peer)) => {
                     let Some(slot) = connections.enter().await else { return };
                     let is_near = peer.ip().to_canonical().is_loopback();
-                    let (connections, certificate) = (connections.reached_from(is_near), certificate.clone());
+                    let connections = connections.reached_from(is_near);
+                    let certificate = certificate.clone();
                     boxed::spawn(async move {
                         let opened = tokio::select! {
                             opened = open(stream, is_near, certificate.as_ref()) => opened,
@@ -123,6 +124,7 @@ async fn open(mut stream: TcpStream, is_near: bool, certificate: Option<&TlsCert
     let peek = tokio::time::timeout(FIRST_BYTE_TIME_MAX, stream.peek(&mut head));
     let len = peek.await.ok()?.ok()?;
     let is_http = len == 0 || begins_like_http(&head[..len]);
+
     let why = match certificate {
         Some(certificate) if head[0] == TLS_HANDSHAKE => {
             let encrypted = tokio::time::timeout(FIRST_BYTE_TIME_MAX, certificate.accept(stream)).await.ok()?;
@@ -132,12 +134,14 @@ async fn open(mut stream: TcpStream, is_near: bool, certificate: Option<&TlsCert
         _ if is_http => return Some(Box::new(stream)),
         _ => "this port expects HTTP/1.1",
     };
+
     let problem = ApiProblem::new(ErrorCode::InvalidRequest, why);
     let body = serde_json::to_string(&problem).unwrap_or_default();
     let answer = format!(
         "HTTP/1.1 400 Bad Request\r\ncontent-type: application/problem+json\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
         body.len()
     );
+
     // The client may not read the answer.
     if stream.write_all(answer.as_bytes()).await.is_ok() {
         drain(&mut stream).await;

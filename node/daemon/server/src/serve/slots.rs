@@ -67,6 +67,7 @@ impl ConnectionSlots {
             if let Ok(permit) = Arc::clone(&inner.permits).try_acquire_owned() {
                 break permit;
             }
+
             let became_idle = inner.became_idle.notified();
             tokio::pin!(became_idle);
             // Listen from here on, so that no connection becomes idle unnoticed between the check and the wait.
@@ -77,6 +78,7 @@ impl ConnectionSlots {
                 () = became_idle => {}
             }
         };
+
         let evict = Arc::new(Notify::new());
         let since = AtomicU64::new(inner.mark_idle(&evict));
         Some(ConnectionSlot { slots: self.clone(), evict, since, _permit: permit })
@@ -182,7 +184,8 @@ mod tests {
         drop(answered);
         assert!(!first.is_busy() && slots.enter().now_or_never().is_none());
         assert!(third.evicted().now_or_never().is_some() && first.evicted().now_or_never().is_none());
-        let (answered, again) = (ConnectionSlot::begin(&first), ConnectionSlot::begin(&third));
+        let answered = ConnectionSlot::begin(&first);
+        let again = ConnectionSlot::begin(&third);
         drop(fourth);
         let fifth = Arc::new(slots.enter().await.unwrap());
         let busy = ConnectionSlot::begin(&fifth);
