@@ -98,10 +98,12 @@ pub async fn resolve(
 
 /// Whether the verb could do nothing with the task that a name finds, but something with the newer job of that name.
 async fn is_task_spent(client: &mut ApiClient, view: &TargetView, intent: JobIntent) -> bool {
-    let Some((job, task)) = view.other_job.as_ref().zip(view.task_id.as_ref()).filter(|_| view.is_other_job_newest)
-    else {
+    let Some((job, task)) = view.other_job.as_ref().zip(view.task_id.as_ref()) else {
         return false;
     };
+    if !view.is_other_job_newest {
+        return false;
+    }
     let is_spent = match intent {
         JobIntent::Cancel if !job.is_over() => Status::is_terminal,
         JobIntent::Retry if job.failed > 0 => |status| status == Status::Completed,

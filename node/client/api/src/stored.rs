@@ -83,7 +83,8 @@ impl BlobSource for NodeBlobs<'_> {
         let dir = &self.0.data_dir;
         let unwritten = |error: &io::Error| FilesError::file("write to", dir.display(), error);
         let (file, path) = NamedTempFile::new_in(dir).map_err(|error| unwritten(&error))?.into_parts();
-        let (hash, mut file) = (hash.to_string(), tokio::fs::File::from_std(file));
+        let hash = hash.to_string();
+        let mut file = tokio::fs::File::from_std(file);
         download(&self.0.socket, &hash, &mut file).await.map_err(|error| FilesError::transfer(error, unwritten))?;
         Ok(path)
     }
@@ -157,8 +158,10 @@ impl SendOptions {
     /// The settings of a walk on a device whose node has this data directory.
     pub fn walk(self, data_dir: &Path) -> WalkOptions {
         let mut walk = WalkOptions::default();
-        (walk.is_confirmed, walk.is_undated) = (self.is_confirmed, self.is_keyed);
-        (walk.home, walk.data_dir) = (std::env::home_dir(), Some(data_dir.to_owned()));
+        walk.is_confirmed = self.is_confirmed;
+        walk.is_undated = self.is_keyed;
+        walk.home = std::env::home_dir();
+        walk.data_dir = Some(data_dir.to_owned());
         walk.follows_links = !self.keeps_links;
         walk
     }
@@ -223,6 +226,7 @@ impl LocalSource {
         if !path.is_dir() {
             return Self::open_file(path);
         }
+
         let mut options = options.walk(node.private_dir(path));
         options.selection = selection;
         Ok(Self::Directory(match walk(node, path, &options) {
@@ -270,7 +274,8 @@ impl LocalSource {
     }
 
     async fn store_once(&self, node: &LocalNode, name: String) -> Result<CommandFile, FilesError> {
-        let (sink, cache_dir) = (NodeBlobs(node), node.data_dir.join(HASHES_DIR));
+        let sink = NodeBlobs(node);
+        let cache_dir = node.data_dir.join(HASHES_DIR);
         let (blob, bytes, directory, executable) = match self {
             Self::File(path, file, about) => {
                 let blob = store_file(&sink, &cache_dir, path, file, about).await?;

@@ -45,11 +45,13 @@ async fn send(
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
     // Errors of the connection are reported by the request.
     boxed::spawn(async move { drop(connection.await) });
+
     let response = sender.send_request(request).await.map_err(broken)?;
     let status = response.status();
     if status.is_success() {
         return Ok(response);
     }
+
     let body = read(response.into_body()).await?;
     Err(match serde_json::from_slice::<ApiProblem>(&body) {
         Ok(problem) => ClientError::Problem(Box::new(problem)),
@@ -96,15 +98,18 @@ pub async fn post_pieces<E>(
             None => Some(Err(ErrorKind::Interrupted.into())),
         })
     });
+
     let mut request = Request::post(path).header(header::HOST, "localhost").header(header::CONTENT_TYPE, media_type);
     if let Some(key) = key {
         request = request.header("idempotency-key", key);
     }
+
     let answer = async {
         let request = request.body(StreamBody::new(frames).boxed_unsync()).map_err(broken)?;
         let (head, body) = send(socket, request).await?.into_parts();
         Ok(ApiResponse { headers: head.headers, body: read(body).await? })
     };
+
     let make = async move {
         for piece in pieces.map(|piece| piece.map(Some)).chain([Ok(None)]) {
             if sender.send(piece?).await.is_err() {
@@ -113,6 +118,7 @@ pub async fn post_pieces<E>(
         }
         Ok(())
     };
+
     let (answer, made) = tokio::join!(answer, make);
     made.map(|()| answer)
 }
@@ -174,15 +180,18 @@ pub(crate) async fn upload_as(
         left: bytes,
         unread: Arc::clone(&unread),
     };
+
     let frames = ReaderStream::with_capacity(source, READ_BYTES).map_ok(Frame::data);
     let mut request =
         Request::builder().method(Method::POST).uri(PUT_BLOB.call().uri).header(header::HOST, "localhost");
     if is_transient {
         request = request.header(TRANSIENT_HEADER, "true");
     }
+
     if let Some(bytes) = bytes {
         request = request.header(header::CONTENT_LENGTH, bytes);
     }
+
     let request = request.body(StreamBody::new(frames).boxed_unsync()).map_err(broken)?;
     let sent = async { read(send(socket, request).await?.into_body()).await };
     let body = sent.await.map_err(|error| match locked(&unread).take() {

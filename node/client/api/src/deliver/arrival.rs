@@ -192,7 +192,10 @@ impl FetchedFile {
     pub(super) fn added_lines(&self, sent: &str) -> Option<Vec<u8>> {
         const LINES_BYTES_MAX: u64 = 64 << 20;
         let sent: blake3::Hash = sent.parse().ok()?;
-        let draft = self.content.draft.as_ref().filter(|_| !self.is_replaced)?;
+        let draft = self.content.draft.as_ref()?;
+        if self.is_replaced {
+            return None;
+        }
         let after_sent = |path: &PathBuf| {
             let mut file = io::BufReader::new(fs::File::open(path).ok()?);
             let mut hasher = blake3::Hasher::new();

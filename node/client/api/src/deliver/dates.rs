@@ -43,7 +43,8 @@ impl InputState {
 /// The nanoseconds to add to the device's dates: none or the `earlier` ones if possible, so that the device finds its own
 /// dates again. `there` is the time from the first result to the command's end, which lies within `here`.
 fn correction(here: &Range<i64>, there: Range<i64>, earlier: Option<i64>) -> i64 {
-    let (least, most) = (here.start.saturating_sub(there.start), here.end.saturating_sub(there.end));
+    let least = here.start.saturating_sub(there.start);
+    let most = here.end.saturating_sub(there.end);
     match earlier {
         Some(earlier) if (least..=most.saturating_add(TOLERANCE_NS)).contains(&earlier) => earlier,
         _ if (least..=most).contains(&0) => 0,
@@ -95,7 +96,8 @@ mod tests {
     fn a_lag_keeps_the_order_of_dates_and_old_ones_as_they_are() {
         const HOUR: i64 = 3_600_000_000_000;
         let mut lag = ClockLag::default();
-        (lag.since_ns, lag.behind_ns) = (100 * HOUR, 10 * HOUR);
+        lag.since_ns = 100 * HOUR;
+        lag.behind_ns = 10 * HOUR;
         let dates = [1, 89, 90, 95, 99, 100, 101].map(|hours| hours * HOUR);
         let there = dates.map(|date| lag.device_date(date));
         assert!(there.is_sorted_by(|one, next| one < next));

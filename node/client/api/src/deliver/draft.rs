@@ -330,7 +330,8 @@ impl TempDownload {
     /// Writes the content into the existing file. The part that needs more room comes first, so that a full disk leaves
     /// the file as it was.
     fn copy_into(&self, path: &Path, existing: &Metadata) -> io::Result<()> {
-        let (mut source, mut file) = (File::open(&self.0)?, File::options().write(true).open(path)?);
+        let mut source = File::open(&self.0)?;
+        let mut file = File::options().write(true).open(path)?;
         source.seek(SeekFrom::Start(existing.len()))?;
         file.seek(SeekFrom::End(0))?;
         append(&mut source, &mut file)?;

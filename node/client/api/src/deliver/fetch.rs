@@ -111,7 +111,10 @@ impl OutputFiles {
 
     /// Says so if the device that ran the command has sent no details.
     pub fn older_device(&self, device: Option<&str>) -> Option<PendingNotice> {
-        let device = device.filter(|_| self.are_listed() && self.details.is_none())?;
+        let device = device?;
+        if !self.are_listed() || self.details.is_some() {
+            return None;
+        }
         let text =
             format!("{device} runs an older version: modes, dates, empty directories and removals do not travel");
         Some((NoticeKind::Differs, text))
@@ -230,7 +233,8 @@ impl OutputFiles {
         node: &LocalNode,
         router: &mut DestinationChooser<'_>,
     ) -> Result<Vec<FetchedFile>, FilesError> {
-        let (mut all, mut taken) = (Vec::new(), std::collections::HashSet::new());
+        let mut all = Vec::new();
+        let mut taken = std::collections::HashSet::new();
         let mut has_room = false;
         let router = &mut |name: &Path, blob: Option<&str>| match router(name, blob)? {
             FileDestination::At(path) | FileDestination::Known(path)
@@ -246,6 +250,7 @@ impl OutputFiles {
             }
             destination => Ok(destination),
         };
+
         for (at, CommandFile { path: name, blob, executable, .. }) in self.single().iter().enumerate() {
             let name = BytePath(name.clone().into_bytes());
             let (path, draft) = match self.route(router, &name, Some(blob))? {
@@ -261,6 +266,7 @@ impl OutputFiles {
                     (path, Some(draft))
                 }
             };
+
             let details = self.details.as_ref().and_then(|details| details.files.get(at)).cloned().unwrap_or_default();
             all.push(self.arrival(
                 name,
@@ -270,6 +276,7 @@ impl OutputFiles {
                 &details,
             ));
         }
+
         let Some(ResultArchive { blob, .. }) = &self.archive else { return Ok(all) };
         let (mut sink, source) = tokio::io::duplex(PIPE_BYTES);
         // Each side drops its end when it is done, so that the other one notices.
@@ -290,7 +297,8 @@ impl OutputFiles {
         while let Some(ArchiveEntry { path: name, bytes, mode, modified_ns }) =
             ArchiveEntry::read(&mut source).await.map_err(damaged)?
         {
-            let (name, mut content) = (BytePath(name), (&mut source).take(bytes));
+            let name = BytePath(name);
+            let mut content = (&mut source).take(bytes);
             if let FileDestination::At(path) | FileDestination::Known(path) = self.route(router, &name, None)? {
                 let content = unpack_one(&mut content, &path).await?;
                 let details =

@@ -37,6 +37,7 @@ impl NativePlatform {
             [0x64, 0x86 | 0xaa, ..] if has(b".text") => ("windows", number(0)?),
             _ => return None,
         };
+
         let arch = match machine {
             62 | 7 | 0x8664 => "x86_64",
             183 | 12 | 0xaa64 => "aarch64",

@@ -115,7 +115,8 @@ impl RemovedPaths {
     fn among_backups<T>(&self, path: &Path, mut keep: impl FnMut(PathBuf) -> io::Result<T>) -> io::Result<T> {
         let mut keep_in = |top: &Path| {
             let below = path.strip_prefix(top).ok().filter(|below| below.is_relative() && !below.starts_with(".."));
-            let (below, backups) = (below.ok_or(io::ErrorKind::InvalidInput)?, create_backup_dir(top)?);
+            let below = below.ok_or(io::ErrorKind::InvalidInput)?;
+            let backups = create_backup_dir(top)?;
             let mut builder = fs::DirBuilder::new();
             // The file may come from a private directory.
             #[cfg(unix)]

@@ -400,15 +400,22 @@ impl<'a> FileSaver<'a> {
             self.tell(NoticeKind::Unmatched, format!("no file of the command matches --out '{out}'"));
         }
         self.state.borrow_mut().has_optional |= details.unmatched.iter().any(|out| is_optional_out(out.as_bytes()));
-        for name in details.removed.iter().filter(|_| !dir.is_folder) {
-            self.tell(NoticeKind::NotRemoved, format!("the command has removed its copy of {name}; yours stays"));
+        if !dir.is_folder {
+            for name in &details.removed {
+                self.tell(NoticeKind::NotRemoved, format!("the command has removed its copy of {name}; yours stays"));
+            }
         }
 
         let has_succeeded = view.status() == Some(Status::Completed);
-        if let Some(text) = left.leftovers(view).filter(|_| has_succeeded || left.are_listed()) {
+        if let Some(text) = left.leftovers(view)
+            && (has_succeeded || left.are_listed())
+        {
             // The user probably means one of these files by the name.
             let missed = details.unmatched.iter().find(|out| !is_optional_out(out.as_bytes()));
-            if let Some(out) = missed.filter(|_| has_succeeded && !details.left.is_empty()) {
+            if let Some(out) = missed
+                && has_succeeded
+                && !details.left.is_empty()
+            {
                 self.state.borrow_mut().missing.push(format!("{text}\nif {out} is optional, write --out '{out}*'"));
             } else if self.state.borrow_mut().last_left.replace(details.left.clone()).as_ref() != Some(&details.left) {
                 self.tell(NoticeKind::NotFetched, text);

@@ -47,6 +47,7 @@ pub(crate) async fn sent_in_trees(
                 }
                 _ => (NO_HASH.to_owned(), Some(entry.mode)),
             };
+
             let details = FileDetails { mode, modified_ns: entry.modified_ns, ..FileDetails::default() };
             let executable = mode.is_some_and(|mode| mode & 0o100 != 0);
             found.insert(name.clone(), SentFile { name, blob, executable, details, tree_bytes: None });

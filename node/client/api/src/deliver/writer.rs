@@ -89,6 +89,7 @@ impl Drop for WriterTurn<'_> {
                 "the command's commits, branches, tags and stashes do not come back, only its changes to files",
             );
         }
+
         if let Some((path, builder)) = foreign.zip(terms.builder) {
             let text = format!(
                 "results such as {} are built for the platform of {}, and do not work here",
@@ -97,6 +98,7 @@ impl Drop for WriterTurn<'_> {
             );
             writer.advise(&text);
         }
+
         if let Some(why) = writer.journal().end() {
             writer.tell(format!("this run can no longer be undone whole: {why}"));
         }
@@ -267,8 +269,9 @@ impl ResultWriter {
             self.advise(&format!("the command has emptied {}", self.shown(&path)));
         }
 
-        if let Some((named, file)) =
-            left_out.or_else(|| marked_cache(&path)).filter(|_| is_of_commands && current.folder.is_some())
+        if let Some((named, file)) = left_out.or_else(|| marked_cache(&path))
+            && is_of_commands
+            && current.folder.is_some()
         {
             self.arrived.borrow_mut().add(&named, &file);
         }

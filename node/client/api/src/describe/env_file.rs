@@ -150,6 +150,7 @@ fn expanded(mut text: &str, known: &EnvVariables) -> Result<String, EnvMistake> 
             _ if inner.contains([':', '#', '%', '/', '=', '^', ',', '!']) => return Err(EnvMistake::Operator),
             _ => return Err(EnvMistake::Unset),
         };
+
         if value.len() > BYTES_MAX {
             return Err(EnvMistake::TooLong);
         }

@@ -21,6 +21,7 @@ pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesEr
             "only `exec`, and a `map` of that device's files, take DEVICE:/path; for a file here, write ./FILE:/path";
         return Err(FilesError::usage(format!("{flag} {}: this is a file of another device", text.display()), hint));
     }
+
     let (path, name) = match system::split_name(text) {
         Some((path, name)) if !whole.exists() => (Path::new(path), name.to_owned()),
         _ if whole.components().eq([Component::CurDir]) => (whole, ".".into()),
@@ -30,12 +31,14 @@ pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesEr
             (whole, whole.file_name().map(OsStr::to_owned).or_else(resolved).unwrap_or_default())
         }
     };
+
     let Some(name) = name.to_str() else {
         return Err(FilesError::usage(
             format!("{flag} {text:?}: the name {name:?} is not UTF-8 text"),
             format!("give it another name for the command: {flag} FILE:NAME"),
         ));
     };
+
     let name = if path.is_dir() { name.trim_end_matches('/') } else { name };
     if flag == "--data" && absolute_path(name).is_some() {
         let dir = name.trim_end_matches('/');
@@ -46,12 +49,14 @@ pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesEr
         };
         return Ok((path.to_owned(), name));
     }
+
     if !(is_below(Path::new(name)) || name == "." && path.is_dir()) {
         return Err(FilesError::usage(
             format!("{flag} {text:?}: {name:?} is not a path inside the command's directory"),
             format!("write {flag} FILE or {flag} FILE:NAME; only --data takes FILE:/path"),
         ));
     }
+
     Ok((path.to_owned(), if cfg!(windows) { name.replace('\\', "/") } else { name.to_owned() }))
 }
 

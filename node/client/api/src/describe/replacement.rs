@@ -41,7 +41,11 @@ const STRING_BYTES_MAX: usize = 64;
 fn braces_at(text: &str) -> Option<(&str, &str, usize)> {
     let rest = text.strip_prefix('{')?;
     let end = rest.bytes().take(STRING_BYTES_MAX).position(|byte| b"{} \t\n".contains(&byte))?;
-    let inner = Some(&rest[..end]).filter(|_| rest[end..].starts_with('}'))?;
+    if !rest[end..].starts_with('}') {
+        return None;
+    }
+
+    let inner = &rest[..end];
     let unsigned = inner.strip_prefix('-').unwrap_or(inner);
     let after = unsigned.trim_start_matches(|c: char| c.is_ascii_digit());
     let (position, inner) = inner.split_at(if after.len() == unsigned.len() { 0 } else { inner.len() - after.len() });
@@ -158,7 +162,8 @@ impl ReplacementString {
 pub fn replaced_for_group(text: &str, size: usize, names: &[Vec<u8>], number: u64) -> Vec<Vec<u8>> {
     let strings: Vec<_> = ReplacementString::all_in(text, size).collect();
     let one = |each| {
-        let (mut whole, mut done) = (Vec::new(), 0);
+        let mut whole = Vec::new();
+        let mut done = 0;
         for (string, range) in &strings {
             whole.extend(text[done..range.start].bytes().chain(string.value(each, names, number)?));
             done = range.end;

@@ -42,7 +42,8 @@ impl SentFile {
 
     /// A directory before it is uploaded.
     pub fn directory(name: Vec<u8>) -> Self {
-        let (blob, details) = (NO_HASH.to_owned(), FileDetails::default());
+        let blob = NO_HASH.to_owned();
+        let details = FileDetails::default();
         Self { name: BytePath(name), blob, executable: false, details, tree_bytes: Some(0) }
     }
 
@@ -83,15 +84,18 @@ pub fn list_files(payload: &mut CommandPayload<'_>, files: &[SentFile], director
     for (at, file) in files.iter().enumerate() {
         let top = || file.name.to_string().split_inclusive('/').next().unwrap_or_default().to_owned();
         let path = file.listed_name().map_or_else(|| top() + &stand_in(at), str::to_owned);
-        let (bytes, directory) = (file.tree_bytes, file.tree_bytes.map(|_| true));
+        let bytes = file.tree_bytes;
+        let directory = file.tree_bytes.map(|_| true);
         let executable = directory.is_none().then_some(file.executable);
         listed.push(CommandFile { blob: file.blob.clone(), bytes, directory, executable, path });
         let path = file.listed_name().is_none().then(|| file.name.clone());
         details.files.push(FileDetails { path, ..file.details.clone() });
     }
+
     if !listed.is_empty() {
         payload.files.set(listed);
     }
+
     if is_keyed {
         // The same key must go with the same payload, also after `touch` and from an older version. Only that a file is
         // private matters more.
@@ -104,5 +108,6 @@ pub fn list_files(payload: &mut CommandPayload<'_>, files: &[SentFile], director
             return;
         }
     }
+
     payload.set_details(&details);
 }

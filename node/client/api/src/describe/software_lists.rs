@@ -88,7 +88,8 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 fn hash_of(mut content: impl Read) -> io::Result<String> {
-    let (mut hasher, mut buffer) = (blake3::Hasher::new(), vec![0; 1 << 16]);
+    let mut hasher = blake3::Hasher::new();
+    let mut buffer = vec![0; 1 << 16];
     loop {
         match content.read(&mut buffer)? {
             0 => return Ok(hasher.finalize().to_string()),
@@ -99,7 +100,8 @@ fn hash_of(mut content: impl Read) -> io::Result<String> {
 
 /// Leaves a file for the node, and returns its hash.
 fn store(data_dir: &Path, mut content: impl Read + Seek) -> io::Result<String> {
-    let (dir, hash) = (data_dir.join(PIP_FILES_DIR), hash_of(&mut content)?);
+    let dir = data_dir.join(PIP_FILES_DIR);
+    let hash = hash_of(&mut content)?;
     let mut private = directory_builder(0o700);
     private.recursive(true).create(&dir)?;
     for old in names_in(&dir).iter().map(|name| dir.join(name)) {
@@ -283,6 +285,7 @@ pub fn fuzz_requirements(bytes: &[u8]) {
         names: &|_| Vec::new(),
         git_version: || None,
     };
+
     let listed = ListedSoftware::read(Path::new("requirements.txt"), &access).map(|listed| listed.entries);
     local::fuzz_listings(&String::from_utf8_lossy(bytes));
     let lines = String::from_utf8_lossy(bytes).lines().map(str::to_owned).collect();
@@ -302,7 +305,8 @@ pub fn fuzz_requirements(bytes: &[u8]) {
 pub fn fuzz_script(bytes: &[u8]) {
     let access =
         FileAccess { read: &|_| Ok(bytes.to_vec()), variable: &|_| None, names: &|_| Vec::new(), git_version: || None };
-    let (path, choice) = (Path::new("a"), ProjectChoice { is_whole: true, ..ProjectChoice::default() });
+    let path = Path::new("a");
+    let choice = ProjectChoice { is_whole: true, ..ProjectChoice::default() };
     drop(metadata::of_script(path, &String::from_utf8_lossy(bytes)));
     drop((project::of_project(path, &choice, &access), environment::read(path, &access)));
 }

@@ -323,7 +323,9 @@ impl CommandSpec {
         }
         let sent: Vec<_> = self.ins.iter().map(|input| stager.staged(&self.key_of(input)).named(&input.name)).collect();
         let single: Vec<_> = sent.iter().filter(|file| file.tree_bytes.is_none()).map(|file| &file.name).collect();
-        if let Some(folder) = self.ins.first().filter(|_| self.folder.is_some()) {
+        if let Some(folder) = self.ins.first()
+            && self.folder.is_some()
+        {
             let mut origin = stager.staged(&self.key_of(folder)).origin.clone();
             origin.left_out.retain(|dir| !self.outs.iter().any(|out| Path::new(out).starts_with(self.here.join(dir))));
             payload.here.set(origin);
@@ -342,7 +344,10 @@ impl CommandSpec {
 
         if self.keeps_folder() {
             payload.set_project_base(FILES_DIR);
-        } else if let Some(folder) = self.ins.first().filter(|_| self.folder.is_some() && !is_keyed) {
+        } else if let Some(folder) = self.ins.first()
+            && self.folder.is_some()
+            && !is_keyed
+        {
             payload.set_details(&InputDetails {
                 folder: stager.staged(&self.key_of(folder)).hints.clone(),
                 ..payload.details()

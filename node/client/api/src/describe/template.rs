@@ -79,7 +79,8 @@ impl CommandTemplate {
     }
 
     fn read_exactly(text: &str, group_size: usize, lists: usize) -> Result<Self, MapError> {
-        let (mut unknown, mut command) = (Vec::new(), QuotedCommand { text, quotes: vec![None; text.len() + 1] });
+        let mut unknown = Vec::new();
+        let mut command = QuotedCommand { text, quotes: vec![None; text.len() + 1] };
         command.quotes[text.len()] = Some(ShellQuoting::Bare);
         let line = ShellLine::read(text, |at, quoting| {
             command.quotes[at] = Some(quoting);
@@ -94,19 +95,23 @@ impl CommandTemplate {
             unknown.extend(other.filter(|_| found.is_none()).map(|string| (string, quoting)));
             found
         });
+
         if let Some((string, _)) =
             unknown.iter().find(|(string, quoting)| string.is_certain || *quoting == ShellQuoting::Bare)
         {
             return Err(string.refusal());
         }
+
         let mut left: Vec<_> = unknown.into_iter().map(|(string, _)| string.notice()).collect();
-        let (mut repeated, mut done) = (Vec::new(), 0);
+        let mut repeated = Vec::new();
+        let mut done = 0;
         for found in line.placeholders.iter().filter(|found| found.value.is_repeated() && group_size > 1) {
             if found.range.start >= done {
                 let wide = command.between_blanks(&found.range, done);
                 let part = command.repeatable(&found.range, &wide);
                 if part != wide {
-                    let (part, wide) = (&text[part.clone()], text[wide].replace('\n', "\\n"));
+                    let part = &text[part.clone()];
+                    let wide = text[wide].replace('\n', "\\n");
                     left.push(format!(
                         "only {part} is repeated for each file; GNU parallel would repeat all of {wide}"
                     ));
@@ -115,6 +120,7 @@ impl CommandTemplate {
                 repeated.push(part);
             }
         }
+
         Ok(Self { command: text.to_owned(), line, group_size, lists: lists.max(1), has_values: false, repeated, left })
     }
 
@@ -129,6 +135,7 @@ impl CommandTemplate {
             texts.is_some_and(|(program, option)| takes_line(program, option))
                 && has(&words[2], |string| string.part != FileNamePart::Number)
         });
+
         if nested {
             let hint = "leave out `sh -c`: the command runs in a shell already";
             return Err(MapError::usage("with `sh -c`, parts of a file's name could run as commands", hint));
@@ -137,6 +144,7 @@ impl CommandTemplate {
             let hint = "write it with printf, and pass it on with a pipe";
             return Err(MapError::usage("a here-document cannot contain the name of a file", hint));
         }
+
         let is_redirected = |word: &ShellWord<ReplacementString>| {
             matches!(word.role, WordRole::Truncated | WordRole::Appended | WordRole::Input)
                 && has(word, ReplacementString::is_repeated)
@@ -176,7 +184,9 @@ impl CommandTemplate {
         if count < 2 {
             return Cow::Borrowed(self);
         }
-        let (mut command, mut strings) = (String::new(), BTreeMap::new());
+
+        let mut command = String::new();
+        let mut strings = BTreeMap::new();
         let mut copy = |part: Range<usize>, each: Option<isize>| {
             if each > Some(1) {
                 command.push(' ');
@@ -187,12 +197,14 @@ impl CommandTemplate {
             }
             command.push_str(&self.command[part]);
         };
+
         let mut done = 0;
         for part in &self.repeated {
             copy(done..part.start, None);
             (1..).take(count).for_each(|each| copy(part.clone(), Some(each)));
             done = part.end;
         }
+
         copy(done..self.command.len(), None);
         let line = ShellLine::read(&command, |at, _| strings.get(&at).copied());
         Cow::Owned(Self { command, line, repeated: Vec::new(), left: Vec::new(), ..*self })
@@ -232,6 +244,7 @@ impl CommandTemplate {
                 |text: &str| text.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('='));
             self.line.words.iter().any(|word| matches!(&word.pieces[0], WordPiece::Text(text) if begins(text)))
         };
+
         for name in self.line.variables.iter().map(String::as_str) {
             if sent.contains(&name) || DEVICE_VARIABLES.contains(&name) || sets(name) {
                 continue;
@@ -246,6 +259,7 @@ impl CommandTemplate {
                 all.push(format!("${name} does not go along; to send it, add --env {name}"));
             }
         }
+
         for word in self.line.words.iter().filter(|word| word.role == WordRole::Argument) {
             let has_backslash =
                 |piece: &WordPiece<ReplacementString>| matches!(piece, WordPiece::Text(text) if text.contains('\\'));
@@ -253,6 +267,7 @@ impl CommandTemplate {
                 all.push("a backslash after `echo` means something else in sh than in bash; use printf".to_owned());
             }
         }
+
         if self.line.operators.contains("&")
             && !self.ends_in_background()
             && !self.command.ends_with("wait")

@@ -64,12 +64,13 @@ impl JobFollower {
 
     /// Looks again, and chooses the next pause.
     pub async fn look(&mut self, client: &mut ApiClient) -> Result<(), ClientError> {
-        let (asked, completed) = (Instant::now(), self.view.completed);
+        let asked = Instant::now();
+        let completed = self.view.completed;
         self.view = job_view(client, &self.view.batch_id).await?;
 
         self.usual_pause = (self.usual_pause + self.usual_pause / 32).min(LOOK_MAX);
         // The estimate says nothing while the last tasks hang.
-        let to_end = self.view.eta_seconds.filter(|_| self.view.completed > completed);
+        let to_end = if self.view.completed > completed { self.view.eta_seconds } else { None };
         let to_end = to_end.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
         self.pause = to_end.unwrap_or(Duration::MAX).clamp(LOOK_LAST, self.usual_pause);
         // Counting a million tasks is work for every device.

@@ -95,17 +95,20 @@ impl CommandSpec {
             (is_elsewhere && naming.mention(path).is_some() && self.redirected(path) == path)
                 .then(|| format!("the device has no {path}; in the command, write {}", input.name))
         });
+
         let copied = self.ins.iter().flat_map(|dir| data().filter_map(|data| self.copy_notice(stager, dir, data)));
         let staged = self
             .ins
             .iter()
             .map(|input| stager.staged(&self.key_of(input)))
             .chain(data().map(|input| stager.whole(&input.source)));
+
         let ignored = staged.filter(|_| naming.archives()).filter_map(|staged| {
             let LocalSource::Directory(tree) = staged.listed.as_deref()? else { return None };
             let first = tree.ignored.first()?.display();
             Some(format!("the command does not get ignored files, such as {first}; `!*` in a .rcignore sends them"))
         });
+
         let split = self.data.iter().filter_map(|data| split_notice(data, naming));
         let all = || self.ins.iter().chain(data());
         let is_twice = |input: &NamedInput| all().filter(|other| other.typed == input.typed).count() > 1;

@@ -85,6 +85,7 @@ impl StagedInput {
             origin: FolderOrigin::default(),
             hints: FolderHints::default(),
         };
+
         match source.path() {
             Some(path) if path.is_dir() => {}
             // It does not stay open, because a process may have only so many files.
@@ -314,13 +315,16 @@ impl InputStager {
                 let client = &mut ApiClient::new(&node.socket);
                 staged.hints.prefers = super::preferred_platform(client, &staged.origin.path, tree, None).await;
             }
+
             if uploads.len() == UPLOADS {
                 uploads.next().await.transpose()?;
             }
+
             if staged.file.blob == NO_HASH {
                 uploads.push(staged.store(node, source, self.stream.take_if(|_| *source == InputSource::Stream)));
             }
         }
+
         uploads.try_collect().await
     }
 }

@@ -42,7 +42,8 @@ pub fn hash_of(path: &Path) -> io::Result<String> {
 
 /// The hash of all that a reader gives, as a blob has it.
 pub fn hash_of_content(mut content: impl Read) -> io::Result<String> {
-    let (mut hasher, mut part) = (blake3::Hasher::new(), vec![0; 256 * 1024]);
+    let mut hasher = blake3::Hasher::new();
+    let mut part = vec![0; 256 * 1024];
     while let length @ 1.. = content.read(&mut part)? {
         hasher.update(&part[..length]);
     }

@@ -64,7 +64,9 @@ impl FileSaver<'_> {
         });
 
         // Only the process that has waited knows when the command ended.
-        if let Some(behind) = behind.filter(|_| self.own.is_some()) {
+        if let Some(behind) = behind
+            && self.own.is_some()
+        {
             let lag = lag.get_or_insert_default();
             if lag.behind_ns == 0 {
                 lag.since_ns = to_nanoseconds(dir.time.start).unwrap_or(0);

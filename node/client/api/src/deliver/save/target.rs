@@ -105,7 +105,10 @@ impl<'a> SaveTarget<'a> {
         client: &mut ApiClient,
         mut names: BTreeSet<BytePath>,
     ) -> Result<BTreeMap<BytePath, SentFile>, FilesError> {
-        let Some(task) = self.task.as_ref().filter(|_| !names.is_empty()) else { return Ok(BTreeMap::new()) };
+        let Some(task) = self.task.as_ref() else { return Ok(BTreeMap::new()) };
+        if names.is_empty() {
+            return Ok(BTreeMap::new());
+        }
         let mut sent = task.payload.as_deref().map(sent_files).unwrap_or_default();
         sent.extend(passed_files(client, task).await?);
 

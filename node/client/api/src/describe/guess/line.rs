@@ -27,6 +27,7 @@ impl CommandTemplate {
                 && (place.starts_with(&start) || start.starts_with(place))
                 && !makers.contains(&word.command)
         };
+
         match self.line.words.iter().filter(leads_there).collect::<Vec<_>>()[..] {
             [] => None,
             [word] => {
@@ -57,11 +58,13 @@ impl CommandTemplate {
                 WordPiece::Placeholder(string) => Some(string.value(0, names, number).unwrap_or_default()),
                 WordPiece::Computed => None,
             });
+
             let mut path: Vec<u8> = known.flatten().collect();
             let is_whole = !word.pieces.contains(&WordPiece::Computed);
             if !is_whole {
                 path.truncate(path.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1));
             }
+
             let access = match word.role {
                 WordRole::Program if self.lists_here(word) => {
                     all.push(PathMention {
@@ -79,6 +82,7 @@ impl CommandTemplate {
                 WordRole::Appended => FileAccess::Appends,
                 _ => FileAccess::Any,
             };
+
             let is_common = !word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(_)));
             let file = word.pieces.iter().find_map(|piece| match piece {
                 WordPiece::Placeholder(string) if string.part != FileNamePart::Number => string.index(0, names.len()),
@@ -90,11 +94,16 @@ impl CommandTemplate {
             let program = self.program_of(word);
             let is_target = COPIERS.contains(&program) && !self.line.words[at + 1..].iter().any(is_argument);
             let may_list = is_whole && is_argument(word) && !is_target && !BLIND_TO_CONTENT.contains(&program);
-            if let Some(equals) = path.iter().position(|byte| *byte == b'=').filter(|_| access == FileAccess::Any) {
+
+            if let Some(equals) = path.iter().position(|byte| *byte == b'=')
+                && access == FileAccess::Any
+            {
                 all.push(PathMention { path: path[equals + 1..].to_vec(), access, file, is_common, may_list: false });
             }
+
             all.push(PathMention { path, access, file, is_common, may_list });
         }
+
         all.retain(|mention| !mention.path.is_empty());
         all
     }

@@ -72,7 +72,10 @@ impl InputNaming {
 
     /// The text of a short input that the command names.
     fn script(&self, input: &NamedInput) -> Option<String> {
-        let file = input.source.path().filter(|_| self.command.contains(&input.name))?;
+        let file = input.source.path()?;
+        if !self.command.contains(&input.name) {
+            return None;
+        }
         let is_short = file.metadata().is_ok_and(|it| it.is_file() && it.len() <= SCRIPT_BYTES_MAX);
         is_short.then(|| std::fs::read_to_string(file).ok())?
     }

@@ -65,11 +65,14 @@ pub fn named_directories(payload: &CommandPayload<'_>, files: &[&BytePath], here
         };
         words.iter().filter(is_one).map(|word| word.command).collect::<Vec<_>>()
     };
-    let (copiers, makers) = (commands(&COPIERS), commands(&["mkdir"]));
+
+    let copiers = commands(&COPIERS);
+    let makers = commands(&["mkdir"]);
     // `mkdir` would fail at the second run.
     let made = words.iter().filter(|word| makers.contains(&word.command)).filter_map(ShellWord::text);
     let mut taken: Vec<_> = made.map(|dir| resolved(here, dir)).collect();
     taken.extend(files.iter().map(|file| PathBuf::from(file_name(file.0.clone()))));
+
     let mut found = BTreeSet::from_iter(is_below(here).then(|| path_bytes(here)));
     for (at, word) in words.iter().enumerate() {
         let Some(WordPiece::Text(text)) = word.pieces.first() else { continue };
@@ -85,5 +88,6 @@ pub fn named_directories(payload: &CommandPayload<'_>, files: &[&BytePath], here
             }
         }
     }
+
     found.into_iter().map(|dir| FileDetails { path: Some(BytePath(dir)), ..FileDetails::default() }).collect()
 }

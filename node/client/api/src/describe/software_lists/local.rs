@@ -159,12 +159,17 @@ fn of_npm(real: &Path) -> Option<ProgramOrigin> {
         let package: Value = serde_json::from_slice(&std::fs::read(dir.join("package.json")).ok()?).ok()?;
         dir.ends_with(format!("node_modules/{}", package["name"].as_str()?)).then_some((dir, package))
     })?;
-    let version = package["version"].as_str().filter(|_| package["private"] != true)?;
+    let version = package["version"].as_str()?;
+    if package["private"] == true {
+        return None;
+    }
+
     let node = printed(Command::new("node").arg("--version"));
     let of_node = node.strip_prefix('v').map(|version| ProgramOrigin::of_package("nodejs", version, "conda-forge"));
     if top.ends_with("node_modules/npm") {
         return of_node;
     }
+
     let entry = format!("{NPM}{}@{version}", package["name"].as_str()?);
     let entries = of_node.into_iter().flat_map(|node| node.listed.entries).chain([entry.clone()]);
     Some(ProgramOrigin::new(entries, entry))
@@ -173,7 +178,8 @@ fn of_npm(real: &Path) -> Option<ProgramOrigin> {
 /// Homebrew installs into `Cellar/FORMULA/VERSION_REVISION`.
 fn of_homebrew(real: &Path) -> Option<ProgramOrigin> {
     let mut below = real.iter().skip_while(|part| *part != "Cellar").skip(1).filter_map(|part| part.to_str());
-    let (formula, version) = (below.next()?.split('@').next()?, below.next()?.split('_').next()?);
+    let formula = below.next()?.split('@').next()?;
+    let version = below.next()?.split('_').next()?;
     let source =
         "Homebrew; conda-forge's package of that name stands in; if that is another program, name yours with --with";
     let name = CONDA_NAMES.iter().find(|(own, _)| *own == formula).map_or(formula, |(_, name)| name);

@@ -44,7 +44,8 @@ pub(super) fn of_script(path: &Path, text: &str) -> Result<ListedSoftware, Strin
 /// The blocks of the type `script`, each with the number of its first line, as the expression in PEP 723 finds them.
 fn script_blocks(text: &str) -> Vec<(usize, String)> {
     let is_type = |word: &&str| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-    let (mut blocks, mut lines) = (Vec::new(), (1..).zip(text.split('\n')));
+    let mut blocks = Vec::new();
+    let mut lines = (1..).zip(text.split('\n'));
     while let Some((number, line)) = lines.next() {
         let Some(kind) = line.strip_prefix(FENCE).and_then(|rest| rest.strip_prefix(' ')).filter(is_type) else {
             continue;
@@ -52,7 +53,9 @@ fn script_blocks(text: &str) -> Vec<(usize, String)> {
         // A block ends at the last fence of these comments, so no other one can begin in them.
         let comments = lines.by_ref().map_while(|(_, line)| line.strip_prefix("# ").or((line == "#").then_some("")));
         let comments: Vec<_> = comments.collect();
-        if let Some(end @ 1..) = comments.iter().rposition(|line| *line == "///").filter(|_| kind == "script") {
+        if let Some(end @ 1..) = comments.iter().rposition(|line| *line == "///")
+            && kind == "script"
+        {
             blocks.push((number, comments[..end].join("\n")));
         }
     }

@@ -107,8 +107,9 @@ impl ProjectFile {
 
     /// The requirements of a dependency group (PEP 735).
     fn group(&self, name: &str, depth: usize) -> Result<Vec<String>, String> {
-        let (place, groups) = (&self.place, by_name(self.get("dependency-groups")));
-        let older = self.get("tool.uv.dev-dependencies").filter(|_| name == "dev");
+        let place = &self.place;
+        let groups = by_name(self.get("dependency-groups"));
+        let older = if name == "dev" { self.get("tool.uv.dev-dependencies") } else { None };
         if !groups.contains_key(name) && older.is_none() {
             return Err(format!("{place} has no dependency group {name}; it has {:?}", groups.keys()));
         } else if depth > GROUP_DEPTH_MAX {
@@ -159,9 +160,11 @@ impl ProjectFile {
             build: is_installed.then(|| self.build()).transpose()?,
             ..LocalProject::default()
         };
+
         if project.version == UNKNOWN_VERSION {
             project.probable_version = super::version::probable(&self.dir, &self.table, access);
         }
+
         for (extra, list) in by_name(self.get("project.optional-dependencies")) {
             // An extra with a URL matters only to a command that asks for it.
             let Ok(requirements) = requirements_at(Some(list), &self.place) else { continue };
@@ -171,6 +174,7 @@ impl ProjectFile {
             }));
             project.extras.push(extra);
         }
+
         if self.is_dynamic(access) {
             self.add_setup_files(access, Path::new(""), &mut project.files);
         }
@@ -180,7 +184,8 @@ impl ProjectFile {
     fn add_setup_files(&self, access: &FileAccess<'_>, below: &Path, files: &mut BTreeMap<String, String>) {
         let module = self.name().or_else(|| pip::canonical(self.get("tool.poetry.name")?.as_str()?));
         for name in (access.names)(&self.dir.join(below)).iter().filter(|name| !name.starts_with('.')) {
-            let (path, lower) = (below.join(name), name.to_lowercase());
+            let path = below.join(name);
+            let lower = name.to_lowercase();
             let is_meant = SETUP_FILES.iter().any(|start| lower.starts_with(start))
                 || path.to_string_lossy().contains("requirements")
                 || lower.strip_suffix(".py").is_some_and(|stem| pip::canonical(stem) == module);
@@ -231,10 +236,13 @@ impl ListedSoftware {
             return Err(format!("{place}: more than {PROJECTS_MAX} projects depend on each other"));
         }
         let extras = by_name(file.get("project.optional-dependencies"));
-        for extra in project.requested.iter().flatten().filter(|_| project.files.is_empty()) {
-            let list =
-                extras.get(extra).ok_or_else(|| format!("{place} has no extra {extra}; it has {:?}", extras.keys()))?;
-            requirements_at(Some(list), place)?;
+        if project.files.is_empty() {
+            for extra in project.requested.iter().flatten() {
+                let list = extras
+                    .get(extra)
+                    .ok_or_else(|| format!("{place} has no extra {extra}; it has {:?}", extras.keys()))?;
+                requirements_at(Some(list), place)?;
+            }
         }
         let used = [used, &project.requires].concat();
         self.files.projects.push(project);
@@ -343,7 +351,8 @@ pub(super) fn of_project(
 
     let found = |names: &[&str]| names.iter().map(|name| file.dir.join(name)).find(|path| access.has(path));
     if let Some(path) = found(&["uv.lock", "pylock.toml"]) {
-        let (text, extras) = (access.text(&path)?, names(&choice.extras));
+        let text = access.text(&path)?;
+        let extras = names(&choice.extras);
         listed.files.lock = Some(PipLockFile { text, is_request: false, extras, groups: Some(groups) });
     } else if let Some(path) = found(&["poetry.lock", "pdm.lock", "Pipfile.lock"]) {
         listed.notices.push(format!(
@@ -362,7 +371,8 @@ pub(super) fn of_project(
 
 /// The packages of a `uv.lock` or a `pylock.toml`, without local projects.
 pub(super) fn of_lock(path: &Path, access: &FileAccess<'_>) -> Result<ListedSoftware, String> {
-    let (dir, text) = (path.parent().unwrap_or(path), access.text(path)?);
+    let dir = path.parent().unwrap_or(path);
+    let text = access.text(path)?;
     let mut listed = ListedSoftware::default();
     let table = metadata::table(path, &text, 0)?;
     listed.entries.extend(metadata::python_entry(table.get("requires-python"), &path.display().to_string())?);

@@ -58,6 +58,7 @@ impl RequirementsReader<'_> {
                 path.display()
             ));
         }
+
         self.open.push(path.to_owned());
         for (number, line) in joined_lines(text) {
             let placed = |why: String| format!("{}:{number}: {why}", path.display());
@@ -96,6 +97,7 @@ impl RequirementsReader<'_> {
                 }
             }
         }
+
         self.open.pop();
         Ok(())
     }
@@ -122,7 +124,8 @@ fn joined_lines(text: &str) -> impl Iterator<Item = (usize, String)> {
     let mut lines =
         (1..).zip(text.split(['\n', '\x0b', '\x0c', '\x1c', '\x1d', '\x1e', '\u{85}', '\u{2028}', '\u{2029}']));
     std::iter::from_fn(move || {
-        let ((number, mut line), mut whole) = (lines.next()?, String::new());
+        let (number, mut line) = lines.next()?;
+        let mut whole = String::new();
         while !line.trim_start().starts_with('#') {
             if !line.ends_with('\\') {
                 return Some((number, whole + line));
@@ -142,13 +145,16 @@ fn without_comment(line: &str) -> &str {
 fn meaning(line: &str, is_constraint: bool) -> Result<RequirementLine, String> {
     let start = if line.starts_with('-') { 0 } else { line.find(" -").unwrap_or(line.len()) };
     let (package, options) = line.split_at(start);
-    let (mut words, mut hashes, mut include) = (words(options)?.into_iter(), Vec::new(), None);
+    let mut words = words(options)?.into_iter();
+    let mut hashes = Vec::new();
+    let mut include = None;
     while let Some(word) = words.next() {
         let (option, attached) = match word.split_once('=') {
             Some((option, value)) if word.starts_with("--") => (option, Some(value)),
             _ if word.starts_with("--") => (word.as_str(), None),
             _ => word.split_at_checked(2).map_or((&*word, None), |(option, rest)| (option, Some(rest))),
         };
+
         let attached = attached.filter(|value| !value.is_empty()).map(str::to_owned);
         let value = || attached.or_else(|| words.next()).ok_or_else(|| format!("{option} needs a value"));
         match option {
@@ -177,6 +183,7 @@ fn meaning(line: &str, is_constraint: bool) -> Result<RequirementLine, String> {
             _ => return Err(format!("the option {option} is not supported; remove it")),
         }
     }
+
     match include {
         Some((name, _)) if name.contains("://") => Err("download the file, and include it by its path".to_owned()),
         Some((name, are_constraints)) => Ok(RequirementLine::Include { name, are_constraints }),
@@ -208,7 +215,10 @@ fn project(word: &str) -> Result<RequirementLine, String> {
 
 /// Splits options as Python's `shlex` does.
 fn words(text: &str) -> Result<Vec<String>, String> {
-    let (mut words, mut word, mut quote, mut chars) = (Vec::new(), None::<String>, None, text.chars());
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
+    let mut chars = text.chars();
     while let Some(c) = chars.next() {
         match (quote, c) {
             (None, ' ' | '\t') => words.extend(word.take()),

@@ -29,9 +29,15 @@ impl QuotedCommand<'_> {
     /// The ends up to `limit` of the parts from `begin` that close all quotes and parentheses that they open, and no
     /// others, and that have no operator.
     fn ends(&self, begin: usize, limit: usize) -> impl Iterator<Item = usize> {
-        let (mut depth, mut is_in_backticks, mut is_over) = (0_usize, false, self.quotes[begin].is_none());
+        let mut depth = 0_usize;
+        let mut is_in_backticks = false;
+        let mut is_over = self.quotes[begin].is_none();
         (begin..=limit).filter(move |at| {
-            let Some(quoting) = self.quotes[*at].filter(|_| !is_over) else { return false };
+            let Some(quoting) = self.quotes[*at] else { return false };
+            if is_over {
+                return false;
+            }
+
             let is_end = depth == 0 && !is_in_backticks && Some(quoting) == self.quotes[begin];
             match (quoting, &self.text.as_bytes()[*at..]) {
                 (ShellQuoting::Single, _) => {}

@@ -46,7 +46,9 @@ impl NameVariable {
 impl CommandTemplate {
     /// The script of the command [for a group](Self::for_group) with these names and this number.
     pub fn script(&self, names: &[Vec<u8>], number: u64) -> String {
-        let (mut line, mut used, mut done) = (String::new(), BTreeSet::new(), 0);
+        let mut line = String::new();
+        let mut used = BTreeSet::new();
+        let mut done = 0;
         for found in &self.line.placeholders {
             line.push_str(&self.command[done..found.range.start]);
             done = found.range.end;
@@ -56,6 +58,7 @@ impl CommandTemplate {
                 line.push_str(if names.is_empty() && part == FileNamePart::Dir { "." } else { "" });
                 continue;
             };
+
             let begins = found.begins_word && part != FileNamePart::Number && !self.has_values;
             let variable = NameVariable { file, part, begins };
             used.insert(variable);
@@ -68,11 +71,13 @@ impl CommandTemplate {
                 if is_bare_number { ShellQuoting::Double } else { found.quoting },
             ));
         }
+
         line.push_str(&self.command[done..]);
         if self.ends_in_background() {
             // Every process of a command ends with it.
             line.push_str("\nwait $! && wait");
         }
+
         let assign = |variable: NameVariable| assignment(&variable.name(), &variable.value(names, number));
         used.into_iter().map(assign).chain([line]).collect()
     }
@@ -105,6 +110,7 @@ impl CommandTemplate {
         {
             return None;
         }
+
         let piece = |(at, piece): (usize, &WordPiece<ReplacementString>)| match piece {
             WordPiece::Text(text) => Some(text.clone()),
             WordPiece::Placeholder(string) => {
@@ -117,6 +123,7 @@ impl CommandTemplate {
             }
             WordPiece::Computed => None,
         };
+
         self.line
             .words
             .iter()

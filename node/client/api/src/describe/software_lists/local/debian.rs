@@ -33,7 +33,8 @@ fn read_status(text: &str) -> InstalledPackages<'_> {
         let mut fields = line.strip_prefix("installed\t")?.split('\t');
         let [name, version, source, section, essential, depends, recommends] =
             [(); 7].map(|()| fields.next().unwrap_or_default());
-        let (section, is_essential) = (section.rsplit('/').next()?, essential == "yes");
+        let section = section.rsplit('/').next()?;
+        let is_essential = essential == "yes";
         Some((name, InstalledDebianPackage { version, source, section, is_essential, depends, recommends }))
     });
     packages.collect()
@@ -73,6 +74,7 @@ fn with_additions<'a>(owners: &[&'a str], all: &InstalledPackages<'a>) -> BTreeS
         let wholes = all.iter().filter(|(_, package)| completes(package)).map(|(name, _)| *name).filter(is_useful);
         BTreeSet::from_iter(wholes.chain(parts.iter().copied()))
     };
+
     let own = with_wholes(owners.to_vec());
     let extends = |name: &&str| {
         let section = all[name].section;
@@ -81,6 +83,7 @@ fn with_additions<'a>(owners: &[&'a str], all: &InstalledPackages<'a>) -> BTreeS
                 || all[own].section == section && MODULAR_SECTIONS.contains(&section)
         })
     };
+
     let recommended = owners.iter().flat_map(|owner| names_in(all[owner].recommends)).filter(is_useful).collect();
     all.keys().copied().filter(extends).filter(is_useful).chain(with_wholes(recommended)).chain(own.clone()).collect()
 }
@@ -124,7 +127,8 @@ pub(super) fn origin(program: &Path, file: impl FnOnce() -> Option<ProgramFallba
 
 /// Whether commands with Debian's packages have this program without asking for it.
 pub fn is_in_every_system(program: &Path) -> bool {
-    let (owners, status) = (owners(program), status());
+    let owners = owners(program);
+    let status = status();
     let all = read_status(&status);
     owners.iter().any(|name| name == "mawk" || all.get(&**name).is_some_and(|package| package.is_essential))
 }

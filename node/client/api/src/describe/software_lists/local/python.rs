@@ -48,7 +48,8 @@ impl InstalledProjects {
             .entries
             .extend(self.constraints.iter().map(|pin| [crate::describe::software_lists::CONSTRAINT, pin].concat()));
 
-        let (top, count) = (python.ancestors().nth(2).unwrap_or(python), self.constraints.len());
+        let top = python.ancestors().nth(2).unwrap_or(python);
+        let count = self.constraints.len();
         let owner = self.owner.map(|owner| format!("pip:{owner}, with ")).unwrap_or_default();
         let mut words =
             format!("{owner}Python {} and the versions of {count} packages in {}", self.python, top.display());
@@ -69,6 +70,7 @@ pub(super) fn of_environment(path: &Path, real: &Path) -> Result<Option<ProgramO
         let is_inside = real.ancestors().nth(2).is_some_and(|top| top.join("pyvenv.cfg").is_file());
         return if is_inside { of_script(&real.with_file_name("python"), real) } else { Ok(None) };
     }
+
     let installed = InstalledProjects::of(path, "".as_ref())?;
     let of_conda = (!installed.is_virtual).then(|| conda::origin(real, || None)).flatten();
     if !installed.is_virtual
@@ -77,6 +79,7 @@ pub(super) fn of_environment(path: &Path, real: &Path) -> Result<Option<ProgramO
     {
         return Ok(Some(origin));
     }
+
     let mut origin = installed.origin(path)?;
     if let Some(ProgramOrigin { listed, words }) = of_conda {
         origin.listed.entries.extend(listed.entries.into_iter().filter(|entry| entry != "python"));
