@@ -46,7 +46,8 @@ impl AutostartHost {
     /// A device in a directory, for tests.
     #[cfg(test)]
     pub fn below(root: &Path, uid: u32, path: Vec<PathBuf>) -> Self {
-        let (sid, app_data) = ("S-1-5-21-7".to_owned(), "settings".to_owned());
+        let sid = "S-1-5-21-7".to_owned();
+        let app_data = "settings".to_owned();
         Self { root: root.to_owned(), home: root.join("home"), uid, sudo_user: None, sid, app_data, path }
     }
 

@@ -26,6 +26,7 @@ impl UnitLaunch {
             let after = |mark: &'static str| text.lines().skip_while(move |line| line.trim() != mark).skip(1);
             (after("<array>").map_while(string).collect(), after("<key>UserName</key>").next().and_then(string))
         };
+
         let mut command = command.into_iter();
         Self { program: command.next().unwrap_or_default(), args: command.collect(), user, ..Self::default() }
     }
@@ -38,7 +39,9 @@ impl UnitLaunch {
 
 /// The words of a line with the quotes that the shell and systemd share.
 fn split(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
     let mut chars = line.chars();
     while let Some(c) = chars.next() {
         match (c, quote) {

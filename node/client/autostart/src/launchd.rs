@@ -16,6 +16,7 @@ pub(super) fn unit(host: &AutostartHost, system: bool, start: &UnitLaunch) -> Au
     // A daemon's user may not write to the data directory of the one who installs it.
     let log = system.then(|| PathBuf::from("/Library/Logs/rc-node.log"));
     let log_text = log.as_ref().map_or_else(|| start.log.clone(), |log| log.display().to_string());
+
     AutostartUnit {
         manager: "launchd",
         is_executable: false,
@@ -55,6 +56,7 @@ fn text(start: &UnitLaunch, log: &str) -> String {
     keys += &key("ProgramArguments", &format!("<array>\n{command}  </array>"));
     keys += &key("RunAtLoad", "<true/>");
     keys += &key("KeepAlive", "<dict><key>SuccessfulExit</key><false/></dict>");
+
     // With any other type, launchd throttles the CPU and disk use of the node and its tasks.
     keys += &key("ProcessType", &string("Interactive"));
     // A node that stops saves the checkpoints of its tasks.
@@ -64,6 +66,7 @@ fn text(start: &UnitLaunch, log: &str) -> String {
     if let Some(user) = &start.user {
         keys += &key("UserName", &string(user));
     }
+
     let home = start.home.as_ref().map(|home| format!("<key>HOME</key>{}", string(home))).unwrap_or_default();
     keys += &key("EnvironmentVariables", &format!("<dict>{home}<key>PATH</key>{}</dict>", string(PATH)));
     format!(

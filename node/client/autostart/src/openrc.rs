@@ -42,12 +42,15 @@ fn text(start: &UnitLaunch) -> String {
         shell_word(&shell_line(&program)),
         shell_word(&arguments.join(" ")),
     );
+
     if let Some(user) = &start.user {
         text.push_str(&format!("command_user={}\n", shell_word(user)));
     }
+
     if let Some(home) = &start.home {
         text.push_str(&format!("export HOME={}\n", shell_word(home)));
     }
+
     // The node's user opens the log, and may not create it. It holds a ticket, so nobody else may read it.
     text.push_str(&format!(
         "\nstart_pre() {{\n  checkpath --file --mode 0600 --owner \"${{command_user:-root}}\" {LOG}\n}}\n"

@@ -37,6 +37,7 @@ pub fn run_if_asked() -> Option<ExitCode> {
             let _input = node.stdin.take();
             node.wait()
         };
+
         while !run().is_ok_and(|status| status.success()) {
             std::thread::sleep(RESTART_PAUSE);
         }
@@ -56,7 +57,8 @@ pub fn when_ended(tell: impl FnOnce() + Send + 'static) {
 
 /// Writes the last lines of a log, and with `follow` all later ones, as `tail` does elsewhere.
 pub fn tail(log: &Path, lines: u32, follow: bool, out: &mut dyn Write) -> io::Result<()> {
-    let (mut file, mut text) = (File::open(log)?, Vec::new());
+    let mut file = File::open(log)?;
+    let mut text = Vec::new();
     file.seek(io::SeekFrom::Start(file.metadata()?.len().saturating_sub(TAIL_BYTES_MAX)))?;
     file.read_to_end(&mut text)?;
     let last: Vec<_> = text.split_inclusive(|byte| *byte == b'\n').rev().take(lines as usize).collect();

@@ -14,6 +14,7 @@ pub(super) fn unit(host: &AutostartHost, system: bool, start: &UnitLaunch) -> Au
     let journal = if system { ["journalctl", "--unit", FILE] } else { ["journalctl", "--user-unit", FILE] };
     let uid = host.uid.to_string();
     let linger = words(&["loginctl", "show-user", "--property=Linger", "--value", &uid]);
+
     AutostartUnit {
         manager: "systemd",
         file: dir.join(FILE),
@@ -50,6 +51,7 @@ fn text(system: bool, start: &UnitLaunch) -> String {
     if system {
         text.push_str("Wants=network-online.target\nAfter=network-online.target\n");
     }
+
     let command =
         std::iter::once(quoted(&start.program, false)).chain(start.args.iter().map(|word| quoted(word, true)));
     text.push_str(&format!("\n[Service]\nExecStart={}\n", command.collect::<Vec<_>>().join(" ")));
@@ -58,9 +60,11 @@ fn text(system: bool, start: &UnitLaunch) -> String {
     if let Some(user) = &start.user {
         text.push_str(&format!("User={user}\n"));
     }
+
     if let Some(home) = &start.home {
         text.push_str(&format!("Environment={}\n", quoted(&format!("HOME={home}"), false)));
     }
+
     let target = if system { "multi-user.target" } else { "default.target" };
     text.push_str(&format!("\n[Install]\nWantedBy={target}\n"));
     text

@@ -13,8 +13,10 @@ pub(super) fn unit(host: &AutostartHost, system: bool, start: &UnitLaunch) -> Au
     let dir = if system { host.root.join(NAME) } else { host.home.join("AppData/Local").join(NAME) };
     let file: std::path::PathBuf = dir.join("service.xml").components().collect();
     let name = if system { NAME.to_owned() } else { format!("{NAME}-{}", host.sid) };
-    let (rule, program) = (format!("name={NAME}-service"), format!("program={}", start.program));
+    let rule = format!("name={NAME}-service");
+    let program = format!("program={}", start.program);
     let firewall = |words: &[&str]| may(&[&["netsh", "advfirewall", "firewall"], words].concat());
+
     let mut unit = AutostartUnit {
         manager: "Task Scheduler",
         is_executable: false,
@@ -38,10 +40,12 @@ pub(super) fn unit(host: &AutostartHost, system: bool, start: &UnitLaunch) -> Au
         ),
         file,
     };
+
     if system {
         unit.needs = BootPrerequisite::Nothing;
         unit.forget.push(firewall(&["delete", "rule", &rule]));
     }
+
     // At boot, the firewall cannot ask whether other devices may connect.
     if system && !start.program.is_empty() {
         let allow = ["add", "rule", &rule, "dir=in", "action=allow", "profile=private,domain", &program];
@@ -58,7 +62,9 @@ fn text(host: &AutostartHost, system: bool, start: &UnitLaunch) -> String {
         false => (format!("<LogonTrigger><Enabled>true</Enabled>{user}</LogonTrigger>"), "InteractiveToken"),
     };
     let words = [SUPERVISE, &start.log, &host.app_data].into_iter().chain(start.args.iter().map(String::as_str));
-    let (program, arguments) = (escaped(&start.program), escaped(&words.map(quoted).collect::<Vec<_>>().join(" ")));
+    let program = escaped(&start.program);
+    let arguments = escaped(&words.map(quoted).collect::<Vec<_>>().join(" "));
+
     format!(
         r#"<?xml version="1.0"?>
 <Task version="1.2" xmlns="http://schemas.microsoft.com/windows/2004/02/mit/task">
@@ -106,7 +112,10 @@ pub(super) fn command_in(text: &str) -> Option<Vec<String>> {
             Some(format!("{text}{}{rest}", char::from_u32(number.parse().ok()?)?))
         })
     };
-    let (mut words, mut word, mut is_quoted) = (Vec::new(), String::new(), false);
+
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut is_quoted = false;
     for c in element("Arguments")?.chars().chain([' ']) {
         match c {
             '"' => {
@@ -118,6 +127,7 @@ pub(super) fn command_in(text: &str) -> Option<Vec<String>> {
             c => word.push(c),
         }
     }
+
     Some([element("Command")?].into_iter().chain(words.into_iter().skip(3)).collect())
 }
 

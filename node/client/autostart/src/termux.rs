@@ -14,6 +14,7 @@ pub(super) fn unit(host: &AutostartHost, _system: bool, start: &UnitLaunch) -> A
     let shell = host.program("sh").map_or_else(|| "/system/bin/sh".to_owned(), |shell| shell.display().to_string());
     // Runs without the terminal, as at boot.
     let start_now = "nohup \"$0\" >/dev/null 2>&1 </dev/null &";
+
     AutostartUnit {
         manager: "Termux:Boot",
         is_executable: true,
