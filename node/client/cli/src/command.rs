@@ -360,87 +360,87 @@ pub(super) fn dispatch(
         crate::describe::submit_line::interpret(args, std::env::args_os())?;
     }
 
-    let place = NodePaths::of(&global, launcher);
-    let place = place.map(|place| place.with_software(flag_expansion::SOFTWARE));
-    verb.iter().zip(&place).try_for_each(|(verb, place)| with_sudo::check(verb, place))?;
+    let paths = NodePaths::of(&global, launcher);
+    let paths = paths.map(|paths| paths.with_software(flag_expansion::SOFTWARE));
+    verb.iter().zip(&paths).try_for_each(|(verb, paths)| with_sudo::check(verb, paths))?;
     let mut permissions = &[][..];
     if let Some(verb) = verb.as_mut().filter(|verb| !matches!(verb, CliVerb::Run(_))) {
-        let expanded = flag_expansion::expand_flags(verb, place.as_ref().ok(), false);
+        let expanded = flag_expansion::expand_flags(verb, paths.as_ref().ok(), false);
         block(expanded.map(|needs| needs.map(|needs| permissions = needs).map(|()| 0)))?;
     }
-    let place = place.map(|place| place.with_software(permissions));
+    let paths = paths.map(|paths| paths.with_software(permissions));
 
     let lists = verb.as_mut().map(name_lists::of).unwrap_or_default();
-    if let Ok(place) = &place
+    if let Ok(paths) = &paths
         && !lists.is_empty()
     {
-        block(name_lists::rejoin(place, lists).map(|()| Ok(0)))?;
+        block(name_lists::rejoin(paths, lists).map(|()| Ok(0)))?;
     }
 
     match verb {
-        None => run::run(&place?, run),
-        Some(CliVerb::Run(args)) => run::run(&place?, args.over(run)),
-        Some(CliVerb::StartStop(verb)) => block(start_stop::run(verb, &place?)),
-        Some(CliVerb::Logs(LogsArgs { node: true, follow, .. })) => node_control::print_log(&place?, follow, 200),
-        Some(CliVerb::Setup(args)) => block(setup::setup(&place?, args)),
+        None => run::run(&paths?, run),
+        Some(CliVerb::Run(args)) => run::run(&paths?, args.over(run)),
+        Some(CliVerb::StartStop(verb)) => block(start_stop::run(verb, &paths?)),
+        Some(CliVerb::Logs(LogsArgs { node: true, follow, .. })) => node_control::print_log(&paths?, follow, 200),
+        Some(CliVerb::Setup(args)) => block(setup::setup(&paths?, args)),
         Some(CliVerb::Demo(args)) => block(demo::demo(args)),
-        Some(CliVerb::Invite(args)) => block(invite::invite(&place?, args)),
-        Some(CliVerb::Open(args)) => block(open::open(&place?, args)),
-        Some(CliVerb::Join(args)) => block(join::join(&place?, &args)),
-        Some(CliVerb::Leave(args)) => block(leave::leave(&place?, args)),
-        Some(CliVerb::Name(args)) => block(name::name(&place?, args)),
-        Some(CliVerb::Doctor(args)) => block(doctor::doctor(&place?, args)),
-        Some(CliVerb::Status(args)) => block(status::status(&place?, args)),
-        Some(CliVerb::Submit(args)) => block(submit::submit(&place?, *args)),
-        Some(CliVerb::Exec(args)) => block(exec::exec(&place?, *args)),
-        Some(CliVerb::Attach(args)) => block(attach::attach(&place?, args)),
-        Some(CliVerb::Watch(args)) => block(crate::map::watch(&place?, *args)),
-        Some(CliVerb::Map(args)) => block(map::map(&place?, *args)),
-        Some(CliVerb::Peers(args)) => block(peers::peers(&place?, args)),
-        Some(CliVerb::Policy(args)) => block(policy::policy(&place?, args)),
-        Some(CliVerb::Task(args)) => block(task::task(&place?, args)),
-        Some(CliVerb::Jobs(args)) => block(jobs::jobs(&place?, args)),
-        Some(CliVerb::Ps(args)) => block(ps::ps(&place?, args)),
-        Some(CliVerb::Show(args)) => block(show::show(&place?, args)),
-        Some(CliVerb::Result(args)) => block(result::result(&place?, args)),
-        Some(CliVerb::Logs(args)) => block(logs::logs(&place?, args)),
-        Some(CliVerb::Workdir(args)) => block(workdir::workdir(&place?, args)),
-        Some(CliVerb::Wait(args)) => block(wait::wait(&place?, args)),
-        Some(CliVerb::Cancel(args)) => block(cancel::cancel(&place?, args)),
-        Some(CliVerb::Explain(args)) => block(explain::explain(&place?, args)),
-        Some(CliVerb::Plan(args)) => block(plan::plan(&place?, *args)),
-        Some(CliVerb::Sched(args)) => block(sched::sched(&place?, args)),
+        Some(CliVerb::Invite(args)) => block(invite::invite(&paths?, args)),
+        Some(CliVerb::Open(args)) => block(open::open(&paths?, args)),
+        Some(CliVerb::Join(args)) => block(join::join(&paths?, &args)),
+        Some(CliVerb::Leave(args)) => block(leave::leave(&paths?, args)),
+        Some(CliVerb::Name(args)) => block(name::name(&paths?, args)),
+        Some(CliVerb::Doctor(args)) => block(doctor::doctor(&paths?, args)),
+        Some(CliVerb::Status(args)) => block(status::status(&paths?, args)),
+        Some(CliVerb::Submit(args)) => block(submit::submit(&paths?, *args)),
+        Some(CliVerb::Exec(args)) => block(exec::exec(&paths?, *args)),
+        Some(CliVerb::Attach(args)) => block(attach::attach(&paths?, args)),
+        Some(CliVerb::Watch(args)) => block(crate::map::watch(&paths?, *args)),
+        Some(CliVerb::Map(args)) => block(map::map(&paths?, *args)),
+        Some(CliVerb::Peers(args)) => block(peers::peers(&paths?, args)),
+        Some(CliVerb::Policy(args)) => block(policy::policy(&paths?, args)),
+        Some(CliVerb::Task(args)) => block(task::task(&paths?, args)),
+        Some(CliVerb::Jobs(args)) => block(jobs::jobs(&paths?, args)),
+        Some(CliVerb::Ps(args)) => block(ps::ps(&paths?, args)),
+        Some(CliVerb::Show(args)) => block(show::show(&paths?, args)),
+        Some(CliVerb::Result(args)) => block(result::result(&paths?, args)),
+        Some(CliVerb::Logs(args)) => block(logs::logs(&paths?, args)),
+        Some(CliVerb::Workdir(args)) => block(workdir::workdir(&paths?, args)),
+        Some(CliVerb::Wait(args)) => block(wait::wait(&paths?, args)),
+        Some(CliVerb::Cancel(args)) => block(cancel::cancel(&paths?, args)),
+        Some(CliVerb::Explain(args)) => block(explain::explain(&paths?, args)),
+        Some(CliVerb::Plan(args)) => block(plan::plan(&paths?, *args)),
+        Some(CliVerb::Sched(args)) => block(sched::sched(&paths?, args)),
         Some(CliVerb::Schedule(mut args)) => block(async {
-            let place = place?;
-            read_scheduled_map(&place, &mut args).await?;
-            schedule::schedule(&place, args).await
+            let paths = paths?;
+            read_scheduled_map(&paths, &mut args).await?;
+            schedule::schedule(&paths, args).await
         }),
-        Some(CliVerb::Serve(args)) => block(serve::serve(&place?, args)),
-        Some(CliVerb::Forward(args)) => block(forward::forward(&place?, args)),
-        Some(CliVerb::Service(args)) => block(autostart::service(&place?, args)),
-        Some(CliVerb::Allow(args)) => block(allow::allow(&place?, args)),
-        Some(CliVerb::Config(args)) => block(config::config(&place?, args)),
-        Some(CliVerb::History(args)) => block(history::history(&place?, args)),
-        Some(CliVerb::Batch(args)) => block(batch::batch(&place?, args)),
-        Some(CliVerb::Retry { fresh, targets }) => block(retry::retry(&place?, targets, fresh)),
-        Some(CliVerb::Undo(args)) => block(undo::undo(&place?, args)),
-        Some(CliVerb::Rm(args)) => block(rm::rm(&place?, args)),
-        Some(CliVerb::Flow(args)) => block(flow::flow(place.ok(), args)),
-        Some(CliVerb::Template(args)) => block(template::template(&place?, args)),
-        Some(CliVerb::Notify(args)) => block(notify::notify(&place?, args)),
-        Some(CliVerb::Events(args)) => block(events::events(&place?, args)),
-        Some(CliVerb::Stats(args)) => block(stats::stats(&place?, args)),
-        Some(CliVerb::Metrics) => block(metrics::metrics(&place?)),
+        Some(CliVerb::Serve(args)) => block(serve::serve(&paths?, args)),
+        Some(CliVerb::Forward(args)) => block(forward::forward(&paths?, args)),
+        Some(CliVerb::Service(args)) => block(autostart::service(&paths?, args)),
+        Some(CliVerb::Allow(args)) => block(allow::allow(&paths?, args)),
+        Some(CliVerb::Config(args)) => block(config::config(&paths?, args)),
+        Some(CliVerb::History(args)) => block(history::history(&paths?, args)),
+        Some(CliVerb::Batch(args)) => block(batch::batch(&paths?, args)),
+        Some(CliVerb::Retry { fresh, targets }) => block(retry::retry(&paths?, targets, fresh)),
+        Some(CliVerb::Undo(args)) => block(undo::undo(&paths?, args)),
+        Some(CliVerb::Rm(args)) => block(rm::rm(&paths?, args)),
+        Some(CliVerb::Flow(args)) => block(flow::flow(paths.ok(), args)),
+        Some(CliVerb::Template(args)) => block(template::template(&paths?, args)),
+        Some(CliVerb::Notify(args)) => block(notify::notify(&paths?, args)),
+        Some(CliVerb::Events(args)) => block(events::events(&paths?, args)),
+        Some(CliVerb::Stats(args)) => block(stats::stats(&paths?, args)),
+        Some(CliVerb::Metrics) => block(metrics::metrics(&paths?)),
         #[cfg(feature = "mcp")]
-        Some(CliVerb::Mcp(args)) => block(mcp::mcp(&place?, args)),
-        Some(CliVerb::Secret(args)) => block(secret::secret(&place?, args)),
-        Some(CliVerb::Volume(args)) => block(volume::volume(&place?, args)),
-        Some(CliVerb::Software(args)) => block(software::software(&place?, args)),
-        Some(CliVerb::Blob(args)) => block(blob::blob(&place?, args)),
-        Some(CliVerb::Embedded) => block(embedded::embedded(&place?)),
-        Some(CliVerb::SocketPath) => embedded::socket_path(&place?),
-        Some(CliVerb::SaveResults(args)) => block(save_results::save_results(&place?, args)),
-        Some(CliVerb::StoreInput(args)) => block(store_input::store_input(&place?, args)),
+        Some(CliVerb::Mcp(args)) => block(mcp::mcp(&paths?, args)),
+        Some(CliVerb::Secret(args)) => block(secret::secret(&paths?, args)),
+        Some(CliVerb::Volume(args)) => block(volume::volume(&paths?, args)),
+        Some(CliVerb::Software(args)) => block(software::software(&paths?, args)),
+        Some(CliVerb::Blob(args)) => block(blob::blob(&paths?, args)),
+        Some(CliVerb::Embedded) => block(embedded::embedded(&paths?)),
+        Some(CliVerb::SocketPath) => embedded::socket_path(&paths?),
+        Some(CliVerb::SaveResults(args)) => block(save_results::save_results(&paths?, args)),
+        Some(CliVerb::StoreInput(args)) => block(store_input::store_input(&paths?, args)),
         Some(CliVerb::Completions { shell }) => completions::completions(shell),
         Some(CliVerb::Manpages { dir }) => manpages::manpages(&dir, pages),
     }
@@ -451,7 +451,7 @@ fn is_map_line(argv: &[String]) -> bool {
 }
 
 /// Parses the command of `schedule add` like a line of its own, if it is `rc-node map`.
-async fn read_scheduled_map(place: &NodePaths, args: &mut ScheduleArgs) -> Result<(), CliError> {
+async fn read_scheduled_map(paths: &NodePaths, args: &mut ScheduleArgs) -> Result<(), CliError> {
     let ScheduleVerb::Add(args) = &mut args.verb else { return Ok(()) };
     if !is_map_line(&args.argv) {
         return Ok(());
@@ -466,8 +466,8 @@ async fn read_scheduled_map(place: &NodePaths, args: &mut ScheduleArgs) -> Resul
     let parsed = CliArgs::try_parse_from(&args.argv)
         .map_err(|error| CliError::usage(error.to_string().trim_start_matches("error: ").trim_end(), ""))?;
     let Some(mut verb) = parsed.verb else { return Ok(()) };
-    flag_expansion::expand_flags(&mut verb, Some(place), true).await?;
-    name_lists::rejoin(place, name_lists::of(&mut verb)).await;
+    flag_expansion::expand_flags(&mut verb, Some(paths), true).await?;
+    name_lists::rejoin(paths, name_lists::of(&mut verb)).await;
     if let CliVerb::Map(map) = verb {
         args.map = Some(map);
     }

@@ -36,11 +36,11 @@ use std::path::Path;
 use tokio::time::Instant;
 
 /// Refuses task types that look like typing errors. Without a running node, only the built-in types are known.
-pub(crate) async fn check_types(place: Option<NodePaths>, file: &str, tasks: &[PlannedTask]) -> Result<(), CliError> {
+pub(crate) async fn check_types(paths: Option<NodePaths>, file: &str, tasks: &[PlannedTask]) -> Result<(), CliError> {
     let mut offered = BTreeSet::new();
     if tasks.iter().any(|task| !BUILT_IN_TYPES.contains(&task.task_type()))
-        && let Some(place) = place
-        && let Ok(mut session) = NodeSession::daemon(&place).await
+        && let Some(paths) = paths
+        && let Ok(mut session) = NodeSession::daemon(&paths).await
     {
         offered = register::known_types(&mut session).await?;
     }
@@ -57,29 +57,31 @@ fn shown(file: &str) -> &str {
 pub(crate) fn read(
     file: &str,
     set: &SetFlags,
-    place: Option<&NodePaths>,
+    paths: Option<&NodePaths>,
 ) -> Result<(DocumentNode, FlowPlan, FlowFiles), CliError> {
-    read_with(file, set, place, false)
+    read_with(file, set, paths, false)
 }
 
 /// The same; its commands may get the folder of `--here`.
 pub(crate) fn read_with(
     file: &str,
     set: &SetFlags,
-    place: Option<&NodePaths>,
+    paths: Option<&NodePaths>,
     has_folder: bool,
 ) -> Result<(DocumentNode, FlowPlan, FlowFiles), CliError> {
     let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
     let refused = |error: FlowFileError| refused(&error, &format!("{}:{error}", shown(file)));
     let mut root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
-    files::expand_software(&mut root, file, place)?;
+    files::expand_software(&mut root, file, paths)?;
     if has_folder {
         here::add(&mut root, &FolderOrigin::default());
     }
+
     let plan = plan(&root, set)?.map_err(refused)?;
     if has_folder {
         here::warn_of_order(&plan);
     }
+
     let files = FlowFiles::find(file, &plan).map_err(refused)?;
     let table = files.table(&mut InputStager::default())?.map(|table| DocumentNode::at(root.place, table));
     let plan = plan.with_files(table.as_ref()).map_err(refused)?;
@@ -114,14 +116,14 @@ fn plan(root: &DocumentNode, set: &SetFlags) -> Result<Result<FlowPlan, FlowFile
 }
 
 /// Reads a template from a file and checks all that does not depend on the variables of `--set`.
-pub(crate) async fn read_template(place: &NodePaths, file: &str) -> Result<DocumentNode, CliError> {
+pub(crate) async fn read_template(paths: &NodePaths, file: &str) -> Result<DocumentNode, CliError> {
     let text = InputText::open(Path::new(file), false)?.read(FLOW_BYTES_MAX)?;
     let refused = |refused: FlowFileError| not_valid(&format!("{}:{refused}", shown(file)));
     let mut root = number_literals::read(FlowFormat::of(file, &text), &text).map_err(refused)?;
-    files::expand_software(&mut root, file, Some(place))?;
+    files::expand_software(&mut root, file, Some(paths))?;
     let tasks =
         FlowDefinition::new(&root).and_then(|definition| model::check_template(&definition)).map_err(refused)?;
-    check_types(Some(place.clone()), file, &tasks).await?;
+    check_types(Some(paths.clone()), file, &tasks).await?;
     Ok(root)
 }
 
@@ -187,14 +189,14 @@ pub(crate) struct FlowRun {
 
 /// Prepares and submits a flow, waits for it on request, and returns the exit code.
 pub(crate) async fn run(
-    place: &NodePaths,
+    paths: &NodePaths,
     session: &mut NodeSession,
     FlowRun { mut flow, files, has_folder, is_confirmed }: FlowRun,
     set: &SetFlags,
     flags: &RunFlags,
 ) -> Result<u8, CliError> {
     let options = SendOptions { is_confirmed, is_keyed: flags.idempotency_key.is_some(), keeps_links: false };
-    let prepared = files.prepare(place, &mut flow, ClientPolicy::TASK_LIST, options).await?;
+    let prepared = files.prepare(paths, &mut flow, ClientPolicy::TASK_LIST, options).await?;
 
     let began = Some(Instant::now());
     let key = flags.idempotency_key.as_deref();
@@ -202,7 +204,7 @@ pub(crate) async fn run(
     let body = body(label.into_iter().fold(flow, with_label), set, flags.submitter.as_ref())?;
     let call = RUN_FLOW.call().query(&flags.submission.query()).body(body);
     let accepted = send_batch(session, call, key, flags.traceparent, flags.submission.wait.wait).await?;
-    prepared.note_submission(place, &accepted.batch_id);
+    prepared.note_submission(paths, &accepted.batch_id);
 
     let mut output = FormatPrinter::stdout(flags.submission.output.output);
     let Some(timeout) = report_accepted(&accepted, &flags.submission, "flow", &mut output)? else {
@@ -217,7 +219,7 @@ pub(crate) async fn run(
 
     let ending = JobEnding { id: accepted.batch_id, code, began };
     if has_folder {
-        ending.fetch_files(place, session, BackupFlag::default()).await
+        ending.fetch_files(paths, session, BackupFlag::default()).await
     } else {
         Ok(ending.leave_files(session).await)
     }
@@ -254,7 +256,8 @@ pub(crate) async fn shown_when_over<W: std::io::Write>(
 /// Prints the flow and all its tasks.
 pub(crate) fn print<W: std::io::Write>(output: &mut FormatPrinter<W>, view: &FlowView) -> Result<(), CliError> {
     if view.batch.more {
-        let (shown, id) = (view.tasks.len(), &view.batch.batch_id);
+        let shown = view.tasks.len();
+        let id = &view.batch.batch_id;
         ProgressReporter::stderr()
             .notice(&format!("the first {shown} tasks are listed; for others: rc-node result {id}"));
     }

@@ -94,7 +94,10 @@ fn shortened(verb: Command, group: &str) -> Command {
     let name = format!("{group}{}", verb.get_name());
     let usual = USUAL_OPTIONS.iter().find(|(verbs, _)| verbs.split(',').any(|verb| verb == name));
     let shorten = |arg: Arg| {
-        let Some((_, usual)) = usual.filter(|_| !arg.is_positional()) else { return arg };
+        let Some((_, usual)) = usual else { return arg };
+        if arg.is_positional() {
+            return arg;
+        }
         let Some(place) = usual.split(' ').position(|long| arg.get_long() == Some(long)) else { return arg.hide(true) };
         let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
         arg.help(help.split("; ").next().unwrap_or_default().to_owned()).help_heading(None).display_order(place)

@@ -100,7 +100,10 @@ impl InterruptListener {
         let arm = || -> std::io::Result<Self> {
             let (ended, service) = tokio::sync::mpsc::channel(1);
             rc_node_autostart::supervisor::when_ended(move || _ = ended.try_send(()));
-            let (interrupt, stop, close, shutdown) = (ctrl_c()?, ctrl_break()?, ctrl_close()?, ctrl_shutdown()?);
+            let interrupt = ctrl_c()?;
+            let stop = ctrl_break()?;
+            let close = ctrl_close()?;
+            let shutdown = ctrl_shutdown()?;
             Ok(Self { interrupt, stop, close, shutdown, service })
         };
         arm().map_err(|error| cannot_catch(&error))

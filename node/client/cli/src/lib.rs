@@ -84,6 +84,7 @@ fn parse(pages: &dyn ManualText) -> Result<command::CliArgs, CliError> {
     if let Ok(frequent) = command::FrequentCliArgs::try_parse() {
         return Ok(frequent.into());
     }
+
     let parsed = manual::with_overview(grammar(), pages).try_get_matches();
     match parsed.and_then(|matches| command::CliArgs::from_arg_matches(&matches)) {
         Ok(cli) => Ok(cli),

@@ -96,7 +96,9 @@ pub(super) fn print(request: &ManualRequest, text: &dyn ManualText) -> Result<u8
                     format!("rc-node help {}", page.topic),
                 )
             };
-            let (markdown, html) = (section_text(text.markdown(page), anchor).ok_or_else(missing)?, text.html(page));
+
+            let markdown = section_text(text.markdown(page), anchor).ok_or_else(missing)?;
+            let html = text.html(page);
             columns
                 .zip(html_section(&html, anchor))
                 .map_or_else(|| markdown.to_owned(), |(columns, html)| to_terminal(html, columns, style.colour))
@@ -104,6 +106,7 @@ pub(super) fn print(request: &ManualRequest, text: &dyn ManualText) -> Result<u8
         (ManualRequest::Page(page), Some(columns)) => to_terminal(&text.html(page), columns, style.colour),
         (ManualRequest::Page(page), None) => text.markdown(page).to_owned(),
     };
+
     FormatPrinter::stdout(OutputFormat::Table).text(&answer)?;
     Ok(ExitKind::Ok.code())
 }
@@ -130,6 +133,7 @@ pub(super) fn with_overview(command: Command, text: &dyn ManualText) -> Command 
         };
         verbs += &format!("{purpose}:\n{}\n", group.iter().map(row).collect::<String>());
     }
+
     let template =
         format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{verbs}Options:\n{{options}}{{after-help}}");
     let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
@@ -139,6 +143,7 @@ pub(super) fn with_overview(command: Command, text: &dyn ManualText) -> Command 
         long += &format!("\n\n{section}:");
         long.extend(pages.iter().map(|page| format!("\n  {:width$}  {}", page.topic, text.title(page))));
     }
+
     let command = command.mut_args(|arg| if arg.is_global_set() { arg } else { arg.hide(true) });
     command.help_template(template).after_long_help(long)
 }

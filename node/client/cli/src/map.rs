@@ -61,16 +61,16 @@ pub(crate) fn as_internal_error(error: CliError) -> CliError {
 
 /// Stores what all commands get, and opens the journal.
 async fn prepare(
-    place: &NodePaths,
+    paths: &NodePaths,
     mut command: FileCommand,
     args: &MapArgs,
     job: BatchId,
 ) -> Result<(MapContext, MapReport), CliError> {
     command.create_destination()?;
-    let inputs = flags::upload(&mut command, place).await?;
+    let inputs = flags::upload(&mut command, paths).await?;
     let mut settings = command.settings();
     settings.extend([delete_setting(command.deletes)]);
-    let mut journal = MapJournal::of_map(&place.data_dir, &command.identity, &command.here, settings)?;
+    let mut journal = MapJournal::of_map(&paths.data_dir, &command.identity, &command.here, settings)?;
 
     let mut report = MapReport::new(args.keep_order);
     report.label = Some(command.label.clone());
@@ -93,48 +93,50 @@ async fn prepare(
     }
 
     command.job = Some(job);
-    Ok((MapContext::new(place, command, inputs, journal)?, report))
+    Ok((MapContext::new(paths, command, inputs, journal)?, report))
 }
 
 /// Runs a `map` of this device's files. `typed` is its line for people.
-pub(crate) async fn map_here(place: &NodePaths, args: &MapArgs, typed: String) -> Result<u8, CliError> {
-    let mut command = flags::of_map(place, args)?;
-    let mut names = NameSource::of(place, args, &command)?;
+pub(crate) async fn map_here(paths: &NodePaths, args: &MapArgs, typed: String) -> Result<u8, CliError> {
+    let mut command = flags::of_map(paths, args)?;
+    let mut names = NameSource::of(paths, args, &command)?;
     if args.each.files.here {
         names.keep_home(args, &mut command).await?;
     }
     if args.each.files.dry_run {
-        return preview::print(place, &command, names).await;
+        return preview::print(paths, &command, names).await;
     }
-    map_names(place, args, (command, names), typed).await
+    map_names(paths, args, (command, names), typed).await
 }
 
 async fn map_names(
-    place: &NodePaths,
+    paths: &NodePaths,
     args: &MapArgs,
     (command, names): (FileCommand, NameSource),
     typed: String,
 ) -> Result<u8, CliError> {
     let session = match args.detach {
         // The job goes on without this process, so the node has to, too.
-        true => NodeSession::daemon(place).await,
-        false => NodeSession::daemon_or_embedded(place, CommandPermission::Needed).await,
+        true => NodeSession::daemon(paths).await,
+        false => NodeSession::daemon_or_embedded(paths, CommandPermission::Needed).await,
     };
+
     let mut session = session.map_err(as_internal_error)?;
     let done = async {
         if args.resume {
-            attach::collect_earlier(place, &mut session, &command).await?;
+            attach::collect_earlier(paths, &mut session, &command).await?;
         }
         let job = new_batch_id(None, rc_node_base::clock::now().wall_ms);
-        let (work, report) = prepare(place, command, args, job).await?;
+        let (work, report) = prepare(paths, command, args, job).await?;
         let mends = work.command.previous_run.map(|run| run.to_string());
         let request = MapJobRequest { mends, ..record::request(args, typed) };
-        let record = JobRecord::begin(place, job, request, MapProgress::default());
+        let record = JobRecord::begin(paths, job, request, MapProgress::default());
 
-        let file = JobFile::new(place, job, flags::for_attach(args, &work.command), &work.command);
+        let file = JobFile::new(paths, job, flags::for_attach(args, &work.command), &work.command);
         let role = if args.detach { RunRole::Detaching(file) } else { RunRole::Attached(file) };
         work.syncing(MapRun::new(&work, args, names, report, role, Some(record)).all(&mut session)).await
     };
+
     let done = done.await.map_err(as_internal_error);
     session.close();
     done

@@ -114,11 +114,13 @@ impl<W: Write> FormatPrinter<W> {
                 if wide {
                     head.extend_from_slice(more);
                 }
+
                 let cells = rows.iter().map(|row| {
                     let mut cells = row.cells(&self.style);
                     cells.truncate(head.len());
                     cells
                 });
+
                 let cells = cells.collect::<Vec<_>>();
                 table::table(&head, &cells, &self.style, (!wide).then_some(T::FIT))
             }
@@ -145,6 +147,7 @@ impl<W: Write> FormatPrinter<W> {
             self.format = format;
             return done;
         }
+
         let line = |row: &T| {
             let cells = row.cells(&self.style).into_iter().zip(T::HEAD.0);
             let words = cells.filter(|(cell, _)| !cell.text.is_empty()).map(|(cell, heading)| {
@@ -156,6 +159,7 @@ impl<W: Write> FormatPrinter<W> {
             });
             words.collect::<Vec<_>>().join("  ") + "\n"
         };
+
         let text: String = rows.iter().map(line).collect();
         self.prose(&text, 2)
     }

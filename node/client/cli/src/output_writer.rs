@@ -52,10 +52,12 @@ impl OutputWriterInner {
             let mut state = unpoisoned(self.changed.wait_while(self.lock(), empty));
             let Some((is_error, bytes)) = state.waiting.pop_front() else { continue };
             drop(state);
+
             let written = write(is_error, &bytes);
             let mut state = self.lock();
             state.bytes -= bytes.len();
             state.broken = state.broken.take().or(written.err());
+
             let is_broken = state.broken.is_some();
             drop(state);
             self.changed.notify_all();
@@ -105,10 +107,12 @@ impl OutputWriter {
         if bytes.is_empty() {
             return self.broken();
         }
+
         if !std::mem::replace(&mut self.has_thread, true) {
             let shared = Arc::clone(&self.shared);
             std::thread::spawn(move || shared.serve());
         }
+
         let OutputWriterInner { changed, .. } = &*self.shared;
         let full = |state: &mut OutputQueue| state.broken.is_none() && state.bytes > WAITING_BYTES_MAX;
         let mut state = unpoisoned(changed.wait_while(self.shared.lock(), full));
@@ -118,6 +122,7 @@ impl OutputWriter {
             state.waiting.push_back((is_error, bytes.to_vec()));
             changed.notify_all();
         }
+
         if !is_behind {
             let busy = |state: &mut OutputQueue| state.broken.is_none() && state.bytes > 0;
             let waited = changed.wait_timeout_while(state, PATIENCE, busy);

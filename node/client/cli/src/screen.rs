@@ -47,6 +47,7 @@ pub(super) async fn watch<T: TableRow>(
     let mut known: HashMap<String, String> = HashMap::new();
     let mut progress = ProgressReporter::stderr();
     let mut away = false;
+
     loop {
         let asked = Instant::now();
         match ask(client).await {
@@ -68,6 +69,7 @@ pub(super) async fn watch<T: TableRow>(
                 }
             }
         }
+
         sleep_until(asked + PAUSE).await;
         // A timeout just means that there was no event; refresh anyway.
         let _ = timeout(watched.every, changed.notified()).await;

@@ -65,11 +65,13 @@ impl NodePaths {
             let hint = "set XDG_RUNTIME_DIR, or choose a shorter --data-dir";
             CliError::new(ExitKind::Failed, "cannot place the node's socket", strip_os_error_code(&error), hint)
         })?;
+
         let config = global
             .config
             .clone()
             .or_else(|| Some(data_dir.join(OWN_CONFIG)).filter(|file| file.exists()))
             .or_else(|| given("RC_NODE_CONFIG"));
+
         rc_node_client::client::report_restarts_to(&StderrDialog);
         let node = LocalNode { data_dir, socket, user: &StderrDialog };
         Ok(Self { node, config, by_flag: global.data_dir.is_some(), software_permissions: &[], launcher })
@@ -235,6 +237,7 @@ impl NodeSession {
                 Err(error) => return Err(error.explain(&paths.data_dir)),
             }
         }
+
         Ok(Self { client, data_dir: paths.data_dir.clone(), embedded: None })
     }
 

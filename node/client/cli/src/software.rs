@@ -48,10 +48,10 @@ pub(super) fn tell(notices: &[String]) {
 }
 
 /// Leaves the bulk of a file in the data directory of the node at `place`.
-fn entries(listed: ListedSoftware, place: Option<&NodePaths>) -> Result<Vec<String>, CliError> {
+fn entries(listed: ListedSoftware, paths: Option<&NodePaths>) -> Result<Vec<String>, CliError> {
     tell(&listed.notices);
     // Without a data directory, the verb fails for that reason.
-    let Some(dir) = place.map(|place| &place.data_dir) else { return Ok(listed.entries) };
+    let Some(dir) = paths.map(|paths| &paths.data_dir) else { return Ok(listed.entries) };
     listed.stored_in(dir).map_err(|error| CliError::file("store the list of packages in", dir.display(), &error))
 }
 
@@ -60,8 +60,8 @@ fn normalised(entries: Vec<String>) -> Result<Vec<String>, CliError> {
 }
 
 /// The entries that the values of `--with` stand for, in their normal form.
-pub(super) fn expanded(values: &[String], place: &NodePaths) -> Result<Vec<String>, CliError> {
-    normalised(with_files(values, Some(place), listed)?)
+pub(super) fn expanded(values: &[String], paths: &NodePaths) -> Result<Vec<String>, CliError> {
+    normalised(with_files(values, Some(paths), listed)?)
 }
 
 /// A value of `--with` that only this device can read.
@@ -93,13 +93,13 @@ pub(super) fn listed(value: OwnValue<'_>) -> Result<ListedSoftware, InvalidSoftw
 /// The values with the entries of each [`OwnValue`] in its place.
 pub(super) fn with_files(
     values: &[String],
-    place: Option<&NodePaths>,
+    paths: Option<&NodePaths>,
     mut read: impl FnMut(OwnValue<'_>) -> Result<ListedSoftware, InvalidSoftware>,
 ) -> Result<Vec<String>, CliError> {
     let mut all = Vec::new();
     for value in values {
         match OwnValue::of(value) {
-            Some(own) => all.extend(entries(read(own).map_err(|error| invalid("--with", &error))?, place)?),
+            Some(own) => all.extend(entries(read(own).map_err(|error| invalid("--with", &error))?, paths)?),
             None => all.push(value.clone()),
         }
     }
@@ -107,17 +107,17 @@ pub(super) fn with_files(
 }
 
 /// Replaces `--project` and the files of `--with` by entries, and sends the projects along that they install.
-pub(super) fn expand_projects(flags: &mut CommandFlags, place: Option<&NodePaths>) -> Result<(), CliError> {
+pub(super) fn expand_projects(flags: &mut CommandFlags, paths: Option<&NodePaths>) -> Result<(), CliError> {
     let mut dirs = BTreeSet::new();
     if std::mem::take(&mut flags.project) {
         let choice = ProjectChoice { is_whole: true, extras: flags.extras.clone(), groups: flags.groups.clone() };
         let listed = ListedSoftware::of_project(&choice).map_err(|error| invalid("--project", &error))?;
-        flags.with.extend(entries(listed, place)?);
+        flags.with.extend(entries(listed, paths)?);
         dirs.insert(String::new());
     }
     let read =
         |value: OwnValue<'_>| listed(value).inspect(|listed| dirs.extend(listed.project_dirs().map(str::to_owned)));
-    flags.with = normalised(with_files(&flags.with, place, read)?)?;
+    flags.with = normalised(with_files(&flags.with, paths, read)?)?;
 
     if !dirs.is_empty() {
         flags.env.extend(version_by_git().map(|version| format!("{PROJECT_VERSION_VARIABLE}={version}")));
@@ -140,7 +140,7 @@ fn in_home(file: &str) -> PathBuf {
 pub(super) fn expand_script(
     flags: &mut CommandFlags,
     argv: &mut Vec<String>,
-    place: Option<&NodePaths>,
+    paths: Option<&NodePaths>,
 ) -> Result<(), CliError> {
     let Some(path) = flags.script.take() else { return Ok(()) };
     if path.as_os_str() == "-" || path.metadata().is_ok_and(|about| !about.is_file()) {
@@ -149,13 +149,15 @@ pub(super) fn expand_script(
             "name a Python script",
         ));
     }
+
     let listed = ListedSoftware::of_script(&path).map_err(|error| invalid("--script", &error))?;
     let CommandFlags { with, ins, .. } = flags;
-    with.extend(entries(listed, place)?);
+    with.extend(entries(listed, paths)?);
     // In its place, it finds the modules beside it that `--in` sends.
     let below: PathBuf = path.components().filter(|part| *part != Component::CurDir).collect();
     let name = if is_below(&below) { below.as_os_str() } else { path.file_name().unwrap_or_default() };
     let name = String::from_utf8_lossy(&crate::system::path_bytes(Path::new(name))).into_owned();
+
     if !ins.iter().any(|given| input_name(given, "--in").is_ok_and(|(_, there)| there == name)) {
         let mut flag = path.clone().into_os_string();
         if path.file_name() != Some(name.as_ref()) {
@@ -163,6 +165,7 @@ pub(super) fn expand_script(
         }
         ins.push(flag);
     }
+
     let word = if name.starts_with('-') { format!("./{name}") } else { name };
     argv.splice(..0, ["python3".to_owned(), word]);
     Ok(())
@@ -199,8 +202,8 @@ pub(super) fn observer(client: &ApiClient, request: &[u8]) -> Option<ApiClient> 
 /// The payloads of the commands in a request of any kind.
 pub(super) fn commands_in(request: &[u8]) -> Vec<Value> {
     let is_read = request.len() <= REQUEST_BYTES_MAX && (mentions(request, b"argv") || mentions(request, b"command"));
-    let (mut open, mut found) =
-        (Vec::from_iter(is_read.then(|| serde_json::from_slice(request).ok()).flatten()), vec![]);
+    let mut open = Vec::from_iter(is_read.then(|| serde_json::from_slice(request).ok()).flatten());
+    let mut found = vec![];
     while let Some(value) = open.pop() {
         match value {
             Value::Object(_) if value["task_type"].as_str().is_some_and(|kind| kind != "command") => {}

@@ -125,7 +125,8 @@ pub(crate) async fn send_batch(
 
     let named = software::named_in(call.body.as_deref().unwrap_or_default());
     loop {
-        let (method, body) = (call.method.clone(), call.body.clone());
+        let method = call.method.clone();
+        let body = call.body.clone();
         let observer = software::observer(&session.client, body.as_deref().unwrap_or_default());
         let answer = async { Ok(session.client.request_once(method, &call.uri, body, key).await?) };
         let error = match software::resolving(observer, &named, answer).await {

@@ -21,18 +21,18 @@ const ORDERED_MAX: usize = 1_000;
 /// Writes the files of all tasks that have ended to a directory, by default the current one. It is an error if several
 /// left different ones with the same name.
 pub(crate) async fn fetch(
-    place: &NodePaths,
+    paths: &NodePaths,
     session: &mut NodeSession,
     id: &str,
     dir: Option<&Path>,
     backup: BackupFlag,
 ) -> Result<u8, CliError> {
-    fetch_and_sum_up(place, session, id, dir, backup, None).await
+    fetch_and_sum_up(paths, session, id, dir, backup, None).await
 }
 
 /// The same; the line that counts the files begins with the job's `summary`.
 pub(crate) async fn fetch_and_sum_up(
-    place: &NodePaths,
+    paths: &NodePaths,
     session: &mut NodeSession,
     id: &str,
     dir: Option<&Path>,
@@ -42,7 +42,7 @@ pub(crate) async fn fetch_and_sum_up(
     let view = look(session, id, TaskSelection::All, u32::MAX).await?;
     let has_files = |status: Status| status.is_terminal() && status != Status::Cancelled;
     let over = view.tasks.iter().filter(|task| task.status().is_some_and(has_files));
-    let saver = FileSaver::new(place, ClientPolicy::BATCH, !backup.no_backup);
+    let saver = FileSaver::new(paths, ClientPolicy::BATCH, !backup.no_backup);
     let saver = if dir.is_none() { saver.with_implied_dir() } else { saver };
     let dir = dir.unwrap_or(Path::new("."));
     saver.name_job(&view.batch_id);
@@ -62,7 +62,7 @@ pub(crate) async fn fetch_and_sum_up(
     })?;
 
     if view.is_over() {
-        WaitingResults::remove(place, &view.batch_id);
+        WaitingResults::remove(paths, &view.batch_id);
     }
 
     let summary = summary.map_or_else(String::new, |summary| summary + "; ");

@@ -93,9 +93,11 @@ impl<'a> BatchInput<'a> {
                 format!("--array {one} is a single task with the number {one}; for {one} tasks: --array 1-{one}");
             ProgressReporter::stderr().notice(&notice);
         }
+
         if args.csv.is_none() {
             check_strings(args)?;
         }
+
         let reads_lines =
             args.array.is_none() && args.file.as_ref().or(args.csv.as_ref()).is_none_or(|file| file == STDIN);
         if reads_lines && args.files.stdin.as_deref().is_some_and(|stdin| stdin == STDIN) {
@@ -105,6 +107,7 @@ impl<'a> BatchInput<'a> {
                 hint,
             ));
         }
+
         let source = match (&args.array, args.each_line) {
             _ if let Some(file) = &args.csv => TaskSource::Table(Box::new(values::read_table(file, args)?)),
             (Some(array), _) => TaskSource::Numbers(NumberRange::parse(array)?),
@@ -138,6 +141,7 @@ impl<'a> BatchInput<'a> {
                 TaskSource::Json(file, text, tasks)
             }
         };
+
         let invalid = |error: InvalidRequest| CliError::usage(error.to_string(), "see `rc-node batch submit --help`");
         BatchHead::new(head.name.clone(), head.description.clone(), false).map_err(invalid)?;
         let flags = TaskFlags { name: None, ..args.task.clone() };
@@ -302,18 +306,22 @@ impl<'a> BatchInput<'a> {
         let mut body = serde_json::to_vec(&self.head).unwrap_or_default();
         body.pop();
         body.extend(if body.len() > 1 { &b",\"tasks\":["[..] } else { b"\"tasks\":[" });
-        let (begin, count) = (body.len(), self.count());
+        let begin = body.len();
+        let count = self.count();
         self.write_task(0, files, &mut body)?;
+
         let bytes = (body.len() - begin).saturating_mul(count);
         // Commands are alike, except that only some carry their files. The node would say the same much later.
         if bytes > BATCH_BYTES_MAX
             && !files.has_inline()
             && !matches!(self.source, TaskSource::Json(..) | TaskSource::Table(_))
         {
-            let (bytes, limit) = (show_size(bytes as u64), show_size(BATCH_BYTES_MAX as u64));
+            let bytes = show_size(bytes as u64);
+            let limit = show_size(BATCH_BYTES_MAX as u64);
             let why = format!("the {count} commands of the batch have {bytes}; the limit is {limit}");
             return Err(CliError::usage(why, "put a long script into a file, and send that with --in"));
         }
+
         for index in 1..count {
             if count > TASKS_PER_REQUEST_MAX || body.len() > JSON_BYTES_MAX {
                 // Finds the files of the others, and the mistakes in their rows.
@@ -323,6 +331,7 @@ impl<'a> BatchInput<'a> {
             body.push(b',');
             self.write_task(index, files, &mut body)?;
         }
+
         body.extend(b"]}");
         self.check(&body).map(|()| Some(body))
     }
@@ -333,7 +342,8 @@ impl<'a> BatchInput<'a> {
         files: &'s mut InputStager,
     ) -> impl Iterator<Item = Result<Vec<u8>, CliError>> + 's {
         const PIECE_BYTES: usize = 64 * 1024;
-        let (mut piece, mut indices) = (serde_json::to_vec(&self.head).unwrap_or_default(), 0..self.count());
+        let mut piece = serde_json::to_vec(&self.head).unwrap_or_default();
+        let mut indices = 0..self.count();
         std::iter::from_fn(move || {
             while piece.len() < PIECE_BYTES
                 && let Some(index) = indices.next()
@@ -417,6 +427,7 @@ fn of_file<'a>(file: &str, text: &'a str) -> Result<(BatchDescription, Vec<&'a R
              for a table: --csv FILE -- CMD {COLUMN}";
         CliError::new(ExitKind::Usage, "the batch is not valid", why, hint)
     };
+
     let raws: Vec<&RawValue> = if text.trim_start().starts_with('[') {
         // Counting takes no memory.
         check_count(serde_json::from_str::<Vec<IgnoredAny>>(text).map_err(|error| broken(&error))?.len())?;
@@ -428,7 +439,9 @@ fn of_file<'a>(file: &str, text: &'a str) -> Result<(BatchDescription, Vec<&'a R
         let values = serde_json::Deserializer::from_str(text).into_iter();
         values.collect::<Result<_, _>>().map_err(|error| broken(&error))?
     };
-    let (mut head, mut raws) = (BatchDescription::default(), raws);
+
+    let mut head = BatchDescription::default();
+    let mut raws = raws;
     // Only a batch has the field `tasks`; a task does not.
     if let [one] = raws[..]
         && serde_json::from_str::<BTreeMap<&str, &RawValue>>(one.get()).is_ok_and(|fields| fields.contains_key("tasks"))
@@ -437,7 +450,8 @@ fn of_file<'a>(file: &str, text: &'a str) -> Result<(BatchDescription, Vec<&'a R
             let why = format!("{file}: {}", json_cause(&error, one.get()));
             CliError::new(ExitKind::Usage, "the batch is not valid", why, "correct it; nothing was submitted")
         })?;
-        (head, raws) = (BatchDescription { name: whole.name, description: whole.description }, whole.tasks);
+        head = BatchDescription { name: whole.name, description: whole.description };
+        raws = whole.tasks;
     }
     Ok((head, raws))
 }

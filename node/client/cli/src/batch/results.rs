@@ -177,7 +177,8 @@ fn fill_from_counts(
     let mut states = Vec::from_iter(uncounted.iter_mut().filter(|_| view.kind == MAP_KIND));
     states.sort_by_key(|(word, _)| Status::from_word(word) != Some(Status::Completed));
     for (word, files) in states {
-        let (mut row, added) = (TaskResult::default(), count.saturating_sub(rows.count).min(*files));
+        let mut row = TaskResult::default();
+        let added = count.saturating_sub(rows.count).min(*files);
         row.status.clone_from(word);
         rows.fill(rows.count + added, &row)?;
         *files -= added;
@@ -231,11 +232,13 @@ async fn read(client: &mut ApiClient, task: &BatchTaskView, row: &mut TaskResult
         serde_json::from_str::<Value>(&extra).ok().filter(|it| it["labels"][JOB_LABEL].is_string())
     {
         fields["name"] = task.name.clone().into();
-        (extra, payload) = (fields.to_string(), "");
+        extra = fields.to_string();
+        payload = "";
     }
     *row = TaskResult::of_task(&extra, payload);
     let view = client.call(RESULT.of(id)).await?;
-    (row.status, row.device) = (view.status.clone(), view.device.clone().unwrap_or_default());
+    row.status = view.status.clone();
+    row.device = view.device.clone().unwrap_or_default();
     row.error = view.error.as_ref().map(error_line).unwrap_or_default();
     let Some(mut output) = command_output(&view) else {
         let Some(result) = view.result.as_deref().map(RawValue::get) else {
@@ -249,7 +252,8 @@ async fn read(client: &mut ApiClient, task: &BatchTaskView, row: &mut TaskResult
         output.drop_stderr();
     }
     let mut output = output.complete(client).await;
-    let (cause, missing) = (output.take_last_lines(1), output.missing(id));
+    let cause = output.take_last_lines(1);
+    let missing = output.missing(id);
     if !row.error.contains(cause.trim()) {
         row.error = format!("{}: {}", row.error, clip(cause.trim(), CELL_COLUMNS_MAX));
     }
@@ -282,7 +286,8 @@ fn show(table: &ResultTable<'_>, is_wide: bool, id: &str) -> Result<(), CliError
     let others = table.headings.len() - ["output", "error", "task_id"].len();
     let mut head: Vec<_> = table.headings[..others].iter().map(|name| clip(name, CELL_COLUMNS_MAX)).collect();
     head.extend(is_wide.then_some("task_id").into_iter().chain(["output"]).map(str::to_owned));
-    let (mut rows, mut is_cut) = (Vec::new(), false);
+    let mut rows = Vec::new();
+    let mut is_cut = false;
     for texts in table.texts() {
         let [others @ .., output, error, task] = &texts[..] else { continue };
         let cell = |(text, name): (&String, &String)| match name.as_str() {
@@ -301,6 +306,7 @@ fn show(table: &ResultTable<'_>, is_wide: bool, id: &str) -> Result<(), CliError
             rows.push(std::mem::replace(&mut cells, vec![StyledCell::new(""); head.len() - 1]));
         }
     }
+
     FormatPrinter::stdout(OutputFormat::Table).grid(&head, &rows)?;
     if is_cut {
         ProgressReporter::stderr().notice(&format!("long values are cut; all: rc-node batch results {id} -o csv"));

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 pub(crate) async fn register(
-    place: &NodePaths,
+    paths: &NodePaths,
     name: String,
     file: &Path,
     function: Option<String>,
@@ -24,26 +24,30 @@ pub(crate) async fn register(
         let hint = "use English letters, digits and _ - . :, at most 64 characters";
         return Err(CliError::usage(format!("{name:?} is not a valid name for a task type"), hint));
     }
+
     let params: Vec<_> = params.iter().map(|name| name.trim().to_owned()).collect();
-    let mut session = NodeSession::daemon(place).await?;
+    let mut session = NodeSession::daemon(paths).await?;
     let peers = session.client.call(PEERS.call()).await?;
     let taken = |peer: &PeerView| peer.task_types.contains(&name);
     if BUILT_IN_TYPES.contains(&name.as_str()) || name == ModuleKind::TASK_TYPE || peers.iter().any(taken) {
         return Err(CliError::usage(format!("the task type {name:?} already exists"), "choose another name"));
     }
+
     let mut begin = [0; 4];
     let mut module = std::fs::File::open(file).map_err(|error| CliError::file("read", file.display(), &error))?;
     if std::io::Read::read_exact(&mut module, &mut begin).is_err() || begin != *b"\0asm" {
         let hint = "compile the module first, e.g. cargo build --target wasm32-wasip1, or wat2wasm FILE";
         return Err(CliError::usage(format!("{} is not a WebAssembly module", file.display()), hint));
     }
+
     let mut whole = std::io::Read::chain(&begin[..], module);
-    place.launcher.check_module(&mut whole, function.as_deref(), params.len()).map_err(|why| {
+    paths.launcher.check_module(&mut whole, function.as_deref(), params.len()).map_err(|why| {
         let hint =
             "name a function of the module with --function, and a field for each of its parameters with --params";
         CliError::new(ExitKind::Usage, format!("{} cannot be registered like this", file.display()), why, hint)
     })?;
-    let module = upload::put(place, file).await?.blob;
+
+    let module = upload::put(paths, file).await?.blob;
     let metadata = &RegisteredModule { module: module.clone(), function, params };
     let entry = NewEntry::<ModuleKind> { name: &name, metadata, payload: &(), blobs: std::slice::from_ref(&module) };
     let kept = catalog::put(&mut session, &entry).await?;
@@ -52,8 +56,8 @@ pub(crate) async fn register(
     Ok(ExitKind::Ok.code())
 }
 
-pub(crate) async fn unregister(place: &NodePaths, name: &str) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(crate) async fn unregister(paths: &NodePaths, name: &str) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let missing = format!("no module is registered as {name:?}");
     let (history, _) = catalog::find::<ModuleKind>(&mut session, name, missing).await?;
     let removal = BreakageQuery { task_type: Some(name.to_owned()), ..BreakageQuery::default() };

@@ -15,16 +15,16 @@ use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::map_job::MAP_KIND;
 use rc_node_model::routes::{HISTORY, NOT_LIVE, TASK};
 
-pub(super) async fn attach(place: &NodePaths, args: AttachArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await.map_err(as_internal_error)?;
+pub(super) async fn attach(paths: &NodePaths, args: AttachArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await.map_err(as_internal_error)?;
     let JobTarget { id, job, .. } =
         job::resolve(&mut session, &args.id, JobIntent::Attach).await.map_err(as_internal_error)?;
-    let Some(mut job) = job else { return attach_task(place, session, &id).await };
+    let Some(mut job) = job else { return attach_task(paths, session, &id).await };
 
     let code = if job.kind == MAP_KIND {
         let run = crate::map::last_run(&mut session.client, &id).await.map_err(as_internal_error)?;
         let code =
-            crate::map::attach(place, &mut session, run.batch_id.parse().unwrap_or_default(), run.clone()).await?;
+            crate::map::attach(paths, &mut session, run.batch_id.parse().unwrap_or_default(), run.clone()).await?;
         job.batch_id = run.batch_id;
         code
     } else {
@@ -37,7 +37,7 @@ pub(super) async fn attach(place: &NodePaths, args: AttachArgs) -> Result<u8, Cl
     Ok(code)
 }
 
-async fn attach_task(place: &NodePaths, mut session: NodeSession, id: &str) -> Result<u8, CliError> {
+async fn attach_task(paths: &NodePaths, mut session: NodeSession, id: &str) -> Result<u8, CliError> {
     let task =
         session.client.call(TASK.of(id).query(&NOT_LIVE)).await.map_err(|error| as_internal_error(error.into()))?;
     if task.task_type.as_deref().is_some_and(|task_type| task_type != "command") {
@@ -52,7 +52,7 @@ async fn attach_task(place: &NodePaths, mut session: NodeSession, id: &str) -> R
     let history = session.client.call(HISTORY.of(&task.task_id)).await.unwrap_or_default();
     let watched =
         WatchedCommand { id: &task.task_id, own: None, asks: true, runs: CommandRuns::of_task(&task, &history) };
-    let code = follow_to_end(place, &mut session, &watched, InterruptListener::arm()?, None).await;
+    let code = follow_to_end(paths, &mut session, &watched, InterruptListener::arm()?, None).await;
     if !matches!(code, Ok(0)) {
         aftermath::dismiss(&mut session.client, &[&task.task_id]).await;
     }

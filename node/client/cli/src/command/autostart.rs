@@ -12,14 +12,14 @@ use rc_node_autostart::file::UnitFileState;
 use rc_node_autostart::host::{AutostartHost, run};
 use serde::Serialize;
 
-pub(super) async fn service(place: &NodePaths, args: AutostartArgs) -> Result<u8, CliError> {
+pub(super) async fn service(paths: &NodePaths, args: AutostartArgs) -> Result<u8, CliError> {
     let host = AutostartHost::new().ok_or_else(|| CliError::usage("there is no home directory", "set HOME"))?;
     let runs_otherwise = |whose| {
         installed(&host, whose).is_err()
-            && LastRun::load(&place.data_dir).is_some_and(|run| run.log != super::last_run::LogPlace::Manager)
+            && LastRun::load(&paths.data_dir).is_some_and(|run| run.log != super::last_run::LogPlace::Manager)
     };
     match args.verb {
-        AutostartVerb::Install(args) => install(place, &host, *args).await,
+        AutostartVerb::Install(args) => install(paths, &host, *args).await,
         AutostartVerb::Status { whose, output } => {
             let state = state(&host, whose).await?;
             let exit = if state.running { ExitKind::Ok } else { ExitKind::Failed };
@@ -27,21 +27,22 @@ pub(super) async fn service(place: &NodePaths, args: AutostartArgs) -> Result<u8
             Ok(exit.code())
         }
         AutostartVerb::Logs { whose, follow, lines } if runs_otherwise(whose) => {
-            node_control::print_log(place, follow, lines)
+            node_control::print_log(paths, follow, lines)
         }
-        AutostartVerb::Restart { whose } if runs_otherwise(whose) => node_control::restart(place, true).await,
+        AutostartVerb::Restart { whose } if runs_otherwise(whose) => node_control::restart(paths, true).await,
         AutostartVerb::Logs { whose, follow, lines } => {
             node_control::print_unit_log(&installed(&host, whose)?, follow, lines)
         }
-        AutostartVerb::Restart { whose } => restart(place, &host, whose).await,
+        AutostartVerb::Restart { whose } => restart(paths, &host, whose).await,
         AutostartVerb::Remove { whose, force } => remove(&host, whose, force).await,
     }
 }
 
-async fn install(place: &NodePaths, host: &AutostartHost, args: InstallArgs) -> Result<u8, CliError> {
-    let (autostart, other_node) = write_and_start(place, host, args).await?;
+async fn install(paths: &NodePaths, host: &AutostartHost, args: InstallArgs) -> Result<u8, CliError> {
+    let (autostart, other_node) = write_and_start(paths, host, args).await?;
     if other_node {
-        let (what, why) = ("the service is installed, but its node cannot start", "another node runs here");
+        let what = "the service is installed, but its node cannot start";
+        let why = "another node runs here";
         let hint = "run `rc-node stop`, and the service's node takes its place within 10 seconds";
         return Err(CliError::new(ExitKind::Failed, what, why, hint));
     }
@@ -81,11 +82,13 @@ impl DetailCard for UnitStatus {
 
 async fn state(host: &AutostartHost, whose: UnitScope) -> Result<UnitStatus, CliError> {
     let autostart = installed(host, whose)?;
-    let (unit, found) = (&autostart.unit, autostart.found);
+    let unit = &autostart.unit;
+    let found = autostart.found;
     let running = match &unit.is_running {
         Some(command) => run(command).is_ok(),
         None => autostart.answering().await.is_some(),
     };
-    let (file, changed) = (unit.file.display().to_string(), found == UnitFileState::Changed);
+    let file = unit.file.display().to_string();
+    let changed = found == UnitFileState::Changed;
     Ok(UnitStatus { manager: unit.manager, file, changed, running, needs: needs(unit) })
 }

@@ -30,15 +30,15 @@ use tokio::time::Instant;
 /// The length of the command that describes a batch.
 const DESCRIBED_CHARS: usize = 200;
 
-pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliError> {
+pub(super) async fn batch(paths: &NodePaths, args: BatchArgs) -> Result<u8, CliError> {
     match args.verb {
-        BatchVerb::Submit(args) => submit(place, *args).await,
+        BatchVerb::Submit(args) => submit(paths, *args).await,
         BatchVerb::Ls { limit, output } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             list(&mut session, BATCHES, limit, output.output).await
         }
         BatchVerb::Show { id, tasks, limit, wait, output } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let mut output = FormatPrinter::stdout(output.output);
             match wait.wait {
                 Some(timeout) => {
@@ -54,7 +54,8 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
             }
         }
         BatchVerb::Results { mut id, wait, output, .. } => {
-            let (mut session, mut code) = (NodeSession::daemon(place).await?, ExitKind::Ok.code());
+            let mut session = NodeSession::daemon(paths).await?;
+            let mut code = ExitKind::Ok.code();
             id = results::batch_meant(&mut session, id).await?;
             if let Some(timeout) = wait.wait {
                 match wait_over(&mut session, &id, timeout, "batch").await? {
@@ -66,7 +67,7 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
             results::print(&mut session, &id, output, u32::MAX).await.map(|()| code)
         }
         BatchVerb::RetryFailed { id, cancelled, wait, output } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let mut output = FormatPrinter::stdout(output.output);
             let done = crate::follow::job::retry(&mut session, &id, cancelled).await?;
             match wait.wait {
@@ -96,12 +97,12 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
             }
         }
         BatchVerb::Files { id, dir, backup } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let id = results::batch_meant(&mut session, id).await?;
-            fetched(fetch(place, &mut session, &id, dir.as_deref(), backup)).await
+            fetched(fetch(paths, &mut session, &id, dir.as_deref(), backup)).await
         }
         BatchVerb::Cancel { id, output } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let done = session.client.call(CANCEL_BATCH.of(&id)).await?;
             aftermath::dismiss(&mut session.client, &[&done.batch_id]).await;
             print_done(&mut FormatPrinter::stdout(output.output), &done, "cancelled")
@@ -109,11 +110,11 @@ pub(super) async fn batch(place: &NodePaths, args: BatchArgs) -> Result<u8, CliE
     }
 }
 
-async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliError> {
+async fn submit(paths: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliError> {
     if args.submission.wait.wait.is_some() && !args.argv.is_empty() {
         crate::submit::watched::mark(&mut args.task);
     }
-    let supply = ProgramSupply::of_flags(place, ClientPolicy::BATCH, &args.files, &args.task);
+    let supply = ProgramSupply::of_flags(paths, ClientPolicy::BATCH, &args.files, &args.task);
     // An idempotency key covers the batch as a whole.
     let key = args.task.idempotency_key.take();
     // With a key, the request must equal one that an earlier version may have sent.
@@ -122,20 +123,22 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         args.description.get_or_insert_with(|| line.chars().take(DESCRIBED_CHARS).collect());
     }
     let options = SendOptions { is_confirmed: args.files.yes, is_keyed: key.is_some(), keeps_links: false };
-    let (text, mut files) = (request::read(&args)?, InputStager::new(options));
+    let text = request::read(&args)?;
+    let mut files = InputStager::new(options);
     let mut input = BatchInput::new(&args, &text)?;
     let mut body = input.json(&mut files)?;
     // Lines, cells and JSON can name programs, too.
     if input.added.is_empty() {
         input.added = supply.for_request(body.as_deref().unwrap_or_default()).await;
     }
-    files.list(place)?;
+    files.list(paths)?;
     input.warn(&files)?;
     if args.files.dry_run {
         return input.print(&files);
     }
 
-    let (mut session, began) = (NodeSession::daemon(place).await?, Instant::now());
+    let mut session = NodeSession::daemon(paths).await?;
+    let began = Instant::now();
     let outline = JobOutline {
         is_keyed: key.is_some(),
         has_folder: args.files.here,
@@ -150,12 +153,13 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         needs_gpu: args.files.needs_gpu,
         has_bars: true,
     };
-    let (prepared, _) = job.run(place, &mut session.client, &mut files).await?;
+    let (prepared, _) = job.run(paths, &mut session.client, &mut files).await?;
     if !files.is_empty() || !input.added.is_empty() {
         body = input.json(&mut files)?;
     }
 
-    let (call, key) = (SUBMIT_BATCH.call().query(&args.submission.query()), key.as_deref());
+    let call = SUBMIT_BATCH.call().query(&args.submission.query());
+    let key = key.as_deref();
     let accepted = match body {
         Some(body) => {
             send_batch(&mut session, call.body(body), key, args.task.traceparent, args.submission.wait.wait).await
@@ -163,12 +167,12 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
         None => {
             check_key(key)?;
             software::resolve(&session.client, &args.files.with, args.files.needs_gpu).await?;
-            let answer = post_pieces(&place.socket, &call.uri, JSON_LINES, key, input.lines(&mut files)).await?;
+            let answer = post_pieces(&paths.socket, &call.uri, JSON_LINES, key, input.lines(&mut files)).await?;
             answer.and_then(|answer| answer.json()).map_err(CliError::from)
         }
     };
     let accepted = accepted.map_err(|error| input.placed(error))?;
-    prepared.note_submission(place, &accepted.batch_id);
+    prepared.note_submission(paths, &accepted.batch_id);
 
     let mut output = FormatPrinter::stdout(args.submission.output.output);
     match report_accepted(&accepted, &args.submission, "batch", &mut output)? {
@@ -197,7 +201,7 @@ async fn submit(place: &NodePaths, mut args: BatchSubmitArgs) -> Result<u8, CliE
 
             let ending = JobEnding { id: accepted.batch_id, code, began: Some(began) };
             if outline.has_results {
-                ending.fetch_files(place, &mut session, args.backup).await
+                ending.fetch_files(paths, &mut session, args.backup).await
             } else {
                 Ok(ending.leave_files(&mut session).await)
             }

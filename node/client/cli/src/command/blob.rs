@@ -19,12 +19,12 @@ use std::io;
 use std::path::PathBuf;
 use tokio::fs::File;
 
-pub(super) async fn blob(place: &NodePaths, args: BlobArgs) -> Result<u8, CliError> {
+pub(super) async fn blob(paths: &NodePaths, args: BlobArgs) -> Result<u8, CliError> {
     match args.verb {
         BlobVerb::Put { file, yes, output } if file.is_dir() && file.as_os_str() != "-" => {
             let options = SendOptions { is_confirmed: yes, is_keyed: false, keeps_links: true };
-            let entry = LocalSource::open(place, &file, options, rc_node_tree::TreeSelection::default())?
-                .store(place, ".".to_owned())
+            let entry = LocalSource::open(paths, &file, options, rc_node_tree::TreeSelection::default())?
+                .store(paths, ".".to_owned())
                 .await?;
             let mut out = FormatPrinter::stdout(output.output);
             match out.format() {
@@ -35,18 +35,18 @@ pub(super) async fn blob(place: &NodePaths, args: BlobArgs) -> Result<u8, CliErr
             }
         }
         BlobVerb::Put { file, output, .. } => {
-            let view = put(place, &file).await?;
+            let view = put(paths, &file).await?;
             let mut out = FormatPrinter::stdout(output.output);
             match out.format() {
                 OutputFormat::Json | OutputFormat::Jsonl => out.json(&view)?,
                 OutputFormat::Table | OutputFormat::Wide | OutputFormat::Id => out.text(&format!("{}\n", view.blob))?,
             }
         }
-        BlobVerb::Get { hash, file } => get(place, &hash, file).await?,
-        BlobVerb::Prune { dry_run, output } => return stores::prune(place, dry_run, output.output).await,
-        BlobVerb::Ls { all: true, limit, output } => return stores::list(place, limit, output.output).await,
+        BlobVerb::Get { hash, file } => get(paths, &hash, file).await?,
+        BlobVerb::Prune { dry_run, output } => return stores::prune(paths, dry_run, output.output).await,
+        BlobVerb::Ls { all: true, limit, output } => return stores::list(paths, limit, output.output).await,
         BlobVerb::Ls { output, .. } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let view = session.client.call(BLOBS.call()).await?;
             let mut out = FormatPrinter::stdout(output.output);
             match out.format() {
@@ -59,6 +59,7 @@ pub(super) async fn blob(place: &NodePaths, args: BlobArgs) -> Result<u8, CliErr
                     out.prose(&total(&view), 2)?;
                 }
             }
+
             if view.blobs.len() == BLOBS_LISTED_MAX {
                 ProgressReporter::stderr()
                     .notice(&format!("a list has at most {BLOBS_LISTED_MAX} blobs; the size is that of all"));
@@ -95,7 +96,8 @@ fn lines_by_reason(view: &BlobsView) -> String {
 }
 
 fn total(view: &BlobsView) -> String {
-    let (bytes, limit) = (show_size(view.used), show_size(view.max_bytes));
+    let bytes = show_size(view.used);
+    let limit = show_size(view.max_bytes);
     let take = if view.blobs.len() == 1 { "blob takes" } else { "blobs take" };
     let mut text = format!("{} {take} {bytes} of disk space; the limit is {limit}", view.blobs.len());
     if view.missing > 0 {
@@ -105,17 +107,19 @@ fn total(view: &BlobsView) -> String {
     text
 }
 
-async fn get(place: &NodePaths, hash: &str, file: Option<PathBuf>) -> Result<(), CliError> {
+async fn get(paths: &NodePaths, hash: &str, file: Option<PathBuf>) -> Result<(), CliError> {
     let Some(path) = file else {
         let unwritten = |error: &io::Error| CliError::output("standard output", error);
-        let done = download(&place.socket, hash, &mut tokio::io::stdout()).await;
+        let done = download(&paths.socket, hash, &mut tokio::io::stdout()).await;
         return done.map_err(|error| CliError::transfer(error, unwritten));
     };
+
     let unwritten = |error: &io::Error| CliError::file("write", path.display(), error);
     fetched(async {
         if path.as_os_str().as_encoded_bytes().last().is_some_and(|last| std::path::is_separator(char::from(*last))) {
-            return Ok(fetch_directory(place, hash, &path).await?);
+            return Ok(fetch_directory(paths, hash, &path).await?);
         }
+
         if is_stream(&path) {
             // Without a temporary copy, which may not fit anywhere.
             let mut file = File::options()
@@ -124,14 +128,16 @@ async fn get(place: &NodePaths, hash: &str, file: Option<PathBuf>) -> Result<(),
                 .open(&path)
                 .await
                 .map_err(|error| unwritten(&error))?;
-            return download(&place.socket, hash, &mut file)
+            return download(&paths.socket, hash, &mut file)
                 .await
                 .map_err(|error| CliError::transfer(error, unwritten));
         }
+
         if path.parent().is_some_and(|dir| !dir.as_os_str().is_empty() && !dir.exists()) {
             return Err(unwritten(&io::ErrorKind::NotFound.into()));
         }
-        let draft = TempDownload::fetch(&path, async |sink| download(&place.socket, hash, sink).await).await?;
+
+        let draft = TempDownload::fetch(&path, async |sink| download(&paths.socket, hash, sink).await).await?;
         draft.place_durably(&path).map_err(|error| unwritten(&error))
     })
     .await

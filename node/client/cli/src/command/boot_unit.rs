@@ -24,7 +24,7 @@ pub(super) const LOG_FILE: &str = "service.log";
 
 /// Installs the unit. Also returns whether another node runs here, which keeps that of the unit from starting.
 pub(super) async fn write_and_start(
-    place: &NodePaths,
+    paths: &NodePaths,
     host: &AutostartHost,
     args: InstallArgs,
 ) -> Result<(InstalledUnit, bool), CliError> {
@@ -34,22 +34,26 @@ pub(super) async fn write_and_start(
         let hint = format!("{}; --user installs it anyway", as_root());
         return Err(CliError::new(ExitKind::Failed, "a user's service cannot work here", why, hint));
     }
+
     // Otherwise a wrong setting would only show in the log after the next boot.
-    place.check(&place.settings(args.run.layer)?)?;
-    let start = start(place, host, is_system, args.run.words)?;
+    paths.check(&paths.settings(args.run.layer)?)?;
+    let start = start(paths, host, is_system, args.run.words)?;
     let unit = unit::unit(host, is_system, &start).ok_or_else(no_manager)?;
     let old = InstalledUnit::read(host, unit.clone())?;
     let found = old.as_ref().map_or(UnitFileState::Nothing, |old| old.found);
     if found == UnitFileState::Changed && !args.force {
         return Err(changed(&unit.file, "replace it with"));
     }
+
     if let Some(old) = old {
         // It may not run, or be unknown to the service manager.
         let _ = old.stop().await;
     }
+
     if unit.log == UnitLog::File(None) {
-        paths::make_private_dir(&place.data_dir).map_err(|error| denied("create", &place.data_dir, &error))?;
+        paths::make_private_dir(&paths.data_dir).map_err(|error| denied("create", &paths.data_dir, &error))?;
     }
+
     file::write(&unit, found).map_err(|error| denied("write", &unit.file, &error))?;
     let autostart = InstalledUnit::read(host, unit.clone())?.ok_or_else(not_installed)?;
     let mut other_node = autostart.answering().await.is_some();
@@ -63,6 +67,7 @@ pub(super) async fn write_and_start(
         let hint = if is_system || cfg!(windows) { "see `rc-node service logs`" } else { hint };
         return Err(CliError::new(ExitKind::Failed, "the service cannot be started", why, hint));
     }
+
     if other_node && LastRun::load(&autostart.data_dir).is_some_and(|run| run.log == LogPlace::File) {
         // The node in the background has only stood in for the service.
         super::shutdown::shut_down(&paths::recorded_socket(&autostart.data_dir)).await?;
@@ -70,6 +75,7 @@ pub(super) async fn write_and_start(
         // Otherwise the manager tries again after a pause.
         let _ = run_all(&unit.restart);
     }
+
     // The service manager has made links of its own, and owners unplug a board right after setting it up.
     #[cfg(unix)]
     rustix::fs::sync();
@@ -78,6 +84,7 @@ pub(super) async fn write_and_start(
     if let Some(user) = &start.user {
         progress.notice(&format!("the node runs as {user}"));
     }
+
     Ok((autostart, other_node))
 }
 
@@ -91,9 +98,11 @@ pub(super) fn report_boot(autostart: &InstalledUnit) {
         }
         None => progress.notice("it starts at boot"),
     }
+
     if let Some(setting) = rc_node_device::capabilities::lid_setting() {
         progress.notice(&format!("closing the lid suspends the node; to keep it running, run: {setting}"));
     }
+
     let ignored: Vec<_> =
         std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(|name| is_setting(name)).collect();
     if !ignored.is_empty() {
@@ -102,19 +111,22 @@ pub(super) fn report_boot(autostart: &InstalledUnit) {
     }
 }
 
-pub(super) async fn restart(place: &NodePaths, host: &AutostartHost, whose: UnitScope) -> Result<u8, CliError> {
+pub(super) async fn restart(paths: &NodePaths, host: &AutostartHost, whose: UnitScope) -> Result<u8, CliError> {
     let autostart = installed(host, whose)?;
     // A node that runs is not given up for one that cannot start. With sudo, the usual file would be that of root.
     let users = autostart.launch.user.as_deref().and_then(host::home_of).map(|home| home.join(DEFAULT_CONFIG));
     let file = autostart.launch.option("--config").map(PathBuf::from).or_else(|| users.filter(|file| file.exists()));
-    let place = place.clone().with_config(file.as_deref());
-    place.check(&place.settings(SettingsLayer::default())?)?;
-    let (before, unit) = (autostart.answering().await, &autostart.unit);
+    let paths = paths.clone().with_config(file.as_deref());
+    paths.check(&paths.settings(SettingsLayer::default())?)?;
+
+    let before = autostart.answering().await;
+    let unit = &autostart.unit;
     let restarted = if unit.restart.is_empty() {
         autostart.stop().await.and_then(|()| run_all(&unit.start))
     } else {
         run_all(&unit.restart)
     };
+
     restarted.map_err(|why| {
         let hint = if unit.file.starts_with(&host.home) { "see `rc-node service logs`".to_owned() } else { as_root() };
         CliError::new(ExitKind::Failed, "the service cannot be restarted", why, hint)
@@ -125,13 +137,13 @@ pub(super) async fn restart(place: &NodePaths, host: &AutostartHost, whose: Unit
 }
 
 /// The unit that runs the node of this data directory and configuration file, if any.
-pub(super) fn serving(place: &NodePaths) -> Option<InstalledUnit> {
+pub(super) fn serving(paths: &NodePaths) -> Option<InstalledUnit> {
     let host = AutostartHost::new()?;
     let is_ours = |autostart: &InstalledUnit| {
-        let named = place.config().and_then(|file| std::path::absolute(file).ok());
+        let named = paths.config().and_then(|file| std::path::absolute(file).ok());
         let usual = || paths::config_file(&|name| std::env::var_os(name));
         let its_file = autostart.launch.option("--config").map(PathBuf::from).or_else(usual);
-        autostart.data_dir == place.data_dir && (named.is_none() || named == its_file)
+        autostart.data_dir == paths.data_dir && (named.is_none() || named == its_file)
     };
     let scopes = [true, false].map(|user| UnitScope { system: !user, user });
     scopes.into_iter().filter_map(|whose| installed(&host, whose).ok()).find(is_ours)
@@ -140,14 +152,20 @@ pub(super) fn serving(place: &NodePaths) -> Option<InstalledUnit> {
 /// Removes options from the unit, because they would override the configuration file.
 pub(super) fn drop_options(autostart: &InstalledUnit, is_dropped: impl Fn(&str) -> bool) -> Result<(), CliError> {
     let (dropped, args): (Vec<_>, Vec<_>) = autostart.launch.args.iter().cloned().partition(|word| is_dropped(word));
-    let Some(host) = AutostartHost::new().filter(|_| !dropped.is_empty()) else { return Ok(()) };
-    let (dropped, file) = (dropped.join(" "), &autostart.unit.file);
+    let Some(host) = AutostartHost::new() else { return Ok(()) };
+    if dropped.is_empty() {
+        return Ok(());
+    }
+
+    let dropped = dropped.join(" ");
+    let file = &autostart.unit.file;
     let overridden = |why: String, hint: String| {
         CliError::new(ExitKind::Failed, format!("the service's {dropped} overrides this setting"), why, hint)
     };
     if autostart.found == UnitFileState::Changed {
         return Err(overridden(changed(file, "").what, "remove the option there".to_owned()));
     }
+
     let is_system = !file.starts_with(&host.home);
     let home = (is_system && autostart.launch.user.is_none()).then(|| text(&host.home)).transpose()?;
     let launch = UnitLaunch { args, home, log: text(&autostart.data_dir.join(LOG_FILE))?, ..autostart.launch.clone() };
@@ -156,30 +174,34 @@ pub(super) fn drop_options(autostart: &InstalledUnit, is_dropped: impl Fn(&str) 
         let hint = format!("install it once without: sudo {} service install{kept}", shell_word(&launch.program));
         overridden(denied("write", file, &error).what, hint)
     })?;
+
     ProgressReporter::stderr().notice(&format!("removed {dropped} from the service's options"));
     Ok(())
 }
 
 /// How the unit starts the node: with the directory and the configuration file of this call, and what was typed.
-fn start(place: &NodePaths, host: &AutostartHost, is_system: bool, words: Vec<String>) -> Result<UnitLaunch, CliError> {
+fn start(paths: &NodePaths, host: &AutostartHost, is_system: bool, words: Vec<String>) -> Result<UnitLaunch, CliError> {
     let program = rc_node_base::own_program::path().map_err(|error| CliError::file("find", "this program", &error))?;
     // A directory that was made for the node says who runs it.
-    let user = host::owner(&place.data_dir).or_else(|| host.sudo_user.clone()).filter(|_| is_system);
+    let user = host::owner(&paths.data_dir).or_else(|| host.sudo_user.clone()).filter(|_| is_system);
     let mut args = vec!["run".to_owned()];
     // The unit's user finds the default by itself.
-    if place.data_dir != host.home.join(DEFAULT_DATA_DIR) {
-        args.push(format!("--data-dir={}", text(&place.data_dir)?));
+    if paths.data_dir != host.home.join(DEFAULT_DATA_DIR) {
+        args.push(format!("--data-dir={}", text(&paths.data_dir)?));
     }
-    if let Some(config) = place.config() {
+
+    if let Some(config) = paths.config() {
         let config = std::path::absolute(config).map_err(|error| CliError::file("find", config.display(), &error))?;
         args.push(format!("--config={}", text(&config)?));
     }
+
     args.extend(words);
     if let Some(word) = args.iter().find(|word| word.chars().any(char::is_control)) {
         return Err(CliError::usage(format!("{word:?} has control characters"), "leave them out"));
     }
+
     let home = (is_system && user.is_none()).then(|| text(&host.home)).transpose()?;
-    Ok(UnitLaunch { program: text(&program)?, args, user, home, log: text(&place.data_dir.join(LOG_FILE))? })
+    Ok(UnitLaunch { program: text(&program)?, args, user, home, log: text(&paths.data_dir.join(LOG_FILE))? })
 }
 
 fn text(path: &Path) -> Result<String, CliError> {
@@ -194,16 +216,19 @@ pub(super) async fn remove(host: &AutostartHost, whose: UnitScope, force: bool) 
         ExitKind::NotFound => CliError { hint: String::new(), ..error },
         _ => error,
     })?;
-    let (unit, found) = (&autostart.unit, autostart.found);
+    let unit = &autostart.unit;
+    let found = autostart.found;
     if found == UnitFileState::Changed && !force {
         return Err(changed(&unit.file, "remove it with"));
     }
+
     if let Err(why) = autostart.stop().await
         && !force
     {
         let hint = format!("{}; --force removes the file anyway", as_root());
         return Err(CliError::new(ExitKind::Failed, "the service cannot be stopped", why, hint));
     }
+
     file::remove(&unit.file, found).map_err(|error| denied("remove", &unit.file, &error))?;
     let _ = run_all(&unit.forget);
     ProgressReporter::stderr().notice(&format!("removed {}; the node's data stays", unit.file.display()));

@@ -20,8 +20,8 @@ use std::time::{Duration, Instant};
 /// take longer.
 const CONFIRM: Duration = Duration::from_secs(1);
 
-pub(super) async fn cancel(place: &NodePaths, args: CancelArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn cancel(paths: &NodePaths, args: CancelArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let (jobs, ids) = job::resolve_all(&mut session, &args.ids, JobIntent::Cancel).await?;
     let mut ends = Vec::new();
     for target in jobs {
@@ -33,9 +33,11 @@ pub(super) async fn cancel(place: &NodePaths, args: CancelArgs) -> Result<u8, Cl
             done.and_then(|done| job::print_done(&mut FormatPrinter::stdout(args.output.output), &done, "cancelled")),
         );
     }
+
     if !ids.is_empty() {
         ends.push(cancel_tasks(session, CancelArgs { ids, ..args }).await);
     }
+
     Ok(job::joint_code(ends))
 }
 
@@ -65,15 +67,18 @@ async fn cancel_tasks(mut session: NodeSession, args: CancelArgs) -> Result<u8, 
             Err(error) => failed.push(CliError::from(error)),
         }
     }
+
     confirm(&mut session, &mut done).await;
     let ended = |view: &&CancelledView| is_end(view.status()) && view.status() != Some(Status::Cancelled);
     let ended = Vec::from_iter(done.iter().filter(ended).map(|view| &view.task_id));
     for id in &ended {
         ProgressReporter::stderr().notice(&format!("task {id} had ended before; nothing was cancelled"));
     }
+
     if !ended.is_empty() {
         aftermath::dismiss(&mut session.client, &ended).await;
     }
+
     let mut output = FormatPrinter::stdout(args.output.output);
     if args.ids.len() == 1 {
         if let Some(error) = failed.pop() {
@@ -84,6 +89,7 @@ async fn cancel_tasks(mut session: NodeSession, args: CancelArgs) -> Result<u8, 
         }
         return Ok(ExitKind::Ok.code());
     }
+
     output.list(&done)?;
     failed.iter().for_each(CliError::print);
     Ok(match (done.is_empty(), failed.first()) {
@@ -104,6 +110,7 @@ async fn confirm(session: &mut NodeSession, done: &mut [CancelledView]) {
             view.status = now.status;
         }
     }
+
     let open = done.iter().filter(|view| view.status() == Some(Status::Cancelling)).count();
     if open > 0 {
         let notice = match open {

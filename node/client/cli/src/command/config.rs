@@ -51,8 +51,8 @@ enum ConfigVerb {
     },
 }
 
-pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, CliError> {
-    let stored = StoredSettings::find(place)?;
+pub(super) async fn config(paths: &NodePaths, args: ConfigArgs) -> Result<u8, CliError> {
+    let stored = StoredSettings::find(paths)?;
     let StoredSettings { path, autostart } = &stored;
     let (name, words) = match args.verb {
         ConfigVerb::Get { key } => return get(&stored, key.as_deref()),
@@ -65,11 +65,11 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
     };
     let key = SettingKey::find(&name).map_err(invalid)?;
     let value = words.map(|words| key.to_toml(&words)).transpose().map_err(invalid)?;
-    let last = LastRun::load(&place.data_dir).unwrap_or_default();
+    let last = LastRun::load(&paths.data_dir).unwrap_or_default();
     let is_unchanged = last.has_value(&key, value.as_deref());
     // A file that is being repaired has no value to go back to.
     let earlier = last.override_of(&key).or_else(|| stored.value(&name).ok().flatten());
-    change(place, path, &key, value.as_deref())?;
+    change(paths, path, &key, value.as_deref())?;
     let saved = SettingChange::new(path, &key, earlier)?;
 
     let mut progress = ProgressReporter::stderr();
@@ -77,27 +77,28 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
     if let Some(autostart) = &autostart {
         drop_options(autostart, |word| key.value_in(word).is_some())?;
     }
-    LastRun::drop_overrides(place, &key)?;
+    LastRun::drop_overrides(paths, &key)?;
 
-    let last = LastRun::load(&place.data_dir);
-    let mut node = NodeSession::daemon(place).await.ok();
+    let last = LastRun::load(&paths.data_dir);
+    let mut node = NodeSession::daemon(paths).await.ok();
     if let Some(node) = &mut node {
-        if apply_permissions(place, path, &key, &saved, node).await? {
+        if apply_permissions(paths, path, &key, &saved, node).await? {
             progress.notice("the running node has applied it");
             return Ok(ExitKind::Ok.code());
         }
         let limits = node.client.call(POLICY.call()).await.map(|policy| policy.limits).unwrap_or_default();
         let is_meant = |name: &str| key.value_in(&format!("--policy={name}")).is_some();
         for limit in limits.iter().filter(|limit| limit.source == "policy set" && is_meant(&limit.name)) {
-            let (name, value) = (&limit.name, &limit.value);
+            let name = &limit.name;
+            let value = &limit.value;
             progress.notice(&format!("{name}={value} overrides it until you run: rc-node policy set {name}=default"));
         }
     }
 
-    let obstacle = obstacle(place, path, &key, node.as_mut()).await;
+    let obstacle = obstacle(paths, path, &key, node.as_mut()).await;
     // A later start must never grant a permission again that the owner has removed.
-    if !is_permission(&key) && (obstacle.is_some() || place.data_dir.exists()) {
-        remember(place, saved);
+    if !is_permission(&key) && (obstacle.is_some() || paths.data_dir.exists()) {
+        remember(paths, saved);
     }
 
     let is_read_once = key.value_in("--log-format").is_some();
@@ -110,9 +111,9 @@ pub(super) async fn config(place: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
         _ if is_read_once => "to apply it, run: rc-node stop; rc-node start",
         (Some(node), Some(last)) if last.has_this_program() => {
             if node_control::drain(node).await? {
-                return node_control::restart(place, true).await;
+                return node_control::restart(paths, true).await;
             }
-            node_control::restart_later(place)?;
+            node_control::restart_later(paths)?;
             "the node drains, and applies it when its running tasks have ended\n\
              to interrupt them: rc-node restart --now"
         }
@@ -129,18 +130,18 @@ fn is_permission(key: &SettingKey) -> bool {
 }
 
 /// Says why a node could not start with the saved value of a key at the moment.
-async fn obstacle(place: &NodePaths, path: &Path, key: &SettingKey, node: Option<&mut NodeSession>) -> Option<String> {
+async fn obstacle(paths: &NodePaths, path: &Path, key: &SettingKey, node: Option<&mut NodeSession>) -> Option<String> {
     let running = match node {
         Some(node) => Some(node.client.call(CLUSTER.call()).await.ok()?),
         None => None,
     };
-    let unusable = unusable_settings::find(place, path, running.as_ref()).ok()?;
+    let unusable = unusable_settings::find(paths, path, running.as_ref()).ok()?;
     unusable.into_iter().find(|setting| setting.key == key.name()).map(|setting| setting.why)
 }
 
 /// A failure is only mentioned, because the setting may be the remedy for a full disk.
-fn remember(place: &NodePaths, change: SettingChange) {
-    let dir = &place.data_dir;
+fn remember(paths: &NodePaths, change: SettingChange) {
+    let dir = &paths.data_dir;
     if let Err(error) = rc_node_config::paths::make_private_dir(dir).and_then(|()| change.remember(dir)) {
         let why = CliError::file("write to", dir.display(), &error).in_one_line();
         ProgressReporter::stderr().notice(&format!("the node will be unable to take this value back: {why}"));
@@ -149,7 +150,7 @@ fn remember(place: &NodePaths, change: SettingChange) {
 
 /// Gives the running node the saved value of a key that is about permissions. An older node cannot take it.
 async fn apply_permissions(
-    place: &NodePaths,
+    paths: &NodePaths,
     path: &Path,
     key: &SettingKey,
     change: &SettingChange,
@@ -159,7 +160,7 @@ async fn apply_permissions(
         return Ok(false);
     }
     let file = ConfigFile::open(path, false).map_err(invalid)?;
-    let saved = file.settings(&file.text).ok().and_then(|layer| layer.resolve(place.data_dir.clone(), None).ok());
+    let saved = file.settings(&file.text).ok().and_then(|layer| layer.resolve(paths.data_dir.clone(), None).ok());
     let Some(saved) = saved else { return Ok(false) };
     let Ok(mut running) = node.client.call(PERMISSIONS.call()).await else { return Ok(false) };
 

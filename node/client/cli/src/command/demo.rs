@@ -113,7 +113,8 @@ fn right_results(dir: &Path) -> usize {
 async fn kill_at_work(nodes: &mut TemporaryCluster, dir: &Path) -> Result<u64, CliError> {
     loop {
         tokio::time::sleep(POLL).await;
-        let (done, running) = (right_results(dir), nodes.client(VICTIM).call(CLUSTER.call()).await?.running);
+        let done = right_results(dir);
+        let running = nodes.client(VICTIM).call(CLUSTER.call()).await?.running;
         if (done >= FILES / 3 && running > 0) || done == FILES {
             nodes.kill_last().await;
             say(&format!("{done} of {FILES} files are done. Now {} is killed without warning.\n", NAMES[VICTIM]))?;

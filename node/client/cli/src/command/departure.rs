@@ -20,9 +20,9 @@ const FIND_TIME_MAX: Duration = Duration::from_secs(10);
 /// Time for the node to stop.
 const STOP_TIME_MAX: Duration = Duration::from_secs(90);
 
-pub(super) async fn leave(place: &NodePaths, args: LeaveArgs) -> Result<u8, CliError> {
-    if !identity::has_cluster(&place.data_dir) {
-        let why = format!("{} contains no cluster secret", place.data_dir.display());
+pub(super) async fn leave(paths: &NodePaths, args: LeaveArgs) -> Result<u8, CliError> {
+    if !identity::has_cluster(&paths.data_dir) {
+        let why = format!("{} contains no cluster secret", paths.data_dir.display());
         return Err(CliError::new(
             ExitKind::Failed,
             "this device is in no cluster",
@@ -30,21 +30,25 @@ pub(super) async fn leave(place: &NodePaths, args: LeaveArgs) -> Result<u8, CliE
             "join one: rc-node join WORDS",
         ));
     }
-    let mut session = NodeSession::daemon_or_embedded(place, CommandPermission::NotNeeded).await?;
+
+    let mut session = NodeSession::daemon_or_embedded(paths, CommandPermission::NotNeeded).await?;
     let mut progress = ProgressReporter::stderr();
     let ready = prepare(&mut session, &args, &mut progress).await;
     if ready.is_ok() && !session.is_embedded() {
         session.client.call(SHUTDOWN.call()).await?;
     }
+
     session.close();
     let told = ready?;
     progress.tell("stopping the node", "");
-    remove(&place.data_dir).await?;
+    remove(&paths.data_dir).await?;
     progress.notice("this device has left its cluster; it can join another one: rc-node join WORDS");
-    let files = place.data_dir.join(identity::VOLUMES_DIR).join("files");
+
+    let files = paths.data_dir.join(identity::VOLUMES_DIR).join("files");
     if files.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
         progress.notice(&format!("the files of volumes that no other device has taken stay in {}", files.display()));
     }
+
     if told.online == 0 && told.others > 0 {
         progress
             .notice("no other device was online to be told; if they still list this one, run `rc-node peers forget` on one of them");
@@ -72,6 +76,7 @@ async fn prepare(
         if told.is_ready() || told.has_begun && args.force {
             return Ok(told);
         }
+
         let volume = own_volume(session, &told).await;
         if let Some(why) = told.refused {
             let hint = match volume {
@@ -85,8 +90,12 @@ async fn prepare(
             };
             return Err(CliError::new(ExitKind::Failed, "this device cannot leave now", why, hint));
         }
+
         let is_stuck = began.elapsed() > FIND_TIME_MAX && told.online == 0;
-        if let Some(VolumeView { name, problem, .. }) = volume.filter(|_| told.has_begun && !is_stuck) {
+        if let Some(VolumeView { name, problem, .. }) = volume
+            && told.has_begun
+            && !is_stuck
+        {
             let problem = problem.map(|problem| format!(": {problem}")).unwrap_or_default();
             progress.tell(&format!("handing the volume {name} over{problem}"), "");
         } else if told.has_begun && !is_stuck {
@@ -106,6 +115,7 @@ async fn prepare(
                 let why = "it was revoked, so no other device takes over what it stores";
                 return Err(CliError::new(ExitKind::Failed, what, why, "to delete it: rc-node leave --force"));
             }
+
             let who = match told.others {
                 0 => "this device is the only one",
                 _ => "no other device that stores tasks is online",
@@ -120,6 +130,7 @@ async fn prepare(
                 "start another device of the cluster, or leave and lose these records: rc-node leave --force",
             ));
         }
+
         tokio::time::sleep(LOOK_EVERY).await;
     }
 }

@@ -19,18 +19,20 @@ use tokio::time::timeout;
 /// Time for the node to answer; the other devices take some seconds if they cannot connect to this one.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(20);
 
-pub(super) async fn doctor(place: &NodePaths, args: DoctorArgs) -> Result<u8, CliError> {
+pub(super) async fn doctor(paths: &NodePaths, args: DoctorArgs) -> Result<u8, CliError> {
     if args.self_test {
         return Box::pin(self_test::run(args.output.output)).await;
     }
+
     let mut progress = ProgressReporter::terminal_only();
     progress.tell("asking the other devices", "");
-    let (written, mut found) = (here::write(&place.data_dir), Vec::new());
-    let facts = match timeout(ANSWER_TIME_MAX, ask(place)).await {
+    let written = here::write(&paths.data_dir);
+    let mut found = Vec::new();
+    let facts = match timeout(ANSWER_TIME_MAX, ask(paths)).await {
         Ok(Ok(facts)) => Some(facts),
         Ok(Err(error)) if error.exit == ExitKind::NoDaemon => {
-            found.insert(0, stopped(place));
-            found.extend(alone(place));
+            found.insert(0, stopped(paths));
+            found.extend(alone(paths));
             None
         }
         Ok(Err(error)) => {
@@ -44,27 +46,31 @@ pub(super) async fn doctor(place: &NodePaths, args: DoctorArgs) -> Result<u8, Cl
             None
         }
     };
+
     // A node knows how much room it could make.
     let is_judged = facts.as_ref().is_some_and(|facts| facts.troubles.is_some());
-    found.extend(here::disk(&place.data_dir, written, here::free_bytes(&place.data_dir).filter(|_| !is_judged)));
+    found.extend(here::disk(&paths.data_dir, written, here::free_bytes(&paths.data_dir).filter(|_| !is_judged)));
     if let Some(facts) = &facts {
         found.extend(findings(facts));
-        found.extend(settings::check(place, Some(&facts.status)));
+        found.extend(settings::check(paths, Some(&facts.status)));
     }
+
     if let Some(setting) = rc_node_device::capabilities::lid_setting() {
         let advice = format!("to keep it running, run: {setting}");
         found.push(DoctorFinding::note("lid", "closing the lid suspends this device and its node", advice));
     }
+
     // Problems first, the most general one at the top.
     found.sort_by_key(|finding| !finding.problem);
     progress.clear();
     print(&found, facts.as_ref(), args.output.output)?;
+
     let is_well = !found.iter().any(|finding| finding.problem);
     Ok(if is_well { ExitKind::Ok } else { ExitKind::Failed }.code())
 }
 
-async fn ask(place: &NodePaths) -> Result<DoctorInputs, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+async fn ask(paths: &NodePaths) -> Result<DoctorInputs, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let mut other = session.client.another();
     let grouped = TROUBLES.call().query(&TroublesQuery { topics: None, grouped: Some(true) });
     let (checkup, troubles) = tokio::join!(session.client.call(CHECKUP.call()), other.call(grouped));
@@ -81,8 +87,8 @@ async fn ask(place: &NodePaths) -> Result<DoctorInputs, CliError> {
     Ok(DoctorInputs { status, peers, checkup, software, troubles, firewall: FirewallKind::find() })
 }
 
-fn stopped(place: &NodePaths) -> DoctorFinding {
-    let start = place.start();
+fn stopped(paths: &NodePaths) -> DoctorFinding {
+    let start = paths.start();
     let advice = format!("start it with `{start} start`, or at every boot with `rc-node setup`");
     DoctorFinding::problem(
         "node",
@@ -92,19 +98,20 @@ fn stopped(place: &NodePaths) -> DoctorFinding {
 }
 
 /// Findings that need no node.
-fn alone(place: &NodePaths) -> Vec<DoctorFinding> {
+fn alone(paths: &NodePaths) -> Vec<DoctorFinding> {
     let mut found = Vec::new();
-    if !identity::has_cluster(&place.data_dir) {
+    if !identity::has_cluster(&paths.data_dir) {
         let cause = "this device has not joined a cluster yet, and would start one of its own";
         let advice = "to join one, run `rc-node invite` on one of its devices, and `rc-node join` here";
         found.push(DoctorFinding::note("membership", cause, advice));
     }
-    match place.settings(SettingsLayer::default()) {
+
+    match paths.settings(SettingsLayer::default()) {
         Ok(settings) => {
             let port =
                 settings.node.listen.iter().find_map(|address| address.to_string().rsplit('/').next()?.parse().ok());
             found.extend(firewall_hint(FirewallKind::find(), port.filter(|port| *port > 0)));
-            found.extend(settings::check(place, None));
+            found.extend(settings::check(paths, None));
         }
         Err(error) => {
             found.push(DoctorFinding::problem(
@@ -127,9 +134,12 @@ fn print(found: &[DoctorFinding], facts: Option<&DoctorInputs>, format: OutputFo
         }
         OutputFormat::Table | OutputFormat::Wide => {}
     }
+
     let style = OutputStyle::of_stdout();
     let mut text: String = found.iter().map(|finding| describe(finding, &style)).collect();
-    if let Some(facts) = facts.filter(|_| !found.iter().any(|finding| finding.problem)) {
+    if let Some(facts) = facts
+        && !found.iter().any(|finding| finding.problem)
+    {
         let online = facts.others().filter(|peer| peer.answers()).count();
         let devices = if online == 1 { "1 other device".to_owned() } else { format!("{online} other devices") };
         let is_well =
@@ -137,7 +147,10 @@ fn print(found: &[DoctorFinding], facts: Option<&DoctorInputs>, format: OutputFo
         let verdict = if is_well { "no problem found: " } else { "" };
         text.push_str(&format!("{verdict}this device accepts work, and is connected to {devices}\n"));
     }
-    if let Some(facts) = facts.filter(|_| !found.iter().any(|finding| finding.check == "version")) {
+
+    if let Some(facts) = facts
+        && !found.iter().any(|finding| finding.check == "version")
+    {
         let unknown: Vec<_> = facts.others().filter(|peer| peer.version.is_none()).map(PeerView::shown_name).collect();
         let except = if unknown.is_empty() { String::new() } else { format!(" (not known: {})", unknown.join(", ")) };
         text.push_str(&format!("all devices run rc-node {}{except}\n", facts.status.version));

@@ -6,8 +6,8 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{CommandPermission, NodePaths, NodeSession};
 use tokio::io::AsyncReadExt;
 
-pub(super) async fn embedded(place: &NodePaths) -> Result<u8, CliError> {
-    let session = NodeSession::daemon_or_embedded(place, CommandPermission::Needed).await?;
+pub(super) async fn embedded(paths: &NodePaths) -> Result<u8, CliError> {
+    let session = NodeSession::daemon_or_embedded(paths, CommandPermission::Needed).await?;
     // Tells the program that the socket answers. If it is gone already, standard input has ended as well.
     let told = FormatPrinter::stdout(OutputFormat::Table).text("ready\n");
     if session.is_embedded() {
@@ -19,7 +19,7 @@ pub(super) async fn embedded(place: &NodePaths) -> Result<u8, CliError> {
     Ok(ExitKind::Ok.code())
 }
 
-pub(super) fn socket_path(place: &NodePaths) -> Result<u8, CliError> {
-    FormatPrinter::stdout(OutputFormat::Table).bytes(&[place.socket.as_os_str().as_encoded_bytes(), b"\n"].concat())?;
+pub(super) fn socket_path(paths: &NodePaths) -> Result<u8, CliError> {
+    FormatPrinter::stdout(OutputFormat::Table).bytes(&[paths.socket.as_os_str().as_encoded_bytes(), b"\n"].concat())?;
     Ok(ExitKind::Ok.code())
 }

@@ -18,11 +18,14 @@ const PAUSE: Duration = Duration::from_secs(1);
 const NONE: &str = "no events to show: a node records events while somebody follows them, and for ten \
                     minutes after that\nto follow them: rc-node events -f";
 
-pub(super) async fn events(place: &NodePaths, args: EventsArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn events(paths: &NodePaths, args: EventsArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     notice_mistyped(&mut session, args.task_type.as_deref()).await?;
     let mut output = FormatPrinter::stdout(args.output.output);
-    let (mut last, mut away, mut received) = (None, false, false);
+    let mut last = None;
+    let mut away = false;
+    let mut received = false;
+
     loop {
         let mut broken = None;
         let call = EVENTS.call().query(&query(&args, last.clone()));
@@ -31,6 +34,7 @@ pub(super) async fn events(place: &NodePaths, args: EventsArgs) -> Result<u8, Cl
             if let Some(id) = line.strip_prefix(b"id: ") {
                 last = Some(String::from_utf8_lossy(id).into_owned());
             }
+
             let Some(json) = line.strip_prefix(b"data: ") else { return true };
             received = true;
             let printed = match serde_json::from_slice::<EventView>(json) {
@@ -39,13 +43,16 @@ pub(super) async fn events(place: &NodePaths, args: EventsArgs) -> Result<u8, Cl
                     Err(CliError::new(ExitKind::Failed, "cannot understand the node's answer", error.to_string(), ""))
                 }
             };
+
             broken = printed.err();
             broken.is_none()
         });
+
         let answer = answer.await;
         if let Some(error) = broken {
             return Err(error);
         }
+
         match answer {
             Err(error @ (ClientError::Problem(_) | ClientError::Nonsense(_))) => return Err(error.into()),
             answer if !args.follow => {
@@ -57,9 +64,11 @@ pub(super) async fn events(place: &NodePaths, args: EventsArgs) -> Result<u8, Cl
             }
             _ => {}
         }
+
         if !std::mem::replace(&mut away, true) {
             ProgressReporter::stderr().notice("lost the connection to the node; waiting for it to come back");
         }
+
         tokio::time::sleep(PAUSE).await;
     }
 }
@@ -95,6 +104,7 @@ impl TableRow for EventView {
             "on_error" | "alert" | "peer.lost" | "gap" => ColourRole::Bad,
             _ => ColourRole::Plain,
         };
+
         // Show the time only; these events are recent.
         let time = self.at.as_deref().and_then(|at| at.split_once('T')).map(|(_, time)| time);
         vec![
@@ -113,7 +123,7 @@ fn note(view: &EventView) -> String {
     let attempt = view.attempt.filter(|attempt| *attempt > 1).map(|attempt| format!("attempt {attempt}"));
     let run = view.run_seconds.filter(|seconds| *seconds > 0.0).map(|seconds| format!("ran {seconds} s"));
     let progress = view.progress.map(|progress| format!("{progress} %"));
-    let status = view.status.clone().filter(|_| view.event == "on_error");
+    let status = if view.event == "on_error" { view.status.clone() } else { None };
     let error = view.error.as_ref().map(|error| format!("{}: {}", error.class, error.message));
     let text = Some(words_or(view.cause.as_ref(), &view.text).to_owned()).filter(|text| !text.is_empty());
     let said = [attempt, status, progress, error, text, run];

@@ -7,8 +7,8 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::routes::EXPLAIN;
 
-pub(super) async fn explain(place: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn explain(paths: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let id = crate::follow::job::one_task(&mut session, &args.id, TaskSelection::Open).await?;
     let view = session.client.call(EXPLAIN.of(&id)).await?;
     let mut output = FormatPrinter::stdout(args.output.output);

@@ -23,7 +23,7 @@ pub(super) const SOFTWARE: &[&str] = &[Capacity::SOFTWARE_PERMISSION];
 /// software that the verb may need.
 pub(super) async fn expand_flags(
     verb: &mut CliVerb,
-    place: Option<&NodePaths>,
+    paths: Option<&NodePaths>,
     is_scheduled: bool,
 ) -> Result<&'static [&'static str], CliError> {
     let task = super::name_lists::task_flags(verb).cloned().unwrap_or_default();
@@ -35,34 +35,34 @@ pub(super) async fn expand_flags(
     };
     let (flags, argv) = match verb {
         CliVerb::Submit(args) | CliVerb::Plan(args) => match args.is_program() {
-            true => with_command(&mut args.files, &mut args.argv, place)?,
+            true => with_command(&mut args.files, &mut args.argv, paths)?,
             false => (&mut args.files, Vec::new()),
         },
-        CliVerb::Exec(args) => with_command(&mut args.files, &mut args.argv, place)?,
+        CliVerb::Exec(args) => with_command(&mut args.files, &mut args.argv, paths)?,
         CliVerb::Map(args) => {
             // As in `map --script resize.py *.jpg`, which has no command.
             if args.each.files.script.is_some() && Path::new(&args.command).exists() {
                 args.names.insert(0, std::mem::take(&mut args.command).into());
             }
-            with_script_in_line(&mut args.each.files, &mut args.command, place)?
+            with_script_in_line(&mut args.each.files, &mut args.command, paths)?
         }
         CliVerb::Watch(args) => match &mut args.argv[..] {
-            [line] => with_script_in_line(&mut args.each.files, line, place)?,
-            _ => with_script(&mut args.each.files, &mut args.argv, place)?,
+            [line] => with_script_in_line(&mut args.each.files, line, paths)?,
+            _ => with_script(&mut args.each.files, &mut args.argv, paths)?,
         },
         CliVerb::Batch(args) => match &mut args.verb {
-            BatchVerb::Submit(args) => with_script(&mut args.files, &mut args.argv, place)?,
+            BatchVerb::Submit(args) => with_script(&mut args.files, &mut args.argv, paths)?,
             _ => return Ok(SOFTWARE),
         },
         CliVerb::Schedule(args) => match &mut args.verb {
             ScheduleVerb::Add(args) if has_image(&args.files) && args.payload.is_none() && args.file.is_none() => {
-                with_command(&mut args.files, &mut args.argv, place)?
+                with_command(&mut args.files, &mut args.argv, paths)?
             }
-            ScheduleVerb::Add(args) => with_script(&mut args.files, &mut args.argv, place)?,
+            ScheduleVerb::Add(args) => with_script(&mut args.files, &mut args.argv, paths)?,
             _ => return Ok(SOFTWARE),
         },
         CliVerb::Serve(args) => match args.added() {
-            Some(args) => with_command(&mut args.files, &mut args.argv, place)?,
+            Some(args) => with_command(&mut args.files, &mut args.argv, paths)?,
             None => return Ok(SOFTWARE),
         },
         _ => return Ok(SOFTWARE),
@@ -72,12 +72,12 @@ pub(super) async fn expand_flags(
     flags.secrets.extend(flags.data.iter().filter_map(|word| url_secret(word.to_str()?)).map(str::to_owned));
     flags.needs_gpu = task.requirements.has_gpu_flag();
 
-    expand_software(&argv, flags, place)?;
-    if let Some(place) = place {
-        crate::prepare::private_variables::mark(flags, &private_names, place).await;
+    expand_software(&argv, flags, paths)?;
+    if let Some(paths) = paths {
+        crate::prepare::private_variables::mark(flags, &private_names, paths).await;
     }
-    if let Some((place, policy)) = place.zip(policy) {
-        let mut supply = ProgramSupply::of_flags(place, policy, flags, &task);
+    if let Some((paths, policy)) = paths.zip(policy) {
+        let mut supply = ProgramSupply::of_flags(paths, policy, flags, &task);
         // With --here, 0.5.0 has added programs in spite of a key.
         supply.is_fixed &= !flags.here;
         supply.for_flags(&argv, flags).await;
@@ -116,31 +116,31 @@ pub(super) fn has_image(flags: &CommandFlags) -> bool {
 fn with_command<'a>(
     flags: &'a mut CommandFlags,
     argv: &mut Vec<String>,
-    place: Option<&NodePaths>,
+    paths: Option<&NodePaths>,
 ) -> Result<(&'a mut CommandFlags, Vec<String>), CliError> {
     if argv.is_empty() && flags.script.is_none() {
         let missing =
             || CliError::usage("the command is missing", "write it after --; only --with image:NAME brings one");
         argv.push(has_image(flags).then(|| ENTRYPOINT.to_owned()).ok_or_else(missing)?);
     }
-    with_script(flags, argv, place)
+    with_script(flags, argv, paths)
 }
 
 fn with_script<'a>(
     flags: &'a mut CommandFlags,
     argv: &mut Vec<String>,
-    place: Option<&NodePaths>,
+    paths: Option<&NodePaths>,
 ) -> Result<(&'a mut CommandFlags, Vec<String>), CliError> {
-    expand_script(flags, argv, place).map(|()| (flags, argv.clone()))
+    expand_script(flags, argv, paths).map(|()| (flags, argv.clone()))
 }
 
 fn with_script_in_line<'a>(
     flags: &'a mut CommandFlags,
     line: &mut String,
-    place: Option<&NodePaths>,
+    paths: Option<&NodePaths>,
 ) -> Result<(&'a mut CommandFlags, Vec<String>), CliError> {
     let mut words = Vec::new();
-    expand_script(flags, &mut words, place)?;
+    expand_script(flags, &mut words, paths)?;
     line.insert_str(0, &words.iter().map(|word| format!("{} ", rc_scheduler::shell_word(word))).collect::<String>());
     Ok((flags, ["sh", "-c", line].map(String::from).into()))
 }

@@ -13,16 +13,16 @@ use rc_node_model::flow::tree::{DocumentField, DocumentValue};
 use rc_node_model::flow::{DocumentNode, graph};
 use rc_node_model::routes::{FLOW, FLOWS};
 
-pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8, CliError> {
-    let place = || {
-        place
+pub(super) async fn flow(paths: Option<NodePaths>, args: FlowArgs) -> Result<u8, CliError> {
+    let paths = || {
+        paths
             .clone()
             .ok_or_else(|| CliError::usage("there is no home directory", "choose a data directory with --data-dir"))
     };
     match args.verb {
         FlowVerb::Validate { file, set } => {
-            let (_, plan, _) = read(&file, &set, place().ok().as_ref())?;
-            check_types(place().ok(), &file, &plan.tasks).await?;
+            let (_, plan, _) = read(&file, &set, paths().ok().as_ref())?;
+            check_types(paths().ok(), &file, &plan.tasks).await?;
             let edges: usize = plan.tasks.iter().map(|task| task.after.len() + task.ids.len()).sum();
             let count = plan.tasks.iter().filter(|task| !task.is_barrier()).count();
             let tasks = if count == 1 { "task" } else { "tasks" };
@@ -32,19 +32,19 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
             Ok(ExitKind::Ok.code())
         }
         FlowVerb::Graph { file, set, output } => {
-            let (_, plan, _) = read(&file, &set, place().ok().as_ref())?;
+            let (_, plan, _) = read(&file, &set, paths().ok().as_ref())?;
             FormatPrinter::stdout(OutputFormat::Table).text(&graph::draw(&plan, output.into()))?;
             Ok(ExitKind::Ok.code())
         }
         FlowVerb::Run { file, set, run: flags, here, yes, dry_run } => {
-            let (mut root, plan, files) = read_with(&file, &set, place().ok().as_ref(), here)?;
-            let place = place()?;
+            let (mut root, plan, files) = read_with(&file, &set, paths().ok().as_ref(), here)?;
+            let paths = paths()?;
             let is_keyed = flags.idempotency_key.is_some();
-            let supply = ProgramSupply::new(&place, ClientPolicy::TASK_LIST);
+            let supply = ProgramSupply::new(&paths, ClientPolicy::TASK_LIST);
             let supply = ProgramSupply { has_folder: here, is_fixed: is_keyed, is_dry_run: dry_run, ..supply };
             supply_programs(&mut root, supply, &flags.software.with).await?;
             if dry_run {
-                return crate::describe::command_files::print_preview(&files.preview(&place, &plan, yes)?);
+                return crate::describe::command_files::print_preview(&files.preview(&paths, &plan, yes)?);
             }
 
             // With a key, the request must equal one that an earlier version may have sent.
@@ -52,10 +52,10 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
                 describe(&mut root, &file);
             }
             let flow = FlowRun { flow: root, files, has_folder: here, is_confirmed: yes };
-            run(&place, &mut NodeSession::daemon(&place).await?, flow, &set, &flags).await
+            run(&paths, &mut NodeSession::daemon(&paths).await?, flow, &set, &flags).await
         }
         FlowVerb::Show { id, wait, output } => {
-            let mut session = NodeSession::daemon(&place()?).await?;
+            let mut session = NodeSession::daemon(&paths()?).await?;
             let mut output = FormatPrinter::stdout(output.output);
             match wait.wait {
                 Some(timeout) => {
@@ -70,7 +70,7 @@ pub(super) async fn flow(place: Option<NodePaths>, args: FlowArgs) -> Result<u8,
             }
         }
         FlowVerb::Ls { limit, output } => {
-            let mut session = NodeSession::daemon(&place()?).await?;
+            let mut session = NodeSession::daemon(&paths()?).await?;
             crate::follow::job::list(&mut session, FLOWS, limit, output.output).await
         }
     }

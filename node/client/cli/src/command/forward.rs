@@ -29,9 +29,10 @@ pub(crate) struct ForwardArgs {
     listen: Option<SocketAddr>,
 }
 
-pub(super) async fn forward(place: &NodePaths, args: ForwardArgs) -> Result<u8, CliError> {
-    let mut client = NodeSession::daemon(place).await?.client;
-    let (mut listen, mut has_opened) = (args.listen.map(|address| address.to_string()), false);
+pub(super) async fn forward(paths: &NodePaths, args: ForwardArgs) -> Result<u8, CliError> {
+    let mut client = NodeSession::daemon(paths).await?.client;
+    let mut listen = args.listen.map(|address| address.to_string());
+    let mut has_opened = false;
     if let Ok(view) = client.call(SERVICE.of(&args.service)).await
         && view.ready_replicas == 0
         && view.port.is_some()
@@ -57,16 +58,19 @@ pub(super) async fn forward(place: &NodePaths, args: ForwardArgs) -> Result<u8, 
             listen = Some(address);
             true
         };
+
         let why = match client.post_lines(&call.uri, Vec::new(), opened).await {
             Err(error) if !has_opened => return Err(error.into()),
             Ok(()) if !has_opened => return Err(CliError::new(ExitKind::NoDaemon, "the node is stopping", "", "")),
             Err(ClientError::Problem(problem)) => problem.detail.into(),
             _ => "the node has stopped".to_owned(),
         };
+
         if why != said {
             ProgressReporter::stderr().notice(&format!("rc-node: {why}; the port opens again as soon as it can"));
             said = why;
         }
+
         tokio::time::sleep(PAUSE).await;
     }
 }

@@ -26,6 +26,7 @@ pub(super) fn print_devices(
         sizes: [store.freed, Some(store.used), Some(store.max_bytes)],
         note: note(store),
     });
+
     let unreached = view.unreached.iter().map(|store| {
         let note = match store.reason {
             UnreachedReason::Offline => format!("offline{}", later[0]),

@@ -6,8 +6,8 @@ use crate::output::FormatPrinter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::routes::HISTORY;
 
-pub(super) async fn history(place: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn history(paths: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let id = crate::follow::job::one_task(&mut session, &args.id, TaskSelection::Failed).await?;
     let rows = session.client.call(HISTORY.of(&id)).await?;
     FormatPrinter::stdout(args.output.output).list(&rows)?;

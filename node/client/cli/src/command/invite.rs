@@ -15,8 +15,8 @@ use rc_node_model::routes::{END_INVITATION, INVITATION, INVITE, InvitationReport
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
 
-pub(super) async fn invite(place: &NodePaths, args: InviteArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn invite(paths: &NodePaths, args: InviteArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     if args.end {
         let ended = session.client.call(END_INVITATION.call()).await?;
         let notice = if ended.is_some() { "the invitation has ended" } else { "no invitation was open" };
@@ -50,6 +50,7 @@ pub(super) async fn invite(place: &NodePaths, args: InviteArgs) -> Result<u8, Cl
         } else {
             "Anyone who has this ticket and can reach a device of the cluster can join, at any time:\n"
         };
+
         text.push_str(&prose_for_stderr(what, 0));
         if !args.no_qr
             // Upper case has a denser encoding, and reading ignores case.
@@ -57,6 +58,7 @@ pub(super) async fn invite(place: &NodePaths, args: InviteArgs) -> Result<u8, Cl
         {
             text.push_str(&picture);
         }
+
         // The ticket follows on stdout; on a terminal it completes the command.
         let command = if std::io::stdout().is_terminal() { "  rc-node join " } else { "  rc-node join TICKET\n" };
         text.push_str(command);
@@ -78,6 +80,7 @@ async fn open(session: &mut NodeSession, args: &InviteArgs) -> Result<Option<Inv
         }
         before => before?.filter(|before| before.joined < before.devices),
     };
+
     if is_plain && before.is_some() {
         return Ok(before);
     }
@@ -85,6 +88,7 @@ async fn open(session: &mut NodeSession, args: &InviteArgs) -> Result<Option<Inv
         // A script takes the ticket, and nobody would see the words.
         return Ok(None);
     }
+
     let phrase = if args.phrase { Some(members::read_phrase()?) } else { None };
     let time = args.time.map(|time| Value::from(time.as_secs_f64()));
     let invite = InviteRequest { devices: args.devices, time, role: args.role.clone(), phrase };

@@ -24,14 +24,14 @@ pub(crate) struct JobsArgs {
     output: OutputArgs,
 }
 
-pub(super) async fn jobs(place: &NodePaths, args: JobsArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn jobs(paths: &NodePaths, args: JobsArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     if args.all {
         return job::list(&mut session, BATCHES, job::BATCHES_MAX, args.output.output).await;
     }
 
     let mut overview = overview(&mut session).await?;
-    for waiting in waiting::rows(place, &mut session.client).await {
+    for waiting in waiting::rows(paths, &mut session.client).await {
         match overview.jobs.iter_mut().find(|row| row.id == waiting.id) {
             Some(row) => row.fetch_line = waiting.fetch_line,
             None => overview.jobs.push(waiting),
@@ -42,11 +42,11 @@ pub(super) async fn jobs(place: &NodePaths, args: JobsArgs) -> Result<u8, CliErr
     for row in &overview.jobs {
         if let Some(line) = &row.fetch_line {
             let on = row.fetch_device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
-            place.user.notice(&format!("rc-node: results wait; to write them{on}: {line}"));
+            paths.user.notice(&format!("rc-node: results wait; to write them{on}: {line}"));
         }
     }
     if overview.is_cut {
-        place.user.notice("rc-node: older jobs are left out; see `rc-node jobs --all` and `rc-node ps`");
+        paths.user.notice("rc-node: older jobs are left out; see `rc-node jobs --all` and `rc-node ps`");
     }
     Ok(ExitKind::Ok.code())
 }

@@ -30,17 +30,17 @@ const SEARCH_TIME_MAX: Duration = Duration::from_secs(30);
 pub(super) const NOT_FOUND: &str = "found no device that gives this invitation";
 
 /// Gets the membership and saves it. An invitation may be for one device, so everything else is checked first.
-pub(super) async fn enter(place: &NodePaths, args: &JoinArgs, method: JoinMethod) -> Result<JoinOutcome, CliError> {
-    let node = match (NodeSession::if_running(place).await?, &method) {
-        (Some(_), JoinMethod::Ticket(ticket)) if is_own(place, ticket) => return Ok(JoinOutcome::Before),
+pub(super) async fn enter(paths: &NodePaths, args: &JoinArgs, method: JoinMethod) -> Result<JoinOutcome, CliError> {
+    let node = match (NodeSession::if_running(paths).await?, &method) {
+        (Some(_), JoinMethod::Ticket(ticket)) if is_own(paths, ticket) => return Ok(JoinOutcome::Before),
         (Some(node), _) => running::ready_to_join(node, args.force).await?,
         (None, _) => None,
     };
     if node.is_none() && matches!(method, JoinMethod::Words(_)) {
-        identity::may_join(&place.data_dir).map_err(refused)?;
+        identity::may_join(&paths.data_dir).map_err(refused)?;
     }
 
-    let credentials = credentials(place, args, method).await?;
+    let credentials = credentials(paths, args, method).await?;
     let certified = identity::pending::read_statements(&credentials.statements).map_err(|why| {
         CliError::new(
             ExitKind::Failed,
@@ -51,19 +51,19 @@ pub(super) async fn enter(place: &NodePaths, args: &JoinArgs, method: JoinMethod
     })?;
 
     if let Some(node) = node {
-        identity::pending::save(&place.data_dir, &credentials).map_err(|error| refused(error.into()))?;
-        if super::node_control::restart_in_place(place, node).await? {
+        identity::pending::save(&paths.data_dir, &credentials).map_err(|error| refused(error.into()))?;
+        if super::node_control::restart_in_place(paths, node).await? {
             return Ok(JoinOutcome::Restarted);
         }
     } else {
-        identity::join_certified(&place.data_dir, &credentials.ticket, certified.as_ref()).map_err(refused)?;
+        identity::join_certified(&paths.data_dir, &credentials.ticket, certified.as_ref()).map_err(refused)?;
     }
-    Ok(JoinOutcome::Saved { runs_tasks: certified.map_or(Ok(true), |all| may_run(&place.data_dir, &all))? })
+    Ok(JoinOutcome::Saved { runs_tasks: certified.map_or(Ok(true), |all| may_run(&paths.data_dir, &all))? })
 }
 
 /// Whether a ticket is for the cluster that this device is in.
-pub(super) fn is_own(place: &NodePaths, ticket: &JoinTicket) -> bool {
-    identity::cluster(&place.data_dir).is_ok_and(|secret| secret.as_ref() == Some(ticket.secret()))
+pub(super) fn is_own(paths: &NodePaths, ticket: &JoinTicket) -> bool {
+    identity::cluster(&paths.data_dir).is_ok_and(|secret| secret.as_ref() == Some(ticket.secret()))
 }
 
 /// Whether the certificate of this device lets it run tasks.
@@ -75,7 +75,7 @@ fn may_run(data_dir: &Path, certified: &StatementSet) -> Result<bool, CliError> 
 
 /// Looks for the device that gives an invitation, and asks it to let this one in.
 pub(super) async fn credentials(
-    place: &NodePaths,
+    paths: &NodePaths,
     args: &JoinArgs,
     method: JoinMethod,
 ) -> Result<JoinCredentials, CliError> {
@@ -85,18 +85,22 @@ pub(super) async fn credentials(
     };
     let peers = config::multiaddrs("peer", &args.peers)
         .map_err(|error| CliError::usage(error.to_string(), "write e.g. --peer 192.168.1.7:4001"))?;
-    let keypair = identity::load_or_create(&place.data_dir).map_err(|error| refused(error.into()))?;
+    let keypair = identity::load_or_create(&paths.data_dir).map_err(|error| refused(error.into()))?;
     let mut progress = ProgressReporter::stderr();
     progress.tell("looking for the device that gives this invitation", "");
+
     let shown = |all: &mut dyn Iterator<Item = &Multiaddr>| all.map(|at| address(&at.to_string())).collect();
     let given =
         if inviter.is_some() { InviterGiven::ByTicket } else { InviterGiven::Addresses(shown(&mut peers.iter())) };
-    let (peers, mut asked) = (peers.into_iter().chain(addresses).collect(), AskedDevices::default());
+    let peers = peers.into_iter().chain(addresses).collect();
+    let mut asked = AskedDevices::default();
     let search = InviterSearch { keypair, words, inviter, peers, mdns: true, time_max: SEARCH_TIME_MAX };
     let found = search_and_list(search, &mut asked).await;
     progress.clear();
+
     found.map_err(|error| {
-        let (refused, unreached) = (shown(&mut asked.refused.iter()), shown(&mut asked.unreached.iter()));
+        let refused = shown(&mut asked.refused.iter());
+        let unreached = shown(&mut asked.unreached.iter());
         let (why, hint) = match error {
             SearchError::Identity(_) => (error.to_string(), String::new()),
             _ if rc_node_base::android::is_android() && refused.is_empty() && unreached.is_empty() => (
@@ -118,6 +122,7 @@ pub(super) fn from_stdin() -> Result<String, CliError> {
     if terminal {
         ProgressReporter::stderr().notice("type the three words or paste the ticket, then press Enter:");
     }
+
     let unread = |error: io::Error| CliError::file("read", "standard input", &error);
     let mut input = stdin.lock().take(BYTES_MAX);
     if !terminal {
@@ -125,6 +130,7 @@ pub(super) fn from_stdin() -> Result<String, CliError> {
         input.read_to_end(&mut bytes).map_err(unread)?;
         return decode(bytes).map_err(|error| CliError::usage(format!("standard input: {error}"), error.hint()));
     }
+
     let mut text = String::new();
     while input.read_line(&mut text).map_err(unread)? > 0 {
         if parse(&text).is_ok() {
@@ -156,6 +162,7 @@ fn parse(text: &str) -> Result<JoinMethod, TicketError> {
     if let Some(words) = read_words(&spaced(command.map_or(text, |(_, words)| words))) {
         return Ok(JoinMethod::Words(DiscoveredInvitation { words, inviter: None, addresses: Vec::new() }));
     }
+
     let text: String = text.split_whitespace().collect();
     let lower = text.to_ascii_lowercase();
     // The letters of a ticket include `2` but not `1`.
@@ -164,7 +171,8 @@ fn parse(text: &str) -> Result<JoinMethod, TicketError> {
     match text.parse() {
         Err(TicketError::OtherVersion('2')) => {
             let ticket: WordsTicket = text.parse()?;
-            let (inviter, addresses) = (Some(ticket.inviter()), ticket.addresses().to_vec());
+            let inviter = Some(ticket.inviter());
+            let addresses = ticket.addresses().to_vec();
             Ok(JoinMethod::Words(DiscoveredInvitation { words: ticket.words().to_owned(), inviter, addresses }))
         }
         ticket => Ok(JoinMethod::Ticket(ticket?)),

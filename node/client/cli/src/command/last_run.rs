@@ -62,10 +62,10 @@ fn text_of(config: &std::path::Path) -> Option<String> {
 
 impl LastRun {
     /// The run of this process.
-    pub(super) fn new(place: &NodePaths, options: Vec<String>, log: LogPlace) -> Self {
+    pub(super) fn new(paths: &NodePaths, options: Vec<String>, log: LogPlace) -> Self {
         let texts =
             std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        let config = place.config().map(PathBuf::from).or_else(|| paths::config_file(&std::env::var_os));
+        let config = paths.config().map(PathBuf::from).or_else(|| paths::config_file(&std::env::var_os));
         Self {
             options,
             variables: texts.filter(|(name, _)| is_setting(name)).collect(),
@@ -83,8 +83,9 @@ impl LastRun {
         serde_json::from_slice(&std::fs::read(data_dir.join(FILE)).ok()?).ok()
     }
 
-    pub(super) fn save(&self, place: &NodePaths) -> Result<(), CliError> {
-        let (file, json) = (place.data_dir.join(FILE), serde_json::to_vec(self).unwrap_or_default());
+    pub(super) fn save(&self, paths: &NodePaths) -> Result<(), CliError> {
+        let file = paths.data_dir.join(FILE);
+        let json = serde_json::to_vec(self).unwrap_or_default();
         durable::replace(&file, &json, PRIVATE, Survives::Crash)
             .map_err(|error| CliError::file("write", file.display(), &error))
     }
@@ -98,7 +99,7 @@ impl LastRun {
     }
 
     /// The settings that the same start would have now.
-    pub(super) fn settings(&self, place: &NodePaths) -> Result<DaemonConfig, CliError> {
+    pub(super) fn settings(&self, paths: &NodePaths) -> Result<DaemonConfig, CliError> {
         let words =
             SettingsLayer::augment_args(Command::new("run").no_binary_name(true)).try_get_matches_from(&self.options);
         let flags = words.and_then(|words| SettingsLayer::from_arg_matches(&words));
@@ -106,7 +107,7 @@ impl LastRun {
             true => self.variables.get(name).map(Into::into),
             false => std::env::var_os(name),
         };
-        place.settings_with(flags.map_err(invalid)?, &variable)
+        paths.settings_with(flags.map_err(invalid)?, &variable)
     }
 
     /// Notes that the node reads its file again.
@@ -144,8 +145,8 @@ impl LastRun {
     }
 
     /// Forgets the options and the variable that would override a setting of the file.
-    pub(super) fn drop_overrides(place: &NodePaths, key: &SettingKey) -> Result<(), CliError> {
-        let Some(before) = Self::load(&place.data_dir) else { return Ok(()) };
+    pub(super) fn drop_overrides(paths: &NodePaths, key: &SettingKey) -> Result<(), CliError> {
+        let Some(before) = Self::load(&paths.data_dir) else { return Ok(()) };
         let mut run = before.clone();
         run.options.retain(|word| key.value_in(word).is_none());
         run.variables.retain(|name, _| !is_variable_of(name, key));
@@ -160,8 +161,8 @@ impl LastRun {
             // The node has that value until it restarts.
             *text = with_value.0;
         }
-        place.user.notice("it replaces the value that the node was started with");
-        run.save(place)
+        paths.user.notice("it replaces the value that the node was started with");
+        run.save(paths)
     }
 }
 

@@ -4,6 +4,6 @@ use crate::args::LeaveArgs;
 use crate::error::CliError;
 use crate::session::NodePaths;
 
-pub(super) async fn leave(place: &NodePaths, args: LeaveArgs) -> Result<u8, CliError> {
-    super::departure::leave(place, args).await
+pub(super) async fn leave(paths: &NodePaths, args: LeaveArgs) -> Result<u8, CliError> {
+    super::departure::leave(paths, args).await
 }

@@ -14,8 +14,8 @@ use rc_node_model::routes::{LogsQuery, MAP_JOB, RESULT};
 use rc_node_model::states::StateWord;
 use rc_scheduler::Status;
 
-pub(super) async fn logs(place: &NodePaths, mut args: LogsArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn logs(paths: &NodePaths, mut args: LogsArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let raw = matches!(args.task.output.output, OutputFormat::Json | OutputFormat::Jsonl);
     let mut seen = PrintedLog::of_result();
     let mut progress = ProgressReporter::terminal_only();
@@ -52,6 +52,7 @@ pub(super) async fn logs(place: &NodePaths, mut args: LogsArgs) -> Result<u8, Cl
         if view.are_files_removed() {
             return Err(files_removed(&view.task_id).into());
         }
+
         let (why, hint) = if args.follow {
             let why =
                 "of a running task, only the last 256 KiB are kept for those who come later; or its device was lost";

@@ -25,6 +25,7 @@ fn write(command: &Command, dir: &Path) -> io::Result<()> {
     for subcommand in subcommands {
         write(subcommand, dir)?;
     }
+
     let man = Man::new(command.clone()).source(concat!("rc-node ", env!("CARGO_PKG_VERSION")));
     let mut page = Vec::new();
     man.render_title(&mut page)?;
@@ -35,6 +36,7 @@ fn write(command: &Command, dir: &Path) -> io::Result<()> {
     if has_subcommands {
         man.render_subcommands_section(&mut page)?;
     }
+
     if let Some(notes) = command.get_after_long_help().or_else(|| command.get_after_help()) {
         // `Man` would join all lines. Examples are indented and keep theirs; sentences fill the page.
         let mut section = Roff::default();
@@ -45,6 +47,7 @@ fn write(command: &Command, dir: &Path) -> io::Result<()> {
         }
         section.control("fi", []).to_writer(&mut page)?;
     }
+
     fs::write(dir.join(man.get_filename()), page)
 }
 

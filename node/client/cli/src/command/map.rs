@@ -7,18 +7,18 @@ use crate::session::NodePaths;
 use std::collections::HashSet;
 use std::path::Path;
 
-pub(super) async fn map(place: &NodePaths, mut args: MapArgs) -> Result<u8, CliError> {
+pub(super) async fn map(paths: &NodePaths, mut args: MapArgs) -> Result<u8, CliError> {
     value_lists::separate(&mut args)?;
     let typed = typed_line(std::env::args_os().map(|word| word.to_string_lossy().into_owned()));
     if let Some(remote) = remote::RemoteMap::of(&args, &typed)? {
-        return remote.run(place).await.map_err(as_internal_error);
+        return remote.run(paths).await.map_err(as_internal_error);
     }
 
-    let done = map_here(place, &args, typed).await;
+    let done = map_here(paths, &args, typed).await;
     if done.as_ref().is_ok_and(|failed| *failed > 0)
         && let Some(line) = with_recursion(&args)
     {
-        place.user.notice(&format!("rc-node: for the files in a directory, run: {line}"));
+        paths.user.notice(&format!("rc-node: for the files in a directory, run: {line}"));
     }
     done
 }

@@ -63,14 +63,15 @@ struct McpServer {
     tools: Arc<Vec<Tool>>,
 }
 
-pub(super) async fn mcp(place: &NodePaths, args: McpArgs) -> Result<u8, CliError> {
+pub(super) async fn mcp(paths: &NodePaths, args: McpArgs) -> Result<u8, CliError> {
     let current = [".".into()];
     let folders = AllowedFolders::open(if args.here && args.files.is_empty() { &current } else { &args.files })?;
     if std::io::stdin().is_terminal() {
         ProgressReporter::stderr()
             .notice("rc-node: an assistant starts this command and talks to it; see `rc-node help assistants`");
     }
-    let cluster = Arc::new(ToolContext::new(place.clone(), folders, &args));
+
+    let cluster = Arc::new(ToolContext::new(paths.clone(), folders, &args));
     let server = McpServer { cluster: Arc::clone(&cluster), tools: Arc::new(tools::all(args.read_only)) };
     let mut signals = InterruptListener::arm()?;
     let (transport, output) = StdioTransport::open(cluster.ended()).map_err(|error| no_runtime(&error))?;
@@ -82,12 +83,14 @@ pub(super) async fn mcp(place: &NodePaths, args: McpArgs) -> Result<u8, CliError
             Err(error) => Err(error.to_string()),
         }
     });
+
     let (ended, is_signalled) = tokio::select! {
         biased;
         () = signals.hit() => (None, true),
         () = output.closed() => (None, false),
         ended = &mut serving => (Some(ended), false),
     };
+
     let ended = if let Some(ended) = ended {
         ended
     } else {
@@ -95,15 +98,18 @@ pub(super) async fn mcp(place: &NodePaths, args: McpArgs) -> Result<u8, CliError
         cluster.abort().await;
         serving.await
     };
+
     cluster.close().await;
     if is_signalled {
         drop(tokio::time::timeout(FLUSH_WITHIN, output.flushed()).await);
         return Ok(signals.code());
     }
+
     tokio::select! {
         () = output.flushed() => {}
         () = signals.hit() => return Ok(signals.code()),
     }
+
     let hint = "`rc-node help assistants` shows how they are set up";
     ended.map_err(|why| CliError::new(ExitKind::Failed, "the assistant does not speak the protocol", why, hint))?;
     Ok(ExitKind::Ok.code())
@@ -160,6 +166,7 @@ impl ServerHandler for McpServer {
             let hint = suggestion(&request.name, self.tools.iter().map(|tool| tool.name.as_ref()));
             return Err(ErrorData::invalid_params(format!("there is no tool {:?}{hint}", request.name), None));
         };
+
         let mut given = request.arguments.unwrap_or_default();
         conform_arguments(&mut given, &tool.input_schema);
         // The call stops waiting when the client cancels it, and when the session ends.
@@ -172,6 +179,7 @@ impl ServerHandler for McpServer {
                 answering.await
             }
         };
+
         let reply = reply.unwrap_or_else(|error| ToolReply { text: error.lines(), is_error: true });
         let content = vec![ContentBlock::text(reply.text)];
         let result = if reply.is_error { CallToolResult::error(content) } else { CallToolResult::success(content) };

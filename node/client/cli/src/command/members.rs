@@ -25,6 +25,7 @@ pub(super) async fn certify(session: &mut NodeSession, certify: &CertifyRequest)
             return Err(CliError::new(ExitKind::Failed, "nothing was changed", "", ""));
         }
     }
+
     let body = serde_json::to_vec(certify).unwrap_or_default();
     let phrase = session.client.call(CERTIFY.call().body(body)).await?.phrase;
     let mut notices = ProgressReporter::stderr();
@@ -55,6 +56,7 @@ pub(super) async fn revoke(session: &mut NodeSession, args: &ChangeArgs, keep: V
         let hint = "to take it out of the cluster, run `rc-node leave`; if it was stolen, revoke it on another device";
         return Err(CliError::new(ExitKind::Usage, "this is the device that you are typing on", "", hint));
     }
+
     breakage::confirm(&mut session.client, &breakage::of_device(name)).await?;
     let let_in: Vec<&PeerView> = target
         .map_or(Vec::new(), |target| peers.iter().filter(|peer| peer.let_in_by.as_ref() == Some(&target.id)).collect());
@@ -63,6 +65,7 @@ pub(super) async fn revoke(session: &mut NodeSession, args: &ChangeArgs, keep: V
         [] if !let_in.is_empty() => ask_whom_to_keep(name, &let_in)?,
         _ => keep,
     };
+
     let code =
         change(session, &REVOKE, args, MemberChangeRequest { keep, ..MemberChangeRequest::default() }, "was revoked")
             .await?;
@@ -72,6 +75,7 @@ pub(super) async fn revoke(session: &mut NodeSession, args: &ChangeArgs, keep: V
             "schedules go on, also those that were added on that device until now; to see them: rc-node schedule ls";
         ProgressReporter::stderr().notice(notice);
     }
+
     let was_guest =
         target.is_some_and(|target| target.membership.as_deref().is_some_and(|role| role.ends_with("-only")));
     let mut targets = session.client.call(NOTIFY_TARGETS.call()).await.unwrap_or_default();
@@ -164,13 +168,15 @@ async fn change(
             if !told.heard.is_empty() {
                 text.push_str(&format!("; informed: {}", told.heard.join(", ")));
             }
+
             if !told.not_yet.is_empty() {
                 text.push_str(&format!("; not informed yet, because offline: {}", told.not_yet.join(", ")));
             }
+
             ProgressReporter::stderr().notice(&text);
             if !told.secrets.is_empty() {
-                let (names, advice) =
-                    (told.secrets.join(", "), "change each at its source, then `rc-node secret set NAME`");
+                let names = told.secrets.join(", ");
+                let advice = "change each at its source, then `rc-node secret set NAME`";
                 ProgressReporter::stderr().notice(&format!("{} had the secrets {names}: {advice}", told.name));
             }
         }

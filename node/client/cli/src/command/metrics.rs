@@ -5,8 +5,8 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::routes::METRICS;
 
-pub(super) async fn metrics(place: &NodePaths) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn metrics(paths: &NodePaths) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let call = METRICS.call();
     let answer = session.client.request(call.method, &call.uri, None).await?;
     FormatPrinter::stdout(OutputFormat::Table).text(&String::from_utf8_lossy(&answer.body))?;

@@ -7,9 +7,9 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 
-pub(super) async fn name(place: &NodePaths, args: NameArgs) -> Result<u8, CliError> {
+pub(super) async fn name(paths: &NodePaths, args: NameArgs) -> Result<u8, CliError> {
     // A name of several words needs no quotes.
-    let named = rename(place, (!args.name.is_empty()).then(|| args.name.join(" "))).await?;
+    let named = rename(paths, (!args.name.is_empty()).then(|| args.name.join(" "))).await?;
     match args.output.output {
         OutputFormat::Table | OutputFormat::Wide | OutputFormat::Id => {
             FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", named.name.escape_debug()))?;

@@ -45,15 +45,15 @@ pub(super) fn of(verb: &mut CliVerb) -> Vec<&mut Vec<String>> {
 }
 
 /// Joins the parts of known names. Without a node, only the names in this device's settings are known.
-pub(super) async fn rejoin(place: &NodePaths, lists: Vec<&mut Vec<String>>) {
+pub(super) async fn rejoin(paths: &NodePaths, lists: Vec<&mut Vec<String>>) {
     let mut known = Vec::new();
-    if let Ok(mut session) = NodeSession::daemon(place).await {
+    if let Ok(mut session) = NodeSession::daemon(paths).await {
         // The verb reports a node that does not answer.
         for peer in session.client.call(PEERS.call()).await.unwrap_or_default() {
             let others = [peer.distinct_name.into_iter().collect(), peer.tags, peer.sensors.unwrap_or_default()];
             known.extend(others.into_iter().flatten().chain([peer.name]));
         }
-    } else if let Ok(own) = place.settings(rc_node_config::SettingsLayer::default()).map(|settings| settings.node) {
+    } else if let Ok(own) = paths.settings(rc_node_config::SettingsLayer::default()).map(|settings| settings.node) {
         known.extend(own.tags.into_iter().chain(own.sensors).chain([own.name]));
     }
     let known: Vec<_> = known.iter().map(String::as_str).filter(|name| name.contains(',')).collect();

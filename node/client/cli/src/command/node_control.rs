@@ -24,34 +24,34 @@ fn done(text: &str) -> u8 {
     ExitKind::Ok.code()
 }
 
-pub(super) async fn start(place: &NodePaths) -> Result<u8, CliError> {
-    if NodeSession::if_running(place).await?.is_some() {
+pub(super) async fn start(paths: &NodePaths) -> Result<u8, CliError> {
+    if NodeSession::if_running(paths).await?.is_some() {
         return Ok(done("the node is running already"));
     }
-    let code = match boot_unit::serving(place).zip(AutostartHost::new()) {
+    let code = match boot_unit::serving(paths).zip(AutostartHost::new()) {
         Some((unit, _)) if unit.needs_root => {
             let hint = boot_unit::as_root().replace('…', "restart");
             Err(CliError::new(ExitKind::NotAllowed, "the node is a service of the system", "", hint))
         }
-        Some((_, host)) => boot_unit::restart(place, &host, UnitScope::default()).await,
-        None => in_background(place, &LastRun::load(&place.data_dir).unwrap_or_default()).await,
+        Some((_, host)) => boot_unit::restart(paths, &host, UnitScope::default()).await,
+        None => in_background(paths, &LastRun::load(&paths.data_dir).unwrap_or_default()).await,
     }?;
 
-    for notice in LastRun::load(&place.data_dir).unwrap_or_default().taken_back {
+    for notice in LastRun::load(&paths.data_dir).unwrap_or_default().taken_back {
         ProgressReporter::stderr().notice(&notice);
     }
     Ok(code)
 }
 
 /// Starts a node that outlives this terminal, in the way of an `earlier` one.
-pub(super) async fn in_background(place: &NodePaths, earlier: &LastRun) -> Result<u8, CliError> {
-    let log = place.data_dir.join(LOG_FILE);
-    let spawned = paths::make_private_dir(&place.data_dir).and_then(|()| {
+pub(super) async fn in_background(paths: &NodePaths, earlier: &LastRun) -> Result<u8, CliError> {
+    let log = paths.data_dir.join(LOG_FILE);
+    let spawned = paths::make_private_dir(&paths.data_dir).and_then(|()| {
         drop(std::fs::rename(&log, log.with_added_extension("old")));
-        spawn(place, "run", earlier)
+        spawn(paths, "run", earlier)
     });
     let mut node = spawned.map_err(|error| CliError::file("start a node that writes to", log.display(), &error))?;
-    while NodeSession::daemon(place).await.is_err() {
+    while NodeSession::daemon(paths).await.is_err() {
         if !matches!(node.try_wait(), Ok(None)) {
             let why = std::fs::read_to_string(&log).unwrap_or_default();
             return Err(CliError::new(ExitKind::Failed, "the node did not start", why.trim(), ""));
@@ -71,7 +71,7 @@ pub(super) async fn in_background(place: &NodePaths, earlier: &LastRun) -> Resul
     Ok(done(&format!("the node runs in the background{with}; `rc-node stop` stops it")))
 }
 
-fn spawn(place: &NodePaths, verb: &str, earlier: &LastRun) -> io::Result<Child> {
+fn spawn(paths: &NodePaths, verb: &str, earlier: &LastRun) -> io::Result<Child> {
     let program = rc_node_base::own_program::path()?;
     let mut command = Command::new(if cfg!(unix) { Path::new("nohup") } else { &program });
     #[cfg(unix)]
@@ -80,23 +80,23 @@ fn spawn(place: &NodePaths, verb: &str, earlier: &LastRun) -> io::Result<Child> 
     #[cfg(windows)]
     std::os::windows::process::CommandExt::creation_flags(&mut command, 0x0800_0000);
 
-    command.args([verb, "--data-dir"]).arg(&place.data_dir).args(&earlier.options);
+    command.args([verb, "--data-dir"]).arg(&paths.data_dir).args(&earlier.options);
     command.envs(earlier.variables.iter().filter(|(name, _)| std::env::var_os(name).is_none()));
-    if let Some(config) = place.config().map(Path::to_owned).or_else(|| earlier.config().filter(|file| file.exists())) {
+    if let Some(config) = paths.config().map(Path::to_owned).or_else(|| earlier.config().filter(|file| file.exists())) {
         command.arg("--config").arg(std::path::absolute(config)?);
     }
     let dir = earlier.dir.as_ref().map(|dir| dir.to_path()).filter(|dir| dir.is_dir());
-    let log = std::fs::File::options().create(true).append(true).open(place.data_dir.join(LOG_FILE))?;
-    command.current_dir(dir.as_ref().unwrap_or(&place.data_dir)).env(IN_BACKGROUND, "1");
+    let log = std::fs::File::options().create(true).append(true).open(paths.data_dir.join(LOG_FILE))?;
+    command.current_dir(dir.as_ref().unwrap_or(&paths.data_dir)).env(IN_BACKGROUND, "1");
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()
 }
 
 /// The variable that tells a node that its output is the log file.
 pub(super) const IN_BACKGROUND: &str = "RC_IN_BACKGROUND";
 
-pub(super) async fn stop(place: &NodePaths) -> Result<u8, CliError> {
-    let unit = boot_unit::serving(place);
-    let was_running = NodeSession::if_running(place).await?.is_some();
+pub(super) async fn stop(paths: &NodePaths) -> Result<u8, CliError> {
+    let unit = boot_unit::serving(paths);
+    let was_running = NodeSession::if_running(paths).await?.is_some();
     // The other managers restart only a node that has failed.
     if unit.as_ref().is_some_and(|unit| unit.unit.manager == "OpenRC") {
         let refused = |why| {
@@ -104,8 +104,9 @@ pub(super) async fn stop(place: &NodePaths) -> Result<u8, CliError> {
         };
         run(&["rc-service", "rc-node", "stop"]).map_err(refused)?;
     }
-    shut_down(&place.socket).await?;
-    wait_while("the node does not stop", async || was_running && is_in_use(&place.data_dir)).await?;
+
+    shut_down(&paths.socket).await?;
+    wait_while("the node does not stop", async || was_running && is_in_use(&paths.data_dir)).await?;
     Ok(done(match unit {
         _ if !was_running => "no node was running",
         Some(_) => "stopped until `rc-node start` or the next boot",
@@ -128,33 +129,34 @@ pub(super) async fn drain(node: &mut NodeSession) -> Result<bool, CliError> {
 }
 
 /// Leaves a `restart` behind, which waits for the running tasks.
-pub(super) fn restart_later(place: &NodePaths) -> Result<(), CliError> {
-    spawn(place, "restart", &LastRun::default())
+pub(super) fn restart_later(paths: &NodePaths) -> Result<(), CliError> {
+    spawn(paths, "restart", &LastRun::default())
         .map(drop)
         .map_err(|error| CliError::file("start", "rc-node restart", &error))
 }
 
 /// Applies the present settings and program. Unless it is wanted `now`, that drains the node first.
-pub(super) async fn restart(place: &NodePaths, now: bool) -> Result<u8, CliError> {
-    let Some(mut node) = NodeSession::if_running(place).await? else { return start(place).await };
+pub(super) async fn restart(paths: &NodePaths, now: bool) -> Result<u8, CliError> {
+    let Some(mut node) = NodeSession::if_running(paths).await? else { return start(paths).await };
     let mut notice = Some("waiting for the tasks that run here; with --now, they start again instead");
-    let started_at = paths::started_at(&place.data_dir);
+    let started_at = paths::started_at(&paths.data_dir);
     while !now && !drain(&mut node).await? {
         notice.take().map(done);
         sleep(BUSY_PAUSE).await;
 
-        let is_current = LastRun::load(&place.data_dir).is_some_and(|last| last.has_this_program());
-        if is_current && paths::started_at(&place.data_dir) != started_at {
+        let is_current = LastRun::load(&paths.data_dir).is_some_and(|last| last.has_this_program());
+        if is_current && paths::started_at(&paths.data_dir) != started_at {
             // Another command has waited for the same tasks.
-            wait_for_restart(place, || true).await?;
-            return report_restart(place);
+            wait_for_restart(paths, || true).await?;
+            return report_restart(paths);
         }
     }
 
-    let (unit, last) = (boot_unit::serving(place).zip(AutostartHost::new()), LastRun::load(&place.data_dir));
+    let unit = boot_unit::serving(paths).zip(AutostartHost::new());
+    let last = LastRun::load(&paths.data_dir);
     match (unit, last) {
         (_, Some(last)) if last.has_this_program() => {
-            if !restart_in_place(place, node).await? {
+            if !restart_in_place(paths, node).await? {
                 return Err(CliError::new(
                     ExitKind::Failed,
                     "the node belongs to another command, and ends with it",
@@ -162,23 +164,23 @@ pub(super) async fn restart(place: &NodePaths, now: bool) -> Result<u8, CliError
                     "",
                 ));
             }
-            report_restart(place)
+            report_restart(paths)
         }
-        (Some((_, host)), _) => boot_unit::restart(place, &host, UnitScope::default()).await,
+        (Some((_, host)), _) => boot_unit::restart(paths, &host, UnitScope::default()).await,
         (None, last) => {
             if last.is_none() {
                 done("this older node has not recorded its options, so the new one has only the configuration file");
             }
-            place.check(&last.unwrap_or_default().settings(place)?)?;
-            stop(place).await?;
-            start(place).await
+            paths.check(&last.unwrap_or_default().settings(paths)?)?;
+            stop(paths).await?;
+            start(paths).await
         }
     }
 }
 
 /// Fails if the node has not started with all of its new settings.
-fn report_restart(place: &NodePaths) -> Result<u8, CliError> {
-    let last = LastRun::load(&place.data_dir).unwrap_or_default();
+fn report_restart(paths: &NodePaths) -> Result<u8, CliError> {
+    let last = LastRun::load(&paths.data_dir).unwrap_or_default();
     let reasons = if last.taken_back.is_empty() { Vec::from_iter(last.refusal) } else { last.taken_back };
     if reasons.is_empty() {
         return Ok(done("restarted; the node answers"));
@@ -188,25 +190,25 @@ fn report_restart(place: &NodePaths) -> Result<u8, CliError> {
 }
 
 /// Restarts the node in its process, and waits for it. `false` if it is the temporary node of another command, which goes on.
-pub(super) async fn restart_in_place(place: &NodePaths, mut node: NodeSession) -> Result<bool, CliError> {
-    let before = paths::started_at(&place.data_dir);
+pub(super) async fn restart_in_place(paths: &NodePaths, mut node: NodeSession) -> Result<bool, CliError> {
+    let before = paths::started_at(&paths.data_dir);
     if node.call_if_known(RESTART.call()).await?.is_none() {
         return Ok(false);
     }
-    wait_for_restart(place, || paths::started_at(&place.data_dir) != before).await.map(|()| true)
+    wait_for_restart(paths, || paths::started_at(&paths.data_dir) != before).await.map(|()| true)
 }
 
-async fn wait_for_restart(place: &NodePaths, has_begun: impl Fn() -> bool) -> Result<(), CliError> {
-    let is_away = async || !has_begun() || ApiClient::new(&place.socket).call(CLUSTER.call()).await.is_err();
+async fn wait_for_restart(paths: &NodePaths, has_begun: impl Fn() -> bool) -> Result<(), CliError> {
+    let is_away = async || !has_begun() || ApiClient::new(&paths.socket).call(CLUSTER.call()).await.is_err();
     wait_while("the node has not started again", is_away).await
 }
 
 /// Prints the last lines of the log, and with `follow` all later ones.
-pub(super) fn print_log(place: &NodePaths, follow: bool, lines: u32) -> Result<u8, CliError> {
-    let is_managed = LastRun::load(&place.data_dir).is_none_or(|run| run.log == LogPlace::Manager);
-    match boot_unit::serving(place).filter(|_| is_managed) {
+pub(super) fn print_log(paths: &NodePaths, follow: bool, lines: u32) -> Result<u8, CliError> {
+    let is_managed = LastRun::load(&paths.data_dir).is_none_or(|run| run.log == LogPlace::Manager);
+    match boot_unit::serving(paths).filter(|_| is_managed) {
         Some(unit) => print_unit_log(&unit, follow, lines),
-        None => print_file(&place.data_dir.join(LOG_FILE), follow, lines),
+        None => print_file(&paths.data_dir.join(LOG_FILE), follow, lines),
     }
 }
 

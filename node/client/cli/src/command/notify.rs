@@ -71,8 +71,9 @@ enum NotifyVerb {
     },
 }
 
-pub(super) async fn notify(place: &NodePaths, args: NotifyArgs) -> Result<u8, CliError> {
-    let (mut session, mut progress) = (NodeSession::daemon(place).await?, ProgressReporter::stderr());
+pub(super) async fn notify(paths: &NodePaths, args: NotifyArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
+    let mut progress = ProgressReporter::stderr();
     match args.verb {
         NotifyVerb::Add { url, name, format, offline_after, output } => {
             let url = url.filter(|url| url != "-").map_or_else(read_address, Ok)?;
@@ -99,6 +100,7 @@ pub(super) async fn notify(place: &NodePaths, args: NotifyArgs) -> Result<u8, Cl
             if targets.is_empty() {
                 return Err(CliError::new(ExitKind::NotFound, NO_TARGETS, "", ADD_ONE));
             }
+
             let mut out = FormatPrinter::stdout(output.output);
             let line = |target: &NotifyTargetView| match &target.error {
                 Some(error) => format!("{}: failed: {error}\n", target.name),
@@ -108,6 +110,7 @@ pub(super) async fn notify(place: &NodePaths, args: NotifyArgs) -> Result<u8, Cl
                 OutputFormat::Table => out.prose(&targets.iter().map(line).collect::<String>(), 2)?,
                 _ => out.list(&targets)?,
             }
+
             if targets.iter().any(|target| target.error.is_some()) {
                 return Ok(ExitKind::Failed.code());
             }
@@ -121,7 +124,8 @@ const ADD_ONE: &str = "add one with `rc-node notify add URL`";
 
 /// Keeps the address out of the shell's history and of the list of processes.
 fn read_address() -> Result<String, CliError> {
-    let (stdin, mut line) = (std::io::stdin(), String::new());
+    let stdin = std::io::stdin();
+    let mut line = String::new();
     if stdin.is_terminal() {
         ProgressReporter::stderr().notice("type or paste the address:");
     }
@@ -134,7 +138,8 @@ fn read_address() -> Result<String, CliError> {
 }
 
 fn print_change(target: &NotifyTargetView, done: &str, format: OutputFormat) -> Result<(), CliError> {
-    let (mut out, NotifyTargetView { name, address, .. }) = (FormatPrinter::stdout(format), target);
+    let mut out = FormatPrinter::stdout(format);
+    let NotifyTargetView { name, address, .. } = target;
     let devices = match target.stored_on {
         Some(count @ 2..) => format!("{count} devices"),
         _ => "this device only".to_owned(),

@@ -19,18 +19,20 @@ struct BrowserRow {
     read_only: bool,
 }
 
-pub(super) async fn open(place: &NodePaths, args: OpenArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn open(paths: &NodePaths, args: OpenArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     if let Some(id) = &args.end {
         session.client.call(END_SESSION.of(id)).await?;
         return Ok(ExitKind::Ok.code());
     }
+
     if args.list {
         let browsers = session.client.call(SESSIONS.call()).await?;
         let rows: Vec<_> = browsers.into_iter().map(BrowserRow::from).collect();
         FormatPrinter::stdout(args.output.output).list(&rows)?;
         return Ok(ExitKind::Ok.code());
     }
+
     let wanted = json!({ "phone": args.phone, "read_only": args.read_only });
     let started = session.client.call(OPEN_PAGE.call().body(wanted.to_string().into_bytes())).await;
     let started = started.map_err(|error| match CliError::from(error) {
@@ -39,6 +41,7 @@ pub(super) async fn open(place: &NodePaths, args: OpenArgs) -> Result<u8, CliErr
         }
         error => error,
     })?;
+
     let minutes = started.expires_seconds / 60;
     let stderr = std::io::stderr();
     if args.phone && stderr.is_terminal() {
@@ -48,6 +51,7 @@ pub(super) async fn open(place: &NodePaths, args: OpenArgs) -> Result<u8, CliErr
         // The address itself follows on stdout, so a failure here does not matter.
         let _ = stderr.lock().write_all(text.as_bytes());
     }
+
     let shows = args.phone || args.print;
     if !shows {
         if launch(&started.url) {
@@ -56,6 +60,7 @@ pub(super) async fn open(place: &NodePaths, args: OpenArgs) -> Result<u8, CliErr
         ProgressReporter::stderr()
             .notice(&format!("found no browser; open this address on this device within {minutes} minutes:"));
     }
+
     FormatPrinter::stdout(OutputFormat::Table).text(&format!("{}\n", started.url))?;
     Ok(ExitKind::Ok.code())
 }

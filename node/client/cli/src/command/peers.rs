@@ -24,8 +24,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The list waits no longer for a device to report its store and its services.
 const TROUBLES_TIME_MAX: Duration = Duration::from_secs(1);
 
-pub(super) async fn peers(place: &NodePaths, args: PeersArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn peers(paths: &NodePaths, args: PeersArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     match args.verb {
         None if args.watch => {
             let events = EventsQuery { kind: Some(CHANGES.to_owned()), ..EventsQuery::default() };
@@ -81,6 +81,7 @@ async fn notice_troubles(client: &mut ApiClient, peers: &[PeerView], format: Out
         troubles
             .extend(tokio::time::timeout(TROUBLES_TIME_MAX, client.call(asked)).await.into_iter().flatten().flatten());
     }
+
     for trouble in troubles.iter().filter(|trouble| trouble.kind != TroubleKind::DeviceOffline) {
         let mut text = trouble.text();
         // The name of such a device proves nothing.

@@ -11,7 +11,7 @@ use crate::session::{NodePaths, NodeSession};
 use rc_node_model::api::ExplainView;
 use rc_node_model::routes::PLAN;
 
-pub(super) async fn plan(place: &NodePaths, mut args: SubmitArgs) -> Result<u8, CliError> {
+pub(super) async fn plan(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8, CliError> {
     if args.exec != ExecOnlyFlags::default() {
         return Err(CliError::usage("`plan` does not take -d, -i, -t, -T, --all or --no-backup", "leave it out"));
     }
@@ -19,10 +19,10 @@ pub(super) async fn plan(place: &NodePaths, mut args: SubmitArgs) -> Result<u8, 
         crate::describe::submit_line::program_as_payload(&mut args);
     }
 
-    let input = SubmitInput::read(place, &args).await?;
+    let input = SubmitInput::read(paths, &args).await?;
     let (tasks, files) = SubmitTasks::read(&args, &input)?;
     let draft = tasks.checked_draft(&files)?;
-    let mut session = NodeSession::daemon_or_embedded(place, draft.command_permission()).await?;
+    let mut session = NodeSession::daemon_or_embedded(paths, draft.command_permission()).await?;
     let done = async {
         let after = task_list::ids(&mut session, &args.after).await?;
         let body = draft.with_after(&after)?.body();
@@ -31,6 +31,7 @@ pub(super) async fn plan(place: &NodePaths, mut args: SubmitArgs) -> Result<u8, 
         let answer = session.client.request(call.method, &call.uri, call.body).await?;
         let views: Vec<ExplainView> = if many { answer.json()? } else { vec![answer.json()?] };
         let mut output = FormatPrinter::stdout(args.output.output);
+
         match (output.format(), &views[..]) {
             (OutputFormat::Json, [one]) if !many => output.json(one)?,
             (OutputFormat::Json, _) => output.json(&views)?,
@@ -41,8 +42,8 @@ pub(super) async fn plan(place: &NodePaths, mut args: SubmitArgs) -> Result<u8, 
                 output.text(&chosen)?;
             }
             (OutputFormat::Table | OutputFormat::Wide, _) => {
-                for (place, view) in views.iter().enumerate() {
-                    output.text(if place == 0 { "" } else { "\n" })?;
+                for (paths, view) in views.iter().enumerate() {
+                    output.text(if paths == 0 { "" } else { "\n" })?;
                     explanation::print(&mut output, view)?;
                 }
             }

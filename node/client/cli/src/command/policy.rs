@@ -11,7 +11,7 @@ use rc_node_model::api::{LimitView, PeerView, PolicyView};
 use rc_node_model::routes::{PAUSE, PEERS, POLICY, RESUME, SET_POLICY};
 use serde_json::{Map, Value};
 
-pub(super) async fn policy(place: &NodePaths, args: PolicyArgs) -> Result<u8, CliError> {
+pub(super) async fn policy(paths: &NodePaths, args: PolicyArgs) -> Result<u8, CliError> {
     // Check the arguments before connecting to the node.
     let pauses = matches!(args.verb, PolicyVerb::Pause { .. });
     let (call, with_limits, output) = match args.verb {
@@ -20,7 +20,8 @@ pub(super) async fn policy(place: &NodePaths, args: PolicyArgs) -> Result<u8, Cl
         PolicyVerb::Pause { duration, output } => (PAUSE.call().body(pause_body(duration.as_deref())?), false, output),
         PolicyVerb::Resume { output } => (RESUME.call(), false, output),
     };
-    let mut session = NodeSession::daemon(place).await?;
+
+    let mut session = NodeSession::daemon(paths).await?;
     let mut view = session.client.call(call).await?;
     let mut output = FormatPrinter::stdout(output.output);
     match output.format() {
@@ -34,6 +35,7 @@ pub(super) async fn policy(place: &NodePaths, args: PolicyArgs) -> Result<u8, Cl
             }
         }
     }
+
     if !pauses {
         let peers = session.client.call(PEERS.call()).await?;
         let me = peers.iter().find(|peer| peer.me);
@@ -62,10 +64,12 @@ fn limits_body(limits: &[String]) -> Result<Vec<u8>, CliError> {
             pairs
         }
     };
+
     for (name, value) in pairs {
         let value = if value.eq_ignore_ascii_case("default") { Value::Null } else { Value::from(value) };
         body.insert(name.trim().to_owned(), value);
     }
+
     Ok(Value::Object(body).to_string().into_bytes())
 }
 
@@ -81,6 +85,7 @@ impl DetailCard for PolicyView {
             Some(value) => format!("{value:.0} {unit}"),
             None => "unknown".to_owned(),
         };
+
         if readings.battery {
             let charging = match (readings.charging, readings.battery_full) {
                 (Some(true), Some(true)) => "on power, full",
@@ -92,6 +97,7 @@ impl DetailCard for PolicyView {
             let warm = readings.battery_temperature_c.map_or_else(String::new, |degrees| format!(", {degrees:.0} °C"));
             lines.push(("battery", StyledCell::new(format!("{level}, {charging}{warm}"))));
         }
+
         lines.push(("temperature", StyledCell::new(number(readings.temperature_c, "°C"))));
         lines.push(("CPU", StyledCell::new(number(readings.cpu_usage, "%"))));
         lines.push(("memory", StyledCell::new(number(readings.memory_usage, "%"))));
@@ -107,6 +113,7 @@ fn name_sources(limits: &mut [LimitView]) {
         (LimitKey::TempMax, LimitKey::TempResume),
         (LimitKey::TempResume, LimitKey::TempMax),
     ];
+
     let rank = |source: &str| ["default", "config file", "policy set", "flag"].iter().position(|word| *word == source);
     let all = limits.to_vec();
     for (own, other) in PAIRS {

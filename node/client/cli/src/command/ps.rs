@@ -15,8 +15,8 @@ use std::time::Duration;
 /// Refresh interval for tasks that this device has no record of, and therefore gets no events for.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-pub(super) async fn ps(place: &NodePaths, args: PsArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn ps(paths: &NodePaths, args: PsArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let query = TaskListQuery {
         limit: Some(args.limit),
         status: args.status,
@@ -26,17 +26,20 @@ pub(super) async fn ps(place: &NodePaths, args: PsArgs) -> Result<u8, CliError> 
         priority: args.priority,
         trace: args.trace,
     };
+
     if args.watch {
         let watched = RefreshPlan { events: EventsQuery::default(), every: LOOK_EVERY, changes: &changes };
         screen::watch(&mut session.client, args.output.output, watched, async |client| list(client, &query).await)
             .await?;
         return Ok(ExitKind::Ok.code());
     }
+
     let (tasks, note) = list(&mut session.client, &query).await?;
     FormatPrinter::stdout(args.output.output).list(&tasks)?;
     if tasks.is_empty() {
         notice_mistyped(&mut session, query.task_type.as_deref()).await?;
     }
+
     if let Some(note) = note {
         ProgressReporter::stderr().notice(&note);
     }

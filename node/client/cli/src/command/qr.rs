@@ -18,6 +18,7 @@ pub(super) fn picture(text: &str) -> Option<String> {
     };
     let size = width + 2 * margin;
     let mut drawn = String::new();
+
     for y in (0..size).step_by(2) {
         drawn.push_str(&DARK_ON_LIGHT.to_string());
         for x in 0..size {

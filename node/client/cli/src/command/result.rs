@@ -18,21 +18,21 @@ use rc_node_model::routes::{NOT_LIVE, RESULT, TASK};
 use rc_scheduler::Status;
 use std::path::Path;
 
-pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn result(paths: &NodePaths, args: ResultArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     if let Some(dir) = &args.checkpoint {
-        return checkpoint(place, &session.client.call(TASK.of(&args.task.id)).await?, dir).await;
+        return checkpoint(paths, &session.client.call(TASK.of(&args.task.id)).await?, dir).await;
     }
 
     let target = job::resolve(&mut session, &args.task.id, JobIntent::Result).await?;
     let Some(job) = target.job else {
-        return Ok(job::with_namesake(of_task(place, session, &args).await?, target.namesake.as_ref()));
+        return Ok(job::with_namesake(of_task(paths, session, &args).await?, target.namesake.as_ref()));
     };
 
     // The commands of a `map` in the foreground carry its name, and scripts read the output of the newest one.
     let is_for_person = FormatPrinter::stdout(args.task.output.output).is_for_terminal() && args.out.is_none();
     if is_for_person || session.client.call(TASK.of(&args.task.id).query(&NOT_LIVE)).await.is_err() {
-        return of_job(place, session, &job, &args).await;
+        return of_job(paths, session, &job, &args).await;
     }
 
     ProgressReporter::stderr().notice(&format!(
@@ -40,18 +40,18 @@ pub(super) async fn result(place: &NodePaths, args: ResultArgs) -> Result<u8, Cl
         summary(&job, &Default::default()),
         job.batch_id
     ));
-    let code = of_task(place, session, &args).await?;
+    let code = of_task(paths, session, &args).await?;
     // A map that was stopped has cancelled files, and no failed ones.
     Ok(if code == 0 && job.is_over() { job::over_code(&job) } else { job::with_namesake(code, Some(&job)) })
 }
 
-async fn of_task(place: &NodePaths, mut session: NodeSession, args: &ResultArgs) -> Result<u8, CliError> {
+async fn of_task(paths: &NodePaths, mut session: NodeSession, args: &ResultArgs) -> Result<u8, CliError> {
     let view = session.client.call(RESULT.of(&args.task.id)).await?;
     let mut output = FormatPrinter::stdout(args.task.output.output);
     let code = print(&session.client, &mut output, &view).await?;
 
     if let Some(dir) = &args.out {
-        let saver = FileSaver::new(place, ClientPolicy::QUEUED_COMMAND, !args.backup.no_backup);
+        let saver = FileSaver::new(paths, ClientPolicy::QUEUED_COMMAND, !args.backup.no_backup);
         fetched(saver.save(session.client.another(), &view, dir)).await?;
         let has_only_leftovers = saver.has_only_leftovers();
         let notice = match saver.end()? {
@@ -66,7 +66,7 @@ async fn of_task(place: &NodePaths, mut session: NodeSession, args: &ResultArgs)
 }
 
 async fn of_job(
-    place: &NodePaths,
+    paths: &NodePaths,
     mut session: NodeSession,
     job: &BatchView,
     args: &ResultArgs,
@@ -79,13 +79,13 @@ async fn of_job(
     };
     crate::batch::results::print(&mut session, &job.batch_id, format, u32::MAX).await?;
     if let Some(dir) = &args.out {
-        crate::batch::files::fetch(place, &mut session, &job.batch_id, Some(dir), args.backup).await?;
+        crate::batch::files::fetch(paths, &mut session, &job.batch_id, Some(dir), args.backup).await?;
     }
     Ok(if job.is_over() { job::over_code(job) } else { ExitKind::WaitTimedOut.code() })
 }
 
 /// Writes the newest checkpoint of a task to a directory.
-async fn checkpoint(place: &NodePaths, task: &TaskDetail, dir: &Path) -> Result<u8, CliError> {
+async fn checkpoint(paths: &NodePaths, task: &TaskDetail, dir: &Path) -> Result<u8, CliError> {
     let view = task.checkpoint.as_ref();
     let Some((number, blob)) = view.and_then(|view| view.number.zip(view.blob.as_ref())) else {
         let why = match (view, task.status()) {
@@ -100,7 +100,8 @@ async fn checkpoint(place: &NodePaths, task: &TaskDetail, dir: &Path) -> Result<
         let what = format!("task {} has no checkpoint", task.task_id);
         return Err(CliError::new(ExitKind::Failed, what, why, "rc-node help checkpoints"));
     };
-    fetched(fetch_directory(place, blob, dir)).await?;
+
+    fetched(fetch_directory(paths, blob, dir)).await?;
     ProgressReporter::stderr().notice(&format!("rc-node: wrote checkpoint {number} to {}", dir.display()));
     Ok(ExitKind::Ok.code())
 }

@@ -11,12 +11,12 @@ use rc_node_client::resolve::JobIntent;
 use rc_node_model::map_job::JOB_LABEL;
 use rc_node_model::routes::{MAP_JOB, NOT_LIVE, RETRY, TASK};
 
-pub(super) async fn retry(place: &NodePaths, args: CancelArgs, is_fresh: bool) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn retry(paths: &NodePaths, args: CancelArgs, is_fresh: bool) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     if is_fresh {
         let [id] = &args.ids[..] else { return Err(CliError::usage("--fresh takes one job", "")) };
         let job = job::resolve(&mut session, id, JobIntent::Attach).await?.job;
-        return Box::pin(fresh::retry(place, &mut session, job)).await;
+        return Box::pin(fresh::retry(paths, &mut session, job)).await;
     }
 
     let (jobs, ids) = job::resolve_all(&mut session, &args.ids, JobIntent::Retry).await?;
@@ -24,9 +24,9 @@ pub(super) async fn retry(place: &NodePaths, args: CancelArgs, is_fresh: bool) -
     for target in jobs {
         let done = job::retry(&mut session, &target.id, true).await;
         if let Some(job) = &target.job
-            && let Some(advice) = fresh::advice(place, &mut session, job, &target.id).await
+            && let Some(advice) = fresh::advice(paths, &mut session, job, &target.id).await
         {
-            place.user.notice(&advice);
+            paths.user.notice(&advice);
         }
         ends.push(
             done.and_then(|done| job::print_done(&mut FormatPrinter::stdout(args.output.output), &done, "retried")),
@@ -57,7 +57,8 @@ async fn tell_of_files(session: &mut NodeSession, id: &str) -> Option<()> {
 }
 
 async fn retry_tasks(mut session: NodeSession, args: CancelArgs) -> Result<u8, CliError> {
-    let (mut done, mut failed) = (Vec::new(), Vec::new());
+    let mut done = Vec::new();
+    let mut failed = Vec::new();
     for id in &args.ids {
         match session.client.call(RETRY.of(id)).await {
             Ok(view) => done.push(view),

@@ -15,23 +15,23 @@ use rc_node_model::api::{RemoveRequest, StoreView};
 use rc_node_model::routes::{MAP_JOB, REMOVE_FILES};
 use std::collections::BTreeMap;
 
-pub(super) async fn rm(place: &NodePaths, args: RmArgs) -> Result<u8, CliError> {
+pub(super) async fn rm(paths: &NodePaths, args: RmArgs) -> Result<u8, CliError> {
     let body = serde_json::to_vec(&RemoveRequest { ids: args.ids.clone() }).expect("it has only strings");
-    let mut session = NodeSession::daemon(place).await?;
+    let mut session = NodeSession::daemon(paths).await?;
     let unwritten = unwritten_results(&mut session, &args.ids).await;
     let view = session.client.call(REMOVE_FILES.call().body(body)).await?;
     for id in &view.ids {
         if let Some(notice) = unwritten.get(id) {
-            place.user.notice(notice);
-        } else if WaitingResults::of(place, id).is_some() {
+            paths.user.notice(notice);
+        } else if WaitingResults::of(paths, id).is_some() {
             // A result still lists its files.
             let names = ResultNames::of(&mut session.client, id).await;
             if !names.is_empty() {
-                place
+                paths
                     .user
                     .notice(&format!("rc-node: {id}: deleted results that were never fetched: {}", names.words()));
             }
-            WaitingResults::remove(place, id);
+            WaitingResults::remove(paths, id);
         }
     }
 
@@ -46,12 +46,14 @@ pub(super) async fn rm(place: &NodePaths, args: RmArgs) -> Result<u8, CliError> 
                 1 => "removed the files of 1 task\n".to_owned(),
                 tasks => format!("removed the files of {tasks} tasks\n"),
             })?;
+
             let note = |store: &StoreView| match store.shared {
                 Some(shared @ 1..) => {
                     format!("{} stay: other tasks use them, or they have just arrived", show_size(shared))
                 }
                 _ => String::new(),
             };
+
             let later = if view.tasks == 0 { ["", ""] } else { [ON_RETURN, ON_UPGRADE] };
             print_devices(&mut out, &view.stores, note, later)?;
         }

@@ -73,14 +73,17 @@ pub(in crate::command) async fn wait(
     stored: &ServiceView,
     mut tell: impl FnMut(&str),
 ) -> Result<ServiceView, CliError> {
-    let (name, begun) = (&stored.name, Instant::now());
-    let (mut last_task, mut steady) = (None, (ServiceStatus::Starting, begun));
+    let name = &stored.name;
+    let begun = Instant::now();
+    let mut last_task = None;
+    let mut steady = (ServiceStatus::Starting, begun);
     loop {
         let view = client.call_through_restart(SERVICE.of(name)).await?;
         let own = || view.tasks.iter().filter(|replica| replica.revision == stored.revision);
         let shown = own().filter(|replica| replica.device.is_none()).find(|replica| replica.detail == view.detail);
         last_task = shown.or(own().next()).map(|replica| replica.task_id.clone()).or(last_task);
         steady = if steady.0 == view.status { steady } else { (view.status, Instant::now()) };
+
         let has_older = view.tasks.iter().any(|replica| replica.revision < view.revision && replica.device.is_some());
         let ready = own().filter(|replica| READY_WORDS.contains(&replica.state.as_str()));
         let ready = Vec::from_iter(ready.filter_map(|replica| replica.device.as_deref())).join(", ");
@@ -89,6 +92,7 @@ pub(in crate::command) async fn wait(
             (true, true) => "the earlier revision keeps running".to_owned(),
             (true, false) => "it is tried again, or its earlier revision returns if it has one".to_owned(),
         };
+
         let hint = format!("{stays}; add the service again to change it, or remove it: rc-node serve rm {name}");
         let why = view.detail.clone().unwrap_or_default();
         let failure = match view.status {
@@ -117,6 +121,7 @@ pub(in crate::command) async fn wait(
                 continue;
             }
         };
+
         let output = last_lines(client, &last_task.unwrap_or_default()).await;
         let why = if output.is_empty() { failure.0 } else { format!("{}; its last output:\n{output}", failure.0) };
         return Err(CliError::new(ExitKind::Failed, format!("{name} did not become ready"), why, failure.1));

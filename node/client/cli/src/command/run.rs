@@ -19,22 +19,23 @@ use terminal::NodeTerminal;
 
 const TRY_DEMO: &str = "for a cluster on one machine, run: rc-node demo";
 
-pub(super) fn run(place: &NodePaths, args: RunArgs) -> Result<u8, CliError> {
-    run_until_stopped(place, args).map_err(|failure| failure.recorded_in(&place.data_dir))
+pub(super) fn run(paths: &NodePaths, args: RunArgs) -> Result<u8, CliError> {
+    run_until_stopped(paths, args).map_err(|failure| failure.recorded_in(&paths.data_dir))
 }
 
-fn run_until_stopped(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Result<u8, StartFailure> {
-    let mut settings = place.settings(layer)?;
+fn run_until_stopped(paths: &NodePaths, RunArgs { layer, words }: RunArgs) -> Result<u8, StartFailure> {
+    let mut settings = paths.settings(layer)?;
     let log = match std::env::var_os(IN_BACKGROUND) {
         Some(_) => LogPlace::File,
-        None if !std::io::stderr().is_terminal() && serving(place).is_some() => LogPlace::Manager,
+        None if !std::io::stderr().is_terminal() && serving(paths).is_some() => LogPlace::Manager,
         None => LogPlace::Copied,
     };
-    let (mut record, mut fallback) = (LastRun::new(place, words, log), None);
+    let mut record = LastRun::new(paths, words, log);
+    let mut fallback = None;
     let given = record.options.iter().chain(record.variables.keys());
     let has_own_permissions =
         given.into_iter().any(|word| word.starts_with("--allow") || word.starts_with("RC_NODE_ALLOW"));
-    let mut terminal = NodeTerminal::start_logging(place, settings.log_format);
+    let mut terminal = NodeTerminal::start_logging(paths, settings.log_format);
     for unknown in unknown_variables(std::env::vars_os().map(|(name, _)| name)) {
         tracing::warn!("{unknown}");
     }
@@ -55,15 +56,16 @@ fn run_until_stopped(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Re
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.map_err(|error| no_runtime(&error))?;
         settings.can_restart = true;
-        let done = runtime.block_on(serve(place, &mut settings, &mut record, &mut terminal));
+
+        let done = runtime.block_on(serve(paths, &mut settings, &mut record, &mut terminal));
         // A handler that does not return must not keep the process alive.
         runtime.shutdown_timeout(std::time::Duration::from_secs(2));
         match (done, fallback.take()) {
             (Ok(ControlFlow::Break(exit)), _) => return Ok(exit.code()),
             (Ok(ControlFlow::Continue(())), _) => {
-                record = LastRun::load(&place.data_dir).unwrap_or(record);
+                record = LastRun::load(&paths.data_dir).unwrap_or(record);
                 record.begin_restart();
-                let read = record.settings(place);
+                let read = record.settings(paths);
                 record.refusal = read.as_ref().err().map(CliError::in_one_line);
                 if let Ok(mut next) = read {
                     // `allow` and `name` have changed the running node, and options must not undo that.
@@ -81,9 +83,10 @@ fn run_until_stopped(place: &NodePaths, RunArgs { layer, words }: RunArgs) -> Re
             }
             (Err(failure), None) => return Err(failure),
         }
+
         record.refusal.iter().for_each(|why| tracing::error!("keeping the earlier settings: {why}"));
         // The client that has asked reads this as soon as the node answers.
-        drop(record.save(place));
+        drop(record.save(paths));
     }
 }
 
@@ -115,16 +118,16 @@ fn raise_open_files() {
 
 /// Runs the node once. If it is to start again, `settings` gets what has changed while it ran.
 async fn serve(
-    place: &NodePaths,
+    paths: &NodePaths,
     settings: &mut DaemonConfig,
     record: &mut LastRun,
     terminal: &mut NodeTerminal,
 ) -> Result<ControlFlow<ExitKind>, StartFailure> {
-    if NodeSession::daemon(place).await.is_ok() {
+    if NodeSession::daemon(paths).await.is_ok() {
         return Err(StartFailure::DirectoryInUse(CliError::new(
             ExitKind::Failed,
             "a node is already running on this device",
-            format!("it answers at {}", place.socket.display()),
+            format!("it answers at {}", paths.socket.display()),
             match as_commands(&record.options).trim_end() {
                 "" => format!("{TRY_DEMO}\nfor a second node, choose another --data-dir"),
                 lines => format!("{lines}\nor start a second node with another --data-dir\n{TRY_DEMO}"),
@@ -133,18 +136,18 @@ async fn serve(
     }
     // Handle signals before anything starts, so that none can interrupt the start half-way.
     let mut interrupt = InterruptListener::arm()?;
-    if record.log == LogPlace::Copied && paths::make_private_dir(&place.data_dir).is_ok() {
-        place.launcher.copy_log_to(&place.data_dir.join(LOG_FILE));
+    if record.log == LogPlace::Copied && paths::make_private_dir(&paths.data_dir).is_ok() {
+        paths.launcher.copy_log_to(&paths.data_dir.join(LOG_FILE));
     }
-    let mut daemon = super::untried_changes::start_node(place, settings, record).await?;
+    let mut daemon = super::untried_changes::start_node(paths, settings, record).await?;
     // A full disk must not keep the node from running.
-    drop(record.save(place));
+    drop(record.save(paths));
     #[cfg(target_os = "linux")]
     rc_node_sandbox::keep_pages_small();
     match settings.log_format {
         LogFormat::Text => {
             let greeted = if std::io::stdout().is_terminal() {
-                terminal.greet(place, &*daemon, settings).await
+                terminal.greet(paths, &*daemon, settings).await
             } else {
                 greet(&*daemon, settings).await
             };
@@ -162,7 +165,7 @@ async fn serve(
     let restart = tokio::select! {
         () = interrupt.hit() => None,
         restart = daemon.stop_requested() => restart,
-        never = terminal.attend(place) => match never {},
+        never = terminal.attend(paths) => match never {},
     };
     let mut next = ControlFlow::Break(ExitKind::Ok);
     if let Some(permissions) = restart

@@ -27,14 +27,14 @@ pub(crate) struct SaveResultsArgs {
     dir: PathBuf,
 }
 
-pub(super) async fn save_results(place: &NodePaths, args: SaveResultsArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn save_results(paths: &NodePaths, args: SaveResultsArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let view = session.client.call(RESULT.of(&args.id)).await?;
     let began = SystemTime::UNIX_EPOCH + Duration::from_nanos(args.began_ns);
-    let saver = FileSaver::new(place, ClientPolicy::COMMAND, !args.no_backup).awaited_since(began);
+    let saver = FileSaver::new(paths, ClientPolicy::COMMAND, !args.no_backup).awaited_since(began);
     fetched(saver.save(session.client.another(), &view, &args.dir)).await?;
     for remark in remarks(&view) {
-        place.user.notice(&remark.to_string());
+        paths.user.notice(&remark.to_string());
     }
 
     let files = saver.written();

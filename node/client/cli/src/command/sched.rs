@@ -13,20 +13,21 @@ use rc_node_model::routes::SIMULATE;
 use std::time::Duration;
 use unicode_width::UnicodeWidthStr;
 
-pub(super) async fn sched(place: &NodePaths, args: SchedArgs) -> Result<u8, CliError> {
+pub(super) async fn sched(paths: &NodePaths, args: SchedArgs) -> Result<u8, CliError> {
     let SchedVerb::Simulate(args) = args.verb;
-    simulate(place, args).await
+    simulate(paths, args).await
 }
 
-async fn simulate(place: &NodePaths, args: SimulateArgs) -> Result<u8, CliError> {
+async fn simulate(paths: &NodePaths, args: SimulateArgs) -> Result<u8, CliError> {
     let add = args.add.iter().map(|text| request::extra(text)).collect::<Result<_, _>>()?;
     let asked =
         SimulateRequest { without: args.without.clone(), add, replay: args.replay.map(|replay| replay.as_secs_f64()) };
     let body = serde_json::to_vec(&asked).map_err(|error| CliError::usage(error.to_string(), ""))?;
-    let mut session = NodeSession::daemon(place).await?;
+    let mut session = NodeSession::daemon(paths).await?;
     let view = session.client.call(SIMULATE.call().body(body)).await?;
     let mut output = FormatPrinter::stdout(args.output.output);
     let shown = view.changed.as_ref().unwrap_or(&view.as_it_is);
+
     match output.format() {
         OutputFormat::Json | OutputFormat::Jsonl => output.json(&view)?,
         OutputFormat::Id => output.list(&rows(&view))?,
@@ -43,6 +44,7 @@ async fn simulate(place: &NodePaths, args: SimulateArgs) -> Result<u8, CliError>
             }
         }
     }
+
     let fit = shown.fit == shown.tasks.len();
     Ok(if fit { ExitKind::Ok.code() } else { ExitKind::NoFit.code() })
 }
@@ -58,10 +60,12 @@ fn summary(view: &SimulateView, asked: &SimulateRequest) -> String {
         let misfit = if left == 0 { String::new() } else { format!(", {left} that no device could run") };
         format!("done in {}, tasks wait {} on average{misfit}", span(run.makespan), span(run.wait_mean))
     };
+
     let what = if asked.replay.is_some() { "replayed" } else { "with today's devices" };
     if let Some(recorded) = view.recorded_makespan {
         lines.push(("the actual run".to_owned(), format!("done in {}", span(recorded))));
     }
+
     let tasks = view.as_it_is.tasks.len();
     let plural = if tasks == 1 { "" } else { "s" };
     lines.push((format!("{tasks} task{plural} {what}"), says(&view.as_it_is)));
@@ -70,6 +74,7 @@ fn summary(view: &SimulateView, asked: &SimulateRequest) -> String {
         changes.extend((!asked.add.is_empty()).then(|| format!("{} added", asked.add.len())));
         lines.push((changes.join(", "), says(changed)));
     }
+
     let width = lines.iter().map(|(what, _)| what.width()).max().unwrap_or(0);
     let mut text: String = lines.iter().map(|(what, says)| format!("{}  {says}\n", padded(what, width))).collect();
     let mut bases = view.as_it_is.tasks.iter().filter_map(|task| task.run_time_basis.as_ref());
@@ -78,9 +83,11 @@ fn summary(view: &SimulateView, asked: &SimulateRequest) -> String {
             "Some tasks have no past runs to compare with; for them, the timeout counts as the running time, or 5 minutes.\n",
         );
     }
+
     if view.more {
         text.push_str("There are more tasks; only the newest were simulated.\n");
     }
+
     text.push('\n');
     text
 }
@@ -120,6 +127,7 @@ impl TableRow for ForecastComparison<'_> {
                 paint: ColourRole::Bad,
             },
         };
+
         let before = self.before.map(|before| match (&before.device, before.ends) {
             (Some(device), Some(ends)) => format!("{} on {device}", span(ends)),
             _ => "no device".to_owned(),

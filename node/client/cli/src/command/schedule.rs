@@ -37,11 +37,11 @@ use std::time::Duration;
 /// Runs that are shown before a schedule is accepted.
 const SHOWN: usize = 5;
 
-pub(super) async fn schedule(place: &NodePaths, args: ScheduleArgs) -> Result<u8, CliError> {
+pub(super) async fn schedule(paths: &NodePaths, args: ScheduleArgs) -> Result<u8, CliError> {
     let done = match args.verb {
-        ScheduleVerb::Add(args) => return add(place, *args).await,
+        ScheduleVerb::Add(args) => return add(paths, *args).await,
         ScheduleVerb::Ls { output } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let all = session.client.call(SCHEDULES.call()).await?;
             FormatPrinter::stdout(output.output).list(&all)?;
             for (view, trouble) in all.iter().filter_map(|view| Some((view, view.trouble.as_ref()?))) {
@@ -50,17 +50,17 @@ pub(super) async fn schedule(place: &NodePaths, args: ScheduleArgs) -> Result<u8
             return Ok(ExitKind::Ok.code());
         }
         ScheduleVerb::Show(named) => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let one = session.client.call(SCHEDULE.of(&named.schedule)).await?;
             return shown(FormatPrinter::stdout(named.output.output).one(&one));
         }
         ScheduleVerb::History(named) => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let runs = session.client.call(SCHEDULE_HISTORY.of(&named.schedule)).await?;
             return shown(FormatPrinter::stdout(named.output.output).list(&runs));
         }
         ScheduleVerb::Run { schedule, force } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let run = session.client.call(RUN_SCHEDULE.of(&schedule).query(&RunScheduleQuery { force })).await?;
             if run.was_going {
                 ProgressReporter::stderr()
@@ -72,7 +72,8 @@ pub(super) async fn schedule(place: &NodePaths, args: ScheduleArgs) -> Result<u8
         ScheduleVerb::Resume { schedule } => RESUME_SCHEDULE.of(&schedule),
         ScheduleVerb::Rm { schedule } => REMOVE_SCHEDULE.of(&schedule),
     };
-    NodeSession::daemon(place).await?.client.call(done).await?;
+
+    NodeSession::daemon(paths).await?.client.call(done).await?;
     Ok(ExitKind::Ok.code())
 }
 
@@ -80,7 +81,7 @@ fn shown(printed: Result<(), CliError>) -> Result<u8, CliError> {
     printed.map(|()| ExitKind::Ok.code())
 }
 
-async fn add(place: &NodePaths, mut args: ScheduleAddArgs) -> Result<u8, CliError> {
+async fn add(paths: &NodePaths, mut args: ScheduleAddArgs) -> Result<u8, CliError> {
     kept_folder::add_volume(&mut args.files, &args.schedule)?;
     let invalid = |error: InvalidRequest| {
         CliError::new(
@@ -90,18 +91,21 @@ async fn add(place: &NodePaths, mut args: ScheduleAddArgs) -> Result<u8, CliErro
             "see `rc-node schedule add --help`",
         )
     };
+
     if args.task.idempotency_key.is_some() {
         return Err(CliError::usage(
             "a schedule has no --idempotency-key",
             "leave it out: each run has a key of its own",
         ));
     }
+
     if args.files.checkpoint.is_some() {
         ProgressReporter::stderr().notice(
             "rc-node: each run starts without the checkpoints of earlier runs; to keep state from one to the next, \
              use --volume NAME:DIR",
         );
     }
+
     let zone = args.zone.clone().map_or_else(own_zone, Ok).map_err(invalid)?;
     let now_ms = clock::now().wall_ms;
     let when = canonical(&args.when).map_err(invalid)?;
@@ -112,19 +116,24 @@ async fn add(place: &NodePaths, mut args: ScheduleAddArgs) -> Result<u8, CliErro
         return Err(CliError::usage(format!("{:?} has no due time in the future", args.when), hint));
     }
     if args.files.dry_run {
-        preview(place, &args).await?.lines().for_each(|line| ProgressReporter::stderr().notice(line));
+        preview(paths, &args).await?.lines().for_each(|line| ProgressReporter::stderr().notice(line));
         return shown(FormatPrinter::stdout(OutputFormat::Table).text(&next));
     }
-    let mut session = NodeSession::daemon(place).await?;
+
+    let mut session = NodeSession::daemon(paths).await?;
     crate::prepare::kept_folder::confirm_choice(&mut session, args.files.volume.as_deref(), None).await?;
     confirm_forgetting(&mut session, &args).await?;
-    let (task, flow) = work(place, &mut session, &args).await?;
+    let (task, flow) = work(paths, &mut session, &args).await?;
     FormatPrinter::stdout(OutputFormat::Table).text(&next)?;
-    let (name, missed, overlap) = (args.schedule, Some(args.missed), Some(args.overlap));
+
+    let name = args.schedule;
+    let missed = Some(args.missed);
+    let overlap = Some(args.overlap);
     let zone = Some(zone);
     let mut request =
         NewSchedule::from(ScheduleRequest { name, when, zone, missed, overlap, task: task.clone(), flow });
     request.late = args.late.map(|late| late.as_secs_f64());
+
     let body = request::to_json(&request);
     let stored = session.client.call(ADD_SCHEDULE.call().body(body)).await?;
     ProgressReporter::stderr().notice(&format!("stored {} on {}", stored.name, stored.ack_devices.join(", ")));
@@ -132,6 +141,7 @@ async fn add(place: &NodePaths, mut args: ScheduleAddArgs) -> Result<u8, CliErro
         let resume = format!("rc-node schedule resume {}", shell_word(&stored.name));
         ProgressReporter::stderr().notice(&format!("it stays paused, so these runs need `{resume}`"));
     }
+
     if let Some(task) = task {
         warn_if_no_device_fits(&mut session, &task).await;
     }
@@ -170,13 +180,13 @@ type OptionalJson = Option<Box<RawValue>>;
 
 /// The task or the flow of each run.
 async fn work(
-    place: &NodePaths,
+    paths: &NodePaths,
     session: &mut NodeSession,
     args: &ScheduleAddArgs,
 ) -> Result<(OptionalJson, OptionalJson), CliError> {
     let submitter = args.task.submitter.as_ref();
     let flow = match (&args.flow, &args.template) {
-        (Some(file), _) => Some(flow::read(file, &args.set, Some(place)).map(|(flow, _, files)| (flow, Some(files)))?),
+        (Some(file), _) => Some(flow::read(file, &args.set, Some(paths)).map(|(flow, _, files)| (flow, Some(files)))?),
         (None, Some(name)) => {
             let task = stored_template::find(session, name).await?;
             let stored = stored_template::to_run(session, &task).await?;
@@ -191,12 +201,14 @@ async fn work(
             let hint = "write them into the flow; only --submitter and --with apply to all of its tasks";
             return Err(CliError::usage("--flow and --template take no flags for tasks", hint));
         }
-        flow::supply_programs(&mut flow, ProgramSupply::new(place, ClientPolicy::STORED_WORK), &args.files.with)
+
+        flow::supply_programs(&mut flow, ProgramSupply::new(paths, ClientPolicy::STORED_WORK), &args.files.with)
             .await?;
         if let Some(files) = files {
             let options = SendOptions { is_confirmed: args.files.yes, is_keyed: false, keeps_links: false };
-            files.prepare(place, &mut flow, ClientPolicy::STORED_WORK, options).await?;
+            files.prepare(paths, &mut flow, ClientPolicy::STORED_WORK, options).await?;
         }
+
         return Ok((None, Some(raw(flow::body(flow, &args.set, submitter)?)?)));
     }
     if !args.set.set.is_empty() {
@@ -212,21 +224,21 @@ async fn work(
         return Err(CliError::usage("the schedule has nothing to run", hint));
     }
     if let Some(mut map) = scheduled_map(args)? {
-        let mut task = map.task(place, session).await?;
+        let mut task = map.task(paths, session).await?;
         request::apply_flags(&mut task, &args.task)?;
         request::check(task.clone())?;
         return Ok((Some(request::to_raw(&task.into())), None));
     }
 
     let mut task = if args.argv.is_empty() {
-        written_task(place, session, args).await?
+        written_task(paths, session, args).await?
     } else if let Some(service) = &args.service {
-        let mut files = listed_command(place, args)?;
+        let mut files = listed_command(paths, args)?;
         files.spec.secrets.extend(super::service_secrets::secrets_of(&mut session.client.another(), service).await?);
-        kept_folder::prepare(place, session, &mut files, FolderUser::Schedule).await?;
+        kept_folder::prepare(paths, session, &mut files, FolderUser::Schedule).await?;
         command_task(args, &files)?.into()
     } else {
-        let mut files = listed_command(place, args)?;
+        let mut files = listed_command(paths, args)?;
         warn_ahead(&files.spec, &files.stager, &command(args, &files));
         if args.files.volume.is_none()
             && args.files.checkpoint.is_none()
@@ -237,7 +249,8 @@ async fn work(
             ProgressReporter::stderr()
                 .notice("rc-node: each run starts without the files that earlier runs wrote; --here keeps them");
         }
-        kept_folder::prepare(place, session, &mut files, FolderUser::Schedule).await?;
+
+        kept_folder::prepare(paths, session, &mut files, FolderUser::Schedule).await?;
         command_task(args, &files)?.into()
     };
     if args.all {
@@ -247,10 +260,10 @@ async fn work(
 }
 
 /// Checks the command after `--`, and lists its files.
-fn listed_command(place: &NodePaths, args: &ScheduleAddArgs) -> Result<CommandFiles, CliError> {
+fn listed_command(paths: &NodePaths, args: &ScheduleAddArgs) -> Result<CommandFiles, CliError> {
     let mut files = CommandFiles::open(&args.files, args.files.naming(&args.argv, false))?;
     request::check(command_task(args, &files)?)?;
-    files.list(place)?;
+    files.list(paths)?;
     Ok(files)
 }
 
@@ -268,7 +281,7 @@ fn command_task(args: &ScheduleAddArgs, files: &CommandFiles) -> Result<TaskRequ
 }
 
 /// The task of `--type` or `--file`, as `submit` would send it.
-async fn written_task(place: &NodePaths, session: &NodeSession, args: &ScheduleAddArgs) -> Result<RawObject, CliError> {
+async fn written_task(paths: &NodePaths, session: &NodeSession, args: &ScheduleAddArgs) -> Result<RawObject, CliError> {
     let submit = SubmitArgs {
         task_type: args.task_type.clone(),
         payload: args.payload.clone(),
@@ -278,16 +291,16 @@ async fn written_task(place: &NodePaths, session: &NodeSession, args: &ScheduleA
         files: args.files.clone(),
         ..SubmitArgs::default()
     };
-    let (mut tasks, mut files) = SubmitTasks::read(&submit, &SubmitInput::read(place, &submit).await?)?;
+    let (mut tasks, mut files) = SubmitTasks::read(&submit, &SubmitInput::read(paths, &submit).await?)?;
     let draft = tasks.checked_draft(&files)?;
-    let supply = ProgramSupply::of_flags(place, ClientPolicy::STORED_WORK, &args.files, &args.task);
+    let supply = ProgramSupply::of_flags(paths, ClientPolicy::STORED_WORK, &args.files, &args.task);
     tasks.supply_programs(&draft, supply).await?;
 
-    files.list(place)?;
+    files.list(paths)?;
     if let Some(payload) = draft.command() {
         warn_ahead(&files.spec, &files.stager, &payload);
     }
-    kept_folder::prepare(place, session, &mut files, FolderUser::Schedule).await?;
+    kept_folder::prepare(paths, session, &mut files, FolderUser::Schedule).await?;
     let task = tasks.with_files(&files)?.single().cloned();
     task.ok_or_else(|| CliError::usage("the file has several tasks", "put them into a flow: --flow FILE"))
 }
@@ -296,7 +309,8 @@ async fn written_task(place: &NodePaths, session: &NodeSession, args: &ScheduleA
 fn scheduled_map(args: &ScheduleAddArgs) -> Result<Option<RemoteMap>, CliError> {
     let Some(mut map) = args.map.clone() else { return Ok(None) };
     // Each run does what is new.
-    (map.resume, map.detach) = (true, true);
+    map.resume = true;
+    map.detach = true;
     map.each.task.name.get_or_insert_with(|| args.schedule.clone());
 
     let hint = "write the files as DEVICE:/path, also those of this device; `rc-node help map-jobs` has an example";
@@ -307,15 +321,15 @@ fn scheduled_map(args: &ScheduleAddArgs) -> Result<Option<RemoteMap>, CliError> 
 }
 
 /// The command or the flow with its files, if the schedule has one.
-async fn preview(place: &NodePaths, args: &ScheduleAddArgs) -> Result<String, CliError> {
+async fn preview(paths: &NodePaths, args: &ScheduleAddArgs) -> Result<String, CliError> {
     if let Some(file) = &args.flow {
-        let (_, plan, files) = flow::read(file, &args.set, Some(place))?;
-        return files.preview(place, &plan, args.files.yes);
+        let (_, plan, files) = flow::read(file, &args.set, Some(paths))?;
+        return files.preview(paths, &plan, args.files.yes);
     }
     if args.argv.is_empty() || scheduled_map(args)?.is_some() {
         return Ok(String::new());
     }
-    let files = listed_command(place, args)?;
+    let files = listed_command(paths, args)?;
     Ok(files.preview(&command(args, &files)))
 }
 
@@ -372,6 +386,7 @@ impl DetailCard for ScheduleView {
         });
         let late = self.late.and_then(|late| Duration::try_from_secs_f64(late).ok()).map(show_duration);
         let by = self.added_by.as_ref().map_or_else(String::new, |device| format!(" by {device}"));
+
         vec![
             ("schedule", StyledCell::new(&self.name)),
             ("when", StyledCell::new(&self.when)),

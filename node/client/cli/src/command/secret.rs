@@ -62,19 +62,22 @@ struct ChangeArgs {
     output: OutputArgs,
 }
 
-pub(super) async fn secret(place: &NodePaths, SecretArgs { verb }: SecretArgs) -> Result<u8, CliError> {
+pub(super) async fn secret(paths: &NodePaths, SecretArgs { verb }: SecretArgs) -> Result<u8, CliError> {
     let mut request = SecretRequest::default();
     if let SecretVerb::Set(args) | SecretVerb::Share(args) = &verb {
         let name = if args.value.is_some() { "=" } else { &args.name };
         check_name(name).map_err(|why| CliError::usage(why, ""))?;
-        (request.devices, request.force) = (args.devices.clone(), args.force);
+        request.devices = args.devices.clone();
+        request.force = args.force;
     }
+
     if let SecretVerb::Set(args) = &verb {
         request.value_base64 = Some(data_encoding::BASE64.encode(&value::read(&args.name)?));
     }
+
     let body = serde_json::to_vec(&request).unwrap_or_default();
     // A device on which `exec` runs without a node has secrets, too.
-    let mut session = NodeSession::daemon_or_embedded(place, CommandPermission::Needed).await?;
+    let mut session = NodeSession::daemon_or_embedded(paths, CommandPermission::Needed).await?;
     let done = async {
         let (call, output) = match &verb {
             SecretVerb::Ls(output) => {
@@ -84,9 +87,11 @@ pub(super) async fn secret(place: &NodePaths, SecretArgs { verb }: SecretArgs) -
             SecretVerb::Share(args) => (SHARE_SECRET.of(&args.name).body(body), args.output.output),
             SecretVerb::Rm { name, output } => (REMOVE_SECRET.of(name), output.output),
         };
+
         if let Some(removal) = removal(&verb) {
             breakage::confirm(&mut session.client, &removal).await?;
         }
+
         let view = session.client.call(call).await?;
         match output {
             OutputFormat::Table | OutputFormat::Wide => {
@@ -99,6 +104,7 @@ pub(super) async fn secret(place: &NodePaths, SecretArgs { verb }: SecretArgs) -
         }
         Ok(())
     };
+
     let done = done.await;
     session.close();
     done.map(|()| ExitKind::Ok.code())
@@ -122,7 +128,8 @@ async fn services_with(session: &mut NodeSession, secret: &str) -> Vec<String> {
 }
 
 fn tell(view: &SecretView, is_removed: bool, stale_services: &[String]) {
-    let (name, none) = (&view.name, &Vec::new());
+    let name = &view.name;
+    let none = &Vec::new();
     let lines: [(_, &[String]); 6] = [
         (format!("{name} is {}", if is_removed { "removed from" } else { "for" }), &view.devices),
         ("it can also be used and changed from:".to_owned(), if is_removed { none } else { &view.submitters }),

@@ -185,7 +185,7 @@ impl ServeArgs {
     }
 }
 
-pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, CliError> {
+pub(super) async fn serve(paths: &NodePaths, mut args: ServeArgs) -> Result<u8, CliError> {
     if let Some(args) = args.added() {
         kept_folder::add_volume(&mut args.files, &args.service)?;
     }
@@ -195,10 +195,10 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
     if let ServeVerb::Add(args) = &args.verb
         && args.files.dry_run
     {
-        return print_preview(&listed(place, args)?.1);
+        return print_preview(&listed(paths, args)?.1);
     }
 
-    let mut session = NodeSession::daemon(place).await?;
+    let mut session = NodeSession::daemon(paths).await?;
     match &args.verb {
         ServeVerb::Add(args) => {
             confirm_loss(&mut session, &args.service).await?;
@@ -220,7 +220,7 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
     let is_added = matches!(args.verb, ServeVerb::Add(_));
     let (call, wait) = match args.verb {
         ServeVerb::Add(args) => {
-            let body = request_of(place, &session, &args).await?;
+            let body = request_of(paths, &session, &args).await?;
             (ADD_SERVICE.call().body(body), args.wait)
         }
         ServeVerb::Scale { service, replicas, wait } => {
@@ -234,7 +234,7 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
             crate::catalog::breakage::confirm(&mut session.client, &removal).await?;
             (REMOVE_SERVICE.of(&service), DetachFlag { detach: true })
         }
-        ServeVerb::Exec(args) => return beside::exec(place, session, args).await,
+        ServeVerb::Exec(args) => return beside::exec(paths, session, args).await,
         ServeVerb::Logs { service, follow } => return output::logs(&mut session.client, &service, follow).await,
         ServeVerb::Show { service, output } => {
             FormatPrinter::stdout(output.output).one(&session.client.call(SERVICE.of(&service)).await?)?;
@@ -258,7 +258,8 @@ pub(super) async fn serve(place: &NodePaths, mut args: ServeArgs) -> Result<u8, 
         ProgressReporter::stderr().notice(&format!("{name} is unchanged; to restart it: rc-node serve restart {name}"));
     }
     if !wait.detach {
-        let (mut progress, begun) = (ProgressReporter::stderr(), Instant::now());
+        let mut progress = ProgressReporter::stderr();
+        let begun = Instant::now();
         let tell = move |text: &str| {
             if progress.is_terminal() || begun.elapsed() >= QUIET_TIME {
                 progress.tell(text, "");
@@ -311,22 +312,22 @@ fn task(args: &ServeAddArgs, files: &CommandFiles) -> Result<TaskRequest, CliErr
 }
 
 /// Checks a service's task and lists its files. Returns them with the text of `--dry-run`.
-fn listed(place: &NodePaths, args: &ServeAddArgs) -> Result<(CommandFiles, String), CliError> {
+fn listed(paths: &NodePaths, args: &ServeAddArgs) -> Result<(CommandFiles, String), CliError> {
     let mut files = CommandFiles::open(&args.files, args.files.naming(&args.argv, false))?;
     // A kept folder has its dates, as it has here.
     files.stager.options.is_keyed = !args.files.here;
     let draft = task(args, &files)?;
     request::check(draft.clone())?;
 
-    files.list(place)?;
+    files.list(paths)?;
     let text = files.preview(&CommandPayload::decode(draft.payload.get().as_bytes()));
     Ok((files, text))
 }
 
 /// Stores the files of a service, and returns the request for it.
-async fn request_of(place: &NodePaths, session: &NodeSession, args: &ServeAddArgs) -> Result<Vec<u8>, CliError> {
-    let (mut files, _) = listed(place, args)?;
-    kept_folder::prepare(place, session, &mut files, FolderUser::Service).await?;
+async fn request_of(paths: &NodePaths, session: &NodeSession, args: &ServeAddArgs) -> Result<Vec<u8>, CliError> {
+    let (mut files, _) = listed(paths, args)?;
+    kept_folder::prepare(paths, session, &mut files, FolderUser::Service).await?;
 
     let mut request = ServiceRequest::default();
     request.name = args.service.clone();

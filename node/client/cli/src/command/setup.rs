@@ -202,6 +202,7 @@ async fn join_cluster(
                 answer => text = answer,
             }
         }
+
         match async { joining::enter(paths, args, joining::read(&text)?).await }.await {
             Err(error) if questions.asks && (error.exit == ExitKind::Usage || error.what == joining::NOT_FOUND) => {
                 error.print()

@@ -13,8 +13,8 @@ use rc_node_model::routes::{FLOW, TASK};
 use rc_scheduler::Status;
 use serde::Serialize;
 
-pub(super) async fn show(place: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn show(paths: &NodePaths, args: IdArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let mut output = FormatPrinter::stdout(args.output.output);
     let target = job::resolve(&mut session, &args.id, JobIntent::Show).await?;
     if let Some(found) = target.job {

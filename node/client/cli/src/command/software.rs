@@ -52,18 +52,21 @@ struct EntryArgs {
     output: OutputArgs,
 }
 
-pub(super) async fn software(place: &NodePaths, args: SoftwareArgs) -> Result<u8, CliError> {
+pub(super) async fn software(paths: &NodePaths, args: SoftwareArgs) -> Result<u8, CliError> {
     let (SoftwareVerb::Ls { software: typed, output }
     | SoftwareVerb::Update(EntryArgs { software: typed, output })
     | SoftwareVerb::Rm(EntryArgs { software: typed, output })) = &args.verb;
-    let (with, mut out) = (expanded(typed, place)?, FormatPrinter::stdout(output.output));
+    let with = expanded(typed, paths)?;
+    let mut out = FormatPrinter::stdout(output.output);
     // A device on which `exec` has run without a node has software, too.
-    let mut session = NodeSession::daemon_or_embedded(place, CommandPermission::Needed).await?;
+    let mut session = NodeSession::daemon_or_embedded(paths, CommandPermission::Needed).await?;
+
     let done = async {
         let list = session.client.call(SOFTWARE.call()).await?;
         if with.is_empty() {
             return print_list(&mut out, &list);
         }
+
         let entry = find(&list, &with)?;
         match args.verb {
             SoftwareVerb::Ls { .. } => print_entry(&mut out, entry),
@@ -85,6 +88,7 @@ pub(super) async fn software(place: &NodePaths, args: SoftwareArgs) -> Result<u8
             }
         }
     };
+
     let done = done.await;
     session.close();
     done.map(|()| ExitKind::Ok.code())
@@ -129,6 +133,7 @@ fn print_entry(out: &mut FormatPrinter<Stdout>, entry: &SoftwareView) -> Result<
     if !matches!(out.format(), OutputFormat::Table | OutputFormat::Wide) {
         return print_done(out, entry, &entry.id, "");
     }
+
     out.list(&[entry])?;
     out.text("\n")?;
     let mut rows = BTreeMap::<_, Vec<&str>>::new();
@@ -137,6 +142,7 @@ fn print_entry(out: &mut FormatPrinter<Stdout>, entry: &SoftwareView) -> Result<
             rows.entry((name(package), package.version.as_str())).or_default().push(&section.platform);
         }
     }
+
     let rows = rows.into_iter().map(|((name, version), platforms)| PackageRow { name, version, platforms });
     out.list(&rows.collect::<Vec<_>>())?;
     for section in &entry.platforms {
@@ -166,7 +172,8 @@ fn changes(SoftwareUpdated { before, now, .. }: &SoftwareUpdated) -> String {
     if before.id == now.id {
         return format!("{} has the newest versions\n", now.with.join(" "));
     }
-    let (old, new) = (versions(before), versions(now));
+    let old = versions(before);
+    let new = versions(now);
     let names: BTreeSet<_> = old.keys().chain(new.keys()).filter(|name| old.get(*name) != new.get(*name)).collect();
     let line = |name: &String| {
         let [old, new] = [&old, &new].map(|versions| versions.get(name).map_or("none", String::as_str));
@@ -190,6 +197,7 @@ impl TableRow for SoftwareView {
                     entry.strip_prefix(name).is_some_and(is_end) || name.strip_prefix("apt:") == Some(entry)
                 })
         };
+
         let named = versions(self).into_iter().filter(|(name, _)| is_named(name));
         let named = named.map(|(name, version)| format!("{} {version}", name.rsplit(':').next().unwrap_or(&name)));
         let solved = || self.platforms.iter().filter(|section| section.unsolved.is_none());

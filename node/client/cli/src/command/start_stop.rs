@@ -22,10 +22,10 @@ pub(crate) enum StartStopVerb {
     },
 }
 
-pub(super) async fn run(verb: StartStopVerb, place: &NodePaths) -> Result<u8, CliError> {
+pub(super) async fn run(verb: StartStopVerb, paths: &NodePaths) -> Result<u8, CliError> {
     match verb {
-        StartStopVerb::Start => node_control::start(place).await,
-        StartStopVerb::Stop => node_control::stop(place).await,
-        StartStopVerb::Restart { now } => node_control::restart(place, now).await,
+        StartStopVerb::Start => node_control::start(paths).await,
+        StartStopVerb::Stop => node_control::stop(paths).await,
+        StartStopVerb::Restart { now } => node_control::restart(paths, now).await,
     }
 }

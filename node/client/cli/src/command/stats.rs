@@ -31,8 +31,8 @@ pub(crate) struct StatsArgs {
     output: OutputArgs,
 }
 
-pub(super) async fn stats(place: &NodePaths, args: StatsArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn stats(paths: &NodePaths, args: StatsArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let by = if args.by == "type" { GroupBy::Type } else { GroupBy::Device };
     let query = StatsQuery { period: Some(args.period.clone()), by: Some(by) };
     let view = session.client.call(STATS.call().query(&query)).await?;
@@ -51,15 +51,18 @@ pub(super) async fn stats(place: &NodePaths, args: StatsArgs) -> Result<u8, CliE
             } else {
                 StatsRowView { device: name, ..view.total.clone() }
             };
+
             rows.push(all);
             output.list(&rows)?;
         }
     }
+
     let mut progress = ProgressReporter::stderr();
     if !view.silent.is_empty() {
         let names = view.silent.join(", ");
         progress.notice(&format!("not responding: {names}; tasks that only they have a record of are not counted"));
     }
+
     if !view.partial.is_empty() {
         progress.notice(&format!("too many tasks on {}: only the newest are counted", view.partial.join(", ")));
     }

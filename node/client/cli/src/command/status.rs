@@ -7,8 +7,8 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_model::routes::CLUSTER;
 
-pub(super) async fn status(place: &NodePaths, args: StatusArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn status(paths: &NodePaths, args: StatusArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let status = session.client.call(CLUSTER.call()).await?;
     FormatPrinter::stdout(args.output.output).one(&status)?;
     if matches!(args.output.output, OutputFormat::Table | OutputFormat::Wide) {

@@ -67,7 +67,7 @@ fn described(entry: &TreeEntry) -> (BytePath, u64, Option<i64>) {
 }
 
 /// Does for a command what no input tells. Returns the software to add.
-async fn prepare_task(place: &NodePaths, task: &str, is_keyed: bool) -> Result<Vec<String>, CliError> {
+async fn prepare_task(paths: &NodePaths, task: &str, is_keyed: bool) -> Result<Vec<String>, CliError> {
     let fields: Value = serde_json::from_str(task).map_err(|error| CliError::usage(error.to_string(), ""))?;
     let devices = |list| serde_json::from_value(fields["requirements"][list].clone()).unwrap_or_default();
     let supply = ProgramSupply {
@@ -75,40 +75,41 @@ async fn prepare_task(place: &NodePaths, task: &str, is_keyed: bool) -> Result<V
         is_fixed: is_keyed,
         only_devices: devices("only_devices"),
         exclude_devices: devices("exclude_devices"),
-        ..ProgramSupply::new(place, ClientPolicy::COMMAND)
+        ..ProgramSupply::new(paths, ClientPolicy::COMMAND)
     };
     let added = supply.for_request(task.as_bytes()).await;
 
     let outline = JobOutline::of(&CommandSpec::default(), is_keyed);
-    let mut client = ApiClient::new(&place.socket);
-    prepare(place, &mut client, ClientPolicy::COMMAND, outline, &mut InputStager::default()).await?;
+    let mut client = ApiClient::new(&paths.socket);
+    prepare(paths, &mut client, ClientPolicy::COMMAND, outline, &mut InputStager::default()).await?;
     Ok(added.of(&fields["payload"]).unwrap_or_default().to_vec())
 }
 
-pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Result<u8, CliError> {
+pub(super) async fn store_input(paths: &NodePaths, args: StoreInputArgs) -> Result<u8, CliError> {
     let mut output = FormatPrinter::stdout(OutputFormat::Json);
     if let Some(task) = &args.for_task {
-        let with = prepare_task(place, task, args.keyed).await?;
+        let with = prepare_task(paths, task, args.keyed).await?;
         return output.json(&json!({ "with": with })).map(|()| ExitKind::Ok.code());
     } else if let Some(value) = args.as_entry.or_else(|| args.as_software.then(|| format!("@{}", args.path.display())))
     {
-        let with = crate::software::expanded(&[value], place)?;
+        let with = crate::software::expanded(&[value], paths)?;
         return output.json(&json!({ "with": with })).map(|()| ExitKind::Ok.code());
     } else if args.as_project {
         let mut flags = CommandFlags { project: true, ..CommandFlags::default() };
-        crate::software::expand_projects(&mut flags, Some(place))?;
+        crate::software::expand_projects(&mut flags, Some(paths))?;
         let env = BTreeMap::from_iter(flags.env.iter().filter_map(|variable| variable.split_once('=')));
         return output.json(&json!({ "with": flags.with, "env": env })).map(|()| ExitKind::Ok.code());
     }
 
-    let mut options = SendOptions { is_confirmed: args.yes, is_keyed: false, keeps_links: false }.walk(&place.data_dir);
+    let mut options = SendOptions { is_confirmed: args.yes, is_keyed: false, keeps_links: false }.walk(&paths.data_dir);
     options.selection = if args.as_data { TreeSelection::Data } else { TreeSelection::Sources(args.without) };
     if args.as_folder {
         options.selection = options.selection.into_folder();
     }
-    let (mut here, mut hints) = (None, FolderHints::default());
+    let mut here = None;
+    let mut hints = FolderHints::default();
     let tree = args.path.is_dir().then(|| {
-        walk(place, &args.path, &options).or_else(|error| walk_without_targets(place, &args.path, &options, error))
+        walk(paths, &args.path, &options).or_else(|error| walk_without_targets(paths, &args.path, &options, error))
     });
     let (source, listed) = match tree {
         None => (LocalSource::open_file(&args.path)?, Vec::new()),
@@ -119,20 +120,21 @@ pub(super) async fn store_input(place: &NodePaths, args: StoreInputArgs) -> Resu
         Some(tree) => {
             let tree = tree?;
             if args.as_folder {
-                place.user.notice(&folder_summary(&args.path, &tree));
+                paths.user.notice(&folder_summary(&args.path, &tree));
                 let origin = here.insert(folder_origin(&args.path, Some(&tree)));
                 if !args.keyed && !args.list_only {
                     hints.below_home = below_home(origin);
                     hints.links = folder_links(&tree);
-                    add_folder_hints(&mut hints, place, &mut ApiClient::new(&place.socket), &origin.path, &tree).await;
+                    add_folder_hints(&mut hints, paths, &mut ApiClient::new(&paths.socket), &origin.path, &tree).await;
                 }
             }
+
             // The first entry is the directory itself.
             let listed = tree.entries().iter().skip(1).map(described).collect();
             (LocalSource::Directory(if args.keyed { tree.without_dates() } else { tree }), listed)
         }
     };
-    let entry = if args.list_only { None } else { Some(source.store(place, String::new()).await?) };
+    let entry = if args.list_only { None } else { Some(source.store(paths, String::new()).await?) };
     output
         .json(&json!({ "entry": entry, "here": here, "hints": hints, "listed": listed }))
         .map(|()| ExitKind::Ok.code())

@@ -15,9 +15,9 @@ pub(super) struct StoredSettings {
 }
 
 impl StoredSettings {
-    pub(super) fn find(place: &NodePaths) -> Result<Self, CliError> {
-        let autostart = serving(place);
-        let named = place.config().or_else(|| autostart.as_ref()?.launch.option("--config").map(Path::new));
+    pub(super) fn find(paths: &NodePaths) -> Result<Self, CliError> {
+        let autostart = serving(paths);
+        let named = paths.config().or_else(|| autostart.as_ref()?.launch.option("--config").map(Path::new));
         let path = named.map(PathBuf::from).or_else(|| paths::config_file(&|name| std::env::var_os(name)));
         let path = path.ok_or_else(|| CliError::usage("there is no home directory", "name a file with --config"))?;
         Ok(Self { path, autostart })
@@ -40,24 +40,24 @@ impl StoredSettings {
     }
 
     /// Replaces a list. An empty one is removed.
-    pub(super) fn set_list(&mut self, place: &NodePaths, name: &str, entries: &[String]) -> Result<(), CliError> {
+    pub(super) fn set_list(&mut self, paths: &NodePaths, name: &str, entries: &[String]) -> Result<(), CliError> {
         let key = SettingKey::find(name).map_err(invalid)?;
         let value = key.to_toml(entries).map_err(invalid)?;
-        change(place, &self.path, &key, (!entries.is_empty()).then_some(&value))?;
-        super::last_run::LastRun::drop_overrides(place, &key)?;
+        change(paths, &self.path, &key, (!entries.is_empty()).then_some(&value))?;
+        super::last_run::LastRun::drop_overrides(paths, &key)?;
 
         if let Some(autostart) = &self.autostart {
             drop_options(autostart, |word| key.value_in(word).is_some())?;
-            self.autostart = serving(place);
+            self.autostart = serving(paths);
         }
         Ok(())
     }
 }
 
-pub(super) fn change(place: &NodePaths, path: &Path, key: &SettingKey, value: Option<&str>) -> Result<(), CliError> {
+pub(super) fn change(paths: &NodePaths, path: &Path, key: &SettingKey, value: Option<&str>) -> Result<(), CliError> {
     let file = ConfigFile::open(path, true).map_err(invalid)?;
     let check = |text: &ConfigText| {
-        place.check(&file.settings(text).map_err(invalid)?.resolve(place.data_dir.clone(), None).map_err(invalid)?)
+        paths.check(&file.settings(text).map_err(invalid)?.resolve(paths.data_dir.clone(), None).map_err(invalid)?)
     };
     let Some(text) = file.text.with(key, value) else {
         check(&file.text)?;
@@ -66,12 +66,15 @@ pub(super) fn change(place: &NodePaths, path: &Path, key: &SettingKey, value: Op
             "change it in an editor",
         ));
     };
+
     // Wrong settings can be removed one by one.
     if value.is_some() || check(&file.text).is_ok() {
         check(&text)?;
     }
+
     if text == file.text {
         return Ok(());
     }
+
     file.save(&text).map_err(|error| CliError::file("write", path.display(), &error).with_exit(ExitKind::Failed))
 }

@@ -35,6 +35,7 @@ pub(super) async fn to_run(session: &mut NodeSession, task: &str) -> Result<Box<
     if !has_token && !text.contains("\"secrets\":") {
         return Ok(flow);
     }
+
     let author = session.client.call(TASK.of(task).query(&NOT_LIVE)).await?.acceptor_id.unwrap_or_default();
     let me = session.client.call(PEERS.call()).await?.into_iter().find(|peer| peer.me).map(|peer| peer.id);
     let is_mine = |secret: &SecretView| me.as_ref().is_none_or(|me| secret.device_ids.contains(me));
@@ -42,6 +43,7 @@ pub(super) async fn to_run(session: &mut NodeSession, task: &str) -> Result<Box<
     let Some(secret) = secrets.iter().find(|it| is_mine(it) && !it.device_ids.contains(&author)) else {
         return Ok(flow);
     };
+
     let why = format!("it was stored on a device that may not use {}", secret.name);
     let hint = "read it with `rc-node template show`, and add it again on this device";
     Err(CliError::new(ExitKind::Failed, "the template uses secrets and was not run", why, hint))

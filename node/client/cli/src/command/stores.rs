@@ -16,32 +16,35 @@ use std::collections::BTreeMap;
 /// Characters of a hash in the narrow table.
 const HASH_CHARS: usize = 12;
 
-pub(super) async fn prune(place: &NodePaths, dry_run: bool, format: OutputFormat) -> Result<u8, CliError> {
+pub(super) async fn prune(paths: &NodePaths, dry_run: bool, format: OutputFormat) -> Result<u8, CliError> {
     let call = PRUNE_STORES.call().query(&PruneQuery { dry_run });
-    let view = NodeSession::daemon(place).await?.client.call(call).await?;
+    let view = NodeSession::daemon(paths).await?.client.call(call).await?;
     let mut out = FormatPrinter::stdout(format);
     if matches!(format, OutputFormat::Json | OutputFormat::Jsonl) {
         out.json(&view)?;
         return Ok(exit_code(&view));
     }
+
     print_devices(&mut out, &view, kept_words, ["", ""])?;
     let mut progress = ProgressReporter::stderr();
     if dry_run {
         progress.notice("nothing was deleted; FREED is what `rc-node blob prune` would free");
     }
+
     if view.devices.iter().any(|store| store.results > 0) {
         progress.notice("results stay: `rc-node blob ls --all` names their tasks, and `rc-node rm TASK` frees them");
     }
     Ok(exit_code(&view))
 }
 
-pub(super) async fn list(place: &NodePaths, limit: Option<usize>, format: OutputFormat) -> Result<u8, CliError> {
-    let view = NodeSession::daemon(place).await?.client.call(STORES.call().query(&StoresQuery { limit })).await?;
+pub(super) async fn list(paths: &NodePaths, limit: Option<usize>, format: OutputFormat) -> Result<u8, CliError> {
+    let view = NodeSession::daemon(paths).await?.client.call(STORES.call().query(&StoresQuery { limit })).await?;
     let mut out = FormatPrinter::stdout(format);
     if matches!(format, OutputFormat::Json | OutputFormat::Jsonl) {
         out.json(&view)?;
         return Ok(ExitKind::Ok.code());
     }
+
     // Devices that have a blob for the same reason share a row.
     let mut rows = BTreeMap::new();
     for store in &view.devices {
@@ -50,22 +53,26 @@ pub(super) async fn list(place: &NodePaths, limit: Option<usize>, format: Output
             rows.entry(key).or_insert(HoldingRow { holding, devices: Vec::new() }).devices.push(&store.device);
         }
     }
+
     let mut rows = Vec::from_iter(rows.into_values());
     if format == OutputFormat::Id {
         rows.dedup_by(|one, other| one.holding.blob == other.holding.blob);
         out.list(&rows)?;
         return Ok(ExitKind::Ok.code());
     }
+
     if !rows.is_empty() {
         out.list(&rows)?;
         out.text("\n")?;
     }
+
     let note = |store: &StoreView| {
         let more = store.more.filter(|more| *more > 0).map(|more| format!("{more} smaller ones not listed (--limit)"));
         let prunable = (store.prunable > 0).then(|| format!("{} can be pruned", show_size(store.prunable)));
         let parts = [Some(kept_words(store)), prunable, more].into_iter().flatten();
         parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
     };
+
     print_devices(&mut out, &view, note, ["", ""])?;
     Ok(ExitKind::Ok.code())
 }

@@ -83,26 +83,29 @@ struct TypeRow {
     without: Vec<UnsupportedDevice>,
 }
 
-pub(super) async fn task(place: &NodePaths, args: TaskArgs) -> Result<u8, CliError> {
+pub(super) async fn task(paths: &NodePaths, args: TaskArgs) -> Result<u8, CliError> {
     let output = match args.verb {
         TaskVerb::Types { output } => output,
         TaskVerb::Register { name, file, function, params } => {
-            return register::register(place, name, &file, function, params).await;
+            return register::register(paths, name, &file, function, params).await;
         }
-        TaskVerb::Unregister { name } => return register::unregister(place, &name).await,
+        TaskVerb::Unregister { name } => return register::unregister(paths, &name).await,
     };
-    let mut session = NodeSession::daemon(place).await?;
+
+    let mut session = NodeSession::daemon(paths).await?;
     let peers = session.client.call(PEERS.call()).await?;
     let mut rows = rows(&peers);
     let modules: BTreeSet<String> =
         catalog::list::<ModuleKind>(&mut session).await?.into_iter().map(|entry| entry.name).collect();
     // A device that runs `wasm` tasks runs the registered modules, too.
     let wasm = rows.iter().position(|row| row.task_type == "wasm");
+
     for name in modules {
         let (devices, without) =
             wasm.map_or_else(Default::default, |at| (rows[at].devices.clone(), rows[at].without.clone()));
         rows.push(TypeRow { task_type: name, devices, without });
     }
+
     FormatPrinter::stdout(output.output).list(&rows)?;
     Ok(ExitKind::Ok.code())
 }
@@ -139,12 +142,14 @@ fn why_not(peer: &PeerView, task_type: &str) -> Option<UnavailableReason> {
         };
         return Some(why);
     }
+
     if peer.only_submits() {
         return Some(UnavailableReason::OnlySubmits);
     }
     if !peer.answers() {
         return Some(UnavailableReason::NotResponding);
     }
+
     (!peer.blocked.is_empty()).then(|| UnavailableReason::Blocked(peer.why_blocked()))
 }
 

@@ -39,30 +39,30 @@ fn becomes(entries: &[&Value]) -> String {
     format!("{}{}", known.sum::<usize>(), if is_open { " or more" } else { "" })
 }
 
-pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8, CliError> {
+pub(super) async fn template(paths: &NodePaths, args: TemplateArgs) -> Result<u8, CliError> {
     match args.verb {
-        TemplateVerb::Add { name, file, software } => add(place, &name, &file, &software.with).await,
+        TemplateVerb::Add { name, file, software } => add(paths, &name, &file, &software.with).await,
         TemplateVerb::Run { name, set, run } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let task = find(&mut session, &name).await?;
             let flow = to_run(&mut session, &task).await?;
             let mut flow = flow::of_template(&name, flow.get(), &set)?;
-            let supply = ProgramSupply::new(place, ClientPolicy::TASK_LIST);
+            let supply = ProgramSupply::new(paths, ClientPolicy::TASK_LIST);
             let supply = ProgramSupply { is_fixed: run.idempotency_key.is_some(), ..supply };
             flow::supply_programs(&mut flow, supply, &run.software.with).await?;
 
             let flow = flow::FlowRun { flow, files: Default::default(), has_folder: false, is_confirmed: false };
-            flow::run(place, &mut session, flow, &set, &run).await
+            flow::run(paths, &mut session, flow, &set, &run).await
         }
         TemplateVerb::Show { name } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let task = find(&mut session, &name).await?;
             let flow = definition(&mut session, &task).await?;
             FormatPrinter::stdout(OutputFormat::Json).json(&value(&flow))?;
             Ok(ExitKind::Ok.code())
         }
         TemplateVerb::Ls { output } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let mut rows = Vec::new();
             for ListedEntry { name, task_id } in catalog::list::<TemplateKind>(&mut session).await? {
                 let flow = definition(&mut session, &task_id).await?;
@@ -71,16 +71,18 @@ pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8
                     Value::Array(tasks) => tasks.iter().collect(),
                     tasks => tasks.as_object().into_iter().flat_map(serde_json::Map::values).collect(),
                 };
-                let (tasks, becomes) = (entries.len(), becomes(&entries));
+                let tasks = entries.len();
+                let becomes = becomes(&entries);
                 let description = flow["description"].as_str().map(str::to_owned);
                 rows.push(TemplateRow { name, task_id, description, tasks, becomes });
             }
+
             rows.sort_by(|a, b| a.name.cmp(&b.name));
             FormatPrinter::stdout(output.output).list(&rows)?;
             Ok(ExitKind::Ok.code())
         }
         TemplateVerb::Rm { name } => {
-            let mut session = NodeSession::daemon(place).await?;
+            let mut session = NodeSession::daemon(paths).await?;
             let (history, _) = catalog::find::<TemplateKind>(&mut session, &name, missing(&name)).await?;
             catalog::remove::<TemplateKind>(&mut session, &name, &history).await?;
             Ok(ExitKind::Ok.code())
@@ -88,11 +90,12 @@ pub(super) async fn template(place: &NodePaths, args: TemplateArgs) -> Result<u8
     }
 }
 
-async fn add(place: &NodePaths, name: &str, file: &str, with: &[String]) -> Result<u8, CliError> {
+async fn add(paths: &NodePaths, name: &str, file: &str, with: &[String]) -> Result<u8, CliError> {
     let refused = |why| CliError::usage(format!("{name:?} is not a valid name for a template: it {why}"), "");
     let name = &checked(name, "_-., ").map_err(refused)?;
-    let mut flow = flow::read_template(place, file).await?;
-    flow::supply_programs(&mut flow, ProgramSupply::new(place, ClientPolicy::STORED_WORK), with).await?;
+    let mut flow = flow::read_template(paths, file).await?;
+    flow::supply_programs(&mut flow, ProgramSupply::new(paths, ClientPolicy::STORED_WORK), with).await?;
+
     let flow = to_raw_value(&flow).map_err(|error| flow::not_valid(&error.to_string()))?;
     // Older devices read the template, too.
     let flow =
@@ -101,7 +104,8 @@ async fn add(place: &NodePaths, name: &str, file: &str, with: &[String]) -> Resu
     if bytes > TEMPLATE_BYTES_MAX {
         return Err(flow::not_valid(&format!("it has {bytes} bytes; the limit is {TEMPLATE_BYTES_MAX}")));
     }
-    let mut session = NodeSession::daemon(place).await?;
+
+    let mut session = NodeSession::daemon(paths).await?;
     let entry = NewEntry::<TemplateKind> { name, metadata: &(), payload: &flow, blobs: &[] };
     let kept = catalog::put(&mut session, &entry).await?;
     ProgressReporter::stderr().notice(&format!("stored {name} on {}", kept.ack_devices.join(", ")));
@@ -131,7 +135,9 @@ mod tests {
 
     #[test]
     fn the_tasks_of_a_template_are_counted_as_far_as_its_lists_are_known() {
-        let (one, three, open) = (json!({}), json!({"each": [1, 2, 3]}), json!({"each": "{{names}}"}));
+        let one = json!({});
+        let three = json!({"each": [1, 2, 3]});
+        let open = json!({"each": "{{names}}"});
         assert_eq!(becomes(&[&one, &three]), "4");
         assert_eq!(becomes(&[&one, &open]), "2 or more");
     }

@@ -98,6 +98,7 @@ impl TemporaryCluster {
             rc_node_device::identity::join(&data_dir, &ticket.parse().map_err(joining::invalid)?)
                 .map_err(joining::refused)?;
         }
+
         let log = File::create(self.log(index)).and_then(|log| Ok((log.try_clone()?, log)));
         let (out, err) = log.map_err(|error| failed("cannot write a log", error))?;
         let mut command = self.command(index)?;
@@ -105,6 +106,7 @@ impl TemporaryCluster {
         // Ctrl-C must reach only this process, which then stops its nodes in order.
         #[cfg(unix)]
         command.process_group(0);
+
         #[cfg(windows)]
         command.creation_flags(NEW_PROCESS_GROUP);
         let child = command
@@ -117,6 +119,7 @@ impl TemporaryCluster {
             .stderr(err)
             .spawn()
             .map_err(|error| failed("cannot start a node", error))?;
+
         self.children.push(child);
         let answers = async {
             while self.client(index).connect().await.is_err() {
@@ -128,6 +131,7 @@ impl TemporaryCluster {
             }
             true
         };
+
         match tokio::time::timeout(START_TIME_MAX, answers).await {
             Ok(true) => Ok(()),
             _ => Err(self.complain("a node did not start")),

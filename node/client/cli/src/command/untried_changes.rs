@@ -108,16 +108,16 @@ fn tried_by(run: &LastRun, data_dir: &Path) -> Vec<SettingChange> {
 
 /// Starts the node, without the untried changes that keep it from starting. Updates `settings` and `run` accordingly.
 pub(super) async fn start_node(
-    place: &NodePaths,
+    paths: &NodePaths,
     settings: &mut DaemonConfig,
     run: &mut LastRun,
 ) -> Result<Box<dyn RunningNode>, StartFailure> {
-    let mut changes = tried_by(run, &place.data_dir);
+    let mut changes = tried_by(run, &paths.data_dir);
     if let Some(why) = run.refusal.clone() {
         // These are the earlier settings, after a failed restart. Unless the cause is known, any change may be at fault.
         if run.refused_key.is_none() {
             for change in &changes {
-                refuse(place, run, change, &why);
+                refuse(paths, run, change, &why);
             }
         }
         changes.clear();
@@ -125,32 +125,32 @@ pub(super) async fn start_node(
 
     // The HTTP server starts last, so its failure would interrupt the tasks that have waited for this start.
     if !changes.is_empty() {
-        for UnusableSetting { key, why } in of_http_server(place, settings, &[]) {
-            if take(&mut changes, key).is_some_and(|change| refuse(place, run, &change, &why)) {
-                reload(place, settings, run)?;
+        for UnusableSetting { key, why } in of_http_server(paths, settings, &[]) {
+            if take(&mut changes, key).is_some_and(|change| refuse(paths, run, &change, &why)) {
+                reload(paths, settings, run)?;
             }
         }
     }
 
     let node = loop {
-        let error = match place.launcher.start(settings, &place.socket).await {
+        let error = match paths.launcher.start(settings, &paths.socket).await {
             Ok(node) => break node,
             Err(error) => error,
         };
         let key = error.setting();
         let is_in_use = matches!(error, NodeLaunchError::Engine(EngineError::InUse(_)));
-        let error = error.explain(&place.data_dir);
+        let error = error.explain(&paths.data_dir);
 
         let at_fault = key.and_then(|key| take(&mut changes, key));
-        if !at_fault.is_some_and(|change| refuse(place, run, &change, &error.why)) {
+        if !at_fault.is_some_and(|change| refuse(paths, run, &change, &error.why)) {
             run.refused_key = key.map(str::to_owned);
             return Err(if is_in_use { StartFailure::DirectoryInUse(error) } else { error.into() });
         }
-        reload(place, settings, run)?;
+        reload(paths, settings, run)?;
     };
 
     for change in changes {
-        change.forget(&place.data_dir);
+        change.forget(&paths.data_dir);
     }
     run.http_port = node.http_address().map(|address| address.port());
     Ok(node)
@@ -162,25 +162,25 @@ fn take(changes: &mut Vec<SettingChange>, key: &str) -> Option<SettingChange> {
 }
 
 /// Takes a change back and reports that. Returns `false` if the file cannot be changed.
-fn refuse(place: &NodePaths, run: &mut LastRun, change: &SettingChange, why: &str) -> bool {
+fn refuse(paths: &NodePaths, run: &mut LastRun, change: &SettingChange, why: &str) -> bool {
     if let Err(error) = change.take_back() {
         tracing::error!("cannot take back the change of {}: {}", change.key, error.in_one_line());
         return false;
     }
-    change.forget(&place.data_dir);
+    change.forget(&paths.data_dir);
 
     let notice = format!("the change of {} was taken back: {why}", change.key);
     tracing::error!("{notice}");
     run.taken_back.push(notice);
     run.reread_config();
     // A client reads the notice as soon as the node answers.
-    drop(run.save(place));
+    drop(run.save(paths));
     true
 }
 
 /// Reads the settings again, but keeps what `allow` and `name` may have changed in the running node.
-fn reload(place: &NodePaths, settings: &mut DaemonConfig, run: &LastRun) -> Result<(), CliError> {
-    let mut next = run.settings(place)?;
+fn reload(paths: &NodePaths, settings: &mut DaemonConfig, run: &LastRun) -> Result<(), CliError> {
+    let mut next = run.settings(paths)?;
     next.can_restart = settings.can_restart;
     next.node.set_permissions(settings.node.permissions());
     next.node.name.clone_from(&settings.node.name);

@@ -20,16 +20,16 @@ pub(super) struct UnusableSetting {
 
 /// Tries the ports and the certificate of the file at `path`. The ports of the `running` node count as free.
 pub(super) fn find(
-    place: &NodePaths,
+    paths: &NodePaths,
     path: &Path,
     running: Option<&ClusterView>,
 ) -> Result<Vec<UnusableSetting>, CliError> {
     let file = ConfigFile::open(path, false).map_err(invalid)?;
     let settings =
-        file.settings(&file.text).map_err(invalid)?.resolve(place.data_dir.clone(), None).map_err(invalid)?;
-    place.check(&settings)?;
+        file.settings(&file.text).map_err(invalid)?.resolve(paths.data_dir.clone(), None).map_err(invalid)?;
+    paths.check(&settings)?;
 
-    let last = LastRun::load(&place.data_dir).unwrap_or_default();
+    let last = LastRun::load(&paths.data_dir).unwrap_or_default();
     let mut own_ports = Vec::new();
     if let Some(node) = running {
         own_ports.extend(node.listening.iter().filter_map(|address| Some(socket_address(address)?.port())));
@@ -37,7 +37,7 @@ pub(super) fn find(
     }
 
     let listen: Vec<_> = settings.node.listen.iter().filter_map(|it| socket_address(&it.to_string())).collect();
-    let mut found = of_http_server(place, &settings, &own_ports);
+    let mut found = of_http_server(paths, &settings, &own_ports);
     found.extend(try_addresses(&listen, &own_ports).map(|why| UnusableSetting { key: "listen", why }));
 
     if running.is_some() && !last.has_this_program() {
@@ -49,7 +49,7 @@ pub(super) fn find(
 }
 
 /// Tries the port and the certificate of the HTTP server.
-pub(super) fn of_http_server(place: &NodePaths, settings: &DaemonConfig, own_ports: &[u16]) -> Vec<UnusableSetting> {
+pub(super) fn of_http_server(paths: &NodePaths, settings: &DaemonConfig, own_ports: &[u16]) -> Vec<UnusableSetting> {
     let HttpSetting::On { address, chosen } = settings.http else { return Vec::new() };
 
     let mut found = Vec::new();
@@ -57,9 +57,9 @@ pub(super) fn of_http_server(place: &NodePaths, settings: &DaemonConfig, own_por
         found.push(UnusableSetting { key: "http", why });
     }
     if !settings.page_cert.is_empty()
-        && let Err(error) = place.launcher.check_certificate(&settings.page_cert)
+        && let Err(error) = paths.launcher.check_certificate(&settings.page_cert)
     {
-        found.push(UnusableSetting { key: "page_cert", why: error.explain(&place.data_dir).why });
+        found.push(UnusableSetting { key: "page_cert", why: error.explain(&paths.data_dir).why });
     }
     found
 }

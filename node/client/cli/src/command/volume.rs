@@ -199,7 +199,8 @@ async fn move_to(session: &mut NodeSession, name: &str, device: String, force: b
     tell_of_task(&before);
 
     let mut request = VolumeMoveRequest::default();
-    (request.device, request.force) = (device, force);
+    request.device = device;
+    request.force = force;
     let view = session.client.call(MOVE_VOLUME.of(name).body(serde_json::to_vec(&request).unwrap_or_default())).await?;
 
     let is_taken_over = matches!(before.status, VolumeStatus::Offline | VolumeStatus::Unavailable) && force;

@@ -17,8 +17,8 @@ use rc_node_client::follow::job_view;
 use rc_node_client::resolve::JobIntent;
 use std::time::Instant;
 
-pub(super) async fn wait(place: &NodePaths, args: WaitArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn wait(paths: &NodePaths, args: WaitArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let mut jobs = Vec::new();
     let mut ids = Vec::new();
     let mut namesakes = Vec::new();
@@ -36,7 +36,8 @@ pub(super) async fn wait(place: &NodePaths, args: WaitArgs) -> Result<u8, CliErr
 
     let mut ends = Vec::new();
     for found in jobs {
-        let (id, mut output) = (&found.batch_id, FormatPrinter::stdout(args.output.output));
+        let id = &found.batch_id;
+        let mut output = FormatPrinter::stdout(args.output.output);
         let code = if found.kind == "flow" {
             flow::shown_when_over(&mut session, id, left(), JobDetails::AfterFailure, &mut output).await?
         } else {
@@ -50,9 +51,11 @@ pub(super) async fn wait(place: &NodePaths, args: WaitArgs) -> Result<u8, CliErr
             )
             .await?
         };
+
         if !aftermath::has_ended(code) {
             return Ok(code);
         }
+
         ends.push(Ok(JobEnding { id: found.batch_id, code, began: None }.leave_files(&mut session).await));
     }
     if !ids.is_empty() {
@@ -87,6 +90,7 @@ async fn wait_for_tasks(mut session: NodeSession, args: WaitArgs) -> Result<u8, 
             WaitOutcome::Interrupted => Ok(interrupt.code()),
         };
     }
+
     let code = many(&mut session, &args.ids, args.timeout, &mut interrupt, &mut output, &mut progress).await?;
     if crate::deliver::aftermath::has_ended(code) {
         aftermath::name_files_of(&mut session.client, &args.ids).await;

@@ -8,15 +8,16 @@ use crate::session::NodePaths;
 use rc_node_autostart::host::{AutostartHost, home_of};
 
 /// Refuses the verbs that would only leave files for root, and warns of the others.
-pub(super) fn check(verb: &CliVerb, place: &NodePaths) -> Result<(), CliError> {
+pub(super) fn check(verb: &CliVerb, paths: &NodePaths) -> Result<(), CliError> {
     let Some(AutostartHost { sudo_user: Some(user), home, .. }) = AutostartHost::new() else { return Ok(()) };
     let names_config =
-        || place.config().is_some() || serving(place).is_some_and(|unit| unit.launch.option("--config").is_some());
+        || paths.config().is_some() || serving(paths).is_some_and(|unit| unit.launch.option("--config").is_some());
     let misses_node = || {
-        let users = home_of(&user).map(|home| home.join(DEFAULT_DATA_DIR)).filter(|dir| *dir != place.data_dir);
-        place.data_dir == home.join(DEFAULT_DATA_DIR) && users.is_some_and(|dir| dir.exists())
+        let users = home_of(&user).map(|home| home.join(DEFAULT_DATA_DIR)).filter(|dir| *dir != paths.data_dir);
+        paths.data_dir == home.join(DEFAULT_DATA_DIR) && users.is_some_and(|dir| dir.exists())
     };
     let what = format!("with sudo, this means a node of root, and not that of {user}");
+
     match verb {
         CliVerb::Service(_) | CliVerb::Demo(_) | CliVerb::Completions { .. } | CliVerb::Manpages { .. } => Ok(()),
         CliVerb::Setup(_) => {

@@ -60,16 +60,17 @@ struct PartArgs {
     device: Option<String>,
 }
 
-pub(super) async fn workdir(place: &NodePaths, args: WorkDirArgs) -> Result<u8, CliError> {
-    let mut session = NodeSession::daemon(place).await?;
+pub(super) async fn workdir(paths: &NodePaths, args: WorkDirArgs) -> Result<u8, CliError> {
+    let mut session = NodeSession::daemon(paths).await?;
     let (WorkDirVerb::Ls { part, .. } | WorkDirVerb::Cat(part) | WorkDirVerb::Get { part, .. }) = &args.verb;
     let id = crate::follow::job::one_task(&mut session, &part.id, crate::args::TaskSelection::Failed).await?;
     let mut client = session.client;
     let query = WorkDirQuery { path: part.path.clone(), device: part.device.clone(), limit: None };
     let mut notices = Vec::new();
+
     let view = match &args.verb {
         WorkDirVerb::Cat(_) => {
-            let mut file = get_stream(&place.socket, &WORK_DIR_FILE.of(&id).query(&query).uri).await?;
+            let mut file = get_stream(&paths.socket, &WORK_DIR_FILE.of(&id).query(&query).uri).await?;
             let copied = tokio::io::copy(&mut file, &mut tokio::io::stdout()).await;
             copied
                 .map_err(|error| broken_off(&error).unwrap_or_else(|| CliError::output("standard output", &error)))?;
@@ -89,13 +90,14 @@ pub(super) async fn workdir(place: &NodePaths, args: WorkDirArgs) -> Result<u8, 
         }
         WorkDirVerb::Get { out, .. } => {
             let view = client.call(WORK_DIR.of(&id).query(&WorkDirQuery { limit: Some(0), ..query.clone() })).await?;
-            let archive = get_stream(&place.socket, &WORK_DIR_ARCHIVE.of(&view.task_id).query(&query).uri).await?;
+            let archive = get_stream(&paths.socket, &WORK_DIR_ARCHIVE.of(&view.task_id).query(&query).uri).await?;
             let dir = out.clone().unwrap_or_else(|| PathBuf::from(&view.task_id));
             let unwritten = |error: io::Error| {
                 let hint = "choose another directory with --out";
                 broken_off(&error)
                     .unwrap_or_else(|| CliError::new(ExitKind::Failed, "cannot write a file", error.to_string(), hint))
             };
+
             let count = fetched(async { rc_node_workdirs::unpack(archive, &dir).await.map_err(unwritten) }).await?;
             notices.push(format!("wrote {} to {}", files(count), dir.display()));
             notices.extend(
@@ -104,10 +106,12 @@ pub(super) async fn workdir(place: &NodePaths, args: WorkDirArgs) -> Result<u8, 
             view
         }
     };
+
     let dropped =
         format!("{} has deleted the largest {} to stay within its limit", view.device, files(view.dropped_files));
     notices.extend((view.dropped_files > 0).then_some(dropped));
     notices.iter().for_each(|notice| ProgressReporter::stderr().notice(&format!("rc-node: {notice}")));
+
     let is_incomplete = matches!(args.verb, WorkDirVerb::Get { .. }) && part.path.is_none() && view.dropped_files > 0;
     Ok(if is_incomplete { ExitKind::Failed } else { ExitKind::Ok }.code())
 }

@@ -34,6 +34,7 @@ pub(crate) fn missing_file(args: &ExecArgs, code: Option<u8>, is_known: impl Fn(
     if args.files.cwd.is_some() {
         return None;
     }
+
     let is_in_environment = |word: &String| {
         let top = Path::new(word).parent().filter(|dir| dir.ends_with("bin")).and_then(Path::parent);
         top.is_some_and(|top| ["pyvenv.cfg", "conda-meta"].iter().any(|mark| top.join(mark).exists()))
@@ -41,6 +42,7 @@ pub(crate) fn missing_file(args: &ExecArgs, code: Option<u8>, is_known: impl Fn(
     if args.argv.first().is_some_and(is_in_environment) {
         return Some(format!("rc-node: {}", args.files.given().environment_advice()));
     }
+
     let name = |text: &str| text.rsplit(['/', ':']).next().unwrap_or_default().to_owned();
     let is_missing = |(place, word): &(usize, &String)| {
         // Every device has its own /bin and /etc, so only paths of users say much, unless nothing was found there.
@@ -50,6 +52,7 @@ pub(crate) fn missing_file(args: &ExecArgs, code: Option<u8>, is_known: impl Fn(
         let elsewhere = Path::new(word).is_relative() || is_argument || (*place == 0 && code == Some(NOT_FOUND));
         elsewhere && word.contains(['.', '/']) && Path::new(word).is_file() && !is_known(word.as_ref())
     };
+
     let (_, word) = args.argv.iter().enumerate().find(is_missing)?;
     let path = word.strip_prefix("./").unwrap_or(word);
     let is_below = Path::new(path).components().all(|part| matches!(part, Component::Normal(_)));

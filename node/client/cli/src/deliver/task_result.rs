@@ -20,8 +20,8 @@ use std::io::Write;
 use std::path::Path;
 
 /// Makes the changes of commands with `--here` in the current directory.
-pub(crate) async fn save_here(place: &NodePaths, client: &ApiClient, ids: &[&str]) -> Result<(), CliError> {
-    let saver = FileSaver::new(place, ClientPolicy::QUEUED_COMMAND, true).with_implied_dir();
+pub(crate) async fn save_here(paths: &NodePaths, client: &ApiClient, ids: &[&str]) -> Result<(), CliError> {
+    let saver = FileSaver::new(paths, ClientPolicy::QUEUED_COMMAND, true).with_implied_dir();
     for id in ids {
         let mut client = client.another();
         let view = client.call(RESULT.of(id)).await?;

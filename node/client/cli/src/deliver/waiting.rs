@@ -42,6 +42,7 @@ impl ResultNames {
                 break;
             }
         }
+
         found.names.truncate(NAMED_MAX);
         found
     }
@@ -148,6 +149,7 @@ pub(crate) async fn rows(paths: &NodePaths, client: &mut ApiClient) -> Vec<JobVi
             }
         }
     }
+
     rows.sort_by(|a, b| b.submitted_at.cmp(&a.submitted_at));
     rows
 }

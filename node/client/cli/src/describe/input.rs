@@ -90,14 +90,14 @@ impl InputText {
 
     /// The whole text, if it has no more than the node's longest payload and `rest`. Asks the node only for a text that
     /// exceeds the default.
-    async fn read_for(mut self, place: &NodePaths, rest: u64) -> Result<String, CliError> {
+    async fn read_for(mut self, paths: &NodePaths, rest: u64) -> Result<String, CliError> {
         let usual = StoreLimits::default().payload_bytes_max;
         if self.fits(usual + rest)? {
             return self.read(usual + rest);
         }
-        let limit = match NodeSession::daemon(place).await {
+        let limit = match NodeSession::daemon(paths).await {
             Ok(mut session) => session.client.call(BLOBS.call()).await?.payload_max_bytes.unwrap_or(usual),
-            Err(_) => place.settings(SettingsLayer::default())?.node.blobs.payload_bytes_max,
+            Err(_) => paths.settings(SettingsLayer::default())?.node.blobs.payload_bytes_max,
         };
         if !self.fits(limit + rest)? {
             let error = self.too_large(limit);
@@ -128,8 +128,8 @@ pub(crate) struct SubmitInput {
 }
 
 impl SubmitInput {
-    pub(crate) async fn read(place: &NodePaths, args: &SubmitArgs) -> Result<Self, CliError> {
-        let read = async |path: &Path, rest| InputText::open(path, true)?.read_for(place, rest).await;
+    pub(crate) async fn read(paths: &NodePaths, args: &SubmitArgs) -> Result<Self, CliError> {
+        let read = async |path: &Path, rest| InputText::open(path, true)?.read_for(paths, rest).await;
         let file = match &args.file {
             Some(path) => Some(read(path, REST_BYTES_MAX).await?),
             None => None,
@@ -160,7 +160,8 @@ mod tests {
     #[test]
     fn a_wrong_file_is_refused_before_it_is_read() {
         // Reading any of them would take more memory than a machine has.
-        let (huge, rows) = (1 << 40, "1,2.5,ü\n".repeat(200_000));
+        let huge = 1 << 40;
+        let rows = "1,2.5,ü\n".repeat(200_000);
         let why = |beginning: &[u8], is_json, max| read(beginning, huge, is_json, max).unwrap_err();
         assert_eq!(why(&[0x1f, 0x8b, 8, b','], false, huge), "this is compressed with gzip, not text");
         assert_eq!(why(rows.as_bytes(), true, huge), "it is not JSON from line 1, column 2");

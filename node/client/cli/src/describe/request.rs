@@ -101,6 +101,7 @@ pub(crate) fn extra(text: &str) -> Result<ExtraRequest, CliError> {
     if text.trim_start().starts_with('{') {
         return parse(text.as_bytes());
     }
+
     const LISTS: [&str; 4] = ["tags", "sensors", "task_types", "permissions"];
     let mut pairs: Vec<(&str, String)> = Vec::new();
     for part in text.split(',') {
@@ -111,6 +112,7 @@ pub(crate) fn extra(text: &str) -> Result<ExtraRequest, CliError> {
             (None, _) => return Err(invalid(format!("{part:?} has no `=`"))),
         }
     }
+
     let mut object = RawObject::default();
     for (key, value) in &pairs {
         match serde_json::from_str::<&RawValue>(value) {

@@ -35,7 +35,8 @@ const LINE_BYTES_MAX: usize = 4 << 20;
 /// The fields of the task that make it run everywhere. Each device runs the command once: one that fails while it runs
 /// does not repeat it.
 pub(super) fn apply(task: &mut TaskRequest, args: &ExecArgs) {
-    (task.retry.max_retries, task.retry.crash_limit) = (Some(0), Some(1));
+    task.retry.max_retries = Some(0);
+    task.retry.crash_limit = Some(1);
     let later_seconds = args.later.map(|later| later.as_secs_f64());
     let how = EachDevice { later_seconds, rolling: args.rolling.filter(|_| args.later.is_none()).map(u32::from) };
     let is_plain = how == EachDevice::default();
@@ -77,9 +78,11 @@ impl PrefixedWriter<'_> {
         if line.is_empty() {
             return;
         }
+
         if !line.ends_with(b"\n") {
             line.push(b'\n');
         }
+
         let line = [format!("{} | ", padded(self.name, self.width)).as_bytes(), &line].concat();
         // Another device may still install software.
         ProgressReporter::stderr().clear();
@@ -88,6 +91,7 @@ impl PrefixedWriter<'_> {
             let _ = std::io::stderr().write_all(&line);
             return;
         }
+
         let mut stdout = std::io::stdout().lock();
         if let Err(error) = stdout.write_all(&line).and_then(|()| stdout.flush()) {
             self.broken.borrow_mut().get_or_insert_with(|| CliError::output("standard output", &error));
@@ -109,7 +113,9 @@ async fn follow(client: &mut ApiClient, task: &str, out: &mut PrefixedWriter<'_>
             tokio::time::sleep(NO_FIT_AFTER).await;
         }
     };
-    let (mut has_output, mut is_whole) = (false, false);
+
+    let mut has_output = false;
+    let mut is_whole = false;
     let ended = async {
         let logged = read_log(client, task, LogsQuery { follow: true }, OutputGaps::Filled, |view| {
             match view {
@@ -122,6 +128,7 @@ async fn follow(client: &mut ApiClient, task: &str, out: &mut PrefixedWriter<'_>
             }
             out.broken.borrow().is_none()
         });
+
         // A log that breaks has no end, so it is not whole.
         drop(logged.await);
         let view = end_of(client, task).await?;
@@ -133,9 +140,11 @@ async fn follow(client: &mut ApiClient, task: &str, out: &mut PrefixedWriter<'_>
             out.write(false, &stdout);
             out.write(true, &stderr);
         }
+
         [false, true].into_iter().for_each(|is_error| out.end_line(is_error));
         Ok(DeviceOutcome::Ended(Box::new(view), is_whole))
     };
+
     tokio::select! {
         ended = ended => ended,
         gone = gone => gone,
@@ -143,7 +152,7 @@ async fn follow(client: &mut ApiClient, task: &str, out: &mut PrefixedWriter<'_>
 }
 
 pub(super) async fn run(
-    place: &NodePaths,
+    paths: &NodePaths,
     session: &mut NodeSession,
     task: TaskRequest,
     own: super::OwnCommand<'_>,
@@ -155,6 +164,7 @@ pub(super) async fn run(
         name: Option<&'a str>,
         tasks: [RawObject; 1],
     }
+
     let mut interrupt = InterruptListener::arm()?;
     let key = args.task.idempotency_key.as_deref();
     // With a key, the request must equal one that an earlier version may have sent.
@@ -163,6 +173,7 @@ pub(super) async fn run(
         .name
         .as_deref()
         .filter(|name| key.is_none() && BatchHead::new(Some((*name).to_owned()), None, false).is_ok());
+
     let body = to_json(&BatchTaskList { name, tasks: [task.into()] });
     let observer = software::observer(&session.client, &body);
     let accepted = send_batch(session, SUBMIT_BATCH.call().body(body), key, args.task.traceparent, None).await?;
@@ -170,17 +181,20 @@ pub(super) async fn run(
         FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", accepted.batch_id))?;
         return Ok(ExitKind::Ok.code());
     }
+
     let now: Vec<_> = accepted.devices.iter().filter(|share| share.why.is_none()).collect();
     let width = now.iter().map(|share| share.device.width()).max().unwrap_or(0);
     let broken = RefCell::new(None);
     let each = now.iter().map(|share| {
-        let (mut client, broken) = (session.client.another(), &broken);
+        let mut client = session.client.another();
+        let broken = &broken;
         async move {
             let mut out = PrefixedWriter { name: &share.device, width, lines: Default::default(), broken };
             let task = share.task_id.as_deref().unwrap_or_default();
             (*share, follow(&mut client, task, &mut out).await)
         }
     });
+
     let tasks = || now.iter().filter_map(|share| share.task_id.clone()).collect();
     let ends = tokio::select! {
         ends = software::preparing(observer, tasks, join_all(each)) => ends,
@@ -190,12 +204,14 @@ pub(super) async fn run(
             return Ok(interrupt.code());
         }
     };
+
     if let Some(error) = broken.into_inner() {
         session.client.call(CANCEL_BATCH.of(&accepted.batch_id)).await?;
         return if error.exit == ExitKind::Ok { Ok(ExitKind::BrokenPipe.code()) } else { Err(error) };
     }
+
     let mut summary = EachDeviceSummary::default();
-    let saver = own.saver(place);
+    let saver = own.saver(paths);
     for (share, end) in ends {
         match end? {
             DeviceOutcome::Gone => {
@@ -220,6 +236,7 @@ pub(super) async fn run(
             }
         }
     }
+
     summary.left_out(&accepted);
     summary.print(args, &accepted);
     saver.end()?;

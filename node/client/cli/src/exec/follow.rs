@@ -299,12 +299,14 @@ async fn attend(
             &mut seen,
             progress.share(),
         );
+
         tokio::pin!(logged);
         let left = tokio::select! {
             left = until_end(&mut session.client, watched, interrupt, progress) => Some(left?),
             // The log ended or broke before the result was reported, or the reader of the output is gone.
             _ = &mut logged => None,
         };
+
         match left {
             // The rest of the output takes as long as the network and its reader need.
             Some(ExecOutcome::Ended(WaitOutcome::Settled(_))) => tokio::select! {

@@ -22,7 +22,8 @@ pub(super) async fn attend(
     interrupt: &mut InterruptListener,
     progress: &mut ProgressReporter,
 ) -> Result<ExecOutcome, CliError> {
-    let (id, socket) = (watched.id, session.client.socket().to_owned());
+    let id = watched.id;
+    let socket = session.client.socket().to_owned();
     let uri = TERMINAL.of(id).query(&TerminalQuery { key: key.to_owned() }).uri;
     let mut connect = std::pin::pin!(async {
         loop {
@@ -33,6 +34,7 @@ pub(super) async fn attend(
             }
         }
     });
+
     let mut client = session.client.another();
     let terminal = tokio::select! {
         terminal = &mut connect => terminal?,
@@ -42,6 +44,7 @@ pub(super) async fn attend(
             left => return Ok(left),
         },
     };
+
     progress.clear();
     let Some(terminal) = terminal else { return until_end(&mut session.client, watched, interrupt, progress).await };
     let epoch = terminal.epoch();
@@ -51,6 +54,7 @@ pub(super) async fn attend(
         end = run => end,
         () = interrupt.hit() => return Ok(ExecOutcome::Ended(WaitOutcome::Interrupted)),
     };
+
     let (what, why, hint) = match end {
         Ok(SessionEnd::Stopped) if moves_on(session, id, epoch).await? => {
             ("the command was stopped", "its device has stopped working, or its owner's limit was reached".into(), ONCE)
@@ -66,6 +70,7 @@ pub(super) async fn attend(
         Err(error) if has_pipes => ("cannot pass on input or output; the command is cancelled", error.to_string(), ""),
         Err(error) => ("cannot use the terminal; the command is cancelled", error.to_string(), ""),
     };
+
     drop(tokio::time::timeout(CANCEL_TIME_MAX, cancel(session, id)).await);
     Err(CliError::new(ExitKind::ExecOurs, what, why, hint))
 }

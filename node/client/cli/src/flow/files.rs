@@ -48,6 +48,7 @@ fn find(base: &Path, text: &str, list: &str) -> Result<(PathBuf, String), CliErr
     if text == FOLDER_NAME {
         return Ok((".".into(), ".".to_owned()));
     }
+
     let plain = Some(text.trim_start_matches("./")).filter(|plain| !plain.is_empty()).unwrap_or(".");
     let (path, name) = path_and_name(base, plain, list)?;
     let opened = match fs::metadata(&path) {
@@ -56,6 +57,7 @@ fn find(base: &Path, text: &str, list: &str) -> Result<(PathBuf, String), CliErr
         Ok(_) => Err(std::io::Error::other("it is neither a regular file nor a directory")),
         Err(error) => Err(error),
     };
+
     opened.map_err(|error| CliError::file("read", path.display(), &error))?;
     Ok((path, name))
 }
@@ -66,14 +68,15 @@ fn directory_of(file: &str) -> &Path {
 }
 
 /// Replaces `@FILE` and `local:PROGRAM` in the `with` of each command by their packages.
-pub(super) fn expand_software(node: &mut DocumentNode, file: &str, place: Option<&NodePaths>) -> Result<(), CliError> {
+pub(super) fn expand_software(node: &mut DocumentNode, file: &str, paths: Option<&NodePaths>) -> Result<(), CliError> {
     let is_command = node.get("argv").or(node.get("command")).is_some();
     match &mut node.kind {
-        DocumentValue::List(items) => items.iter_mut().try_for_each(|item| expand_software(item, file, place)),
+        DocumentValue::List(items) => items.iter_mut().try_for_each(|item| expand_software(item, file, paths)),
         DocumentValue::Map(fields) => fields.iter_mut().try_for_each(|DocumentField { name, value, .. }| {
             if !is_command || name != "with" {
-                return expand_software(value, file, place);
+                return expand_software(value, file, paths);
             }
+
             let entries: Vec<String> = serde_json::from_value(value.to_value()).unwrap_or_default();
             if entries.iter().any(|entry| OwnValue::of(entry).is_some()) {
                 let read = |value: OwnValue<'_>| match value {
@@ -81,7 +84,7 @@ pub(super) fn expand_software(node: &mut DocumentNode, file: &str, place: Option
                     OwnValue::ImageArchive(name) => ListedSoftware::of_image_archive(&directory_of(file).join(name)),
                     program => crate::software::listed(program),
                 };
-                let all = crate::software::with_files(&entries, place, read)?;
+                let all = crate::software::with_files(&entries, paths, read)?;
                 *value = DocumentNode::at(value.place, json!(all));
             }
             Ok(())
@@ -105,12 +108,14 @@ impl FlowFiles {
             all.entry(name.text.clone()).and_modify(|file| file.is_moved |= name.moved_to(&file.name).is_some());
             data.entry(name.task).or_default().extend((name.list == "data").then(|| all[&name.text].name.clone()));
         }
+
         for name in plan.local_files().filter(|name| name.list == "in") {
             let own = data.get(name.task).map_or(&[][..], Vec::as_slice);
             if let Some(file) = all.get_mut(&name.text) {
                 file.data.get_or_insert_with(|| own.to_vec()).retain(|path| own.contains(path));
             }
         }
+
         for name in plan.local_files() {
             if let Some(log) =
                 database_log(&all[&name.text].path).filter(|log| all.values().all(|file| file.path != *log))
@@ -131,28 +136,33 @@ impl FlowFiles {
             let selection = data.as_ref().map_or(TreeSelection::Data, |data| without_data(name, data.iter()));
             let selection = if text == FOLDER_NAME { selection.into_folder() } else { selection };
             let (entry, details) = inputs.entry(path, name.clone(), selection)?;
-            let (mut entry, is_keyed) = (json!(entry), inputs.options.is_keyed);
+            let mut entry = json!(entry);
+            let is_keyed = inputs.options.is_keyed;
             // The same key must go with the same flow, also after `touch`.
             let date = details.modified_ns.filter(|_| !is_keyed).map(Value::from);
+
             for (field, value) in [("mode", details.mode.map(Value::from)), ("modified_ns", date)] {
                 if let Some(value) = value {
                     entry[field] = value;
                 }
             }
+
             // In 0.2.0, an absolute path could work on a device without a sandbox.
             if *is_moved && !(is_keyed && text.starts_with('/')) {
                 entry[MOVED_FIELD] = true.into();
             }
+
             table.insert(text.clone(), entry);
         }
+
         Ok((!table.is_empty()).then_some(table.into()))
     }
 
     /// The text of `--dry-run`: the tasks, and the files of all of them.
-    pub(crate) fn preview(&self, place: &NodePaths, plan: &FlowPlan, is_confirmed: bool) -> Result<String, CliError> {
+    pub(crate) fn preview(&self, paths: &NodePaths, plan: &FlowPlan, is_confirmed: bool) -> Result<String, CliError> {
         let mut inputs = InputStager::new(SendOptions { is_confirmed, ..SendOptions::default() });
         self.table(&mut inputs)?;
-        inputs.list(place)?;
+        inputs.list(paths)?;
 
         let tasks = plan.tasks.iter().filter(|task| !task.is_barrier()).map(|task| {
             let payload = task.request()["payload"].to_string();
@@ -169,7 +179,7 @@ impl FlowFiles {
     /// Stores the files, and adds their entries to the flow.
     pub(crate) async fn prepare(
         &self,
-        place: &NodePaths,
+        paths: &NodePaths,
         flow: &mut DocumentNode,
         policy: ClientPolicy,
         options: SendOptions,
@@ -188,7 +198,7 @@ impl FlowFiles {
         self.table(&mut inputs)?;
         // Each command has software of its own, which the node resolves.
         let job = JobPreparation { policy, outline, with: &[], needs_gpu: false, has_bars: true };
-        let (prepared, _) = job.run(place, &mut ApiClient::new(&place.socket), &mut inputs).await?;
+        let (prepared, _) = job.run(paths, &mut ApiClient::new(&paths.socket), &mut inputs).await?;
 
         if has_folder {
             here::add(flow, &inputs.folder_origin());

@@ -93,6 +93,7 @@ pub(crate) fn print<W: Write>(output: &mut FormatPrinter<W>, view: &ExplainView)
     if view.rows.is_empty() {
         return Ok(());
     }
+
     output.list(&view.rows)?;
     let wide = output.format() == OutputFormat::Wide;
     let style = OutputStyle::of_stdout();
@@ -100,6 +101,7 @@ pub(crate) fn print<W: Write>(output: &mut FormatPrinter<W>, view: &ExplainView)
         let what = if view.chosen.is_some() { "What would let it run elsewhere" } else { "What would make it run" };
         output.prose(&would_run(what, &view.rows, &style), 4)?;
     }
+
     if wide {
         output.prose(
             &format!("\nview hash {} (devices that show the same one have the same information)\n", view.view_hash),
@@ -132,12 +134,14 @@ fn head(view: &ExplainView) -> String {
                 Some(Status::Cancelled) => "was cancelled".to_owned(),
                 _ => format!("is {}", task.status),
             };
+
             let mut line = format!("{id} ({}) {is}", task.task_type);
             let error = task.error.as_ref().map(|error| format!("{}: {}", error.class, error.message));
             let reason = optional_words(task.cause.as_ref(), task.detail.as_ref().or(task.reason.as_ref()));
             if let Some(why) = error.as_deref().or(reason) {
                 line.push_str(&format!(": {why}"));
             }
+
             if let Some(cause) = task.cause.as_ref().filter(|cause| cause.suspension().is_some()) {
                 line = format!("{id} ({}) is {}", task.task_type, cause.text());
             }
@@ -156,14 +160,20 @@ fn head(view: &ExplainView) -> String {
             (None, None) => Some(format!("This {} task would wait", task.task_type)),
         }),
     }
-    if let Some(who) = task.submitter.as_ref().filter(|_| task.status() == Some(Status::Queued)) {
+
+    if let Some(who) = task.submitter.as_ref()
+        && task.status() == Some(Status::Queued)
+    {
         lines.push(format!("It is queued for submitter {who}; at equal priority, submitters take turns"));
     }
+
     if let Some(at) = &task.not_before {
         lines.push(format!("The next attempt starts after {at}"));
     }
+
     if let Some(place) = &view.placement {
-        let (device, by) = (&place.device, &place.guardian);
+        let device = &place.device;
+        let by = &place.guardian;
         let mut line =
             format!("Attempt {} went to {device}, chosen by {by} with a score of {:.3}", place.attempt, place.score);
         // The first line says more about an attempt that has not ended.
@@ -172,6 +182,7 @@ fn head(view: &ExplainView) -> String {
         }
         lines.push(line);
     }
+
     let fit = view.rows.iter().filter(|row| row.unmet.is_empty()).count();
     let place = match (&view.chosen, &view.runner_up) {
         (Some(device), Some(next)) => Some(format!("{device}, with {next} as second choice")),
@@ -179,6 +190,7 @@ fn head(view: &ExplainView) -> String {
         (Some(device), None) => Some(format!("{device}, the only suitable device")),
         (None, _) => None,
     };
+
     lines.push(match place {
         Some(place) if task.task_id.is_none() && lines.is_empty() => {
             format!("This {} task would go to {place}:", task.task_type)
@@ -220,11 +232,14 @@ fn how(would: &WouldRunView, style: &OutputStyle) -> Option<String> {
     if would.never {
         return None;
     }
+
     let sooner = would.sooner.as_ref().map_or_else(String::new, |command| format!(" or after `{command}`"));
     // A device that went offline while it was paused does not tell when that was over.
     let until = would.at.iter().filter(|at| !style.is_past(at));
     let mut parts: Vec<_> = until.map(|at| format!("at {}{sooner}", style.clock(at))).collect();
-    let (mut with, mut without) = (Vec::new(), Vec::new());
+    let mut with = Vec::new();
+    let mut without = Vec::new();
+
     for remedy in &would.remedies {
         match remedy.kind() {
             ReasonKind::WithFlag { flag } => with.push(crate::spelling::taught_flags(flag)),
@@ -232,18 +247,22 @@ fn how(would: &WouldRunView, style: &OutputStyle) -> Option<String> {
             _ => parts.push(remedy.text().to_owned()),
         }
     }
+
     if would.remedies.is_empty() {
         // A node of an older release sends only strings.
         parts.extend(would.when.iter().map(|what| format!("when {what}")).chain(would.owner.iter().cloned()));
         without.clone_from(&would.flags);
     }
+
     let is_now = parts.is_empty();
     if is_now {
         parts.push(NOW.to_owned());
     }
+
     let with = (!with.is_empty()).then(|| ReasonKind::WithFlag { flag: with.join(" ") }.words());
     let flags: Vec<_> = with.into_iter().chain(without).collect();
-    let (parts, flags) = (parts.join(" and "), flags.join(" and "));
+    let parts = parts.join(" and ");
+    let flags = flags.join(" and ");
     Some(match (flags.is_empty(), is_now) {
         (true, _) => parts,
         (false, true) => format!("now, {flags}"),

@@ -50,6 +50,7 @@ pub(crate) async fn list(
         found if found == BATCHES_MAX as usize => format!("a list has at most the newest {BATCHES_MAX}"),
         _ => String::new(),
     };
+
     batches.truncate(limit as usize);
     FormatPrinter::stdout(format).list(&batches)?;
     if !more.is_empty() {
@@ -70,8 +71,12 @@ pub(crate) async fn look(
         limit: Some(BATCH_TASKS_SHOWN_MAX.min(limit as usize - listed)),
         from,
     };
+
     let mut view = session.client.call(BATCH.of(id).query(&query(0, None))).await?;
-    while let Some(last) = view.tasks.last().filter(|_| view.more && view.tasks.len() < limit as usize) {
+    while let Some(last) = view.tasks.last()
+        && view.more
+        && view.tasks.len() < limit as usize
+    {
         let next = BATCH.of(&view.batch_id).query(&query(view.tasks.len(), Some(last.index + 1)));
         let next = session.client.call(next).await?;
         view.more = next.more && !next.tasks.is_empty();
@@ -92,6 +97,7 @@ pub(crate) async fn print<W: std::io::Write>(
     {
         ProgressReporter::stderr().notice("the tasks of parts that were not submitted have no ids, and are not listed");
     }
+
     if output.format() == OutputFormat::Id {
         let ids: String = view
             .tasks
@@ -101,6 +107,7 @@ pub(crate) async fn print<W: std::io::Write>(
             .collect();
         return output.text(&ids);
     }
+
     let is_for_people = matches!(output.format(), OutputFormat::Table | OutputFormat::Wide);
     let job = if view.kind == MAP_KIND { Some(session.client.call(MAP_JOB.of(&view.batch_id)).await?) } else { None };
     let has_ends = is_for_people && view.completed + view.failed > 0;
@@ -111,6 +118,7 @@ pub(crate) async fn print<W: std::io::Write>(
         Some(batch) => session.client.call(BATCH_REMARKS.of(batch)).await.unwrap_or_default(),
         None => Default::default(),
     };
+
     job.iter().for_each(|job| remarks.add(&job.progress.repeated, None));
     job.iter().for_each(tell_of_results);
     let (device, devices) = job.map(|job| (job.device, job.devices)).unzip();
@@ -236,11 +244,14 @@ pub(crate) async fn wait_over(
     let mut job = JobFollower::begin(&mut session.client, id).await?;
     let id = job.view.batch_id.clone();
     let later = format!("rc-node wait {id} (the {what} continues)");
+
     while !job.view.is_over() {
-        let (view, next) = (&job.view, job.pause);
+        let view = &job.view;
+        let next = job.pause;
         if progress.is_terminal() {
             progress.tell(&progress_line(view, stuck.delays.for_progress_line().as_deref()), "");
         }
+
         if timeout.is_some_and(|timeout| began.elapsed() >= timeout) {
             progress.clear();
             return Err(CliError::new(
@@ -250,6 +261,7 @@ pub(crate) async fn wait_over(
                 later,
             ));
         }
+
         stuck.check(&mut session.client, &job, &mut progress).await;
         let left = timeout.map_or(next, |timeout| timeout.saturating_sub(began.elapsed()).min(next));
         let look = async {
@@ -261,6 +273,7 @@ pub(crate) async fn wait_over(
                 Err(_) => session.client.another().connect().await,
             }
         };
+
         tokio::select! {
             looked = look => looked?,
             () = interrupt.hit() => {
@@ -269,6 +282,7 @@ pub(crate) async fn wait_over(
             }
         }
     }
+
     progress.clear();
     Ok(BatchWaitOutcome::Over(Box::new(job.view)))
 }
@@ -332,7 +346,8 @@ pub(crate) async fn resolve_all(
     texts: &[String],
     intent: JobIntent,
 ) -> Result<(Vec<JobTarget>, Vec<String>), CliError> {
-    let (mut jobs, mut tasks) = (Vec::new(), Vec::new());
+    let mut jobs = Vec::new();
+    let mut tasks = Vec::new();
     for text in texts {
         let target = resolve(session, text, intent).await?;
         if target.job.is_some() { jobs.push(target) } else { tasks.push(target.id) }

@@ -79,7 +79,7 @@ pub(crate) async fn print(
     if seen.wants_result && !query.follow && format == TaskLogFormat::Streams {
         let result = client.call(RESULT.of(id)).await?;
         let has_result = result.status().is_some_and(|status| status.is_terminal() && status != Status::Cancelled);
-        seen.counted_epoch = result.epoch.filter(|_| has_result);
+        seen.counted_epoch = if has_result { result.epoch } else { None };
     }
 
     let outlet = seen.outlet.clone();
@@ -183,6 +183,7 @@ impl PrintedLog {
                 } else {
                     progress.clear()
                 }
+
                 let bytes = view.bytes();
                 self.output |= !bytes.is_empty();
                 self.tail.extend(&bytes[bytes.len().saturating_sub(COMPARED_BYTES)..]);
@@ -204,11 +205,14 @@ impl PrintedLog {
                 } else {
                     self.shown = ShownOutput::default();
                 }
-                (self.attempts, self.is_skipping) = (self.attempts + 1, false);
+
+                self.attempts += 1;
+                self.is_skipping = false;
                 self.agent_output = self.agent_output.map(|(printed, _)| (printed, 0));
                 if let Some(failed) = self.failed.take() {
                     notice(progress, &failed);
                 }
+
                 // The first attempt needs no notice.
                 if self.attempts > 1 {
                     progress.notice(&format!("rc-node: the task started again on {device}; its output there follows"));

@@ -64,6 +64,7 @@ impl WatchedState {
         let head = format!("{}{on}{after_comma}{said}", task.status);
         let reason = optional_words(task.cause.as_ref(), task.detail.as_ref().or(task.reason.as_ref()));
         let why = reason.map_or_else(String::new, |why| format!(": {why}"));
+
         Self {
             status,
             words: suspension_words(task).unwrap_or_else(|| format!("{head}{why}")),
@@ -193,7 +194,9 @@ pub(crate) async fn one(
         progress.tell(&format!("{} {now}", task.task_id), &ticking);
 
         unfit = NoFitReason::of(&task);
-        if let Some(why) = no_fit.verdict(&task).filter(|_| limits.needs_device) {
+        if let Some(why) = no_fit.verdict(&task)
+            && limits.needs_device
+        {
             progress.clear();
             return Ok(WaitOutcome::NoFit(why));
         }
@@ -364,8 +367,10 @@ mod tests {
     #[test]
     fn a_state_stays_the_same_while_its_countdown_runs() {
         let retry = |seconds| ReasonKind::RetryIn { attempt: 1, error: Some("task_error: x".to_owned()), seconds };
-        let (long, short) = (state("retrying", None, Some(retry(3))), state("retrying", None, Some(retry(1))));
-        let (first, second) = (long.countdown(Duration::ZERO), short.countdown(Duration::ZERO));
+        let long = state("retrying", None, Some(retry(3)));
+        let short = state("retrying", None, Some(retry(1)));
+        let first = long.countdown(Duration::ZERO);
+        let second = short.countdown(Duration::ZERO);
         assert_eq!(first.0, second.0);
         assert_eq!(
             (first.0, &*first.1),

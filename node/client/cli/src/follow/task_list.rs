@@ -33,8 +33,11 @@ pub(crate) async fn many<W: std::io::Write>(
     let streams = matches!(output.format(), OutputFormat::Jsonl | OutputFormat::Id);
     let mut views = Vec::new();
     let mut broken = None;
-    let (mut good, mut bad, mut is_partial) = (0usize, 0usize, false);
+    let mut good = 0usize;
+    let mut bad = 0usize;
+    let mut is_partial = false;
     let observer = session.client.another();
+
     let ended = task::many(&mut session.client, ids, timeout, interrupt, progress, |outcome| match outcome {
         Ok(view) => {
             is_partial |= view.truncated || view.stdout_base64.is_some() || view.stderr_base64.is_some();
@@ -43,6 +46,7 @@ pub(crate) async fn many<W: std::io::Write>(
             } else {
                 bad += 1;
             }
+
             if streams {
                 let line = output.list(std::slice::from_ref(&view));
                 broken = broken.take().or(line.err());
@@ -57,20 +61,24 @@ pub(crate) async fn many<W: std::io::Write>(
             error.print();
         }
     });
+
     let ended = crate::software::preparing(Some(observer), || ids.to_vec(), ended).await?;
     if let Some(error) = broken {
         return Err(error);
     }
+
     if !streams {
         let places: HashMap<_, _> = ids.iter().zip(0..).collect();
         views.sort_by_key(|view| places.get(&view.task_id).copied().unwrap_or(usize::MAX));
         output.list(&views)?;
     }
+
     if is_partial && output.format() != OutputFormat::Id {
         progress.notice(
             "some output is longer than what is shown, or not text; for all of it, one by one: rc-node result ID",
         );
     }
+
     let exit = match (ended, good, bad) {
         (ManyEnded::Interrupted, ..) => return Ok(interrupt.code()),
         (ManyEnded::TimedOut, ..) => {

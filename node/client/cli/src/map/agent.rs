@@ -35,15 +35,16 @@ pub(crate) async fn agent(launcher: &'static dyn NodeLauncher) -> Result<u8, Cli
     let done = async {
         let start = connect().map_err(|error| CliError::file("reach", "the node", &error))?;
         // The inputs lie beside it, because nothing in a data directory is sent.
-        let place = NodePaths::of_agent(start.state_dir.join("data"), launcher);
-        fs::create_dir_all(&place.data_dir)
-            .map_err(|error| CliError::file("create", place.data_dir.display(), &error))?;
+        let paths = NodePaths::of_agent(start.state_dir.join("data"), launcher);
+        fs::create_dir_all(&paths.data_dir)
+            .map_err(|error| CliError::file("create", paths.data_dir.display(), &error))?;
+
         let newer = |error| CliError::usage(format!("the device has an older rc-node: {error}"), "");
         match serde_json::from_value(start.work.clone()).map_err(newer)? {
-            AgentWork::Store(flags) => store(&place, &start.paths, &flags).await,
+            AgentWork::Store(flags) => store(&paths, &start.paths, &flags).await,
             AgentWork::Map(work) => {
                 let args = serde_json::from_value(work.args.clone()).map_err(newer)?;
-                map(&place, start, *work, args).await
+                map(&paths, start, *work, args).await
             }
         }
     };
@@ -63,27 +64,27 @@ fn connect() -> io::Result<AgentStart> {
     Ok(serde_json::from_reader(io::stdin().lock())?)
 }
 
-async fn store(place: &NodePaths, paths: &[PathBuf], flags: &[InputFlag]) -> Result<u8, CliError> {
+async fn store(paths: &NodePaths, sources: &[PathBuf], flags: &[InputFlag]) -> Result<u8, CliError> {
     let mut all: Vec<StoredPath> = Vec::new();
-    for (path, flag) in paths.iter().zip(flags) {
-        let source = LocalSource::open(place, path, SEND_OPTIONS, flag.selection())?;
+    for (path, flag) in sources.iter().zip(flags) {
+        let source = LocalSource::open(paths, path, SEND_OPTIONS, flag.selection())?;
         let details = match &source {
             LocalSource::File(path, _, metadata) => SentFile::new(Vec::new(), path, metadata).details,
             LocalSource::Directory(_) => Default::default(),
         };
-        all.push((source.store(place, String::new()).await?, details));
+        all.push((source.store(paths, String::new()).await?, details));
     }
     FormatPrinter::stdout(OutputFormat::Table).json(&all).map(|()| ExitKind::Ok.code())
 }
 
-async fn map(place: &NodePaths, start: AgentStart, work: AgentMap, mut args: MapArgs) -> Result<u8, CliError> {
+async fn map(paths: &NodePaths, start: AgentStart, work: AgentMap, mut args: MapArgs) -> Result<u8, CliError> {
     let task = std::env::var("RC_TASK_ID").unwrap_or_default();
     let epoch = std::env::var("RC_TASK_EPOCH").ok().and_then(|epoch| epoch.parse().ok());
     rc_node_client::deliver::name_drafts_after(&task, epoch.unwrap_or_default());
     let job = task.parse().map(job_of_agent).unwrap_or_default();
-    let mut session = NodeSession::daemon(place).await?;
-    let unwritten = |error| CliError::file("write to", place.data_dir.display(), &error);
-    let jobs_dir = sent::jobs_dir(place).map_err(unwritten)?;
+    let mut session = NodeSession::daemon(paths).await?;
+    let unwritten = |error| CliError::file("write to", paths.data_dir.display(), &error);
+    let jobs_dir = sent::jobs_dir(paths).map_err(unwritten)?;
     rustix::process::umask(Mode::from_bits_truncate((work.umask & 0o077) as _));
 
     // The journal knows a command by the paths of its inputs, so these must be the same in each run.
@@ -91,16 +92,16 @@ async fn map(place: &NodePaths, start: AgentStart, work: AgentMap, mut args: Map
     let inputs = InputsDir::create(start.state_dir.join("inputs").join(key)).map_err(unwritten)?;
     let state_dir = start.state_dir.canonicalize().map_err(unwritten)?;
     let grant = FileGrant { paths: start.granted, state_dir, inputs: inputs.0.clone(), may_write: start.may_write };
-    let mut paths = start.paths.into_iter();
-    let dirs = Vec::from_iter(paths.by_ref().take(work.dirs));
-    enter(&mut args, &dirs, &Vec::from_iter(paths.by_ref().take(work.files)))?;
-    args.to = work.has_to.then(|| paths.next()).flatten().map(PathBuf::into_os_string);
+    let mut remaining = start.paths.into_iter();
+    let dirs = Vec::from_iter(remaining.by_ref().take(work.dirs));
+    enter(&mut args, &dirs, &Vec::from_iter(remaining.by_ref().take(work.files)))?;
+    args.to = work.has_to.then(|| remaining.next()).flatten().map(PathBuf::into_os_string);
     args.each.files.env.extend(start.variables.iter().map(|(name, value)| format!("{name}={value}")));
     check_inputs(&args, &grant)?;
     for (number, input) in work.inputs.iter().enumerate() {
         let path = match &input.stored {
-            Some(_) => fetch(place, input, inputs.0.join(number.to_string())).await?,
-            None => paths.next().unwrap_or_default(),
+            Some(_) => fetch(paths, input, inputs.0.join(number.to_string())).await?,
+            None => remaining.next().unwrap_or_default(),
         };
         add_input(&mut args, input, &path);
     }
@@ -114,14 +115,15 @@ async fn map(place: &NodePaths, start: AgentStart, work: AgentMap, mut args: Map
     // An earlier attempt has left its tasks and its output.
     let [tasks_path, output_path] = ["tasks", "output"].map(|kind| jobs_dir.join(format!("{job}.{kind}")));
     args.resume |= tasks_path.exists();
-    let mut command = super::flags::of_map(place, &args)?;
-    (command.options, command.grant) = (SEND_OPTIONS, Some(grant));
-    let names = NameSource::of(place, &args, &command)?;
+    let mut command = super::flags::of_map(paths, &args)?;
+    command.options = SEND_OPTIONS;
+    command.grant = Some(grant);
+    let names = NameSource::of(paths, &args, &command)?;
     if args.each.files.dry_run {
-        return preview::print(place, &command, names).await;
+        return preview::print(paths, &command, names).await;
     }
 
-    let (context, mut report) = super::prepare(place, command, &args, job).await?;
+    let (context, mut report) = super::prepare(paths, command, &args, job).await?;
     context.journal.borrow_mut().settle()?;
     let open = |path| File::options().create(true).read(true).append(true).open(path);
     open(&tasks_path).and_then(|file| context.earlier_tasks.load(file)).map_err(unwritten)?;
@@ -129,7 +131,7 @@ async fn map(place: &NodePaths, start: AgentStart, work: AgentMap, mut args: Map
 
     let earlier = session.client.call(MAP_JOB.of(&job.to_string())).await.map(|view| view.progress).unwrap_or_default();
     let request = MapJobRequest { agent: Some(task.clone()), ..work.job };
-    let record = JobRecord::begin(place, job, request, earlier);
+    let record = JobRecord::begin(paths, job, request, earlier);
     let run = MapRun::new(&context, &args, names, report, RunRole::Agent(task), Some(record));
     let code = context.syncing(run.all(&mut session)).await?;
     if code == 0 {
@@ -194,15 +196,15 @@ fn check_inputs(args: &MapArgs, grant: &FileGrant) -> Result<(), CliError> {
 }
 
 /// Writes an input that came along to this path.
-async fn fetch(place: &NodePaths, input: &AgentInput, path: PathBuf) -> Result<PathBuf, CliError> {
+async fn fetch(paths: &NodePaths, input: &AgentInput, path: PathBuf) -> Result<PathBuf, CliError> {
     let unwritten = |error: &io::Error| CliError::file("write", &input.name, error);
     match &input.stored {
-        Some(stored) if stored.directory == Some(true) => fetch_directory(place, &stored.blob, &path).await?,
+        Some(stored) if stored.directory == Some(true) => fetch_directory(paths, &stored.blob, &path).await?,
         Some(stored) => {
             let mode = if stored.executable == Some(true) { 0o755 } else { 0o644 };
             let file = tokio::fs::File::options().write(true).create_new(true).mode(mode).open(&path).await;
             let mut file = file.map_err(|error| unwritten(&error))?;
-            download(&place.socket, &stored.blob, &mut file)
+            download(&paths.socket, &stored.blob, &mut file)
                 .await
                 .map_err(|error| CliError::transfer(error, unwritten))?;
         }

@@ -49,7 +49,7 @@ pub(crate) async fn last_run(client: &mut ApiClient, job: &str) -> Result<MapJob
 
 /// Shows the job until it has ended, and returns the exit code of its `map`.
 pub(crate) async fn attach(
-    place: &NodePaths,
+    paths: &NodePaths,
     session: &mut NodeSession,
     id: BatchId,
     job: MapJobView,
@@ -57,13 +57,13 @@ pub(crate) async fn attach(
     let done = async {
         let view = job_view(&mut session.client, &job.batch_id).await?;
         let name = view.name.clone().unwrap_or_else(|| job.batch_id.clone());
-        let Some(stored) = StoredJob::open(place, id)?.filter(|_| job.progress.is_last || view.is_over()) else {
+        let Some(stored) = StoredJob::open(paths, id)?.filter(|_| job.progress.is_last || view.is_over()) else {
             return follow(session, &job, &name).await;
         };
 
         ProgressReporter::stderr().notice(&format!("rc-node: {name}: {}", summary(&view, &job.devices)));
-        let code = collect(place, session, stored, &job).await?;
-        for other in StoredJob::detached(place).iter().filter(|other| other.id != id) {
+        let code = collect(paths, session, stored, &job).await?;
+        for other in StoredJob::detached(paths).iter().filter(|other| other.id != id) {
             if let Ok(view) = job_view(&mut session.client, &other.id.to_string()).await
                 && view.name.as_ref() == Some(&name)
             {
@@ -90,18 +90,18 @@ fn has_other_failures(MapJobView { progress, .. }: &MapJobView) -> bool {
 
 /// Writes the results of earlier detached runs of this command, so that `--resume` does not repeat their work.
 pub(super) async fn collect_earlier(
-    place: &NodePaths,
+    paths: &NodePaths,
     session: &mut NodeSession,
     command: &FileCommand,
 ) -> Result<(), CliError> {
-    for stored in StoredJob::detached(place) {
+    for stored in StoredJob::detached(paths) {
         let is_same = stored.header.identity.iter().map(|part| &part.0).eq(&command.identity);
         if is_same && let Ok(job) = session.client.call(MAP_JOB.of(&stored.id.to_string())).await {
             let notice = format!("rc-node: first the results of the detached job {}", stored.id);
             ProgressReporter::stderr().notice(&notice);
             let id = stored.id;
-            let code = Box::pin(collect(place, session, stored, &job)).await?;
-            if code > COUNTED_MAX || StoredJob::detached(place).iter().any(|stored| stored.id == id) {
+            let code = Box::pin(collect(paths, session, stored, &job)).await?;
+            if code > COUNTED_MAX || StoredJob::detached(paths).iter().any(|stored| stored.id == id) {
                 return Err(CliError::new(ExitKind::Interrupted, "stopped before the job had ended", "", ""));
             }
         }
@@ -110,7 +110,7 @@ pub(super) async fn collect_earlier(
 }
 
 /// Enters the directory of a job, and reads its command.
-pub(super) fn enter(place: &NodePaths, stored: &mut StoredJob) -> Result<(MapArgs, FileCommand), CliError> {
+pub(super) fn enter(paths: &NodePaths, stored: &mut StoredJob) -> Result<(MapArgs, FileCommand), CliError> {
     let args: MapArgs = serde_json::from_value(stored.header.args.take())
         .map_err(|error| CliError::file("read", stored.path().display(), &error.into()))?;
     let here = file_name(stored.header.here.0.clone());
@@ -119,7 +119,7 @@ pub(super) fn enter(place: &NodePaths, stored: &mut StoredJob) -> Result<(MapArg
     std::env::set_current_dir(&here)
         .map_err(|error| CliError { hint, ..CliError::file("enter", here.display(), &error) })?;
 
-    let mut command = super::flags::of_map(place, &args)?;
+    let mut command = super::flags::of_map(paths, &args)?;
     command.identity = stored.header.identity.iter().map(|part| part.0.clone()).collect();
     command.mends.clone_from(&stored.header.mends);
     Ok((args, command))
@@ -127,19 +127,19 @@ pub(super) fn enter(place: &NodePaths, stored: &mut StoredJob) -> Result<(MapArg
 
 /// Writes the results of the commands that an earlier process has sent, as that process would have.
 async fn collect(
-    place: &NodePaths,
+    paths: &NodePaths,
     session: &mut NodeSession,
     mut stored: StoredJob,
     job: &MapJobView,
 ) -> Result<u8, CliError> {
     let path = stored.path().to_owned();
     let unread = |error: io::Error| CliError::file("read", path.display(), &error);
-    let (args, mut command) = enter(place, &mut stored)?;
+    let (args, mut command) = enter(paths, &mut stored)?;
     command.sent_settings = Some(stored.header.settings.clone());
     command.file_flags.inputs_in_folder = stored.header.inputs_in_folder.iter().map(|path| path.to_path()).collect();
     // They were shown when the job began.
     command.differences.clear();
-    let (work, mut report) = super::prepare(place, command, &args, stored.id).await?;
+    let (work, mut report) = super::prepare(paths, command, &args, stored.id).await?;
     report.is_collecting = true;
 
     let (commands, files) = stored.commands().map_err(unread)?;
@@ -223,6 +223,7 @@ impl BatchTasks {
                 Err(error) if error.exit == ExitKind::NotFound => return Ok(command),
                 view => view?,
             };
+
             self.page = view.tasks.iter().map(|task| (task.index, (task.task_id.clone(), task.status()))).collect();
             if self.page.contains_key(&place) {
                 break;
@@ -230,6 +231,7 @@ impl BatchTasks {
                 command.is_cancelled = view.cancelled > 0;
                 return Ok(command);
             }
+
             // Its part of a large batch is not submitted yet, or its devices are offline.
             tokio::time::sleep(LOOK_EVERY).await;
         }
@@ -243,9 +245,12 @@ impl BatchTasks {
 
 /// Shows the progress of a job, and the output of its agent.
 pub(super) async fn follow(session: &mut NodeSession, job: &MapJobView, name: &str) -> Result<u8, CliError> {
-    let (mut interrupt, mut progress) = (InterruptListener::arm()?, ProgressReporter::stderr());
-    let (mut log_client, mut log) = (session.client.another(), PrintedLog::of_agent());
-    let (mut client, mut shared) = (session.client.another(), progress.share());
+    let mut interrupt = InterruptListener::arm()?;
+    let mut progress = ProgressReporter::stderr();
+    let mut log_client = session.client.another();
+    let mut log = PrintedLog::of_agent();
+    let mut client = session.client.another();
+    let mut shared = progress.share();
     let output = async {
         if job.has_agent {
             // The result says what is missing.
@@ -293,6 +298,7 @@ pub(super) async fn follow(session: &mut NodeSession, job: &MapJobView, name: &s
             ended = &mut ended => break ended?,
             () = interrupt.hit() => {}
         }
+
         let choice = if is_asked(&interrupt) { Some(ask(&mut interrupt, &mut progress.share()).await) } else { None };
         match choice {
             Some(InterruptChoice::GoOn) => continue,
@@ -300,6 +306,7 @@ pub(super) async fn follow(session: &mut NodeSession, job: &MapJobView, name: &s
             Some(InterruptChoice::Cancel) => drop(session.client.call(CANCEL_BATCH.of(&job.batch_id)).await?),
             _ => progress.share().notice(&detach::still_running(name)),
         }
+
         return Ok(if choice == Some(InterruptChoice::Detach) { ExitKind::Ok.code() } else { interrupt.code() });
     }
     drop(ended);
@@ -319,7 +326,8 @@ pub(super) async fn follow(session: &mut NodeSession, job: &MapJobView, name: &s
 
 /// Sums up a job whose results this process does not write.
 async fn report_end(session: &mut NodeSession, id: &str, name: &str) -> Result<u8, CliError> {
-    let (view, job) = (job_view(&mut session.client, id).await?, session.client.call(MAP_JOB.of(id)).await?);
+    let view = job_view(&mut session.client, id).await?;
+    let job = session.client.call(MAP_JOB.of(id)).await?;
     let mut progress = ProgressReporter::stderr();
     progress.notice(&format!("rc-node: {name}: {}", summary(&view, &job.devices)));
 

@@ -66,7 +66,8 @@ pub(super) async fn check_room(
     let largest = others.clone().max_by_key(|store| room_of(store));
     let mut needs = [(here, bytes)].into_iter().chain(largest.map(|store| (store, all)));
     if let Some((store, needed)) = needs.find(|(store, needed)| room_of(store) < *needed) {
-        let (needed, room) = (show_size(needed), show_size(room_of(store)));
+        let needed = show_size(needed);
+        let room = show_size(room_of(store));
         let which = if store.device_id == here.device_id { "this device" } else { "the device with the most room" };
         let why = format!(
             "the files take {needed} here and on one more device; {which}, {}, has {room} for them",
@@ -74,6 +75,7 @@ pub(super) async fn check_room(
         );
         let hint = "take fewer files, or free room (`rc-node blob ls --all`); a map that stays attached, and one of \
                     DEVICE:/path, need room for only a few files at a time";
+
         return Err(CliError::new(
             ExitKind::Failed,
             "the cluster lacks the room for this job; nothing was sent",

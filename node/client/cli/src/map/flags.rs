@@ -58,15 +58,16 @@ fn redirected(line: &str, flags: &CommandFlags) -> String {
 }
 
 /// Checks the command of `map` and its flags; nothing is sent yet.
-pub(super) fn of_map(place: &NodePaths, args: &MapArgs) -> Result<FileCommand, CliError> {
+pub(super) fn of_map(paths: &NodePaths, args: &MapArgs) -> Result<FileCommand, CliError> {
     let positions = if args.pipe { 0 } else { args.max_replace_args.map_or(1, usize::from) * args.lists.max(1) };
-    let mut command = of_line(place, &args.command, positions, args.lists, args.each.clone(), false)?;
+    let mut command = of_line(paths, &args.command, positions, args.lists, args.each.clone(), false)?;
     if args.lists > 0 {
         // Elsewhere `{2}` in a variable stays as it is.
         let has_position = |text: &&String| ReplacementString::all_in(text, positions).next().is_some();
         let own = args.each.files.env.iter().filter(has_position).filter(|text| !text.contains('"'));
         command.file_flags.own_env = own.cloned().collect();
     }
+
     command.keeps_order = args.keep_order;
     if let Some(to) = &args.to {
         let walked = Vec::from_iter(args.recursive.iter().map(PathBuf::from));
@@ -82,7 +83,7 @@ pub(super) fn of_map(place: &NodePaths, args: &MapArgs) -> Result<FileCommand, C
 
 /// Checks the command, which gets at most `group_size` files, and its flags; nothing is sent yet.
 pub(super) fn of_line(
-    place: &NodePaths,
+    paths: &NodePaths,
     line: &str,
     group_size: usize,
     lists: usize,
@@ -130,7 +131,8 @@ pub(super) fn of_line(
     let naming = InputNaming { may_climb: false, ..files.naming(&[redirected], false) };
     let differences = differences.map(|text| (NoticeKind::Differs, text)).collect();
 
-    let (mut file_flags, mut ins) = (FileFlags { outs: patterns(&files.outs), ..FileFlags::default() }, Vec::new());
+    let mut file_flags = FileFlags { outs: patterns(&files.outs), ..FileFlags::default() };
+    let mut ins = Vec::new();
     file_flags.own_env = own_env;
     let is_own =
         |text: &&str| ReplacementString::all_in(text, group_size).next().is_some() && !Path::new(text).exists();
@@ -198,13 +200,14 @@ pub(super) fn of_line(
     file_flags.common_ins.extend(in_place.iter().map(|path| (path.clone(), path.to_string_lossy().into_owned())));
     input.stager.retain(&input.spec);
     let options = SendOptions { is_confirmed: files.yes, is_keyed: false, keeps_links: false };
-    let (deletes, backs_up) = (delete, !backup.no_backup);
+    let deletes = delete;
+    let backs_up = !backup.no_backup;
     let command = FileCommand {
         here,
         template,
         values: Default::default(),
         file_flags,
-        tasks: Box::new(MapTasks { flags: task, paths: place.clone() }),
+        tasks: Box::new(MapTasks { flags: task, paths: paths.clone() }),
         traits: None.into(),
         spec: input.spec,
         stager: input.stager,
@@ -219,7 +222,7 @@ pub(super) fn of_line(
         began_ms: rc_node_base::clock::now().wall_ms,
         differences,
         mirror: None,
-        disks: KnownDisks::new(&place.data_dir).into(),
+        disks: KnownDisks::new(&paths.data_dir).into(),
         grant: None,
         job: None,
         mends: None,
@@ -238,7 +241,7 @@ pub(super) fn for_attach(args: &MapArgs, command: &FileCommand) -> serde_json::V
 }
 
 /// Has the versions of the software chosen, and stores what all commands get.
-pub(super) async fn upload(command: &mut FileCommand, place: &NodePaths) -> Result<InputCache, CliError> {
+pub(super) async fn upload(command: &mut FileCommand, paths: &NodePaths) -> Result<InputCache, CliError> {
     let job = JobPreparation {
         policy: ClientPolicy::MAP,
         outline: JobOutline::of(&command.spec, false),
@@ -246,9 +249,9 @@ pub(super) async fn upload(command: &mut FileCommand, place: &NodePaths) -> Resu
         needs_gpu: command.spec.needs_gpu,
         has_bars: false,
     };
-    let (_, versions) = job.run(place, &mut ApiClient::new(&place.socket), &mut command.stager).await?;
+    let (_, versions) = job.run(paths, &mut ApiClient::new(&paths.socket), &mut command.stager).await?;
     command.versions = versions.unwrap_or_default();
-    command.store_common_inputs(place).await
+    command.store_common_inputs(paths).await
 }
 
 /// Does `work`, and meanwhile shows the software that the first task waits for.

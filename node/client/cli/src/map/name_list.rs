@@ -20,7 +20,9 @@ pub(super) struct NameList {
 
 /// Passes the input on until its end or a limit.
 fn read_all(mut input: impl BufRead, separator: u8, parts: &mpsc::Sender<io::Result<Vec<u8>>>) -> io::Result<()> {
-    let (mut names, mut bytes, mut name_bytes) = (0, 0, 0);
+    let mut names = 0;
+    let mut bytes = 0;
+    let mut name_bytes = 0;
     // Excel on a Mac ends lines with a CR. The first line end decides; UTF-16 is decoded later.
     let mut has_lone_crs = (separator == 0 || matches!(input.fill_buf()?, [0xfe | 0xff, ..])).then_some(false);
     loop {

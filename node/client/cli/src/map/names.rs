@@ -69,8 +69,8 @@ pub(super) struct NameSource {
 }
 
 /// The files and directories that rc-node itself writes. Its messages may be redirected into the directory that it reads.
-pub(super) fn own_files(place: &NodePaths, to: Option<&Path>) -> Vec<FileId> {
-    let own = [place.private_dir(Path::new(".")), Path::new("/dev/stdout"), Path::new("/dev/stderr")];
+pub(super) fn own_files(paths: &NodePaths, to: Option<&Path>) -> Vec<FileId> {
+    let own = [paths.private_dir(Path::new(".")), Path::new("/dev/stdout"), Path::new("/dev/stderr")];
     own.into_iter().chain(to).filter_map(|path| file_id(&path.metadata().ok()?)).collect()
 }
 
@@ -154,9 +154,9 @@ impl NameSource {
     }
 
     /// The files and directories of the flags, or without any, the list on standard input.
-    pub(super) fn of(place: &NodePaths, args: &MapArgs, command: &FileCommand) -> Result<Self, CliError> {
+    pub(super) fn of(paths: &NodePaths, args: &MapArgs, command: &FileCommand) -> Result<Self, CliError> {
         if args.pipe {
-            return Self::of_blocks(place, args);
+            return Self::of_blocks(paths, args);
         }
         // With -N0, the names only count the commands.
         let allow_values =
@@ -173,12 +173,14 @@ impl NameSource {
                 command.disks.check(dir.as_ref())?;
                 std::fs::read_dir(dir).map_err(|error| CliError::file("read", dir.display(), &error))?;
             }
+
             let filter = NameFilter::new(true, &args.include, &args.exclude)?;
             if !args.each.files.dry_run {
                 // The walk knows it by its id.
                 command.create_destination()?;
             }
-            let own = own_files(place, args.to.as_ref().map(Path::new));
+
+            let own = own_files(paths, args.to.as_ref().map(Path::new));
             let grant = command.grant.clone();
             let disks = Arc::clone(&command.disks);
             let hidden = args.hidden;
@@ -190,7 +192,7 @@ impl NameSource {
         if !args.names.is_empty() {
             let are_missing = args.names.iter().all(|name| Path::new(name).symlink_metadata().is_err());
             if are_missing && !args.resume && command.grant.is_none() && args.max_replace_args != Some(0) {
-                place.user.notice("rc-node: for values that are no files, write ::: before them");
+                paths.user.notice("rc-node: for values that are no files, write ::: before them");
             }
             return Ok(source);
         }
@@ -209,7 +211,7 @@ impl NameSource {
     }
 
     /// The blocks of standard input, or of the one file.
-    fn of_blocks(place: &NodePaths, args: &MapArgs) -> Result<Self, CliError> {
+    fn of_blocks(paths: &NodePaths, args: &MapArgs) -> Result<Self, CliError> {
         let hint = "e.g. rc-node map --pipe 'wc -l' < big.txt";
         let (input, name) = match &args.names[..] {
             _ if args.max_replace_args == Some(0) => {
@@ -227,7 +229,7 @@ impl NameSource {
             args.recend.as_deref(),
         );
 
-        let mut spool = BlockSpool::new(place.data_dir.clone());
+        let mut spool = BlockSpool::new(paths.data_dir.clone());
         let blocks = rule.cut(input).zip(1_u64..).map(move |(content, number)| {
             let failed = |verb, error| CliError {
                 exit: ExitKind::Failed,

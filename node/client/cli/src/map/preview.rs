@@ -16,8 +16,8 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 /// Prints the commands for these files.
-pub(super) async fn print(place: &NodePaths, command: &FileCommand, mut names: NameSource) -> Result<u8, CliError> {
-    command.differences.iter().for_each(|(_, text)| place.user.notice(&format!("rc-node: {text}")));
+pub(super) async fn print(paths: &NodePaths, command: &FileCommand, mut names: NameSource) -> Result<u8, CliError> {
+    command.differences.iter().for_each(|(_, text)| paths.user.notice(&format!("rc-node: {text}")));
 
     let mut group = NameGroup::default();
     let mut known = BTreeSet::new();
@@ -25,7 +25,7 @@ pub(super) async fn print(place: &NodePaths, command: &FileCommand, mut names: N
     let mut number = 0;
     let mut show = |files: Vec<OsString>| {
         number += 1;
-        print_preview(&describe(place, command, number, &files, &mut known)?)
+        print_preview(&describe(paths, command, number, &files, &mut known)?)
     };
     while let Some(listed) = names.next().await? {
         match listed {
@@ -52,7 +52,7 @@ pub(super) async fn print(place: &NodePaths, command: &FileCommand, mut names: N
 
 /// The text for one command. The directories in `known` were listed for an earlier one.
 fn describe(
-    place: &NodePaths,
+    paths: &NodePaths,
     command: &FileCommand,
     number: u64,
     files: &[OsString],
@@ -84,7 +84,7 @@ fn describe(
         let name = layout.shown(&input.place).display().to_string();
         if known.insert(input.place.clone()) {
             let source =
-                LocalSource::open(place, &layout.shown(&input.source), command.options, input.selection.clone())?;
+                LocalSource::open(paths, &layout.shown(&input.source), command.options, input.selection.clone())?;
             text += &describe_input(flag, &name, source.bytes(), Some(&source));
         } else {
             text += &format!("  {flag}: {name}\n");

@@ -31,7 +31,8 @@ const TYPED_CHARS_MAX: usize = 400;
 
 /// The command line for people. It may reach a chat, so it has neither the values of variables nor passwords.
 pub(crate) fn typed_line(words: impl Iterator<Item = String>) -> String {
-    let (mut line, mut is_variable) = ("rc-node".to_owned(), false);
+    let mut line = "rc-node".to_owned();
+    let mut is_variable = false;
     for word in words.skip(1).skip_while(|word| word != "map") {
         let variable = if is_variable { Some(&word[..]) } else { word.strip_prefix("--env=") };
         let login = word.split_once("://").and_then(|(_, rest)| rest.split('/').next()?.rsplit_once('@'));
@@ -52,8 +53,8 @@ pub(super) fn request(args: &MapArgs, typed: String) -> MapJobRequest {
     MapJobRequest { name: args.each.task.name.clone(), description: Some(typed), agent: None, mends: None }
 }
 
-fn locked_file(place: &NodePaths, job: BatchId) -> std::io::Result<(File, PathBuf)> {
-    let path = rc_node_map::sent::jobs_dir(place)?.join(format!("{job}.{LOCK_EXTENSION}"));
+fn locked_file(paths: &NodePaths, job: BatchId) -> std::io::Result<(File, PathBuf)> {
+    let path = rc_node_map::sent::jobs_dir(paths)?.join(format!("{job}.{LOCK_EXTENSION}"));
     let file = File::create(&path)?;
     FileLock::lock(&file).map(|()| (file, path))
 }
@@ -89,14 +90,14 @@ struct JobReporter {
 
 impl JobRecord {
     /// Begins the job, or goes on after its `earlier` report.
-    pub(super) fn begin(place: &NodePaths, job: BatchId, request: MapJobRequest, earlier: MapProgress) -> Self {
+    pub(super) fn begin(paths: &NodePaths, job: BatchId, request: MapJobRequest, earlier: MapProgress) -> Self {
         let (progress, updates) = watch::channel(MapProgress::default());
         let (tell, state) = watch::channel(RecordState::Opening);
         let (last, end) = oneshot::channel();
         let sent = MapProgress { number: earlier.number, ..MapProgress::default() };
-        let reporter = JobReporter { client: ApiClient::new(&place.socket), job: job.to_string(), earlier, sent };
+        let reporter = JobReporter { client: ApiClient::new(&paths.socket), job: job.to_string(), earlier, sent };
         // Without it, the job of a killed process stays open until it is cancelled.
-        let lock = request.agent.is_none().then(|| locked_file(place, job).ok()).flatten();
+        let lock = request.agent.is_none().then(|| locked_file(paths, job).ok()).flatten();
         Self { lock, progress, last, state, reporter: tokio::spawn(reporter.run(request, tell, updates, end)) }
     }
 
@@ -137,7 +138,9 @@ impl JobRecord {
         self.save(&progress);
         drop(self.last.send(MapProgress { is_last: true, eta_seconds: None, ..progress }));
         let disks = self.reporter.await.map_err(|error| CliError::file("end", "the job", &error.into()))?;
-        if let Some((_, path)) = self.lock.as_ref().filter(|_| disks.is_ok()) {
+        if let Some((_, path)) = self.lock.as_ref()
+            && disks.is_ok()
+        {
             // The node removes it otherwise.
             drop(std::fs::remove_file(path));
         }
@@ -157,7 +160,9 @@ impl JobReporter {
         state.send_replace(
             head.as_ref().map_or_else(|error| RecordState::Refused(error.clone()), |_| RecordState::Open),
         );
-        let (head, began, mut client) = (head?, Instant::now(), self.client.another());
+        let head = head?;
+        let began = Instant::now();
+        let mut client = self.client.another();
 
         let watch_head = async {
             // An agent is cancelled as any task is.

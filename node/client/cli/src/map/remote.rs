@@ -182,12 +182,12 @@ impl RemoteMap {
     }
 
     /// Stores the inputs, and returns the request for the agent.
-    pub(crate) async fn task(&mut self, place: &NodePaths, session: &mut NodeSession) -> Result<TaskRequest, CliError> {
+    pub(crate) async fn task(&mut self, paths: &NodePaths, session: &mut NodeSession) -> Result<TaskRequest, CliError> {
         let options = SendOptions { is_confirmed: self.args.each.files.yes, ..SendOptions::default() };
         for (at, path) in &self.local {
             let input = &mut self.work.inputs[*at];
-            let source = LocalSource::open(place, path, options, input.flag.selection())?;
-            input.stored = Some(source.store(place, String::new()).await?);
+            let source = LocalSource::open(paths, path, options, input.flag.selection())?;
+            input.stored = Some(source.store(paths, String::new()).await?);
         }
         // The agent cannot read the files that list packages.
         crate::software::resolve(&session.client, &self.args.each.files.with, self.args.each.files.needs_gpu).await?;
@@ -219,16 +219,16 @@ impl RemoteMap {
         request::apply_flags(&mut task, &TaskFlags { name, priority, submitter, labels, ..TaskFlags::default() })?;
         task.blobs = blobs;
         if !variables.is_empty() {
-            add_env_blob(&mut task, json(&variables), place).await?;
+            add_env_blob(&mut task, json(&variables), paths).await?;
         }
         Ok(task)
     }
 
     /// Starts the job, and shows it unless it is detached.
-    pub(crate) async fn run(mut self, place: &NodePaths) -> Result<u8, CliError> {
-        let mut session = NodeSession::daemon(place).await?;
+    pub(crate) async fn run(mut self, paths: &NodePaths) -> Result<u8, CliError> {
+        let mut session = NodeSession::daemon(paths).await?;
         let detaches = self.args.detach && !self.args.each.files.dry_run;
-        let task = self.task(place, &mut session).await?;
+        let task = self.task(paths, &mut session).await?;
         session.client.set_trace(request::trace_of(self.args.each.task.traceparent));
         session.client.set_follows(!detaches);
         let accepted = submit(&mut session, task, &self.device, detaches).await?;

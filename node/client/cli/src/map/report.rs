@@ -166,7 +166,9 @@ impl MapReport {
         if self.ended() > 0 {
             text.push_str(&format!(", {}", pace(self.ended(), self.began.elapsed().as_secs_f64())));
         }
-        if let Some(time) = self.time_left(total).filter(|_| is_final) {
+        if let Some(time) = self.time_left(total)
+            && is_final
+        {
             text.push_str(&format!(", {} left", show_duration(time)));
         }
         self.progress.tell(&text, "");
@@ -344,6 +346,7 @@ impl MapReport {
             self.write(output.as_ref())?;
             return Ok(done.into_iter().collect());
         }
+
         let bytes = output.as_ref().map_or(0, CommandOutput::bytes);
         let held = match output {
             Some(output) if bytes > 0 && (turn == self.turn || self.held_bytes + bytes <= HELD_BYTES_MAX) => {
@@ -353,6 +356,7 @@ impl MapReport {
             Some(_) if bytes > 0 => HeldOutput::There(task),
             _ => HeldOutput::Nothing,
         };
+
         self.held.insert(turn, (held, done));
         let mut printed = Vec::new();
         while let Some((held, done)) = self.held.remove(&self.turn) {
@@ -407,17 +411,21 @@ impl MapReport {
         if self.completed > 1 && !self.is_collecting {
             text.push_str(&format!(" ({})", pace(self.completed, seconds.as_secs_f64())));
         }
+
         if self.skipped > 0 {
             text.push_str(&format!(", {} done before", self.skipped));
         }
+
         if self.failed > 0 {
             let more = self.failed - self.named.len();
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };
             text.push_str(&format!(", {} failed: {}{more}", self.failed, self.named.join(", ")));
         }
+
         if self.cancelled > 0 {
             text.push_str(&format!(", {} cancelled", self.cancelled));
         }
+
         self.progress.notice(&text);
         self.exit_code()
     }

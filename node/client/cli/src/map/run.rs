@@ -290,6 +290,7 @@ impl<'a> MapRun<'a> {
                 };
                 self.plan(session, Some(listed)).await?;
             }
+
             self.start_planned();
             let event = tokio::select! {
                 biased;
@@ -302,6 +303,7 @@ impl<'a> MapRun<'a> {
                 () = self.work.turns.more_held_up() => continue,
                 listed = self.names.next(), if self.has_more && self.planned.is_empty() => RunEvent::Listed(listed?),
             };
+
             match event {
                 RunEvent::Ended(ended) => {
                     let has_failed = ended.1.as_ref().is_ok_and(|outcome| outcome.failure.is_some());
@@ -333,7 +335,8 @@ impl<'a> MapRun<'a> {
 
     /// Takes in the next name, or the end of the names.
     async fn plan(&mut self, session: &mut NodeSession, listed: Option<ListedWork>) -> Result<(), CliError> {
-        let (work, client) = (self.work, &mut session.client);
+        let work = self.work;
+        let client = &mut session.client;
         self.has_more = listed.is_some();
         let (plan, sent) = match listed {
             Some(ListedWork::Omitted(omission, text)) => {
@@ -424,7 +427,9 @@ impl<'a> MapRun<'a> {
         let printed =
             self.report.add(&mut session.client, (command.number, command.turn), &command.names, outcome).await?;
         self.note_printed(printed)?;
-        if let Some(record) = self.record.as_ref().filter(|_| !self.report.has_detached()) {
+        if let Some(record) = self.record.as_ref()
+            && !self.report.has_detached()
+        {
             record.save(&self.report.job_progress(self.names.total(), 0));
         }
         self.report.tell(self.names.total());

@@ -40,9 +40,9 @@ fn command(words: &[String]) -> String {
     }
 }
 
-pub(crate) async fn watch(place: &NodePaths, args: WatchArgs) -> Result<u8, CliError> {
+pub(crate) async fn watch(paths: &NodePaths, args: WatchArgs) -> Result<u8, CliError> {
     let is_dry_run = args.each.files.dry_run;
-    let mut command = super::flags::of_line(place, &command(&args.argv), 1, 0, args.each, true)?;
+    let mut command = super::flags::of_line(paths, &command(&args.argv), 1, 0, args.each, true)?;
     if command.template.strings().any(|string| string.part == FileNamePart::Number) {
         return Err(CliError::usage("{#} has no meaning here", "the files have no numbers"));
     }
@@ -50,7 +50,7 @@ pub(crate) async fn watch(place: &NodePaths, args: WatchArgs) -> Result<u8, CliE
     let unread = |error| CliError::file("read", args.dir.display(), &error);
     let real = args.dir.canonicalize().map_err(unread)?;
     fs::read_dir(&real).map_err(unread)?;
-    let own = own_files(place, None);
+    let own = own_files(paths, None);
     let tree = WatchedTree::new(command.here.join(&args.dir), filter, own, ChangeNotifier::new());
     if is_dry_run {
         let mut files: Vec<_> = tree.files().into_iter().map(|(file, _)| file).collect();
@@ -58,22 +58,22 @@ pub(crate) async fn watch(place: &NodePaths, args: WatchArgs) -> Result<u8, CliE
         // An empty directory gets an example.
         files.resize(files.len().max(1), "FILE".into());
         let names = NameSource::typed(files.iter().map(|file| args.dir.join(file).into()).collect())?;
-        return super::preview::print(place, &command, names).await;
+        return super::preview::print(paths, &command, names).await;
     }
 
-    let mut session = NodeSession::daemon(place).await.map_err(as_internal_error)?;
-    let inputs = super::flags::upload(&mut command, place).await.map_err(as_internal_error)?;
+    let mut session = NodeSession::daemon(paths).await.map_err(as_internal_error)?;
+    let inputs = super::flags::upload(&mut command, paths).await.map_err(as_internal_error)?;
 
     let mut settings = command.settings();
     settings.extend([delete_setting(command.deletes)]);
     let dir = (&*args.dir, &*real);
     let mut journal =
-        MapJournal::of_watch(&place.data_dir, &command.identity, dir, &command.here, settings, || tree.unfiltered())?;
+        MapJournal::of_watch(&paths.data_dir, &command.identity, dir, &command.here, settings, || tree.unfiltered())?;
     if args.recursive {
         journal.note_subdirectories(&real, || tree.unfiltered())?;
     }
     let inbox = WatchInbox::new((args.dir, real), tree, args.existing, args.quiet);
-    let work = MapContext::new(place, command, inputs, journal)?;
+    let work = MapContext::new(paths, command, inputs, journal)?;
     super::flags::preparing(&work, work.syncing(run(&work, &mut session, inbox, args.jobs.map(usize::from))))
         .await
         .map_err(as_internal_error)
@@ -87,14 +87,19 @@ async fn run(
     jobs: Option<usize>,
 ) -> Result<u8, CliError> {
     let mut interrupt = InterruptListener::arm()?;
-    let (mut progress, mut output) = (ProgressReporter::stderr(), FormatPrinter::stdout(OutputFormat::Table));
-    let (mut running, mut jobs_max) = (FuturesUnordered::new(), jobs.unwrap_or(JOBS_MIN));
-    let (mut clients, mut notices, mut number) = (Vec::<ApiClient>::new(), NoticeLog::default(), 0);
+    let mut progress = ProgressReporter::stderr();
+    let mut output = FormatPrinter::stdout(OutputFormat::Table);
+    let mut running = FuturesUnordered::new();
+    let mut jobs_max = jobs.unwrap_or(JOBS_MIN);
+    let mut clients = Vec::<ApiClient>::new();
+    let mut notices = NoticeLog::default();
+    let mut number = 0;
     let mut tick = tokio::time::interval(LOOK_EVERY);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     work.command.differences.iter().for_each(|notice| notices.tell(&progress, notice.clone()));
     inbox.begin(&work.journal.borrow()).iter().for_each(|text| progress.notice(&format!("rc-node: {text}")));
     progress.notice(&format!("rc-node: waiting for new files in {}; Ctrl-C ends this", inbox.typed.display()));
+
     loop {
         while running.len() < jobs_max {
             let Some((file, stamp)) = inbox.take(&work.journal.borrow()) else { break };
@@ -106,6 +111,7 @@ async fn run(
                 inbox.put_back(&file, false);
                 continue;
             }
+
             number += 1;
             let typed = [inbox.typed.join(&file).into_os_string()];
             progress.notice(&format!("rc-node: {} submitted", shown(&typed)));

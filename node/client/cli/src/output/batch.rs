@@ -78,6 +78,7 @@ impl DetailCard for BatchView {
             ("submitted", StyledCell::some(self.submitted_at.as_ref())),
             ("age", style.age(self.submitted_at.as_ref())),
         ];
+
         if !self.silent.is_empty() {
             lines.push(("offline", StyledCell { text: self.silent.join(", "), paint: ColourRole::Bad }));
         }
@@ -123,6 +124,7 @@ impl TableRow for FlowTaskView {
         if self.after.len() > AFTER_SHOWN {
             after.push(format!("{} more", self.after.len() - AFTER_SHOWN));
         }
+
         vec![
             StyledCell::some(self.name.as_ref()),
             StyledCell::status(&self.status),
@@ -170,7 +172,8 @@ impl DetailCard for BatchActionResult<'_> {
 pub(crate) fn blocks(good: usize, bad: usize, total: usize) -> String {
     const WIDTH: usize = 24;
     let part = |count: usize| (count * WIDTH).checked_div(total).unwrap_or(0).min(WIDTH);
-    let (ended, good) = (part(good + bad), part(good));
+    let ended = part(good + bad);
+    let good = part(good);
     format!("[{}{}{}]", "#".repeat(good), "!".repeat(ended - good), ".".repeat(WIDTH - ended))
 }
 

@@ -39,12 +39,19 @@ impl TableRow for ExplainRowView {
             (_, true) => StyledCell::new("suitable"),
             _ => StyledCell { text: listed_words(&self.causes, &self.unmet).join("; "), paint: ColourRole::Bad },
         };
-        if let Some(bonus) = self.speed_bonus.filter(|_| fits) {
+
+        if let Some(bonus) = self.speed_bonus
+            && fits
+        {
             verdict.text = format!("{}; {bonus:.2} for its speed", verdict.text);
         }
-        if let Some(fetch) = self.fetch.as_ref().filter(|_| fits) {
+
+        if let Some(fetch) = self.fetch.as_ref()
+            && fits
+        {
             verdict.text = format!("{}; {}", verdict.text, fetch.text);
         }
+
         vec![
             StyledCell::new(&self.device),
             number(self.score),

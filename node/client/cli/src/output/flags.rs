@@ -15,6 +15,7 @@ fn flag(name: &str, value: &Value) -> Option<String> {
     if name == "timeout_seconds" && value.as_f64().is_some_and(|seconds| seconds >= SECONDS_MAX) {
         return None;
     }
+
     let flag = match name {
         "timeout_seconds" => "--timeout".to_owned(),
         name => crate::spelling::taught_flags(&format!("--{}", name.replace('_', "-"))),
@@ -25,6 +26,7 @@ fn flag(name: &str, value: &Value) -> Option<String> {
         Value::Number(number) => number.as_f64().map_or_else(|| number.to_string(), |number| number.to_string()),
         value => value.to_string(),
     };
+
     match value {
         Value::Null | Value::Bool(false) => None,
         Value::Bool(true) => Some(flag),

@@ -136,6 +136,7 @@ impl TableRow for PeerView {
                 _ => format!("{active}/{max}"),
             }
         });
+
         let battery = self.battery_level.filter(|_| !is_offline).map(|level| {
             let charging = if self.charging == Some(true) { " charging" } else { "" };
             format!("{level:.0} %{charging}")
@@ -294,6 +295,7 @@ impl DetailCard for ClusterView {
             (true, true) => "FULL: no room for the files of tasks",
             (false, _) => "FAILING: cannot store new records",
         };
+
         let current = if self.synced { "yes" } else { "not yet: fetching changes from the other devices" };
         let mut lines = vec![
             ("name", StyledCell::new(self.distinct_name.as_ref().unwrap_or(&self.name))),
@@ -315,6 +317,7 @@ impl DetailCard for ClusterView {
             ("disk", StyledCell::new(disk)),
             ("sandbox", StyledCell::some(self.sandbox_level.map(sandbox))),
         ];
+
         lines.extend(self.sandbox_lacks.iter().map(|why| ("sandbox lacks", StyledCell::new(why))));
         lines.push(("to improve it", StyledCell::some(self.sandbox_advice.as_ref())));
         let blocked = listed_words(&self.blocked_causes, &self.blocked);
@@ -336,6 +339,7 @@ impl DetailCard for TaskDetail {
         let note = note(self.cause.as_ref(), self.detail.as_ref().or(self.reason.as_ref()), error);
         let note = Vec::from_iter([note].into_iter().chain(repeated)).join("; ");
         let extra = DisplayedExtra::of(self.extra.as_deref());
+
         let mut lines = vec![
             ("task", StyledCell::new(&self.task_id)),
             ("name", StyledCell::some(extra.name)),
@@ -365,6 +369,7 @@ impl DetailCard for TaskDetail {
             ("requirements", StyledCell::new(super::flags::flags(&self.requirements))),
             ("payload", StyledCell::some(self.payload.as_ref().map(|raw| clip(raw.get(), wide)))),
         ];
+
         let saved = self.checkpoint.iter().flat_map(|view| checkpoint::lines(view, style));
         let at = lines.iter().position(|(name, _)| *name == "resources").unwrap_or(0);
         lines.splice(at..at, saved.map(|(name, text)| (name, StyledCell::new(text))));

@@ -107,7 +107,8 @@ impl OutputStyle {
         let read = |ms: u64| jiff::Timestamp::from_millisecond(i64::try_from(ms).ok()?).ok();
         let zone = rc_node_base::time_zone::own();
         let said = parse_rfc3339(at).and_then(read).zip(read(self.now_ms)).map(|(at, now)| {
-            let (at, now) = (at.to_zoned_datetime(zone.clone()), now.to_zoned_datetime(zone));
+            let at = at.to_zoned_datetime(zone.clone());
+            let now = now.to_zoned_datetime(zone);
             let form = if at.date() == now.date() { "%H:%M" } else { "%a %H:%M" };
             at.strftime(form).to_string().to_lowercase()
         });

@@ -97,6 +97,7 @@ fn put(out: &mut String, lines: &[ColumnGroup], style: &OutputStyle, cell: &dyn 
         if number > 0 && places.iter().all(|column| cell(*column).0.is_empty()) {
             continue;
         }
+
         let mut text = " ".repeat(*indent);
         let mut before = *indent;
         for (place, (column, width)) in places.iter().zip(widths).enumerate() {
@@ -108,11 +109,13 @@ fn put(out: &mut String, lines: &[ColumnGroup], style: &OutputStyle, cell: &dyn 
                 before += width + GAP;
                 continue;
             }
+
             let parts = match overflow {
                 TextOverflow::Wrap => wrap(&value, *width),
                 TextOverflow::Clip => vec![clip(&value, *width)],
                 TextOverflow::ClipNote => vec![clip_note(&value, *width)],
             };
+
             for (number, part) in parts.iter().enumerate() {
                 if number > 0 {
                     text.push('\n');
@@ -121,6 +124,7 @@ fn put(out: &mut String, lines: &[ColumnGroup], style: &OutputStyle, cell: &dyn 
                 text.push_str(&style.paint(part, paint));
             }
         }
+
         out.push_str(text.trim_end());
         out.push('\n');
     }
@@ -140,6 +144,7 @@ pub(super) fn card(lines: &[(&str, StyledCell)], style: &OutputStyle) -> String 
             out.push('\n');
             continue;
         };
+
         // A word that does not fit beside its label, e.g. an address, is whole below it.
         let is_below = text.split(' ').any(|word| columns(word) > room.saturating_sub(beside));
         let indent = if is_below { INDENT } else { beside };

@@ -308,7 +308,9 @@ pub(crate) async fn confirm_choice(
     let user = service.map(|name| format!("service {name}"));
     let warning = if let Some(left) = others.iter().find(|volume| user.is_some() && volume.used_by == user) {
         format!("the service will no longer get the volume {}, which has its files", left.name)
-    } else if let Some(new) = wanted.filter(|_| !is_known && dir != Some(rc_node_tree::kept::FILES_DIR.into()))
+    } else if let Some(new) = wanted
+        && !is_known
+        && dir != Some(rc_node_tree::kept::FILES_DIR.into())
         && let Some(near) = nearest(&new, others.iter().map(|volume| volume.name.as_str()))
     {
         format!("the volume {new} is new and empty; there is one named {near}")

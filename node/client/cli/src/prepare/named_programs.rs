@@ -92,17 +92,17 @@ impl NamedPrograms {
 
     /// Expands `--with`. Debian's system hides the device's programs, so where `local:` has led to it, the other programs
     /// of the command come along.
-    pub(super) fn expand(&self, flags: &mut CommandFlags, place: Option<&NodePaths>) -> Result<(), CliError> {
+    pub(super) fn expand(&self, flags: &mut CommandFlags, paths: Option<&NodePaths>) -> Result<(), CliError> {
         let typed = flags.with.clone();
         let is_all_local = !flags.project && typed.iter().all(|value| value.starts_with(LOCAL));
-        expand_projects(flags, place)?;
+        expand_projects(flags, paths)?;
         if is_all_local && flags.with.iter().any(|entry| entry.starts_with(APT)) {
             let is_hidden = |name: &&String| find_program(name).is_some_and(|path| !is_in_every_system(&path));
             let others = self.all.iter().filter(|name| !typed.contains(&[LOCAL, name].concat())).filter(is_hidden);
             for name in others {
                 let mut more = flags.clone();
                 more.with.push([LOCAL, name].concat());
-                match expand_projects(&mut more, place) {
+                match expand_projects(&mut more, paths) {
                     Ok(()) => *flags = more,
                     Err(error) => tell(&[format!("the command goes without {}", error.why)]),
                 }

@@ -66,12 +66,13 @@ fn line(what: &str, done: u64, bytes: u64, rate: Option<f64>, room: usize) -> St
     let of = if is_known { format!(" of {}", show_size(bytes)) } else { String::new() };
     let mut parts = vec![format!("{}{of}", show_size(done))];
     // The step may go on after its last byte, for example to unpack.
-    let rate = rate.filter(|_| done != bytes);
+    let rate = if done != bytes { rate } else { None };
     parts.extend(rate.map(|rate| format!("{}/s", show_size(rate as u64))));
     let left =
         rate.filter(|_| is_known).and_then(|rate| Duration::try_from_secs_f64((bytes - done) as f64 / rate).ok());
     parts.extend(left.map(|left| format!("{} left", show_estimate(left))));
-    let (what, numbers) = (what.replace(char::is_control, ""), parts.join(", "));
+    let what = what.replace(char::is_control, "");
+    let numbers = parts.join(", ");
     let width = room.saturating_sub(columns(&what) + numbers.len() + " [] ".len()).min(BAR_COLUMNS.1);
     if is_known && width >= BAR_COLUMNS.0 {
         let full = "#".repeat((width as f64 * done as f64 / bytes as f64) as usize);

@@ -22,7 +22,8 @@ async fn beside<T>(
     work: impl Future<Output = T>,
     mut look: impl AsyncFnMut(&mut TransferBar),
 ) -> T {
-    let (bar, mut work) = (TransferBar::new(progress), Box::pin(work));
+    let bar = TransferBar::new(progress);
+    let mut work = Box::pin(work);
     let Some(mut bar) = bar else { return work.await };
     loop {
         let next = async {
@@ -44,9 +45,11 @@ async fn ask(client: &ApiClient, request: &ArrivalQuery) -> Option<ArrivalView> 
 /// Stores local files of this length; 0 if it is unknown. Files that the node has are skipped, so the bar may end early.
 pub(crate) async fn storing<T>(progress: &ProgressReporter, bytes: u64, work: impl Future<Output = T>) -> T {
     let read = || (bytes_moved(), bytes_hashed());
-    let (first, mut last) = (read(), read());
+    let first = read();
+    let mut last = read();
     beside(progress, work, async |bar| {
-        let (now, before) = (read(), std::mem::replace(&mut last, read()));
+        let now = read();
+        let before = std::mem::replace(&mut last, read());
         if now.0 == before.0 && now.1 > before.1 {
             bar.show("checking files", now.1 - first.1, bytes);
         } else if now.0 > first.0 {
@@ -91,15 +94,19 @@ pub(crate) async fn running<T>(
     wanted: &RefCell<Option<ArrivalQuery>>,
     work: impl Future<Output = T>,
 ) -> T {
-    let (mut asked, mut tries) = (None, 0);
+    let mut asked = None;
+    let mut tries = 0;
     beside(progress, work, async |bar| {
         let request = wanted.borrow().clone();
         if request != asked {
-            (asked, tries) = (request, SILENCES_MAX);
+            asked = request;
+            tries = SILENCES_MAX;
         }
+
         let Some(request) = asked.as_ref().filter(|request| tries > 0 && !request.blobs.is_empty()) else {
             return bar.hide();
         };
+
         let view = ask(&client, request).await;
         tries = view.as_ref().map_or(tries - 1, |view| if view.is_complete { 0 } else { SILENCES_MAX });
         // Without any progress, the task's own state says more: it may wait for a slot, or for a device with its data.
@@ -123,7 +130,8 @@ pub(crate) async fn saving<T>(
     let blobs = ArrivalQuery::of_blobs(files.stored_blobs(), None);
     let single = files.single().iter().filter_map(|file| file.bytes);
     let bytes = single.chain(files.archive.iter().map(|archive| archive.bytes)).fold(0, u64::saturating_add);
-    let (before, mut arrived) = (bytes_moved(), 0);
+    let before = bytes_moved();
+    let mut arrived = 0;
     beside(progress, work, async |bar| {
         if bytes == 0 {
             return;

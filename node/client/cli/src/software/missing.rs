@@ -70,13 +70,17 @@ fn find(module: &str, dirs: Vec<PathBuf>) -> Option<PathBuf> {
         dir.read_dir().into_iter().flatten().flatten().any(|entry| entry.path().extension() == Some("py".as_ref()))
     };
     let inside = |dir: &Path| {
-        let (file, package) = (dir.join(format!("{top}.py")), dir.join(top));
+        let file = dir.join(format!("{top}.py"));
+        let package = dir.join(top);
         file.is_file().then_some(file).or_else(|| has_sources(&package).then_some(package))
     };
+
     if let Some(found) = dirs.iter().find_map(|dir| inside(dir)) {
         return Some(found);
     }
-    let (mut open, mut seen) = (VecDeque::from([PathBuf::from(".")]), 0);
+
+    let mut open = VecDeque::from([PathBuf::from(".")]);
+    let mut seen = 0;
     while let Some(dir) = open.pop_front() {
         // Environments have the modules of others, and those in a package have its name before their own.
         let is_foreign = ["pyvenv.cfg", "conda-meta", "__init__.py"].iter().any(|mark| dir.join(mark).exists());
@@ -86,6 +90,7 @@ fn find(module: &str, dirs: Vec<PathBuf>) -> Option<PathBuf> {
         if let Some(found) = inside(&dir) {
             return Some(found);
         }
+
         for entry in dir.read_dir().into_iter().flatten().flatten().take(ENTRIES_MAX - seen) {
             seen += 1;
             let name = entry.file_name().to_string_lossy().into_owned();

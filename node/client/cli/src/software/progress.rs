@@ -161,7 +161,8 @@ pub(super) async fn resolving_until<T>(
     answer: impl Future<Output = Result<T, CliError>>,
     signal: impl Future<Output = ()>,
 ) -> Result<T, CliError> {
-    let (mut progress, mut is_resolving) = (SoftwareProgress::default(), false);
+    let mut progress = SoftwareProgress::default();
+    let mut is_resolving = false;
     tokio::pin!(answer, signal);
     loop {
         let look = async {
@@ -179,6 +180,7 @@ pub(super) async fn resolving_until<T>(
             seen = look => is_resolving = seen,
         }
     }
+
     let late = tokio::time::timeout(if is_resolving { Duration::ZERO } else { ANSWER_TIME_MAX }, answer).await;
     late.unwrap_or_else(|_| Err(CliError::new(ExitKind::Interrupted, "interrupted before the node answered", "", "")))
 }
@@ -192,7 +194,8 @@ pub(crate) async fn preparing<T>(
     let mut work = Box::pin(work);
     let Some(mut client) = client else { return work.await };
     let shown = async {
-        let (mut progress, mut ids) = (SoftwareProgress::default(), Vec::new());
+        let mut progress = SoftwareProgress::default();
+        let mut ids = Vec::new();
         while ids.is_empty() {
             tokio::time::sleep(PERIOD).await;
             ids = tasks();
@@ -201,6 +204,7 @@ pub(crate) async fn preparing<T>(
             tokio::time::sleep(PERIOD).await;
         }
     };
+
     tokio::select! {
         biased;
         done = &mut work => return done,

@@ -89,7 +89,8 @@ pub(crate) fn agent_task(device: &str, argv: Vec<String>, paths: Vec<String>, wo
     let mut task = awaited_command(&payload);
     task.requirements.only_devices = vec![device.to_owned()];
     task.sandbox = Some(SandboxRequest { allow_filesystem: Some(true), ..SandboxRequest::default() });
-    (task.retry.max_retries, task.retry.crash_limit) = (Some(RESTARTS_MAX), Some(0));
+    task.retry.max_retries = Some(RESTARTS_MAX);
+    task.retry.crash_limit = Some(0);
     task
 }
 

@@ -15,7 +15,10 @@ pub(crate) fn label() -> Option<(String, String)> {
 /// Adds that label, unless the user has chosen one. A request with a key must stay the same in a script.
 pub(crate) fn mark(flags: &mut TaskFlags) {
     let is_chosen = flags.labels.iter().any(|label| label.split('=').next() == Some(NOTIFY_LABEL));
-    if let Some((name, value)) = label().filter(|_| !is_chosen && flags.idempotency_key.is_none()) {
+    if let Some((name, value)) = label()
+        && !is_chosen
+        && flags.idempotency_key.is_none()
+    {
         flags.labels.push(format!("{name}={value}"));
     }
 }

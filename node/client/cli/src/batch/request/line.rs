@@ -55,6 +55,7 @@ impl LineCommand {
             let assignments = assignments.map_err(|error| CliError::usage(error.to_string(), hint))?;
             command.words.push(assignments + &edited(word, values));
         }
+
         if !has_placeholder {
             command.words.push(line.to_owned());
         }

@@ -21,11 +21,13 @@ impl NumberRange {
             None => (text, 1),
         };
         let (first, last) = range.split_once('-').unwrap_or((range, range));
-        let (first, last) = (first.trim(), last.trim());
+        let first = first.trim();
+        let last = last.trim();
         let has_zeros = [first, last].iter().any(|text| text.len() > 1 && text.starts_with('0'));
         let digits = if has_zeros { first.len().max(last.len()) } else { 0 };
         let number = |text: &str| text.parse::<u64>().map_err(|_| wrong());
-        let (first, last) = (number(first)?, number(last)?);
+        let first = number(first)?;
+        let last = number(last)?;
         let steps = last.checked_sub(first).ok_or_else(wrong)? / step;
         Ok(Self { first, step, count: usize::try_from(steps).unwrap_or(usize::MAX).saturating_add(1), digits })
     }

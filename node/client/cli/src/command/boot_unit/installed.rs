@@ -43,14 +43,16 @@ impl InstalledUnit {
 
     /// If a node answers, the time at which it has made its socket, which tells one run from another.
     pub(in crate::command) async fn answering(&self) -> Option<SystemTime> {
-        let (socket, made) = (paths::recorded_socket(&self.data_dir), paths::started_at(&self.data_dir)?);
+        let socket = paths::recorded_socket(&self.data_dir);
+        let made = paths::started_at(&self.data_dir)?;
         let mut client = ApiClient::new(&socket);
         timeout(Duration::from_secs(10), client.call(CLUSTER.call())).await.ok()?.ok().map(|_| made)
     }
 
     /// Waits until a node answers that is not the one `before`.
     pub(in crate::command) async fn wait_for_node(&self, before: Option<SystemTime>) -> Result<(), CliError> {
-        let (began, mut progress) = (Instant::now(), ProgressReporter::terminal_only());
+        let began = Instant::now();
+        let mut progress = ProgressReporter::terminal_only();
         progress.tell("waiting for the node", "");
         let is_stopped = || self.unit.is_running.as_ref().is_some_and(|command| run(command).is_err());
         let has_ended =

@@ -22,5 +22,6 @@ pub(super) fn draw(timeline: &TimelineView, victim: &str, killed_ms: u64) -> Str
         }
         text += &format!("{:10}  {}  {:2} files\n", lane.device, String::from_iter(row), done.len());
     }
+
     text + &format!("{:12}# working   X killed   + work taken over   ({:.1} s in all)\n", "", length as f64 / 1e3)
 }

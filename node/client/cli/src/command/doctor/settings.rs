@@ -9,12 +9,12 @@ use rc_node_model::api::ClusterView;
 
 const CHECK: &str = "settings";
 
-pub(super) fn check(place: &NodePaths, running: Option<&ClusterView>) -> Vec<DoctorFinding> {
-    let last = LastRun::load(&place.data_dir).unwrap_or_default();
-    let Some(path) = last.config().or_else(|| Some(StoredSettings::find(place).ok()?.path)) else { return Vec::new() };
+pub(super) fn check(paths: &NodePaths, running: Option<&ClusterView>) -> Vec<DoctorFinding> {
+    let last = LastRun::load(&paths.data_dir).unwrap_or_default();
+    let Some(path) = last.config().or_else(|| Some(StoredSettings::find(paths).ok()?.path)) else { return Vec::new() };
 
-    let mut found = match unusable_settings::find(place, &path, running) {
-        Ok(unusable) => unusable.into_iter().map(|setting| describe(place, setting)).collect(),
+    let mut found = match unusable_settings::find(paths, &path, running) {
+        Ok(unusable) => unusable.into_iter().map(|setting| describe(paths, setting)).collect(),
         Err(error) => {
             let cause = format!("the next start of the node would fail: {}", error.in_one_line());
             vec![DoctorFinding::problem(CHECK, cause, error.hint)]
@@ -26,14 +26,14 @@ pub(super) fn check(place: &NodePaths, running: Option<&ClusterView>) -> Vec<Doc
         && running.is_some()
         && is_unexplained
     {
-        let advice = format!("correct {}, and run: {} restart", path.display(), place.start());
+        let advice = format!("correct {}, and run: {} restart", path.display(), paths.start());
         found.push(DoctorFinding::problem(CHECK, format!("the node runs with its earlier settings: {why}"), advice));
     }
     found.extend(last.taken_back.into_iter().map(|notice| DoctorFinding::note(CHECK, notice, "")));
     found
 }
 
-fn describe(place: &NodePaths, UnusableSetting { key, why }: UnusableSetting) -> DoctorFinding {
-    let advice = format!("set another value, or run: {} config unset {key}", place.start());
+fn describe(paths: &NodePaths, UnusableSetting { key, why }: UnusableSetting) -> DoctorFinding {
+    let advice = format!("set another value, or run: {} config unset {key}", paths.start());
     DoctorFinding::problem(CHECK, format!("the node cannot start with its setting {key}: {why}"), advice)
 }

@@ -40,7 +40,8 @@ pub(super) async fn serve(
     progress.notice("Run this line on the other device. It installs rc-node and sets it up:");
     let line = format!("{} setup {} --peer {}\n", server.install_line, invited.words, shell_word(&address.to_string()));
     FormatPrinter::stdout(OutputFormat::Table).text(&line)?;
-    let (left, minutes) = (invited.devices - invited.joined, invited.expires_s.div_ceil(60));
+    let left = invited.devices - invited.joined;
+    let minutes = invited.expires_s.div_ceil(60);
     progress.notice(&format!("serving for {minutes} minutes, or until Ctrl-C; number of devices invited: {left}"));
 
     tokio::select! {

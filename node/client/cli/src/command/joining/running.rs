@@ -59,8 +59,8 @@ async fn stored_names(node: &mut NodeSession) -> Result<Vec<String>, CliError> {
 }
 
 /// Waits until another member is online and has sent its name. Returns the names of all such members.
-pub(in crate::command) async fn meet_members(place: &NodePaths) -> Result<String, CliError> {
-    let mut node = NodeSession::daemon(place).await?;
+pub(in crate::command) async fn meet_members(paths: &NodePaths) -> Result<String, CliError> {
+    let mut node = NodeSession::daemon(paths).await?;
     let began = Instant::now();
     while began.elapsed() < MEET_TIME_MAX {
         let peers = node.client.call(PEERS.call()).await?;

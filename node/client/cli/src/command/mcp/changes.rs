@@ -34,7 +34,7 @@ pub(super) async fn write(cluster: &ToolContext, view: ResultView, mut reply: To
 async fn save(cluster: &ToolContext, view: ResultView, began: SystemTime) -> Result<(), CliError> {
     let (dir, _) = cluster.folders.find(".")?;
     let client = cluster.client().await?;
-    let node = LocalNode::clone(&cluster.place);
+    let node = LocalNode::clone(&cluster.paths);
 
     // A saver stays on one thread.
     let saved = tokio::task::spawn_blocking(move || {

@@ -18,7 +18,7 @@ const CANCEL_WITHIN: Duration = Duration::from_secs(15);
 
 /// The state that all calls share.
 pub(super) struct ToolContext {
-    pub(super) place: NodePaths,
+    pub(super) paths: NodePaths,
     pub(super) folders: AllowedFolders,
     /// The secrets that the user lets the assistant use.
     pub(super) secrets: Vec<String>,
@@ -36,10 +36,12 @@ pub(super) struct ToolContext {
 }
 
 impl ToolContext {
-    pub(super) fn new(place: NodePaths, folders: AllowedFolders, args: &McpArgs) -> Self {
-        let (own, submitted, is_aborted) = (tokio::sync::Mutex::default(), Mutex::default(), AtomicBool::new(false));
+    pub(super) fn new(paths: NodePaths, folders: AllowedFolders, args: &McpArgs) -> Self {
+        let own = tokio::sync::Mutex::default();
+        let submitted = Mutex::default();
+        let is_aborted = AtomicBool::new(false);
         Self {
-            place,
+            paths,
             folders,
             secrets: args.secrets.clone(),
             may_change: args.here,
@@ -55,7 +57,7 @@ impl ToolContext {
     /// A connection for one call. Starts a node in this process if none runs on this device.
     pub(super) async fn client(&self) -> Result<ApiClient, CliError> {
         let mut own = self.own.lock().await;
-        let mut client = ApiClient::new(&self.place.socket);
+        let mut client = ApiClient::new(&self.paths.socket);
         match client.connect().await {
             Ok(()) => return Ok(client),
             Err(ClientError::NoDaemon { .. }) => {}
@@ -65,7 +67,7 @@ impl ToolContext {
             gone.close();
         }
         let commands = if self.read_only { CommandPermission::NotNeeded } else { CommandPermission::Needed };
-        let session = NodeSession::for_assistant(&self.place, commands).await?;
+        let session = NodeSession::for_assistant(&self.paths, commands).await?;
         let client = session.client.another();
         *own = Some(session);
         Ok(client)
@@ -105,7 +107,7 @@ impl ToolContext {
     async fn cancel_tasks(&self) {
         let submitted = std::mem::take(&mut *locked(&self.submitted));
         let is_aborted = self.is_aborted.load(Ordering::Relaxed);
-        let mut client = ApiClient::new(&self.place.socket);
+        let mut client = ApiClient::new(&self.paths.socket);
         let cancelling = async {
             for (id, _) in submitted.iter().filter(|(_, is_awaited)| is_aborted || **is_awaited) {
                 // Without the node, there is nothing to cancel.

@@ -35,6 +35,7 @@ impl ByteWindow {
             self.start = end - self.bytes.len() as u64;
             return;
         }
+
         let first = self.from.unsigned_abs().max(at);
         let last = (self.from.unsigned_abs() + BYTES_MAX as u64).min(end);
         if first < last {
@@ -129,7 +130,8 @@ mod tests {
     #[test]
     fn parts_join_without_a_gap() {
         let text = "aüö\n".repeat(9_000);
-        let (mut from, mut all) = (0, String::new());
+        let mut from = 0;
+        let mut all = String::new();
         loop {
             let window = part(from, &[&text.as_bytes()[..7], &text.as_bytes()[7..20_001], &text.as_bytes()[20_001..]]);
             let (text, next, total) = window.text().expect("a text");

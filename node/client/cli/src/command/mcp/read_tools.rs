@@ -116,17 +116,21 @@ pub(super) async fn devices(cluster: &ToolContext, args: DevicesArgs) -> Result<
             ));
         }
     }
+
     // Two devices may have the same name; tasks need the distinct one.
     for device in &mut devices {
         if let Some(distinct) = device.remove("distinct_name") {
             device.insert("name".to_owned(), distinct);
         }
     }
+
     Ok(ToolReply::new(bounded(lines(&devices, &OF_DEVICES), "for one device, give its `name`")))
 }
 
 pub(super) async fn tasks(cluster: &ToolContext, args: TasksArgs) -> Result<ToolReply, CliError> {
-    let (status, device, limit) = (args.status, args.device, args.limit.or(Some(TASKS_DEFAULT)));
+    let status = args.status;
+    let device = args.device;
+    let limit = args.limit.or(Some(TASKS_DEFAULT));
     let call = TASKS.call().query(&TaskListQuery { limit, status, device, ..TaskListQuery::default() });
     let tasks: Vec<Map<String, Value>> = cluster.client().await?.get(&call.uri).await?;
     if tasks.is_empty() {
@@ -153,8 +157,11 @@ pub(super) async fn output(cluster: &ToolContext, args: OutputToolArgs) -> Resul
         StreamChoice::Stderr => "stderr",
     };
     let mut window = ByteWindow::new(args.offset);
-    let (mut status, mut is_cut, mut invalid) = (None, false, None);
+    let mut status = None;
+    let mut is_cut = false;
+    let mut invalid = None;
     let logs = LOGS.of(&args.task_id);
+
     let line = |line: &[u8]| {
         match serde_json::from_slice::<LogView>(line) {
             // Each attempt begins its output from the start.
@@ -176,10 +183,12 @@ pub(super) async fn output(cluster: &ToolContext, args: OutputToolArgs) -> Resul
         }
         invalid.is_none()
     };
+
     cluster.client().await?.get_lines(&logs.uri, line).await?;
     if let Some(why) = invalid {
         return Err(CliError::new(ExitKind::Failed, "cannot read the task's output", why, "try again"));
     }
+
     let state =
         status.map_or_else(|| "the task has not ended".to_owned(), |status| format!("the task has ended: {status}"));
     let Some((text, next, total)) = window.text() else {
@@ -190,20 +199,23 @@ pub(super) async fn output(cluster: &ToolContext, args: OutputToolArgs) -> Resul
             "write it to a file, and name it in `out`",
         ));
     };
+
     let mut reply = format!("{text}\n[{name} up to byte {next} of {total}; {state}]\n");
     if next < total {
         reply.push_str(&format!("[for more: offset={next}]\n"));
     }
+
     if is_cut {
         reply.push_str("[it printed more than a result keeps: write it to a file and name it in `out`]\n");
     }
+
     Ok(ToolReply::new(reply))
 }
 
 pub(super) async fn file(cluster: &ToolContext, args: FileArgs) -> Result<ToolReply, CliError> {
     // A node in this process may have to start first.
     cluster.client().await?;
-    let socket = &cluster.place.socket;
+    let socket = &cluster.paths.socket;
     if let Some(path) = &args.save_as {
         let (file, whole) = cluster.folders.create(path)?;
         let unwritten = |error: &io::Error| CliError::file("write", whole.display(), error);
@@ -214,16 +226,19 @@ pub(super) async fn file(cluster: &ToolContext, args: FileArgs) -> Result<ToolRe
         partial.keep().map_err(|error| unwritten(&error.error))?;
         return Ok(ToolReply::new(format!("saved {}", whole.display())));
     }
+
     let mut reader = WindowReceiver::new(args.offset);
     match download(socket, &args.blob, &mut reader).await {
         // The reader ends the transfer when it has its part.
         Err(TransferError::Local(_)) | Ok(()) => {}
         Err(TransferError::Node(error)) => return Err(error.into()),
     }
+
     let Some((text, next, _)) = reader.window.text() else {
         let hint = "save it with `save_as`, or let a command read it";
         return Err(CliError::new(ExitKind::Failed, "the file is not text", "", hint));
     };
+
     let more = if reader.more { format!("\n[for more: offset={next}]\n") } else { String::new() };
     Ok(ToolReply::new(format!("{text}{more}")))
 }

@@ -124,7 +124,7 @@ pub(super) async fn command_task(cluster: &ToolContext, mut args: CommandArgs) -
     }
 
     // Standard input has the protocol, so nobody can be asked.
-    let node = LocalNode { user: &SilentUser, ..LocalNode::clone(&cluster.place) };
+    let node = LocalNode { user: &SilentUser, ..LocalNode::clone(&cluster.paths) };
     let mut files = files(cluster, &args)?;
     let outline = JobOutline::of(&files.spec, false);
     let preparing = prepare(&node, &mut client, ClientPolicy::ASSISTANT, outline, &mut files.stager);
@@ -229,7 +229,7 @@ fn files(cluster: &ToolContext, args: &CommandArgs) -> Result<CommandFiles, CliE
         env: args.env.clone(),
         secrets: args.secrets.clone(),
         checkpoint: args.checkpoint.clone(),
-        with: crate::software::with_files(&args.with, Some(&cluster.place), |value| {
+        with: crate::software::with_files(&args.with, Some(&cluster.paths), |value| {
             cluster.folders.software_in(value)
         })?,
         cwd: args.cwd.clone(),
@@ -255,24 +255,29 @@ async fn submit(
     if call.is_cancelled() {
         return Err(given_up());
     }
+
     // Resolving software may take minutes. Other requests are answered at once, and then their task is cancelled.
     let has_software = task["payload"].get("with").is_some();
-    let (request, began) = (SUBMIT.call(), std::time::SystemTime::now());
+    let request = SUBMIT.call();
+    let began = std::time::SystemTime::now();
     let answer = tokio::select! {
         biased;
         answer = client.request(request.method, &request.uri, Some(task.to_string().into_bytes())) => answer?,
         () = call.cancelled(), if has_software => return Err(given_up()),
     };
+
     let id = answer.json::<AcceptedView>()?.task_id;
     let mut other = client.another();
     cluster.track(&id, true);
     locked(&cluster.unwritten).extend(task["payload"].get("here").map(|_| (id.clone(), began)));
+
     let settled = call.run_until_cancelled(follow_task(client, &id, limits(patience))).await;
     match &settled {
         Some(Ok(followed)) if is_end(followed.view.status()) => cluster.forget(&id),
         Some(_) => cluster.track(&id, false),
         None => {}
     }
+
     match settled {
         Some(Ok(FollowedTask { lacks_device: true, .. })) => {
             let why = read_tools::explanation(&mut other, &id).await?;
@@ -309,26 +314,31 @@ fn report(view: &ResultView) -> ToolReply {
                     where it is and why, cancel_task stops it";
         return ToolReply::new(format!("task {id} is {}{on}{why}\n{next}", view.status));
     }
+
     let mut text = format!("task {id} {}{on}", view.status);
     if let Some(error) = &view.error {
         text.push_str(&format!(": {}: {}", error.class, error.message));
     }
+
     text.push('\n');
     let left = command_output(view);
     if let Some(code) = left.as_ref().and_then(|left| left.return_code) {
         text.push_str(&format!("exit code: {code}\n"));
     }
+
     if left.is_none()
         && let Some(result) = &view.result
     {
         let rest = "return less, or let a command write a file and name it in `out`";
         text.push_str(&format!("result: {}\n", bounded(result.get().to_owned(), rest)));
     }
+
     for (name, given, is_binary) in
         [("stdout", &view.stdout, view.stdout_base64.is_some()), ("stderr", &view.stderr, view.stderr_base64.is_some())]
     {
         text.push_str(&stream(view, name, given.as_deref().unwrap_or_default(), is_binary));
     }
+
     text.push_str(&left_files(view));
     text.extend(remarks(view).iter().map(|remark| format!("{remark}\n")));
     ToolReply { text, is_error: view.status() != Some(Status::Completed) }
@@ -342,11 +352,13 @@ fn stream(view: &ResultView, name: &str, given: &str, is_binary: bool) -> String
     if given.is_empty() {
         return String::new();
     }
+
     let shown = given.floor_char_boundary(BYTES_MAX);
     let mut text = format!("{name}:\n{}", &given[..shown]);
     if !text.ends_with('\n') {
         text.push('\n');
     }
+
     // A result has only the beginning of long output. All of it can be read, if it was stored.
     let is_cut = view.cut.iter().any(|cut| cut == name);
     if shown < given.len() || is_cut {
@@ -365,6 +377,7 @@ fn left_files(view: &ResultView) -> String {
         let bytes = bytes.unwrap_or(0);
         text.push_str(&format!("file {path}: {bytes} bytes, read_file with blob={blob}\n"));
     }
+
     text.extend(
         left.links().iter().filter(|link| !link.hard).map(|link| format!("link {} to {}\n", link.path, link.target)),
     );
@@ -375,6 +388,7 @@ fn left_files(view: &ResultView) -> String {
     if let Some(ResultArchive { blob, bytes, .. }) = left.archive {
         text.push_str(&format!("all other files: a tar archive of {bytes} bytes, blob={blob}\n"));
     }
+
     left.limit.into_iter().for_each(|limit| text.push_str(&format!("not all files were kept: {limit}\n")));
     text
 }

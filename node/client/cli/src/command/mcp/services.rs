@@ -33,10 +33,12 @@ pub(super) async fn add(
     if given.contains_key("here") {
         return Err(CliError::usage("`here` is only for run_command", "the user can run: rc-node serve add --here"));
     }
+
     let mut request: JsonObject = OF_SERVICE.iter().filter_map(|field| given.remove_entry(*field)).collect();
     let (patience, mut task) = run::command_task(cluster, arguments(given)?).await?;
     task["retry"] = json!({});
     request.insert("task".to_owned(), task);
+
     let mut client = cluster.client().await?;
     let stored = client.call(ADD_SERVICE.call().body(json!(request).to_string().into())).await?;
     let ready = tokio::time::timeout(patience, rollout::wait(&mut client, &stored, |_| ()));

@@ -13,11 +13,13 @@ pub(super) fn all(read_only: bool) -> Vec<Tool> {
     if read_only {
         return look.collect();
     }
+
     let save = json!({
         "blob": text("The file's hash"),
         "offset": offset(),
         "save_as": text("Save the whole file here instead, below a directory that the user opened with --files"),
     });
+
     let look = look.map(|mut tool| {
         if tool.name == "read_file" {
             tool.input_schema = schema(&save, &["blob"]);
@@ -26,6 +28,7 @@ pub(super) fn all(read_only: bool) -> Vec<Tool> {
         }
         tool
     });
+
     let services = serving(&running()[0]);
     let run = running().into_iter().chain(services).map(|tool| {
         let hints = match tool.name.as_ref() {
@@ -119,6 +122,7 @@ fn serving(command: &Tool) -> [Tool; 2] {
     fields["replicas"] = number("How many devices run it; default: as before, or 1");
     fields["ready"] = text("The path of a URL that answers with 2xx when it is ready");
     fields["idle"] = number("Stop the program after so many seconds without a connection, until the next one");
+
     let add = "Keeps a shell command running on some device, also after this session, until it is removed. Files that it \
                writes are lost when it moves. The user reaches its port with `rc-node forward NAME`.";
     let name = json!({ "name": text("The service's name") });

@@ -33,13 +33,17 @@ fn typed(name: &str) -> Result<Vec<u8>, CliError> {
     use std::io::Write;
     /// A terminal drops the rest of a longer line.
     const LINE_BYTES_MAX: usize = if cfg!(target_os = "macos") { 1_023 } else { 4_095 };
-    let (terminal, failed) = (io::stdin(), |error: rustix::io::Errno| unread(&error.into()));
+
+    let terminal = io::stdin();
+    let failed = |error: rustix::io::Errno| unread(&error.into());
     let usual = tcgetattr(&terminal).map_err(failed)?;
-    let (mut hidden, interrupt) = (usual.clone(), usual.special_codes[SpecialCodeIndex::VINTR]);
+    let mut hidden = usual.clone();
+    let interrupt = usual.special_codes[SpecialCodeIndex::VINTR];
     // Ctrl-C ends the line in place of the process, which then restores the echo.
     hidden.local_modes = (usual.local_modes | LocalModes::ICANON) - LocalModes::ECHO - LocalModes::ISIG;
     hidden.special_codes[SpecialCodeIndex::VEOL] = interrupt;
     tcsetattr(&terminal, OptionalActions::Now, &hidden).map_err(failed)?;
+
     // If stderr is closed, the user types without a prompt.
     let _ = write!(io::stderr(), "value of {name} (not shown): ");
     let mut line = vec![0; LINE_BYTES_MAX + 1];
@@ -47,6 +51,7 @@ fn typed(name: &str) -> Result<Vec<u8>, CliError> {
     let has_more = rustix::io::ioctl_fionread(&terminal).is_ok_and(|bytes| bytes > 0);
     // Drops further lines that were pasted, which the shell would run.
     tcsetattr(&terminal, OptionalActions::Flush, &usual).map_err(failed)?;
+
     let _ = writeln!(io::stderr());
     line.truncate(length.map_err(failed)?);
     if line.last() == Some(&interrupt) {

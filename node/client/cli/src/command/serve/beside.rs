@@ -40,6 +40,7 @@ pub(super) async fn exec(paths: &NodePaths, mut session: NodeSession, args: Serv
         let why = view.detail.unwrap_or_default();
         return Err(CliError::new(ExitKind::NoFit, format!("no replica of {} runs now", view.name), why, hint));
     };
+
     let ServeExecArgs { input, terminal, pipes, env, argv, .. } = args;
     let mut exec = ExecArgs { input, terminal, pipes, argv, beside: Some(task.clone()), ..ExecArgs::default() };
     exec.files.env = env;
@@ -54,6 +55,7 @@ pub(super) async fn exec(paths: &NodePaths, mut session: NodeSession, args: Serv
             ),
         ));
     }
+
     exec.task.requirements.only_devices = vec![device];
     Box::pin(crate::exec::exec(paths, exec)).await
 }

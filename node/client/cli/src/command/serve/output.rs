@@ -35,28 +35,35 @@ async fn log_of(mut client: ApiClient, task: String, follow: bool) -> Result<Str
 }
 
 pub(super) async fn logs(client: &mut ApiClient, service: &str, follow: bool) -> Result<u8, CliError> {
-    let (mut followed, mut printing) = (BTreeSet::new(), FuturesUnordered::new());
+    let mut followed = BTreeSet::new();
+    let mut printing = FuturesUnordered::new();
     let printed = async {
         loop {
             let view = client.call_through_restart(SERVICE.of(service)).await?;
             for ReplicaView { task_id, device, .. } in
                 view.tasks.iter().filter(|it| followed.insert(it.task_id.clone()))
             {
-                if let Some(device) = device.as_ref().filter(|_| view.tasks.len() > 1 && !follow) {
+                if let Some(device) = device.as_ref()
+                    && view.tasks.len() > 1
+                    && !follow
+                {
                     ProgressReporter::stderr().notice(&format!("rc-node: the replica on {device}:"));
                 }
                 let log = log_of(client.another(), task_id.clone(), follow);
                 if follow { printing.push(log) } else { drop(log.await?) }
             }
+
             if !follow {
                 return Ok::<_, CliError>(());
             }
+
             tokio::select! {
                 Some(ended) = printing.next() => drop(followed.remove(&ended?)),
                 () = tokio::time::sleep(PAUSE) => {}
             }
         }
     };
+
     printed.await.or_else(|error| if error.exit == ExitKind::Ok { Ok(()) } else { Err(error) })?;
     Ok(ExitKind::Ok.code())
 }
@@ -107,11 +114,13 @@ impl DetailCard for ServiceView {
             ("idle after", StyledCell::some(idle)),
             ("revision", StyledCell::new(rfc3339(self.revision))),
         ];
+
         let published = self.host.iter().zip(&self.published_by);
         lines.extend(published.map(|(host, device)| ("published", StyledCell::new(format!("as {host}, by {device}")))));
         let address = self.published_address.iter().zip(self.publish_port.or(self.port));
         lines.extend(address.map(|(address, port)| ("address", StyledCell::new(format!("{address}:{port}")))));
         lines.extend(self.withdrawn.iter().chain(&self.warnings).map(|why| ("note", StyledCell::new(why))));
+
         let unsaved = rc_node_model::health::of_service_files(self);
         lines.extend(unsaved.map(|it| ("note", StyledCell::new(format!("{}; {}", it.cause, it.advice)))));
         lines.extend(self.tasks.iter().map(|ReplicaView { task_id, revision, state, device, detail, .. }| {
@@ -120,6 +129,7 @@ impl DetailCard for ServiceView {
             let detail = detail.as_ref().map(|detail| format!(": {detail}")).unwrap_or_default();
             ("replica", StyledCell::new(format!("{task_id} {state}{device}{earlier}{detail}")))
         }));
+
         lines.extend(self.tasks.iter().filter_map(|replica| {
             let text = format!("on {} {}", replica.device.as_ref()?, replica.restarts.as_ref()?);
             Some(("restarted", StyledCell::new(text)))

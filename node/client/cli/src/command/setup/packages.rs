@@ -47,7 +47,10 @@ pub(super) async fn offer(
 fn install_usual(host: &AutostartHost, questions: SetupQuestions) -> Result<(), CliError> {
     let missing =
         Vec::from_iter(USUAL.iter().filter(|(_, program)| host.program(program).is_none()).map(|(name, _)| *name));
-    let Some(manager) = PackageManager::detect().filter(|_| !missing.is_empty()) else { return Ok(()) };
+    let Some(manager) = PackageManager::detect() else { return Ok(()) };
+    if missing.is_empty() {
+        return Ok(());
+    }
     let line = manager.install_line(&missing);
     let line = if host.uid == 0 { line.trim_start_matches("sudo ") } else { &line };
 

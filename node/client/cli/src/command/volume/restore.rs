@@ -80,7 +80,10 @@ pub(super) async fn put(paths: &NodePaths, session: &mut NodeSession, name: &str
 /// Lists a directory as a snapshot does, so that the volume's next one has few new pieces.
 fn listed(dir: &Path, left_out: Option<&NodePaths>) -> Result<LocalSource, FilesError> {
     let mut options = WalkOptions::default();
-    (options.is_confirmed, options.is_exact, options.keeps_all_links, options.cuts_files) = (true, true, true, true);
+    options.is_confirmed = true;
+    options.is_exact = true;
+    options.keeps_all_links = true;
+    options.cuts_files = true;
     options.data_dir = left_out.map(|paths| paths.data_dir.clone());
     Ok(LocalSource::Directory(LocalTree::walk(dir, &options)?))
 }
@@ -110,6 +113,7 @@ async fn replace(
             "its service was updated since, and keeps that update; to take it back, too, repeat this with --revision",
         );
     }
+
     if let Some(earlier) = view.snapshots.iter().find(|it| it.before_restore) {
         notice(&format!(
             "to undo that, run: rc-node volume restore {} --snapshot {}{}",

@@ -85,7 +85,9 @@ pub(super) async fn time_alone(
 
 /// The seconds that all runs would have taken here.
 fn seconds_alone(here: JobDevice, all: &[JobDevice]) -> f64 {
-    let (mut busy, mut cpu, mut longest) = (0.0, 0.0, 0.0_f64);
+    let mut busy = 0.0;
+    let mut cpu = 0.0;
+    let mut longest = 0.0_f64;
     for JobDevice { tally, speed, .. } in all {
         let mean = |tally: &DeviceTally| tally.busy / tally.runs;
         let is_even = |tally: &DeviceTally| tally.runs >= COMPARED_MIN && tally.longest < 3.0 * mean(tally);

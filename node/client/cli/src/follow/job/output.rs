@@ -28,7 +28,8 @@ pub(crate) async fn print(
 
     let view = job_view(client, id).await?;
     if view.completed < view.total {
-        let (completed, total) = (view.completed, view.total);
+        let completed = view.completed;
+        let total = view.total;
         ProgressReporter::stderr()
             .notice(&format!("rc-node: {completed} of {total} tasks completed; for details: rc-node show {id}"));
     }
@@ -37,7 +38,8 @@ pub(crate) async fn print(
 
 async fn report_stalls(mut client: ApiClient, id: &str) -> Result<(), CliError> {
     let mut job = JobFollower::begin(&mut client, id).await?;
-    let (mut stuck, mut progress) = (BatchStallDetector::default(), ProgressReporter::stderr());
+    let mut stuck = BatchStallDetector::default();
+    let mut progress = ProgressReporter::stderr();
     while !job.view.is_over() {
         stuck.check(&mut client, &job, &mut progress).await;
         tokio::time::sleep(job.pause).await;
@@ -48,7 +50,8 @@ async fn report_stalls(mut client: ApiClient, id: &str) -> Result<(), CliError> 
 
 async fn print_tasks(client: &mut ApiClient, id: &str, follow: bool, format: TaskLogFormat) -> Result<(), CliError> {
     let mut job = JobFollower::begin(client, id).await?;
-    let (mut printed, mut incomplete) = (HashSet::new(), None);
+    let mut printed = HashSet::new();
+    let mut incomplete = None;
     loop {
         for task in
             client.call_through_restart(JOB_TASKS.of(id)).await?.into_iter().filter(|task| printed.insert(task.clone()))
@@ -62,9 +65,11 @@ async fn print_tasks(client: &mut ApiClient, id: &str, follow: bool, format: Tas
                 incomplete.get_or_insert(task);
             }
         }
+
         if !follow || job.view.is_over() {
             break;
         }
+
         tokio::time::sleep(job.pause).await;
         job.look(client).await?;
     }
