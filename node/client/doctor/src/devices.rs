@@ -36,6 +36,7 @@ fn clocks(facts: &DoctorInputs) -> Vec<DoctorFinding> {
         format!("{time} {}", if seconds > 0.0 { "behind" } else { "ahead of" })
     };
     let set = "set the clock, and let it follow the network's time: on Linux, `sudo timedatectl set-ntp true`";
+
     if off.len() > right.len()
         && let Some((_, seconds)) = off.first()
     {
@@ -44,6 +45,7 @@ fn clocks(facts: &DoctorInputs) -> Vec<DoctorFinding> {
         let advice = if off.len() == 1 { format!("on the device whose clock is wrong, {set}") } else { set.to_owned() };
         return vec![DoctorFinding::problem("clock", cause, advice)];
     }
+
     let other = |(name, seconds): &(&str, f64)| {
         DoctorFinding::note(
             "clock",

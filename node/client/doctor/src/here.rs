@@ -45,6 +45,7 @@ pub fn disk(data_dir: &Path, written: io::Result<()>, free: Option<u64>) -> Opti
         };
         return Some(DoctorFinding::problem("disk", cause, advice));
     }
+
     // The files of a command arrive and leave as blobs.
     let needed = BLOB_SPARE_BYTES.max(COMMAND_SPARE_BYTES);
     let free = free.filter(|free| *free < needed)?;

@@ -38,6 +38,7 @@ impl FailedSearch {
         if has_answered {
             return ("the device answered, and has no open invitation with these words".into(), WRONG_WORDS.into());
         }
+
         let blocked = "check that its node runs, and that no firewall, guest network or \"client isolation\" of the \
                        Wi-Fi is in the way";
         match (refused.is_empty(), unreached.is_empty()) {

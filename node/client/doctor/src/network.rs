@@ -39,6 +39,7 @@ fn listens(facts: &DoctorInputs) -> Option<DoctorFinding> {
             advice,
         ));
     }
+
     let is_alone = facts.checkup.devices.is_empty();
     (is_alone && all.all(|address| address.ip().is_loopback())).then(|| {
         let cause = "the node listens only for programs on this device, so that no other device can connect to it";
@@ -73,6 +74,7 @@ fn ports(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let own = sockets(facts).find(|own| Some(own.ip()) == seen_as).map(|own| own.port());
     let (port, how) = own.and_then(|port| first.ports.get_key_value(&port)).unwrap_or((port, how));
     let who = names(fail.iter().map(|device| device.device.as_str()));
+
     if let (Some(address), None) = (seen_as, own) {
         let cause =
             format!("{} cannot connect to this device at {address}: the node does not listen there", first.device);
@@ -80,6 +82,7 @@ fn ports(facts: &DoctorInputs) -> Option<DoctorFinding> {
         let problem = sockets(facts).all(|own| own.ip().is_loopback());
         return Some(DoctorFinding { problem, ..DoctorFinding::note("listening", cause, advice) });
     }
+
     let how = if *how == PortReachability::Silent { "and nothing came back" } else { "and it was refused" };
     if reach.is_empty() {
         // Announcements pass no router.
@@ -94,6 +97,7 @@ fn ports(facts: &DoctorInputs) -> Option<DoctorFinding> {
         let advice = format!("open the port: {}", facts.firewall.map_or_else(rule, |firewall| firewall.open(*port)));
         return Some(DoctorFinding { problem, ..DoctorFinding::note("firewall", cause, advice) });
     }
+
     let cause = format!("{who} cannot connect to this device: it tried TCP port {port}, {how}");
     let reach = names(reach.iter().map(|device| device.device.as_str()));
     let advice = format!("{reach} can, so look for a firewall or a separate network between this device and {who}");
@@ -126,6 +130,7 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
     if facts.others().next().is_none() {
         return Some(facts.checkup.unreached.as_ref().map_or_else(|| alone(facts), |given| unreached(facts, given)));
     }
+
     // A device that waits for approval is not let in, and two with one identity disturb each other, in any network.
     let others = || facts.others().filter(|peer| !peer.awaits_approval() && !peer.twins);
     let offline: Vec<_> = others().filter(|peer| !peer.answers()).collect();
@@ -135,6 +140,7 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
     if offline.len() == others().count() && !rejecting.is_empty() {
         return Some(rejected(&names(rejecting)));
     }
+
     let accepts = |peer: &PeerView| facts.checkup.accepting.contains(&peer.id);
     let accepting: Vec<_> = offline.iter().filter(|peer| accepts(peer)).map(|peer| peer.shown_name()).collect();
     if offline.len() == others().count() && !accepting.is_empty() {
@@ -143,6 +149,7 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
                       device may run with a copy of this one's disk";
         return Some(DoctorFinding::problem("connection", cause, advice));
     }
+
     let is_heard = |peer: &PeerView| {
         let is_gone = peer.heard_ms_ago.is_some_and(|ms| ms < ANNOUNCED_MS_MAX);
         !is_gone
@@ -150,12 +157,14 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
             && !accepts(peer)
             && facts.checkup.heard.iter().any(|heard| heard.device_id == peer.id)
     };
+
     let isolated: Vec<_> = offline.iter().filter(|peer| is_heard(peer)).map(|peer| peer.shown_name()).collect();
     if !isolated.is_empty() {
         let who = names(isolated);
         let cause = format!("the announcements of {who} arrive here, but no connection is possible");
         return Some(DoctorFinding::problem("isolation", cause, blocked_between(facts, &who)));
     }
+
     (!offline.is_empty() && offline.len() == others().count()).then(|| {
         let who = names(offline.iter().map(|peer| peer.shown_name()));
         let why = match (facts.checkup.multicast, &facts.checkup.multicast_problem) {
@@ -163,6 +172,7 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
             (true, Some(_)) => "they are off, or this system does not let the node look for them",
             (false, _) => "they are off, or not found, because the node was started with --no-mdns",
         };
+
         let cause = format!("this device cannot reach any other device of its cluster ({who}): {why}");
         let mut advice = "start their nodes; if they run, give this one an address that `rc-node status` shows \
                           there: `rc-node config set peers ADDRESS:PORT`"
@@ -172,6 +182,7 @@ fn connected(facts: &DoctorInputs) -> Option<DoctorFinding> {
             advice
                 .push_str(&format!(". If a firewall is on here, open the node's port: {}", firewall.open(own.port())));
         }
+
         DoctorFinding::problem("connection", cause, advice)
     })
 }
@@ -242,10 +253,12 @@ fn multicast(facts: &DoctorInputs) -> Option<DoctorFinding> {
             advice,
         ));
     }
+
     let listening: Vec<_> = facts.answers().filter(|device| device.hears.is_some() && !device.translated).collect();
     if !facts.checkup.multicast || listening.is_empty() || facts.status.uptime_s < HEARD_AFTER_S {
         return None;
     }
+
     let is_heard = listening.iter().any(|device| device.hears == Some(true));
     let hears =
         facts.checkup.heard.iter().any(|heard| listening.iter().any(|device| device.device_id == heard.device_id));
@@ -255,13 +268,15 @@ fn multicast(facts: &DoctorInputs) -> Option<DoctorFinding> {
         (false, true) => "the other devices do not hear the announcements of this one",
         (true, false) => "this device does not hear the announcements of the others",
     };
+
     let why = "they are in separate networks, or the Wi-Fi or a firewall drops multicast (UDP port 5353)";
     Some(DoctorFinding::note("multicast", format!("{cause}: {why}"), advice))
 }
 
 /// The advice for a device without a running node, which nobody can try to connect.
 pub fn firewall_hint(firewall: Option<FirewallKind>, port: Option<u16>) -> Option<DoctorFinding> {
-    let (firewall, port) = (firewall?, port?);
+    let firewall = firewall?;
+    let port = port?;
     let cause = format!("other devices will connect to TCP port {port} of this device");
     Some(DoctorFinding::note("firewall", cause, format!("if a firewall is on, open it: {}", firewall.open(port))))
 }

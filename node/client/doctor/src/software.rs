@@ -6,18 +6,27 @@ use crate::finding::DoctorFinding;
 const CHECK: &str = "software";
 
 pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
-    let (all, mut found) = (&facts.software.devices, Vec::new());
-    let Some(me) = facts.me().filter(|_| !all.is_empty()) else { return found };
+    let all = &facts.software.devices;
+    let mut found = Vec::new();
+    let Some(me) = facts.me() else { return found };
+    if all.is_empty() {
+        return found;
+    }
+
     let Some(own) = all.iter().find(|device| device.device_id == me.id) else {
         let cause = "this device installs no software, so tasks with --with use other devices";
         let advice = "to let it, run: rc-node allow software";
         let runs_commands = me.task_types.iter().any(|offered| offered == "command");
         return Vec::from_iter(runs_commands.then(|| DoctorFinding::note(CHECK, cause, advice)));
     };
-    if let Some(why) = own.cannot_download.as_ref().filter(|_| all.iter().all(|it| it.cannot_download.is_some())) {
+
+    if let Some(why) = own.cannot_download.as_ref()
+        && all.iter().all(|it| it.cannot_download.is_some())
+    {
         let cause = "no device that is online can download software; one with Internet access needs micromamba";
         found.push(DoctorFinding::note(CHECK, cause, format!("on this device, {why}")));
     }
+
     if !own.has_packages {
         let cause = format!("no conda packages exist for this device ({}), so it gets only wheels", own.platform);
         found.push(DoctorFinding::note(
@@ -26,6 +35,7 @@ pub(crate) fn check(facts: &DoctorInputs) -> Vec<DoctorFinding> {
             "install programs with its own package manager; `rc-node setup` offers them to the cluster",
         ));
     }
+
     for activity in facts.software.activities.iter().filter(|activity| activity.device == own.device) {
         let name = if activity.with.is_empty() { "software".to_owned() } else { activity.with.join(" ") };
         found.push(if activity.failed {

@@ -23,6 +23,7 @@ fn blocked(facts: &DoctorInputs) -> impl Iterator<Item = DoctorFinding> {
                 true => format!(" {why}"),
                 false => format!(": {why}"),
             });
+
             let name = shell_word(me.shown_name());
             let (check, cause, advice) = match Blocked::from_word(by) {
                 Some(Blocked::Paused) => {
