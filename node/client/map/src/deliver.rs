@@ -104,6 +104,7 @@ impl<'a> ResultCommit<'a> {
         };
         let is_absent =
             |given: &&GivenFile| given.before.0.is_none() && given.named.access == FileAccess::Any && !is_option(given);
+
         let entry = JournalEntry {
             settings: work.command.settings(),
             absent: given
@@ -116,12 +117,15 @@ impl<'a> ResultCommit<'a> {
             file: ShortHash::of_number(number),
             ..JournalEntry::default()
         };
+
         let member = |(path, given): (&Path, &GivenFile)| GroupMember {
             file: ShortHash::of_path(path),
             stamp: given.before.0,
             ..GroupMember::default()
         };
-        let (matched, notices) = (vec![false; layout.outs.len()], Vec::new());
+
+        let matched = vec![false; layout.outs.len()];
+        let notices = Vec::new();
         Self {
             work,
             number,
@@ -149,7 +153,9 @@ impl<'a> ResultCommit<'a> {
         self.entry.sent_as = Some(sent_as);
         let file = self.members.first().map_or(self.entry.file, |member| member.file);
         self.is_repeated = is_adopted && self.work.journal.borrow().collected(file, sent_as).is_some();
-        if let Some(settings) = self.work.command.sent_settings.as_ref().filter(|_| is_adopted) {
+        if let Some(settings) = self.work.command.sent_settings.as_ref()
+            && is_adopted
+        {
             self.entry.settings.clone_from(settings);
         }
     }
@@ -246,6 +252,7 @@ impl<'a> ResultCommit<'a> {
         if is_wanted && (self.has_succeeded || is_chosen || self.layout.has_folder()) {
             return true;
         }
+
         self.has_unfetched |= self.has_succeeded && !is_chosen;
         if self.has_succeeded && !is_chosen && !path.ancestors().any(|above| self.has_directory(above)) {
             self.lacks(&format!(
@@ -253,6 +260,7 @@ impl<'a> ResultCommit<'a> {
                 self.layout.shown(path).display()
             ));
         }
+
         let why = if is_chosen {
             "no --out matches it"
         } else if is_wanted {
@@ -260,6 +268,7 @@ impl<'a> ResultCommit<'a> {
         } else {
             "--out fetches it when the command runs again"
         };
+
         self.tell(NoticeKind::NotFetched, &format!("not fetched: {} ({why})", self.layout.shown(path).display()));
         false
     }
@@ -276,8 +285,9 @@ impl<'a> ResultCommit<'a> {
         let cleared = removed.iter().try_for_each(|removed| self.remove_from_folder(removed, true));
         let mut decided: Vec<_> = arrivals.into_iter().map(|arrival| (self.place_of(&arrival), arrival)).collect();
         let stale = decided.iter().find(|(place, _)| place.content == LocalContent::Stale);
-        if let Some((_, arrival)) =
-            stale.filter(|_| !has_folder && self.work.command.may_rerun_anywhere(rc_scheduler::RerunCause::Conflict))
+        if let Some((_, arrival)) = stale
+            && !has_folder
+            && self.work.command.may_rerun_anywhere(rc_scheduler::RerunCause::Conflict)
         {
             return Ok(CommitOutcome::Stale(arrival.path.clone()));
         }
@@ -297,7 +307,9 @@ impl<'a> ResultCommit<'a> {
         let unseen = decided.iter().find(is_unseen).map(|(_, arrival)| self.layout.shown(&arrival.path));
         let has_more =
             decided.len() > 1 || left.details.as_ref().is_some_and(|details| !details.directories.is_empty());
-        if let Some(unseen) = unseen.filter(|_| has_more) {
+        if let Some(unseen) = unseen
+            && has_more
+        {
             self.tell(NoticeKind::Differs, &format!("the command has not seen that {} exists", unseen.display()));
         }
         self.entry.unprinted = unprinted;
@@ -369,7 +381,8 @@ impl<'a> ResultCommit<'a> {
             let path = self.layout.back(&name).ok_or_else(|| not_requested(&name))?;
             self.note_matches(&path);
             if !skips && self.wants(&path) {
-                let (is_seen, path) = (self.has_directory(&path), self.target(&path)?);
+                let is_seen = self.has_directory(&path);
+                let path = self.target(&path)?;
                 self.entry.made.push(journal_path(&self.work.command.here, &path));
                 all.push(ArrivedDirectory::new(path, attributes, is_seen));
             }
@@ -423,7 +436,8 @@ impl<'a> ResultCommit<'a> {
 
     /// Changes a file, between the entries of the journal that let an interrupted run go on.
     fn put(&mut self, basis: OverwriteBasis<'_>, arrival: FetchedFile, plan: FilePlan<'_>) -> Result<(), CliError> {
-        let (path, blob) = (arrival.path.clone(), arrival.content.blob.clone());
+        let path = arrival.path.clone();
+        let blob = arrival.content.blob.clone();
         let shown = self.layout.shown(&path);
         // A script that adds to a new file of a directory would have found the first result here.
         if self.given_at(&path).is_none()
@@ -443,7 +457,10 @@ impl<'a> ResultCommit<'a> {
             self.first_added_lines(basis, &arrival)
         };
         let has_added = (adds || added.is_some()) && self.has_added_before(&path)?;
-        if let Some((hash, bytes)) = added.filter(|_| !has_added && self.has_succeeded) {
+        if let Some((hash, bytes)) = added
+            && !has_added
+            && self.has_succeeded
+        {
             self.work.journal.borrow_mut().announce_append(&self.adders(), &path, &hash, bytes)?;
         }
         if !has_added && let Some(backup) = self.work.writer.carry_out(arrival, plan)? {
@@ -459,7 +476,11 @@ impl<'a> ResultCommit<'a> {
         }
         let stamp = ShortHash::stamp_at(&path);
         let version = stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob));
-        if let Some(to) = version.clone().filter(|_| adds && !appends && self.has_succeeded) {
+        if let Some(to) = version.clone()
+            && adds
+            && !appends
+            && self.has_succeeded
+        {
             self.work.journal.borrow_mut().note_addition(&self.adders(), to)?;
         }
         self.entry.wrote.extend(version);
@@ -483,11 +504,13 @@ impl<'a> ResultCommit<'a> {
             LocalContent::Stale => "was changed by the command for another file meanwhile (--jobs 1 prevents that)",
             _ => content.objection().unwrap_or("was changed here while the command ran"),
         };
+
         let kept = kept.map(|kept| format!("; this result is in {}", self.layout.shown(&kept).display()));
         let text = format!("{} {why}{}", shown.display(), kept.unwrap_or_default());
         if !content.is_conflict() || self.problem.is_some() || !self.has_succeeded {
             self.tell(NoticeKind::BackedUp, &text);
         }
+
         if content.is_conflict() {
             self.problem.get_or_insert(text);
         }

@@ -124,7 +124,8 @@ impl InputCache {
         sent: SentInput,
     ) -> Result<(Option<PathBuf>, Rc<StoredInput>), CliError> {
         let full = |path: BytePath| PathBuf::from_iter(here.join(file_name(path.0)).components());
-        let (place, source) = (sent.place.map(full), full(sent.source));
+        let place = sent.place.map(full);
+        let source = full(sent.source);
         let mut restored = self.restored.lock().await;
         if let Some(known) = restored.iter().find(|known| known.source == source && known.entry.blob == sent.entry.blob)
         {
@@ -143,7 +144,8 @@ impl InputCache {
             }
         };
 
-        let (listed, version) = (by_path(entries), Rc::new(version));
+        let listed = by_path(entries);
+        let version = Rc::new(version);
         let stored = Rc::new(StoredInput {
             source,
             selection,
@@ -199,6 +201,7 @@ impl InputCache {
                 self.store(place, input, &opened, older.as_deref()).await?
             }
         };
+
         known.retain(|known| !is_it(known));
         known.push_back(Rc::clone(&stored));
         if known.len() > IDLE_MAX
@@ -230,16 +233,21 @@ impl InputCache {
             .filter(|older| older.round == round)
             .map_or_else(|| Rc::new(first()), |older| Rc::clone(&older.version));
         let listed = by_path(entries);
-        let (mut origin, mut hints, mut ignored) = (FolderOrigin::default(), FolderHints::default(), Vec::new());
+        let mut origin = FolderOrigin::default();
+        let mut hints = FolderHints::default();
+        let mut ignored = Vec::new();
+
         match opened {
             LocalSource::Directory(tree) if selection.is_folder() => {
-                (origin, hints.links) = (folder_origin(source, Some(tree)), folder_links(tree));
+                origin = folder_origin(source, Some(tree));
+                hints.links = folder_links(tree);
                 hints.below_home = below_home(&origin);
                 hints.prefers = preferred_platform(&mut ApiClient::new(&place.socket), source, tree, None).await;
             }
             LocalSource::Directory(tree) => ignored.clone_from(&tree.ignored),
             LocalSource::File(..) => {}
         }
+
         Ok(Rc::new(StoredInput {
             source: source.clone(),
             selection: selection.clone(),

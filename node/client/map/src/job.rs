@@ -152,8 +152,11 @@ impl MapContext {
             return failed(error.in_one_line());
         }
 
-        let (turn, inputs) = (self.turns.enter(number, self.ordered_paths(&layout)), JobInputs::default());
-        let (name, given, notices) = (shown(names), Vec::new(), Vec::new());
+        let turn = self.turns.enter(number, self.ordered_paths(&layout));
+        let inputs = JobInputs::default();
+        let name = shown(names);
+        let given = Vec::new();
+        let notices = Vec::new();
         let marks = if command.watches { DirectoryMarks::new(&layout) } else { DirectoryMarks::default() };
         let mut job = MapJob {
             work: self,
@@ -193,11 +196,13 @@ impl MapContext {
             self.inline.borrow_mut().release(std::mem::take(&mut job.inline_bytes));
             self.uploads.put_back(job.client, job.held.drain(..)).await;
             job.given.clear();
+
             let (cause, why) = match end? {
                 RunEnd::Finished(finished) => break *finished,
                 RunEnd::AgainDetached | RunEnd::AgainWithProgram => continue,
                 RunEnd::Again(cause, why) => (cause, why),
             };
+
             // With its key, `watch` would only get the same task again.
             let is_futile = again == AGAIN_MAX || command.watches && cause == RerunCause::LostDevice;
             if let Some(done) = sent_stamps.as_ref().and_then(|sent| crate::resume::done_since(self, typed, sent)) {
@@ -205,6 +210,7 @@ impl MapContext {
             } else if is_futile {
                 break JobOutcome::failed(why);
             }
+
             again += 1;
             job.repeated.push(Repetition::new(cause, &std::mem::take(&mut job.device), &why));
         };
@@ -219,7 +225,8 @@ impl MapContext {
 
 impl MapJob<'_> {
     async fn run_once(&mut self) -> Result<RunEnd, CliError> {
-        let (work, failed) = (self.work, |why| Ok(RunEnd::Finished(Box::new(JobOutcome::failed(why)))));
+        let work = self.work;
+        let failed = |why| Ok(RunEnd::Finished(Box::new(JobOutcome::failed(why))));
         let is_detached = work.hand_over.has_begun();
         let files = match self.give_all(is_detached).await? {
             Ok(_) if is_detached != work.hand_over.has_begun() => return Ok(RunEnd::AgainDetached),
@@ -251,6 +258,7 @@ impl MapJob<'_> {
             if error.exit != ExitKind::NoDaemon || may_run_twice && !work.command.may_rerun_anywhere(cause) {
                 return Err(error);
             }
+
             self.repeated
                 .extend(may_run_twice.then(|| Repetition::new(cause, "", "the node stopped before it confirmed it")));
             outlast_restart(self.client, error).await?;
@@ -275,6 +283,7 @@ impl MapJob<'_> {
                     _ => end_of(self.client, task).await,
                 }
             };
+
             let view = tokio::select! {
                 view = end => view,
                 () = work.hand_over.begun() => {
@@ -286,6 +295,7 @@ impl MapJob<'_> {
                     }
                 }
             };
+
             let ended = match view {
                 Ok(view) => self.finish(&view).await,
                 Err(error) if error.exit == ExitKind::NotFound => {
@@ -293,6 +303,7 @@ impl MapJob<'_> {
                 }
                 Err(error) => Err(error),
             };
+
             match ended {
                 Err(error) if error.exit == ExitKind::NoDaemon => outlast_restart(self.client, error).await?,
                 ended => return ended,
@@ -322,7 +333,8 @@ impl MapJob<'_> {
 
     /// Fetches and writes the results of a task that has ended.
     async fn finish(&mut self, view: &ResultView) -> Result<RunEnd, CliError> {
-        let (work, task) = (self.work, view.task_id.clone());
+        let work = self.work;
+        let task = view.task_id.clone();
         self.repeated.extend_from_slice(Repetition::listed(view.cause.as_ref()));
         self.device = view.device.clone().unwrap_or_default();
         if let Some(why) = self.lost_folder() {
@@ -469,7 +481,8 @@ impl MapJob<'_> {
         let missing = output.as_ref().and_then(|output| output.missing(&task));
         let failure = failure.or(missing.map(|missing| JobFailure::new(missing.in_one_line())));
         let when_printed = (has_output && failure.is_none()).then_some(printed);
-        let (device, sent) = (view.device.clone(), as_sent);
+        let device = view.device.clone();
+        let sent = as_sent;
         let outcome =
             JobOutcome { task, output, failure, notices, when_printed, run, device, sent, ..JobOutcome::default() };
         Ok(RunEnd::Finished(Box::new(outcome)))

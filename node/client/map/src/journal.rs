@@ -133,7 +133,9 @@ impl MapJournal {
         for word in words {
             hasher.update(&word.len().to_le_bytes()).update(word);
         }
-        let (path, here) = (dir.join(hasher.finalize().to_hex().as_str()), here.to_owned());
+
+        let path = dir.join(hasher.finalize().to_hex().as_str());
+        let here = here.to_owned();
         let (files, results, groups, removed, inputs, old, confirmed) = Default::default();
         let mark = SyncMark(u32::try_from(RandomState::new().hash_one(()) >> 32).unwrap_or(0), 0);
         Ok(Self {
@@ -225,7 +227,9 @@ impl MapJournal {
         self.unfinished = announced.into_values().flatten().collect();
         for addition in std::mem::take(&mut self.additions) {
             let path = self.full(&addition.to.path);
-            if let Some(stamp) = ShortHash::stamp_at(&path).filter(|_| addition.is_in(&path)) {
+            if let Some(stamp) = ShortHash::stamp_at(&path)
+                && addition.is_in(&path)
+            {
                 let file = addition.by.first().map(|member| member.file).unwrap_or_default();
                 let owner = ResultOwner { file, number: 0, stamp, content: addition.to.content };
                 self.results.insert(ShortHash::of_path(&path), owner);
@@ -252,7 +256,8 @@ impl MapJournal {
     fn judge_input(&mut self, line: &[u8]) {
         let Ok(version) = serde_json::from_slice::<InputVersion>(line) else { return };
         let mut walk = WalkOptions::default();
-        (walk.is_confirmed, walk.home) = (true, std::env::home_dir());
+        walk.is_confirmed = true;
+        walk.home = std::env::home_dir();
         walk.follows_links = true;
         // A journal is in a subdirectory of the data directory.
         walk.data_dir = self.path.ancestors().nth(2).map(Path::to_owned);
@@ -283,6 +288,7 @@ impl MapJournal {
                 && !self.removed.contains(&path)
                 && *hashes.entry(path).or_insert_with_key(hash) != Some(file.content)
         };
+
         let is_new =
             |path: &&BytePath| Some(self.full(path)).is_some_and(|path| path.is_file() && owner(&path).is_none());
         let mut results = entry.wrote.iter().map(|file| &file.path).chain(&entry.made).filter(|_| needs_results);
@@ -296,18 +302,21 @@ impl MapJournal {
                 results.find(|path| self.full(path).symlink_metadata().is_err()).map(|path| format!("{path} is gone"))
             })
             .or_else(|| self.lost_result(entry).map(|path| format!("{path} has not reached the disk")));
+
         if let Some(why) = why {
             return JournalVerdict::Outdated {
                 why,
                 added_to: entry.added_to.clone().filter(|path| self.full(path).exists()),
             };
         }
+
         let is_altered = |file: &&FileVersion| {
             let path = self.full(&file.path);
             let (key, last) = (ShortHash::of_path(&path), |key| self.owner(key).filter(|_| needs_results));
             last(key).is_some_and(|last| ShortHash::stamp_at(&path) != Some(last.stamp))
                 && entry.members().all(|member| member.file != key)
         };
+
         match &entry.unprinted {
             // Doing it again does no harm, and does not depend on the task being kept.
             Some(_) if entry.wrote.is_empty() && entry.members().all(|member| !member.is_changed) => {
@@ -360,9 +369,11 @@ impl MapJournal {
             FileState::Failed => JournalVerdict::Failed,
             FileState::Found => JournalVerdict::Found,
         };
+
         let group = ShortHash::of_group(entry.members().map(|member| member.file));
         for GroupMember { file, stamp, is_changed, content } in entry.members() {
-            let (verdict, unprinted) = (verdict.clone(), entry.unprinted.clone());
+            let verdict = verdict.clone();
+            let unprinted = entry.unprinted.clone();
             let sent_as = entry.sent_as;
             self.files.insert(file, KnownFile { stamp, verdict, is_changed, content, unprinted, group, sent_as });
         }
@@ -537,7 +548,8 @@ impl MapJournal {
     }
 
     fn append(&mut self, line: &[u8]) -> Result<(), MapError> {
-        let (mut lines, unwritten) = (Vec::new(), self.unwritten());
+        let mut lines = Vec::new();
+        let unwritten = self.unwritten();
         if std::mem::take(&mut self.is_anew) {
             // `--resume` must never change a file twice, whatever has run in between.
             for (file, known) in self.files.drain().filter(|(_, known)| known.is_changed) {
@@ -554,9 +566,11 @@ impl MapJournal {
                     .line(),
                 );
             }
+
             durable::replace(&self.path, &lines, PRIVATE, Survives::PowerCut).map_err(&unwritten)?;
             self.writer = None;
         }
+
         // One call for each line, so that runs at the same time do not mix theirs.
         self.writer()?.write_all(line).map_err(unwritten)
     }

@@ -206,12 +206,15 @@ impl JobLayout {
             false => Ok(typed.as_encoded_bytes().to_vec()),
         };
         let words = typed.iter().map(word).collect::<io::Result<Vec<_>>>()?;
+
         let files = typed
             .iter()
             .filter(is_file)
             .map(|typed| real_file(here, typed.as_ref()))
             .collect::<io::Result<Vec<_>>>()?;
-        let (size, template) = (template.positions(), template.for_group(words.len()));
+
+        let size = template.positions();
+        let template = template.for_group(words.len());
         let filled = |texts: &[String]| -> Vec<_> {
             texts.iter().flat_map(|text| replaced_for_group(text, size, &words, number)).map(file_name).collect()
         };
@@ -223,23 +226,29 @@ impl JobLayout {
         if flags.has_folder() {
             with_here::add_directories(&mut own_trees, &files);
         }
+
         let [trees, data] =
             [(&flags.common_trees, own_trees), (&flags.common_data, own(&flags.own_data)?)].map(|(common, own)| {
                 let mut places = BTreeSet::new();
                 common.iter().cloned().chain(own).filter(|input| places.insert(input.place.clone())).collect::<Vec<_>>()
             });
-        let (mut urls, mut seen) = (filled(&flags.urls), BTreeSet::new());
+
+        let mut urls = filled(&flags.urls);
+        let mut seen = BTreeSet::new();
         urls.retain(|url| seen.insert(url.clone()));
         let above_data = data.iter().filter(|data| data.is_in_work_dir()).filter_map(|data| data.place.parent());
         let around = trees.iter().map(|tree| &*tree.place).chain(above_data);
         let dirs = around.filter(|dir| dir.is_dir()).chain([here]).map(Path::to_owned).collect();
         let (named, indexes, listed, misleading, appended, outs) = Default::default();
-        let (base, command, argv) = (here.to_owned(), template.script(&words, number), template.argv(&words, number));
+        let base = here.to_owned();
+        let command = template.script(&words, number);
+        let argv = template.argv(&words, number);
         let urls = urls.iter().map(|url| DataEntry::of_url_for(&url.to_string_lossy(), &command)).collect();
         let variable = |text: &OsString| {
             text.to_string_lossy().split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()))
         };
         let env = filled(&flags.own_env).iter().filter_map(variable).collect();
+
         let mut layout = Self {
             base,
             here: here.to_owned(),
@@ -259,6 +268,7 @@ impl JobLayout {
             env,
             outs,
         };
+
         for file in &files {
             layout.name(NamedFile {
                 source: Some(file.clone()),
@@ -267,20 +277,24 @@ impl JobLayout {
                 is_common: false,
             });
         }
+
         // Several commands may have the same file among their values.
         layout.own_count = if template.has_values() { 0 } else { layout.named.len() };
         for (source, name) in &flags.common_ins {
             let source = Some(real_file(here, source)?);
             layout.name(NamedFile { path: here.join(name), source, access: FileAccess::Any, is_common: true });
         }
+
         for PlacedInput { place: path, .. } in own_files {
             layout.name(NamedFile { source: Some(path.clone()), path, access: FileAccess::Any, is_common: false });
         }
+
         let mentions = template.mentions(&layout.words, number);
         for mention in if flags.has_folder() { with_here::shared_logs(mentions) } else { mentions } {
             let own = mention.file.filter(|_| !template.has_values()).map_or(&files[..], |at| &files[at..=at]);
             layout.mention(mention, own);
         }
+
         let appended = layout.named.iter().filter(|named| named.access == FileAccess::Appends);
         layout.appended = appended.map(|named| named.path.clone()).collect();
         let logs = layout.named.iter().filter_map(|named| {
@@ -289,11 +303,13 @@ impl JobLayout {
         });
         logs.collect::<Vec<_>>().into_iter().for_each(|log| layout.name(log));
         layout.base = layout.dirs.iter().fold(here.to_owned(), |base, dir| common(&base, dir));
+
         if layout.is_data(here) {
             return Err(io::Error::other(
                 "--data has the current directory, so the command could write nothing; use --in",
             ));
         }
+
         layout.dirs = layout.dirs.iter().filter(|dir| !layout.is_data(dir)).cloned().collect();
         let escaped: Vec<_> = layout.words.iter().map(|word| glob_escaped(word)).collect();
         for (flag, out) in flags.outs.iter().enumerate() {
@@ -331,6 +347,7 @@ impl JobLayout {
         if path.ancestors().any(|up| up.ends_with("..") && self.here.join(up.parent().unwrap_or(up)).is_symlink()) {
             self.misleading.push(path.clone());
         }
+
         if !path.is_relative() {
             let is_system = SYSTEM_DIRS.iter().any(|dir| path.starts_with(dir));
             let is_here = |path: &Path| path.parent().is_some() && path.exists();
@@ -452,14 +469,17 @@ impl JobLayout {
         for path in hidden {
             script.push_str(&format!("[ -d {0} ] || rm -f -- {0} || exit 125\n", quoted(&self.below_base(path))));
         }
+
         // Older devices make no directories, and leave files whose names are no text under their stand-ins.
         for dir in self.dirs.iter().filter(|dir| **dir != self.base) {
             script.push_str(&format!("[ -d {0} ] || mkdir -p -- {0} || exit 125\n", quoted(&self.below_base(dir))));
         }
+
         for (stand_in, name) in renamed {
             script.push_str(&assignment("rc_file", &name.0));
             script.push_str(&format!("[ ! -e {stand_in} ] || mv {stand_in} \"../$rc_file\" || exit 125\n"));
         }
+
         if self.here != self.base {
             script.push_str(&format!("cd ./{} || exit 125\n", quoted(&self.below_base(&self.here))));
         }

@@ -99,6 +99,7 @@ pub async fn plan_sent(work: &MapContext, client: &mut ApiClient, sent: &SentCom
             None if work.command.template.group_size() > 0 => key_of(work, name),
             None => ShortHash::of_number(sent.number),
         };
+
         let known = work.journal.borrow().collected(key, work.sent_as(sent.number)).cloned();
         let is_written =
             |known: &KnownFile| !matches!(known.verdict, JournalVerdict::Failed | JournalVerdict::Unfinished);
@@ -182,6 +183,7 @@ fn keep_together(files: &mut [PlannedFile]) {
     if files.iter().all(is_done) {
         return;
     }
+
     for file in files.iter_mut().filter(|file| matches!(file.plan, FilePlan::Skip)) {
         file.plan = match &file.known {
             known if file.is_moved || known.as_ref().is_some_and(|(_, known)| known.is_changed) => {
@@ -190,6 +192,7 @@ fn keep_together(files: &mut [PlannedFile]) {
             _ => FilePlan::Run,
         };
     }
+
     let Some(failed) = files.iter().find(|file| matches!(file.plan, FilePlan::Fail(_))) else { return };
     let why = format!("the command cannot run without {}", failed.name.display());
     for file in files.iter_mut().filter(|file| matches!(file.plan, FilePlan::Run)) {
@@ -215,10 +218,13 @@ fn plan_file(
             return Some((key, journal.known(key, None)?.clone()));
         };
         let path = real_file(&work.command.here, typed).unwrap_or_default();
-        let (key, stamp) = (ShortHash::of_path(&path), about.as_ref().ok().map(ShortHash::stamp));
+        let key = ShortHash::of_path(&path);
+        let stamp = about.as_ref().ok().map(ShortHash::stamp);
         Some((key, journal.known(key, stamp).or_else(|| journal.still_changed(&path))?.clone()))
     });
-    let (known, mut bytes) = (known.flatten(), 0);
+
+    let known = known.flatten();
+    let mut bytes = 0;
     let mut plan = known.as_ref().map_or(FilePlan::Run, |(_, known)| plan_known(notices, &name, known));
     if resumes
         && known.is_none()
@@ -228,6 +234,7 @@ fn plan_file(
         notices.push((NoticeKind::Resumed, text));
         plan = FilePlan::Skip;
     }
+
     let is_moved = known.is_none() && matches!(plan, FilePlan::Skip);
     match about {
         Some(Ok(about)) if resumes && matches!(plan, FilePlan::Run) && journal.was_done_by_older(&name, &about) => {
@@ -242,6 +249,7 @@ fn plan_file(
         Some(Err(why)) => plan = FilePlan::Fail(why),
         None => {}
     }
+
     PlannedFile { name, known, is_moved, plan, bytes }
 }
 
@@ -307,13 +315,16 @@ async fn with_output(
     if work.recovered.borrow().contains(&task) {
         return Ok(JobOutcome { when_printed, ..JobOutcome::default() });
     }
+
     let Some(output) = client.call(RESULT.of(&task)).await.ok().as_ref().and_then(command_output) else {
         return Err(format!("its results are here, but its output is gone; {AGAIN}"));
     };
+
     let output = output.complete(client).await;
     if let Some(missing) = output.missing(&task) {
         return Err(missing.in_one_line());
     }
+
     work.recovered.borrow_mut().insert(task.clone());
     Ok(JobOutcome { task, output: Some(output), when_printed, ..JobOutcome::default() })
 }

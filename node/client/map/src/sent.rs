@@ -126,7 +126,8 @@ impl JobFile {
 
     /// Appends a command.
     pub fn add(&mut self, command: &SentCommand) -> Result<(), CliError> {
-        let (mut lines, unwritten) = (Vec::new(), self.unwritten());
+        let mut lines = Vec::new();
+        let unwritten = self.unwritten();
         let file = match &mut self.file {
             Some(file) => file,
             none => {
@@ -143,7 +144,8 @@ impl JobFile {
 
     /// Makes the file outlast a power cut. Without it, nobody could write the results.
     pub fn mark_detached(&mut self) -> Result<(), CliError> {
-        let (path, unwritten) = (self.path.with_extension(DETACHED), self.unwritten());
+        let path = self.path.with_extension(DETACHED);
+        let unwritten = self.unwritten();
         self.file.iter().try_for_each(File::sync_all).map_err(&unwritten)?;
         fs::rename(&self.path, &path).and_then(|()| durable::sync_names([path])).map_err(unwritten)
     }
@@ -171,7 +173,8 @@ impl StoredJob {
             if matches!(FileLock::try_lock(&file), Err(TryLockError::WouldBlock)) {
                 return Ok(None);
             }
-            let (mut lines, mut header) = (BufReader::new(file), Vec::new());
+            let mut lines = BufReader::new(file);
+            let mut header = Vec::new();
             lines.read_until(b'\n', &mut header)?;
             Ok(Some(Self { id, header: serde_json::from_slice(&header)?, path: path.clone(), lines }))
         };
@@ -189,7 +192,9 @@ impl StoredJob {
 
     /// The commands in the order of their numbers, and the number of their files. Reads each when it is asked for.
     pub fn commands(&mut self) -> io::Result<(impl Iterator<Item = io::Result<SentCommand>> + Send + use<>, usize)> {
-        let (mut offsets, mut files, mut line) = (BTreeMap::new(), 0, Vec::new());
+        let mut offsets = BTreeMap::new();
+        let mut files = 0;
+        let mut line = Vec::new();
         let mut offset = self.lines.stream_position()?;
         while let length @ 1.. = self.lines.read_until(b'\n', &mut line)? {
             // A crash may have cut the last line.

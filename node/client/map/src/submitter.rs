@@ -63,12 +63,14 @@ pub struct TaskSubmitter {
 
 impl TaskSubmitter {
     pub(crate) fn start(mut client: ApiClient) -> Self {
-        let ((ready, mut queue), state) = (mpsc::unbounded_channel::<ReadyTask>(), Arc::<SubmitterState>::default());
+        let (ready, mut queue) = mpsc::unbounded_channel::<ReadyTask>();
+        let state = Arc::<SubmitterState>::default();
         let shared = Arc::clone(&state);
         boxed::spawn(async move {
             while let Some(first) = queue.recv().await {
                 let _request = shared.request.lock().await;
-                let (mut bytes, mut group) = (first.body.len(), vec![first]);
+                let mut bytes = first.body.len();
+                let mut group = vec![first];
                 while bytes < REQUEST_BYTES
                     && let Ok(next) = queue.try_recv()
                 {
@@ -117,6 +119,7 @@ async fn submit_group(client: &mut ApiClient, group: Vec<ReadyTask>, state: &Sub
         if group.is_empty() {
             continue;
         }
+
         match request(client, &group).await {
             Ok(accepted) => {
                 let mut ends = HashMap::new();
@@ -148,7 +151,10 @@ async fn pass_on_results(mut client: ApiClient, mut ends: HashMap<String, onesho
     let body = serde_json::to_vec(&WaitRequest { ids: ends.keys().cloned().collect() }).unwrap_or_default();
     let line = |line: &[u8]| {
         let Ok(view) = serde_json::from_slice::<ResultView>(line) else { return false };
-        if let Some(end) = ends.remove(&view.task_id).filter(|_| is_end(view.status()) && view.result.is_some()) {
+        if let Some(end) = ends.remove(&view.task_id)
+            && is_end(view.status())
+            && view.result.is_some()
+        {
             drop(end.send(view));
         }
         true

@@ -99,6 +99,7 @@ impl JobInputs {
             }
             _ => return None,
         };
+
         let details = FileDetails { mode, linked: mode.is_none(), ..FileDetails::default() };
         let executable = mode.is_some_and(|mode| mode & 0o100 != 0);
         let sent = SentFile { name: BytePath(path_bytes(&path)), blob, executable, details, tree_bytes: None };

@@ -61,7 +61,9 @@ mod tests {
 
     /// Ends one command after each pause. Returns the most commands under way, and the most that started together.
     async fn run(chosen: Option<usize>, pause: Duration) -> (usize, usize) {
-        let (mut limits, mut under_way, mut most) = (InFlightLimits::new(chosen, u64::MAX), 0, (0, 0));
+        let mut limits = InFlightLimits::new(chosen, u64::MAX);
+        let mut under_way = 0;
+        let mut most = (0, 0);
         for round in 0..500 {
             let before = under_way;
             while limits.admits(under_way, 1) {

@@ -337,8 +337,8 @@ impl FileCommand {
 
     /// Stores the directories and the data that all commands get. Any question about a directory comes first.
     pub async fn store_common_inputs(&self, place: &LocalNode) -> Result<InputCache, CliError> {
-        let (inputs, flags) =
-            (InputCache::new(self.options, self.file_flags.inputs_in_folder.clone()), &self.file_flags);
+        let inputs = InputCache::new(self.options, self.file_flags.inputs_in_folder.clone());
+        let flags = &self.file_flags;
         // `attach` needs the folder only if a command has to run again.
         let trees =
             flags.common_trees.iter().filter(|tree| self.sent_settings.is_none() || !tree.selection.is_folder());
@@ -358,7 +358,8 @@ impl FileCommand {
             return Ok(());
         };
         let file = |path| {
-            let (name, details) = (BytePath(layout.there(path)), FileDetails::default());
+            let name = BytePath(layout.there(path));
+            let details = FileDetails::default();
             SentFile { name, blob: NO_HASH.to_owned(), executable: false, details, tree_bytes: None }
         };
         let sent: Vec<_> =
@@ -383,7 +384,8 @@ impl FileCommand {
 
     /// Whether the command or its flags use the number of a group, or the position of a file in it.
     pub(crate) fn counts_places(&self) -> bool {
-        let (flags, size) = (&self.file_flags, self.template.positions());
+        let flags = &self.file_flags;
+        let size = self.template.positions();
         let texts = [&flags.own_ins, &flags.own_data, &flags.urls, &flags.outs, &flags.own_env].into_iter().flatten();
         let in_flags = texts.flat_map(|text| ReplacementString::all_in(text, size)).map(|(string, _)| string);
         self.template.strings().chain(in_flags).any(|string| !string.is_repeated())
@@ -408,12 +410,13 @@ impl FileCommand {
 
     /// The request for one command.
     pub(crate) fn request(&self, layout: &JobLayout, name: &str, files: &JobFiles) -> Result<TaskRequest, CliError> {
-        let (sent, bytes) = (&files.sent[..], files.bytes);
+        let sent = &files.sent[..];
+        let bytes = files.bytes;
         let renamed = sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none());
         let renamed = renamed.map(|(at, file)| (stand_in(at), &file.name));
         let script = || layout.script(renamed.clone(), &files.hidden);
         // The script prepares the directory for older devices, and removes hidden files.
-        let argv = layout.argv.clone().filter(|_| files.is_for_new_devices && files.hidden.is_empty());
+        let argv = if files.is_for_new_devices && files.hidden.is_empty() { layout.argv.clone() } else { None };
         let (mut payload, cwd) = match argv.zip(String::from_utf8(layout.there(&self.here)).ok()) {
             Some((argv, cwd)) => (CommandPayload::of_argv(argv), cwd),
             None if self.template.needs_bash() => {

@@ -15,7 +15,10 @@ use std::time::SystemTime;
 impl ResultCommit<'_> {
     /// Notes the new files that would go along if the command ran again.
     pub(super) fn announce_new(&self, results: &[(ResultPlace<'_>, FetchedFile)]) -> Result<(), CliError> {
-        let Some(first) = self.members.first().filter(|_| self.has_succeeded) else { return Ok(()) };
+        let Some(first) = self.members.first() else { return Ok(()) };
+        if !self.has_succeeded {
+            return Ok(());
+        }
         let is_new =
             |it: &GivenFile| it.before.0.is_none() && it.named.access == FileAccess::Any && !it.named.is_common;
         let new = results.iter().filter(|(_, file)| self.named_at(&file.path).is_some_and(is_new));
@@ -26,14 +29,17 @@ impl ResultCommit<'_> {
     /// Notes the changes of the command's own files ahead of them, so that no crash can hide one. If a change does not
     /// follow, the stamp does not fit.
     pub(super) fn announce(&self, own: &mut [(FilePlan<'_>, FetchedFile)]) -> Result<(), CliError> {
-        let (mut members, mut has_any) = (self.members.clone(), false);
+        let mut members = self.members.clone();
+        let mut has_any = false;
         for (_, arrival) in own.iter_mut().filter(|(plan, _)| plan.basis().is_some()) {
             let modified = *arrival.attributes.modified.get_or_insert_with(SystemTime::now);
             if let Some((at, bytes)) = self.layout.own_index(&arrival.path).zip(arrival.content.bytes()) {
-                (members[at].stamp, members[at].is_changed) = (Some(ShortHash::future_stamp(bytes, modified)), true);
+                members[at].stamp = Some(ShortHash::future_stamp(bytes, modified));
+                members[at].is_changed = true;
                 has_any = true;
             }
         }
+
         if has_any {
             durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
             self.work.journal.borrow_mut().add(self.final_entry().with_members(&members), self.number)?;

@@ -34,7 +34,8 @@ impl<'a> ResultCommit<'a> {
     }
 
     pub(super) fn place_of(&self, arrival: &FetchedFile) -> ResultPlace<'a> {
-        let (path, command) = (&arrival.path, &self.work.command);
+        let path = &arrival.path;
+        let command = &self.work.command;
         let unsent = |basis| ResultPlace { content: LocalContent::Unsent, basis };
         let unseen = |content| ResultPlace { content, basis: OverwriteBasis::Unseen };
         let access = self.access_to(arrival);

@@ -23,6 +23,7 @@ impl ResultCommit<'_> {
             // The device may leave it out of the results.
             self.layout.back(&device_path(name)?).inspect(|path| self.note_matches(path));
         }
+
         let mut router = |name: &Path, blob: Option<&str>| {
             let path = self.layout.back(name).ok_or_else(|| not_requested(name))?;
             self.note_matches(&path);
@@ -33,6 +34,7 @@ impl ResultCommit<'_> {
                 Some(details) => (is_in(&details.unchanged), is_in(&details.replaced)),
                 None => (is_same && !(self.has_succeeded && self.layout.is_wanted(&path)), false),
             };
+
             Ok(match is_same && !is_replaced && given.is_some_and(GivenFile::is_in_place) {
                 _ if is_unchanged || !self.wants(&path) => FileDestination::Nowhere,
                 _ if is_below_any(&path, away) => {
@@ -48,10 +50,12 @@ impl ResultCommit<'_> {
                 },
             })
         };
+
         let mut arrivals = left.fetch(&work.place, &mut router).await?;
         let sent = |path: &Path| self.given_at(path).and_then(|given| given.sent.as_ref());
         arrivals.retain(|arrival| !sent(&arrival.path).is_some_and(|sent| arrival.is_as_sent(sent)));
         arrivals.retain(|arrival| self.given_at(&arrival.path).is_some() || !self.inputs.is_as_sent(arrival));
+
         // If a write fails, the command runs again. So appending comes late, and changing the file itself last.
         let appends = |arrival: &FetchedFile| self.access_to(arrival) == Some(FileAccess::Appends);
         arrivals.sort_by_key(|arrival| (self.layout.own_index(&arrival.path).is_some(), appends(arrival)));

@@ -28,6 +28,7 @@ impl ResultCommit<'_> {
             if !link.hard && !self.wants(&path) {
                 continue;
             }
+
             let path = self.target(&path)?;
             match write_link(&self.work.writer, link, &path, top, written) {
                 Err(error) => self.lacks(&error.to_string()),
@@ -37,6 +38,7 @@ impl ResultCommit<'_> {
                 }
                 Ok(None) => {}
             }
+
             self.entry.made.extend((!link.hard).then(|| journal_path(&self.work.command.here, &path)));
         }
         Ok(())

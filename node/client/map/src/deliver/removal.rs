@@ -89,6 +89,7 @@ impl ResultCommit<'_> {
             if self.inputs.hidden.contains(&path) || is_behind_link || is_database_part(&path) {
                 continue;
             }
+
             let shown = self.layout.shown(&path);
             let given = self.given_at(&path).filter(|given| given.is_in_place());
             let why = match given.and_then(|given| Some((given, given.sent.as_ref()?))) {
@@ -117,6 +118,7 @@ impl ResultCommit<'_> {
                 }
                 None => "the command has not seen all of it",
             };
+
             if path.exists() {
                 self.tell(
                     NoticeKind::NotRemoved,
@@ -132,7 +134,8 @@ impl ResultCommit<'_> {
     fn announce_removal(&self, removed: &[PathBuf]) -> Result<(), CliError> {
         let mut members = self.members.clone();
         for at in removed.iter().filter(|path| path.is_file()).filter_map(|path| self.layout.own_index(path)) {
-            (members[at].stamp, members[at].is_changed) = (None, true);
+            members[at].stamp = None;
+            members[at].is_changed = true;
         }
         if members != self.members {
             self.work.journal.borrow_mut().add(self.final_entry().with_members(&members), self.number)?;
@@ -154,7 +157,8 @@ impl ResultCommit<'_> {
 
     fn note_removed(&mut self, path: &Path) {
         if let Some(at) = self.layout.own_index(path) {
-            (self.members[at].stamp, self.members[at].is_changed) = (None, true);
+            self.members[at].stamp = None;
+            self.members[at].is_changed = true;
         }
         self.entry.removed.push(journal_path(&self.work.command.here, path));
     }

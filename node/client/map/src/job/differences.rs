@@ -17,9 +17,11 @@ impl MapJob<'_> {
                     "the command gets each file by its path from the current directory, not as it was typed".to_owned(),
                 );
             }
+
             if word.starts_with(b"-") {
                 all.push("the command gets ./ before a name that begins with -".to_owned());
             }
+
             let stays_link = self.work.command.file_flags.inputs_in_folder.contains(typed);
             if typed
                 .metadata()
@@ -28,12 +30,14 @@ impl MapJob<'_> {
                 all.push(format!("{} is a link; the command sees a plain file", typed.display()));
             }
         }
+
         if !self.work.command.tasks.uses_granted_paths() {
             let paths = layout.misleading.iter().map(|path| path.display());
             all.extend(paths.map(|path| {
                 format!("{path} leads to another place on the device than here; use a plain relative path")
             }));
         }
+
         self.notices.extend(all.into_iter().map(|text| (NoticeKind::Differs, text)));
     }
 }

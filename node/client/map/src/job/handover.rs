@@ -37,7 +37,8 @@ impl MapJob<'_> {
     pub(super) fn detached(&mut self, task: Option<&str>, request: Option<TaskRequest>) -> RunEnd {
         // Its blobs have to stay.
         self.held.clear();
-        let (sent, task) = (Some(self.as_sent(task)), task.unwrap_or_default().to_owned());
+        let sent = Some(self.as_sent(task));
+        let task = task.unwrap_or_default().to_owned();
         RunEnd::Finished(Box::new(JobOutcome { task, sent, request, is_detached: true, ..JobOutcome::default() }))
     }
 
@@ -66,7 +67,8 @@ impl MapJob<'_> {
 
     /// Waits for the task of a command that an earlier process has sent, and writes its results.
     pub(super) async fn adopt(&mut self, sent: SentCommand) -> Result<RunEnd, CliError> {
-        let (work, here) = (self.work, &self.work.command.here);
+        let work = self.work;
+        let here = &self.work.command.here;
         let Some(task) = sent.task else {
             return Ok(RunEnd::Again(RerunCause::LostDevice, "its task is gone".to_owned()));
         };

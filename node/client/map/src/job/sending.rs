@@ -91,13 +91,16 @@ impl MapJob<'_> {
             files.hints = self.inputs.folder_hints();
             self.layout.forget_logs(|path| self.inputs.has_file(path));
         }
+
         files.inline = InlineInputs::new(self.admit_inline(is_detached));
         files.is_for_new_devices = self.work.inline.borrow().room.bytes > 0;
         files.inline.reserve(self.work.command.spec.text_bytes());
         if let Err(why) = self.give_block(&mut files).await? {
             return Ok(Err(why));
         }
-        let (named, room) = (self.layout.named.clone(), SINGLE_FILES_MAX.saturating_sub(files.sent.len()));
+
+        let named = self.layout.named.clone();
+        let room = SINGLE_FILES_MAX.saturating_sub(files.sent.len());
         let goes = |named: &&NamedFile| named.access == FileAccess::Any && source_of(named).is_file();
         files.are_packed = (self.layout.files().len() > UNPACKED_GROUP_MAX && files.is_for_new_devices)
             || (named.len() > room && named.iter().filter(goes).count() > room);
@@ -106,6 +109,7 @@ impl MapJob<'_> {
                 return Ok(Err(why));
             }
         }
+
         if let Err(why) = self.give_packed(&mut files).await? {
             return Ok(Err(why));
         }
@@ -114,6 +118,7 @@ impl MapJob<'_> {
                 "a command takes at most {SINGLE_FILES_MAX} directories, and links or changed files in them; choose a smaller -N"
             )));
         }
+
         // A file after `>>` has to be empty, and a link to a directory that stays here must not be in the way.
         let is_unsent = |given: &&GivenFile| {
             let is_gone = |path| self.inputs.tree_of(path).is_some() && Path::symlink_metadata(path).is_err();
@@ -149,7 +154,8 @@ impl MapJob<'_> {
 
     /// Adds a file that the command names to `files`, if it has to go along; or marks it for the common directory.
     async fn give(&mut self, named: NamedFile, files: &mut JobFiles) -> Result<Result<(), String>, CliError> {
-        let (source, is_needed) = (source_of(&named).clone(), named.source.is_some());
+        let source = source_of(&named).clone();
+        let is_needed = named.source.is_some();
         // A directory from elsewhere may have a file of this name.
         let is_foreign = !is_needed && self.inputs.has_file(&named.path) && self.inputs.tree_of(&named.path).is_none();
         let is_there = is_foreign || self.layout.is_data(&named.path) || self.inputs.has_directory(&named.path);
@@ -157,6 +163,7 @@ impl MapJob<'_> {
         let exists = before.0.is_some() && !self.work.journal.borrow().is_unfinished(&source);
         let goes = named.access == FileAccess::Any && !is_there && (is_needed || exists);
         let mut given = GivenFile { named, before, sent: None, is_packed: false };
+
         // Opening a pipe would wait for its writer.
         let is_granted = || self.work.command.check_read(&source);
         let open = || {
@@ -164,6 +171,7 @@ impl MapJob<'_> {
                 .and_then(|()| regular_file(&source))
                 .and_then(|_| open_current(&source).map_err(|error| reason(&error)))
         };
+
         let shown = || self.layout.shown(&source).display().to_string();
         let (file, about) = match goes.then(open) {
             Some(Ok(opened)) => opened,
@@ -176,13 +184,16 @@ impl MapJob<'_> {
                 return Ok(Ok(()));
             }
         };
+
         given.before.0 = Some(ShortHash::stamp(&about));
-        let (path, sent) = (&given.named.path, SentFile::new(self.layout.there(&given.named.path), &source, &about));
+        let path = &given.named.path;
+        let sent = SentFile::new(self.layout.there(&given.named.path), &source, &about);
         // On the device, a directory of `--in` wins over the common one.
         let is_covered = files.are_packed && path.ancestors().any(|above| self.inputs.has_file(above));
         let may_be_there = *path == source && (is_covered && !sent.details.linked || self.is_link_in_folder(path));
         let there = may_be_there.then(|| self.inputs.given_at(self.work, path.clone())).flatten();
         let is_preferred = (given.named.is_common || sent.details.linked) && files.sent.len() < PREFERRED_SINGLES_MAX;
+
         if let Some(there) = there.filter(|there| there.before == given.before) {
             given.sent = there.sent;
         } else if files.are_packed && !is_covered && !is_preferred {
@@ -196,6 +207,7 @@ impl MapJob<'_> {
             files.sent.extend(given.sent.clone());
             files.bytes += about.len();
         }
+
         self.given.push(given);
         Ok(Ok(()))
     }
@@ -214,7 +226,9 @@ impl MapJob<'_> {
         (mut file, about): (&File, &Metadata),
         inline: &mut InlineInputs,
     ) -> Result<Result<String, String>, CliError> {
-        let (work, source, is_common) = (self.work, source_of(&given.named), given.named.is_common);
+        let work = self.work;
+        let source = source_of(&given.named);
+        let is_common = given.named.is_common;
         let unread =
             |error| Ok(Err(format!("cannot read {}: {}", self.layout.shown(source).display(), reason(&error))));
         if !is_common || about.len() <= COMMON_INLINE_BYTES_MAX {
@@ -224,6 +238,7 @@ impl MapJob<'_> {
                 Err(error) => return unread(error),
             }
         }
+
         let mut tries = 0;
         let blob = loop {
             let stored = match file.rewind() {
@@ -246,6 +261,7 @@ impl MapJob<'_> {
                 }
             }
         };
+
         self.held.push(blob.clone());
         Ok(Ok(blob))
     }
@@ -276,13 +292,16 @@ impl MapJob<'_> {
 
     /// Stores the marked files as one directory, which becomes the work directory.
     async fn give_packed(&mut self, files: &mut JobFiles) -> Result<Result<(), String>, CliError> {
-        let (work, mut list) = (self.work, FileList::default());
+        let work = self.work;
+        let mut list = FileList::default();
         if !self.given.iter().any(|given| given.is_packed) {
             return Ok(Ok(()));
         }
+
         for GivenFile { named, .. } in self.given.iter().filter(|given| given.is_packed) {
             list.add(self.layout.there(&named.path), source_of(named).clone(), &named.path);
         }
+
         let (tree, contents) = loop {
             match list
                 .store(&NodeBlobs(&work.place), &work.place.data_dir.join(HASHES_DIR))
@@ -294,14 +313,17 @@ impl MapJob<'_> {
                 Err(error) => return Ok(Err(error.in_one_line())),
             }
         };
+
         for (given, (blob, about)) in self.given.iter_mut().filter(|given| given.is_packed).zip(contents) {
             let sent = SentFile::new(self.layout.there(&given.named.path), source_of(&given.named), &about);
             given.before.0 = Some(ShortHash::stamp(&about));
             given.sent = Some(SentFile { blob: blob.hash.to_string(), ..sent });
         }
+
         let blobs = [&tree.root].into_iter().chain(&tree.members);
         self.held.extend(blobs.map(|blob| work.uploads.hold(&blob.hash.to_string())));
-        let (blob, tree_bytes) = (tree.root.hash.to_string(), Some(tree.bytes));
+        let blob = tree.root.hash.to_string();
+        let tree_bytes = Some(tree.bytes);
         files.sent.push(SentFile { blob, tree_bytes, ..SentFile::directory(b".".to_vec()) });
         files.bytes += tree.bytes;
         Ok(Ok(()))
@@ -309,7 +331,8 @@ impl MapJob<'_> {
 
     /// Stores the directories and the data.
     async fn give_inputs(&mut self) -> Result<Result<JobFiles, String>, CliError> {
-        let (work, layout) = (self.work, &self.layout);
+        let work = self.work;
+        let layout = &self.layout;
         let mut files = JobFiles { data: layout.downloads(), ..JobFiles::default() };
         self.inputs = JobInputs::default();
         for (at, input) in layout.trees.iter().chain(&layout.data).enumerate() {
@@ -320,6 +343,7 @@ impl MapJob<'_> {
             if let Err(why) = work.command.check_read(&input.source) {
                 return Ok(Err(format!("cannot read {}: {why}", layout.shown(&input.source).display())));
             }
+
             let stored = loop {
                 match work.inputs.get(&work.place, input, work.turns.is_contended(&input.place)).await {
                     Ok(stored) => break stored,
@@ -327,6 +351,7 @@ impl MapJob<'_> {
                     Err(error) => return Ok(Err(error.in_one_line())),
                 }
             };
+
             let CommandFile { blob, bytes, .. } = stored.entry.clone();
             if at < layout.trees.len() {
                 files.sent.push(SentFile { blob, tree_bytes: bytes, ..SentFile::directory(path.into_bytes()) });
@@ -342,6 +367,7 @@ impl MapJob<'_> {
                 self.inputs.data.push(stored);
             }
         }
+
         for dir in layout.incomplete_directories().filter(|dir| !self.inputs.has_directory(dir) && !layout.is_data(dir))
         {
             let dir = layout.shown(dir);

@@ -25,7 +25,8 @@ impl MapContext {
         if let Some(peer) = peers.iter().find(|peer| !peer.me && view.device_id.as_ref() == Some(&peer.id))
             && self.slow_senders.borrow_mut().insert(peer.id.clone())
         {
-            let (device, time) = (peer.name.escape_debug(), show_duration(began.elapsed()));
+            let device = peer.name.escape_debug();
+            let time = show_duration(began.elapsed());
             self.place.user.notice(&format!(
                 "rc-node: {name} waits for {device}, which has been sending the results for {time}. Check that \
                  device's connection, or stop the node on {device} to run the command again elsewhere"

@@ -47,7 +47,10 @@ impl UndoneResults {
 
     /// Whether an entry no longer counts.
     pub(super) fn has(&self, entry: &JournalEntry, here: &Path) -> bool {
-        let Some(SyncMark(run, _)) = entry.mark.filter(|_| !self.0.is_empty()) else { return false };
+        let Some(SyncMark(run, _)) = entry.mark else { return false };
+        if self.0.is_empty() {
+            return false;
+        }
         let paths =
             entry.wrote.iter().map(|file| &file.path).chain(&entry.removed).map(|path| here.join(path.to_path()));
         // The result may have been written through a link.

@@ -37,6 +37,7 @@ impl MapJournal {
                     .metadata()
                     .is_ok_and(|about| older.was_done_by_older(typed.join(file).as_os_str(), &about))
             };
+
             for (file, stamp) in found().into_iter().filter(|(file, _)| !is_in_subdirectory(file)) {
                 if !continues || was_done(&file) {
                     let state = if continues { FileState::Done } else { FileState::Found };
@@ -45,9 +46,11 @@ impl MapJournal {
                     journal.note_file(&entry, JournalVerdict::DONE);
                 }
             }
+
             // With only some of them, the others would be new.
             durable::replace(&journal.path, &lines, PRIVATE, Survives::PowerCut).map_err(journal.unwritten())?;
         }
+
         if let Err(TryLockError::WouldBlock) = FileLock::try_lock(journal.writer()?) {
             let what = "this command watches this directory already".to_owned();
             return Err(MapError::Usage {
@@ -56,6 +59,7 @@ impl MapJournal {
                 hint: String::new(),
             });
         }
+
         if !is_first {
             // On Windows, a lock also keeps this process from reading.
             #[cfg(windows)]

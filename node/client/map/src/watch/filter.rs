@@ -43,11 +43,13 @@ fn whole(flag: &str, typed: &str, is_recursive: bool) -> Result<String, MapError
     } else if typed.starts_with('/') || path.split('/').any(|part| ["", ".", ".."].contains(&part)) {
         return refuse("is not a name or a path from the watched directory", "e.g. '*.jpg' or 'scans/*.pdf'");
     }
+
     let below = if name.len() < typed.len() { "/**" } else { "" };
     let is_deep = path.trim_start_matches("**/").contains('/') || !below.is_empty();
     if is_deep && !is_recursive {
         return refuse("names files in a subdirectory", "add --recursive, or leave out the directory");
     }
+
     Ok(format!("{}{}{below}", if name.contains('/') { "" } else { "**/" }, composed(path)))
 }
 

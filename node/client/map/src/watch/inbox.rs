@@ -64,7 +64,8 @@ impl WatchInbox {
 
     /// Queues the changed files that are new, in the order of their names, and calls `skipped` for the others.
     fn queue(&mut self, journal: &MapJournal, mut skipped: impl FnMut(JournalVerdict)) {
-        let (mut changes, now) = (std::mem::take(&mut self.tree.changes), Instant::now());
+        let mut changes = std::mem::take(&mut self.tree.changes);
+        let now = Instant::now();
         changes.sort_by(|(one, _), (other, _)| one.as_os_str().cmp(other.as_os_str()));
         for (file, stamp) in changes {
             match self.verdict(journal, &file, stamp) {
@@ -76,7 +77,8 @@ impl WatchInbox {
 
     /// Queues the files that are there at the start. Returns notices about those that are skipped.
     pub fn begin(&mut self, journal: &MapJournal) -> Vec<String> {
-        let (mut counts, takes_old) = (BTreeMap::<String, usize>::new(), self.takes_old);
+        let mut counts = BTreeMap::<String, usize>::new();
+        let takes_old = self.takes_old;
         self.queue(journal, |verdict| {
             let why = match verdict {
                 JournalVerdict::Found => "were there at the first start; --existing includes them".to_owned(),
@@ -101,6 +103,7 @@ impl WatchInbox {
         {
             self.real = real;
         }
+
         self.queue(journal, drop);
         let notice = |(dir, outage): (PathBuf, io::Result<()>)| {
             let dir: PathBuf = self.typed.join(dir).components().collect();
@@ -129,6 +132,7 @@ impl WatchInbox {
                 *is_due_again = true;
                 continue;
             }
+
             match is_unchanged(&self.real.join(&file), stamp) {
                 Ok(true) => {
                     self.under_way.insert(file.clone(), false);
@@ -165,9 +169,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_file_is_complete_when_it_has_not_changed_for_a_while() {
-        let (dir, data) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let dir = tempfile::tempdir().unwrap();
+        let data = tempfile::tempdir().unwrap();
         let mut journal = MapJournal::of_map(data.path(), &[], dir.path(), BTreeMap::new()).unwrap();
-        let (quiet, real) = (Duration::from_secs(2), dir.path().canonicalize().unwrap());
+        let quiet = Duration::from_secs(2);
+        let real = dir.path().canonicalize().unwrap();
         let file = real.join("a");
         fs::write(&file, "1").unwrap();
         fs::write(real.join(".b"), "1").unwrap();

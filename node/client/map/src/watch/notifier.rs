@@ -52,7 +52,8 @@ mod inotify {
 
         /// The paths that have changed since the last call; `None` if the kernel has lost count.
         pub(in crate::watch) fn changed(&self) -> Option<BTreeSet<PathBuf>> {
-            let (mut paths, mut buffer) = (BTreeSet::new(), [MaybeUninit::uninit(); 4_096]);
+            let mut paths = BTreeSet::new();
+            let mut buffer = [MaybeUninit::uninit(); 4_096];
             let Some(inotify) = &self.inotify else { return Some(paths) };
             let mut reader = Reader::new(inotify, &mut buffer);
             for read in 1.. {

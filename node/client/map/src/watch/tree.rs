@@ -95,7 +95,8 @@ fn is_hidden(name: &OsStr) -> bool {
 impl WatchedTree {
     /// Reads the whole tree: all its files are changes.
     pub fn new(root: PathBuf, filter: NameFilter, own: Vec<FileId>, notifier: ChangeNotifier) -> Self {
-        let (dirs, stale) = ([Default::default()].into(), [PathBuf::new()].into());
+        let dirs = [Default::default()].into();
+        let stale = [PathBuf::new()].into();
         let (round, sweep, changes, outages, filtered, has_spare_watches) = Default::default();
         let mut tree = Self {
             root,
@@ -111,6 +112,7 @@ impl WatchedTree {
             outages,
             filtered,
         };
+
         tree.list_stale();
         tree
     }
@@ -149,7 +151,11 @@ impl WatchedTree {
     /// Looks at one name now.
     pub(super) fn visit(&mut self, path: &Path) {
         let Some((parent, name)) = path.parent().zip(path.file_name()) else { return };
-        let Some(dir) = self.dirs.get_mut(parent).filter(|_| !is_hidden(name)) else { return };
+        let Some(dir) = self.dirs.get_mut(parent) else { return };
+        if is_hidden(name) {
+            return;
+        }
+
         let full = self.root.join(path);
         let about = fs::metadata(&full).ok().filter(|about| file_id(about).is_none_or(|id| !self.own.contains(&id)));
         if let Some(about) = about.as_ref().filter(|about| about.is_file() && self.filter.takes(path)) {
@@ -159,10 +165,12 @@ impl WatchedTree {
             }
             return;
         }
+
         if dir.files.remove(name).is_some() {
             // If the directory was away for an instant, its date does not say so.
             self.stale.insert(parent.to_owned());
         }
+
         // A link may lead in a circle, or to files that have another name here as well.
         if about.is_some_and(|about| about.is_dir()) && self.filter.enters(path) && !full.is_symlink() {
             self.dirs.entry(path.to_owned()).or_default();
@@ -203,7 +211,8 @@ impl WatchedTree {
 
     /// Visits the next file, or lists a directory after its last one. Returns `false` at the end of the sweep.
     fn continue_sweep(&mut self) -> bool {
-        let (dir, last) = (self.sweep.0.clone(), self.sweep.1.take());
+        let dir = self.sweep.0.clone();
+        let last = self.sweep.1.take();
         let rest = (last.as_deref().map_or(Unbounded, Excluded), Unbounded);
         let next = self.dirs.get(&dir).and_then(|dir| dir.files.range::<OsStr, _>(rest).next());
         if let Some(name) = next.map(|(name, _)| name.clone()) {
@@ -218,7 +227,8 @@ impl WatchedTree {
 
     /// Lists the stale directories whose pause is over, and the new ones in them.
     fn list_stale(&mut self) {
-        let (now, mut later) = (Instant::now(), BTreeSet::new());
+        let now = Instant::now();
+        let mut later = BTreeSet::new();
         while let Some(path) = self.stale.pop_first() {
             let Some(dir) = self.dirs.get(&path) else { continue };
             if dir.listed.is_some_and(|(end, cost)| end + cost * dir.pause >= now) {
@@ -243,15 +253,19 @@ impl WatchedTree {
         // Before the names are read, so that no change falls in between.
         let watch = self.notifier.add(&self.root.join(path), path);
         self.has_spare_watches |= std::mem::replace(&mut dir.watch, watch).is_some_and(|before| Some(before) != watch);
+
         let names = self.new_names(path, &mut dir);
         dir.listed = Some((Instant::now(), meter.cost()));
         let is_gone =
             |error: &io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
-        if let Some(parent) = path.parent().filter(|_| names.as_ref().is_err_and(is_gone)) {
+        if let Some(parent) = path.parent()
+            && names.as_ref().is_err_and(is_gone)
+        {
             self.has_spare_watches = true;
             self.stale.insert(parent.to_owned());
             return;
         }
+
         let was_unreadable = std::mem::replace(&mut dir.is_unreadable, names.is_err());
         self.dirs.insert(path.to_owned(), dir);
         let visited = names.map(|names| names.iter().for_each(|name| self.visit(&path.join(name))));
@@ -262,13 +276,16 @@ impl WatchedTree {
 
     /// Drops the files that are gone. Returns the names that need a visit: all, if the directory is not the same.
     fn new_names(&mut self, path: &Path, dir: &mut WatchedDirectory) -> io::Result<Vec<OsString>> {
-        let (full, before) = (self.root.join(path), dir.stamp.take());
+        let full = self.root.join(path);
+        let before = dir.stamp.take();
         dir.is_doubtful = false;
         if path.parent().is_some() && full.is_symlink() {
             return Err(io::ErrorKind::NotADirectory.into());
         }
+
         let stamp = DirectoryStamp::at(&full)?;
-        let (is_same, is_recent) = (before.is_some_and(|before| before.id == stamp.id), stamp.is_recent());
+        let is_same = before.is_some_and(|before| before.id == stamp.id);
+        let is_recent = stamp.is_recent();
         let mut names = Vec::new();
         for entry in fs::read_dir(&full)? {
             let entry = entry?;
@@ -292,8 +309,10 @@ impl WatchedTree {
             };
             names.extend(is_wanted.then_some(name));
         }
+
         dir.files.retain(|_, (_, is_named)| std::mem::take(is_named));
-        (dir.stamp, dir.is_doubtful) = (Some(stamp), is_recent);
+        dir.stamp = Some(stamp);
+        dir.is_doubtful = is_recent;
         Ok(names)
     }
 
