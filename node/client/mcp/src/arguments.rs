@@ -37,6 +37,7 @@ pub(crate) fn conform(value: &mut Value, schema: &Value) {
     if let Some(meant) = value.as_str().and_then(|text| from_text(text, wanted)) {
         *value = meant;
     }
+
     match (wanted, &mut *value) {
         ("object", Value::Object(fields)) => conform_arguments(fields, keywords),
         ("array", Value::Array(items)) => items.retain_mut(|item| {

@@ -38,6 +38,7 @@ impl MessageOutline {
             b'}' | b']' if !self.in_string => self.depth = self.depth.saturating_sub(1),
             _ => {}
         }
+
         if self.bytes.len() < OUTLINE_BYTES_MAX {
             self.bytes.extend(kept);
         }
@@ -60,6 +61,7 @@ pub(crate) fn read_line(input: &mut impl BufRead, bytes_max: usize) -> io::Resul
         if ready.is_empty() {
             return Ok(line);
         }
+
         let end = ready.iter().position(|byte| *byte == b'\n');
         let part = &ready[..end.unwrap_or(ready.len())];
         let InputLine { bytes, outline } =
@@ -67,10 +69,12 @@ pub(crate) fn read_line(input: &mut impl BufRead, bytes_max: usize) -> io::Resul
         for byte in part {
             outline.push(*byte);
         }
+
         match bytes {
             Some(bytes) if bytes.len() + part.len() <= bytes_max => bytes.extend_from_slice(part),
             _ => *bytes = None,
         }
+
         let used = part.len() + usize::from(end.is_some());
         input.consume(used);
         if end.is_some() {

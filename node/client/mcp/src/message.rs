@@ -31,6 +31,7 @@ pub(crate) fn parse_line(line: InputLine) -> (bool, Vec<Incoming>) {
             format!("the message is longer than {} MiB; send large files with `local_files`", LINE_BYTES_MAX >> 20);
         return refused(ErrorData::invalid_request(why, None));
     };
+
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes).trim_ascii();
     match serde_json::from_slice(bytes) {
         Err(_) if bytes.is_empty() => (false, Vec::new()),
@@ -57,6 +58,7 @@ fn parse_message(mut message: Value) -> Option<Incoming> {
     if message["jsonrpc"] != "2.0" {
         return invalid("`jsonrpc` must be \"2.0\"");
     }
+
     conform_params(&mut message);
     let Some(given) = &id else {
         let cancelled = (method == "notifications/cancelled").then(|| message["params"].get("requestId").cloned());
@@ -66,12 +68,14 @@ fn parse_message(mut message: Value) -> Option<Incoming> {
     if serde_json::from_value::<RequestId>(given.clone()).is_err() {
         return invalid("`id` must be a string or an integer");
     }
+
     // rmcp takes a known method with wrong parameters for an unknown one.
     if method == "initialize"
         && let Err(error) = serde_json::from_value::<InitializeRequestParams>(message["params"].clone())
     {
         return refused(ErrorData::invalid_params(format!("invalid parameters for initialize: {error}"), None));
     }
+
     match serde_json::from_value::<ClientJsonRpcMessage>(message) {
         Ok(JsonRpcMessage::Request(request)) => {
             Some(Incoming::Request(request.id.clone(), Box::new(JsonRpcMessage::Request(request))))

@@ -74,15 +74,18 @@ impl StdioTransport {
     /// # Errors
     /// A thread cannot be started.
     pub fn open(ended: CancellationToken) -> io::Result<(Self, OutputWatch)> {
-        let ((lines, input), (output, mut answers)) = (mpsc::channel(1), mpsc::channel::<Value>(OPEN_LINES_MAX));
+        let (lines, input) = mpsc::channel(1);
+        let (output, mut answers) = mpsc::channel::<Value>(OPEN_LINES_MAX);
         let watch = OutputWatch { done: CancellationToken::new(), failed: CancellationToken::new() };
-        let (done, failed) = (watch.done.clone(), watch.failed.clone());
+        let done = watch.done.clone();
+        let failed = watch.failed.clone();
         std::thread::Builder::new().name("mcp-input".to_owned()).spawn(move || {
             let mut stdin = io::stdin().lock();
             while let Ok(Some(line)) = read_line(&mut stdin, LINE_BYTES_MAX)
                 && lines.blocking_send(line).is_ok()
             {}
         })?;
+
         std::thread::Builder::new().name("mcp-output".to_owned()).spawn(move || {
             while let Some(answer) = answers.blocking_recv() {
                 if io::stdout().write_all(format!("{answer}\n").as_bytes()).is_err() {
@@ -91,7 +94,9 @@ impl StdioTransport {
             }
             done.cancel();
         })?;
-        let (queue, unanswered) = (VecDeque::new(), HashMap::new());
+
+        let queue = VecDeque::new();
+        let unanswered = HashMap::new();
         Ok((Self { input, output, queue, unanswered, has_begun: false, ended, last_answers_until: None }, watch))
     }
 
@@ -161,7 +166,8 @@ impl Transport<RoleServer> for StdioTransport {
     // rmcp drops this future whenever it sends, so all state is in `self`.
     async fn receive(&mut self) -> Option<ClientJsonRpcMessage> {
         while self.queue.is_empty() && !self.ended.is_cancelled() {
-            let (output, input) = (self.output.clone(), &mut self.input);
+            let output = self.output.clone();
+            let input = &mut self.input;
             let next = async { Some((output.reserve_owned().await.ok()?, input.recv().await?)) };
             match self.ended.run_until_cancelled(next).await.flatten() {
                 Some((room, line)) => self.accept(line, room),
@@ -197,8 +203,10 @@ impl OutputWatch {
                     drop(stdout.try_io(|| Err::<(), _>(io::ErrorKind::WouldBlock.into())));
                 }
             }
+
             std::future::pending::<()>().await;
         };
+
         #[cfg(not(unix))]
         let hung_up = std::future::pending::<()>();
         self.failed.run_until_cancelled(hung_up).await;
