@@ -131,7 +131,10 @@ impl CommandOutput {
     /// Fetches all of each stream of which the result has only the beginning.
     pub async fn complete(mut self, client: &ApiClient) -> Self {
         for kept in [&mut self.stdout, &mut self.stderr] {
-            let Some(blob) = kept.blob.take().filter(|_| kept.is_cut && !self.is_removed) else { continue };
+            let Some(blob) = kept.blob.take() else { continue };
+            if !kept.is_cut || self.is_removed {
+                continue;
+            }
             let mut whole = Vec::new();
             match download(client.socket(), &blob, &mut whole).await {
                 Ok(()) => (kept.bytes, kept.is_cut) = (whole, false),

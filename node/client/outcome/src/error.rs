@@ -260,6 +260,7 @@ impl From<ApiProblem> for CliError {
         if let Some(error) = software_refusal(&problem) {
             return error;
         }
+
         let exit = match ErrorCode::from_word(&problem.code) {
             Some(ErrorCode::InvalidRequest | ErrorCode::TooLarge | ErrorCode::Policy) => ExitKind::Usage,
             Some(
@@ -283,16 +284,19 @@ impl From<ApiProblem> for CliError {
             }
             _ => ExitKind::Failed,
         };
+
         let mut why = problem.detail.into_string();
         if *why == *problem.title {
             why.clear();
         }
+
         if exit == ExitKind::Ambiguous {
             for id in &problem.matches {
                 why.push('\n');
                 why.push_str(id);
             }
         }
+
         let hint = problem.hint.map(String::from).unwrap_or_default();
         Self::new(exit, problem.title, why, hint)
     }

@@ -77,13 +77,18 @@ pub fn prose_for_stderr(text: &str, hang: usize) -> String {
 /// `sudo` or `-- sh` to the next punctuation outside of quotes.
 fn parts(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let mut parts = Vec::new();
-    let (mut part, mut word) = (0, 0);
-    let (mut is_quoted, mut is_command, mut is_argument) = (false, false, false);
+    let mut part = 0;
+    let mut word = 0;
+    let mut is_quoted = false;
+    let mut is_command = false;
+    let mut is_argument = false;
+
     for (at, _) in line.match_indices(' ') {
         let last = &line[word..at];
         is_quoted ^= last.matches('`').count() % 2 == 1;
         let ends = last.ends_with([',', ';', ')']) || line[at + 1..].starts_with('(');
         is_argument ^= is_command && last.replace("\\'", "").matches('\'').count() % 2 == 1;
+
         let begins = ["rc-node", "sudo"].contains(&last) || line[word..].starts_with("-- sh ");
         is_command = (is_command || begins) && (is_argument || !ends);
         word = at + 1;
@@ -92,10 +97,12 @@ fn parts(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
             parts.push(&line[part..word]);
             part = word;
         }
+
         if last == "run:" {
             break;
         }
     }
+
     parts.push(&line[part..]);
     Box::new(parts.into_iter().map(Word::from))
 }
@@ -104,11 +111,13 @@ fn parts(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
 /// first are indented.
 pub fn fold(least: &[usize], gap: usize, indent: usize, room: usize) -> Vec<Range<usize>> {
     let mut lines = Vec::new();
-    let (mut start, mut used) = (0, 0);
+    let mut start = 0;
+    let mut used = 0;
     for (column, width) in least.iter().enumerate() {
         if column > start && used + gap + width > room {
             lines.push(start..column);
-            (start, used) = (column, indent + width);
+            start = column;
+            used = indent + width;
         } else {
             used += width + if column > start { gap } else { 0 };
         }
