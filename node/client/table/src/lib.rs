@@ -45,7 +45,8 @@ pub fn fuzz_tables(bytes: &[u8]) {
             results.push(TaskResult::of_task(&extra, ""));
         }
     }
-    let (table, mut json) = (ResultTable::new(&results), Vec::new());
+    let table = ResultTable::new(&results);
+    let mut json = Vec::new();
     drop((table.write(ResultFormat::Csv, &mut std::io::sink()), table.write(ResultFormat::Json, &mut json)));
     assert!(serde_json::from_slice::<serde::de::IgnoredAny>(&json).is_ok(), "{}", String::from_utf8_lossy(&json));
 }

@@ -37,7 +37,10 @@ fn flatten(json: &str, prefix: &str, depth: usize, all: &mut Vec<(String, String
 
 /// Python writes `NaN` and `Infinity` into JSON, which has no such numbers. They become strings.
 fn with_quoted_constants(json: &str) -> String {
-    let (mut whole, mut rest, mut in_text, mut is_escaped) = (String::new(), json, false, false);
+    let mut whole = String::new();
+    let mut rest = json;
+    let mut in_text = false;
+    let mut is_escaped = false;
     while let Some(c) = rest.chars().next() {
         let constant = ["NaN", "Infinity", "-Infinity"].into_iter().find(|word| !in_text && rest.starts_with(word));
         match constant {

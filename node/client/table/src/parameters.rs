@@ -69,6 +69,7 @@ impl<'a> HeaderRow<'a> {
         let declared = declared.and_then(|_| first[4..].chars().next()).filter(|c| *c != ' ').map(|c| [Some(c)]);
         let start = if declared.is_some() { text.find(['\n', '\r'])? } else { 0 };
         let mut best = None;
+
         for separator in declared.as_ref().map_or(&SEPARATORS[..], |declared| declared) {
             let mut reader = RecordReader::new(text, start, *separator);
             for above in 0..HEADER_ROWS_MAX {
@@ -81,6 +82,7 @@ impl<'a> HeaderRow<'a> {
                 let found = wanted.iter().filter(is_found).count();
                 let words = names.iter().filter(|name| found == 0 && name.contains(char::is_alphabetic)).count();
                 let rank = (found, words, names.len());
+
                 if best.as_ref().is_none_or(|(best, _)| rank > *best) {
                     // Columns without a name may follow.
                     names.resize(width, String::new());
@@ -88,6 +90,7 @@ impl<'a> HeaderRow<'a> {
                 }
             }
         }
+
         best.map(|(_, header)| header)
     }
 
@@ -113,6 +116,7 @@ impl<'a> HeaderRow<'a> {
         // A column may be called `2024`, so a likely typing mistake is named first.
         let seems_data = names().any(is_number) && wanted.iter().all(|inner| suggestion(inner, names()).is_empty());
         let mut found = BTreeMap::new();
+
         for inner in wanted {
             match columns_named(inner, &self.names) {
                 Some((columns, part)) if columns.len() == 1 => {
@@ -137,6 +141,7 @@ impl<'a> HeaderRow<'a> {
                 None => {}
             }
         }
+
         if found.is_empty() {
             let why = format!("{place}: the command names no column");
             return Err(SweepError::new(why, format!("write the columns that it needs as {listed}")));
@@ -160,14 +165,19 @@ impl ParameterTable {
                 "write the names of the columns, and below them a row for each task",
             )
         };
+
         let header = HeaderRow::find(&text, &wanted).ok_or_else(no_rows)?;
         header.refuse_near_misses(file, command)?;
         let placeholders = header.placeholders(file, &wanted)?;
         let needed = placeholders.values().map(|(column, _)| column + 1).max().unwrap_or(0);
         let HeaderRow { line: header_line, names, above, below } = header;
         let separator = below.separator;
-        let (mut rows, mut has_value, mut is_numeric) = (Vec::new(), vec![false; names.len()], vec![true; names.len()]);
-        let (named, mut surplus) = (names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1), None);
+        let mut rows = Vec::new();
+        let mut has_value = vec![false; names.len()];
+        let mut is_numeric = vec![true; names.len()];
+        let named = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+        let mut surplus = None;
+
         for TableRecord { line, start, cells, width } in below {
             let cells = cells.map_err(|why| SweepError::new(format!("{file}:{line}: {why}"), QUOTES_HINT))?;
             if cells.len() > names.len() || width < needed {
@@ -175,20 +185,25 @@ impl ParameterTable {
                 let why = format!("{file}:{line}: the table has {} columns, but this row has {width}", names.len());
                 return Err(SweepError::new(why, hint));
             }
+
             for (column, cell) in cells.iter().enumerate().filter(|(_, cell)| !cell.is_empty()) {
                 has_value[column] = true;
                 is_numeric[column] &= command.has_decimal_commas && with_decimal_point(cell).is_some();
             }
+
             surplus = surplus.or((cells.len() > named).then_some(line));
             if rows.len() == ROWS_MAX {
                 let why = format!("{file}:{line}: the table has more rows than a batch takes; the limit is {ROWS_MAX}");
                 return Err(SweepError::new(why, "let each command do several points, or submit several batches"));
             }
+
             rows.push((line, start));
         }
+
         if rows.is_empty() {
             return Err(no_rows());
         }
+
         let mut taken = BTreeSet::new();
         let kept = names.into_iter().enumerate().filter(|(column, name)| !name.is_empty() || has_value[*column]);
         let distinct = |(column, mut name): (usize, String)| {
@@ -197,14 +212,15 @@ impl ParameterTable {
             }
             (column, name)
         };
+
         let columns = kept.map(distinct).collect();
         let title =
             (above > 0).then(|| format!("{file}:{header_line}: the table begins here; the text above is left out"));
         let surplus = surplus.map(|line| {
             format!("{file}:{line}: a cell lies behind the last named column; if cells have shifted, {QUOTES_HINT}")
         });
-        let (notices, is_numeric) =
-            (guess.into_iter().chain(title).chain(surplus).collect(), command.has_decimal_commas.then_some(is_numeric));
+        let notices = guess.into_iter().chain(title).chain(surplus).collect();
+        let is_numeric = command.has_decimal_commas.then_some(is_numeric);
         let mut table =
             Self { file: file.to_owned(), text, separator, columns, placeholders, rows, is_numeric, notices };
         let doubts = doubts::of(&table);
@@ -238,7 +254,9 @@ impl ParameterTable {
     pub fn row(&self, index: usize) -> SweepRow<'_> {
         let mut cells = self.written_cells(index);
         for (cell, is_numeric) in cells.iter_mut().zip(self.is_numeric.iter().flatten()) {
-            if let Some(plain) = with_decimal_point(cell).filter(|_| *is_numeric || cell.contains(',')) {
+            if let Some(plain) = with_decimal_point(cell)
+                && (*is_numeric || cell.contains(','))
+            {
                 *cell = plain.into();
             }
         }

@@ -48,10 +48,13 @@ impl<'a> RecordReader<'a> {
                     }
                     end += 2;
                 }
-                let (cell, rest) = (&quoted[..end], quoted[end + 1..].trim_start_matches(' '));
+
+                let cell = &quoted[..end];
+                let rest = quoted[end + 1..].trim_start_matches(' ');
                 if rest.starts_with(|c| !is_end(c)) {
                     return Err("a cell goes on after its closing quote");
                 }
+
                 (if cell.contains('"') { cell.replace("\"\"", "\"").into() } else { cell.into() }, rest)
             }
             None => {
@@ -59,6 +62,7 @@ impl<'a> RecordReader<'a> {
                 (cell.trim().into(), rest)
             }
         };
+
         self.at = self.text.len() - rest.len();
         Ok(cell)
     }
@@ -81,10 +85,13 @@ impl<'a> Iterator for RecordReader<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         while self.at < self.text.len() {
-            let (line, start, mut cells) = (self.line, self.at, self.cells());
+            let line = self.line;
+            let start = self.at;
+            let mut cells = self.cells();
             let rest = &self.text[self.at..];
             self.at +=
                 rest.find(['\n', '\r']).map_or(rest.len(), |at| at + 1 + usize::from(rest[at..].starts_with("\r\n")));
+
             let read = &self.text[start..self.at];
             self.line += read.matches(['\n', '\r']).count() - read.matches("\r\n").count();
             let width = cells.as_ref().map_or(0, Vec::len);
@@ -94,6 +101,7 @@ impl<'a> Iterator for RecordReader<'a> {
                     continue;
                 }
             }
+
             return Some(TableRecord { line, start, cells, width });
         }
         None

@@ -137,6 +137,7 @@ impl<'a> ResultTable<'a> {
         for argv in tasks.all().filter_map(|task| task.argv()) {
             is_common.iter_mut().enumerate().for_each(|(at, is_common)| *is_common &= argv.get(at) == first.get(at));
         }
+
         let mut table = Self {
             tasks,
             is_common,
@@ -145,6 +146,7 @@ impl<'a> ResultTable<'a> {
             headings: Vec::new(),
             has_too_many_fields: false,
         };
+
         let columns = table.columns().unwrap_or_else(|| {
             table.has_too_many_fields = true;
             table.columns().unwrap_or_default()
@@ -166,9 +168,11 @@ impl<'a> ResultTable<'a> {
     /// The columns in their order, each with whether it has only numbers. `None` if there are too many fields.
     fn columns(&self) -> Option<Vec<(ColumnKey, bool)>> {
         let fixed = FIXED.iter().enumerate().map(|(seen, (kind, name))| ((*kind, (*name).to_owned()), (seen, true)));
-        let (mut found, mut fields): (BTreeMap<_, _>, _) = (fixed.collect(), 0);
+        let mut found: BTreeMap<_, _> = fixed.collect();
+        let mut fields = 0;
         for (key, cell) in self.tasks.all().flat_map(|task| self.cells(&task)) {
-            let (seen, is_field) = (found.len(), key.0 == ColumnKind::Field);
+            let seen = found.len();
+            let is_field = key.0 == ColumnKind::Field;
             let (_, is_numeric) = found.entry(key).or_insert((seen, true));
             *is_numeric &= !matches!(&cell, ResultCell::Text(text) if !text.is_empty() && !is_json_number(text));
             fields += usize::from(is_field && found.len() > seen);
@@ -176,6 +180,7 @@ impl<'a> ResultTable<'a> {
                 return None;
             }
         }
+
         let mut found = Vec::from_iter(found);
         found.sort_by_key(|((kind, _), (seen, _))| (*kind, *seen));
         Some(found.into_iter().map(|(key, (_, is_numeric))| (key, is_numeric)).collect())
@@ -187,6 +192,7 @@ impl<'a> ResultTable<'a> {
             let own: Vec<_> = own.map(|(_, word)| word.clone()).collect();
             ResultCell::Text(if own.is_empty() { argv } else { own }.join(" "))
         });
+
         let input = input.or_else(|| task.input.as_deref().map(ResultCell::of_parameter));
         let own = [("name", task.name.clone().map(ResultCell::Json)), ("input", input)];
         let own = own.into_iter().filter_map(|(name, cell)| Some((name.to_owned(), cell?)));
@@ -196,6 +202,7 @@ impl<'a> ResultTable<'a> {
         let (text, fields) =
             if self.has_too_many_fields { (&*task.output, Vec::new()) } else { output::split(&task.output) };
         cells.extend(fields.into_iter().map(|(name, json)| ((ColumnKind::Field, name), ResultCell::Json(json))));
+
         let texts = [&*task.status, &*task.device, text.trim_end_matches(['\n', '\r']), &*task.error, &*task.task_id];
         let fixed = FIXED.iter().zip(texts).filter(|(_, text)| !text.is_empty());
         cells

@@ -53,6 +53,7 @@ pub(super) fn of(table: &ParameterTable) -> Vec<String> {
             }
         }
     }
+
     let notice = |(column, name, survey): (usize, &String, ColumnSurvey)| {
         let text = survey.text.filter(|_| survey.numbers * 2 > table.count());
         let point = table.is_numeric.as_ref().and_then(|is_numeric| survey.point(is_numeric[column]));
@@ -60,6 +61,7 @@ pub(super) fn of(table: &ParameterTable) -> Vec<String> {
         let cell: String = table.row(index).cell(column).chars().take(40).collect();
         Some(format!("{}: {{{name}}} is passed as {cell:?}; {why}", table.place(index)))
     };
+
     let mut notices: Vec<_> = surveys.into_iter().filter_map(notice).collect();
     let last = table.count() - 1;
     if table.row(last).cells.iter().any(|cell| TOTALS.contains(&folded(cell).trim_end_matches(':'))) {
