@@ -159,5 +159,19 @@ async fn the_default_spec_keeps_the_protection_of_a_handler_with_side_effects() 
     let id = submit(earlier).await.unwrap();
     assert!(!handle.task(id).await.unwrap().spec.unwrap().side_effects, "the submitter may declare that");
     assert_eq!(submit(keyed).await.unwrap(), id);
+
+    // The same for a chain in which only some tasks have taken the default.
+    let chain = async |side_effects: [bool; 3]| {
+        let mut tasks = Vec::new();
+        for (place, side_effects) in (0_u32..).zip(side_effects) {
+            let mut step = task("mail", "{}");
+            step.spec.side_effects = side_effects;
+            step.spec.idempotency_key = Some(format!("step-{place}"));
+            step.after_new.extend(place.checked_sub(1));
+            tasks.push(step);
+        }
+        handle.submit(tasks, None).await.unwrap().tasks
+    };
+    assert_eq!(chain([false, true, false]).await, chain([true; 3]).await);
     node.stop().await;
 }

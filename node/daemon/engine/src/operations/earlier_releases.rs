@@ -202,16 +202,28 @@ pub(crate) async fn with_earlier_effects(node: &NodeHandle, mut tasks: Vec<NewTa
         return tasks;
     }
 
-    let mut earlier = tasks.clone();
-    for task in &mut earlier {
-        task.spec.side_effects = false;
-    }
-    let found = exist(&ClusterOperations::new(node.clone()), earlier).await;
+    // A task's id depends on the forms of its dependencies, so each task that is found may reveal further ones.
+    let cluster = ClusterOperations::new(node.clone());
+    let mut is_stored = vec![false; tasks.len()];
+    loop {
+        let stored_before = is_stored.clone();
+        for (is_stored, is_found) in is_stored.iter_mut().zip(exist(&cluster, tasks.clone()).await) {
+            *is_stored |= is_found;
+        }
 
-    for (task, is_found) in tasks.iter_mut().zip(found) {
-        if is_found {
-            task.spec.side_effects = false;
+        let mut earlier = tasks.clone();
+        for (task, is_stored) in earlier.iter_mut().zip(&is_stored) {
+            task.spec.side_effects &= *is_stored;
+        }
+        for (index, is_found) in exist(&cluster, earlier).await.into_iter().enumerate() {
+            if is_found && !is_stored[index] {
+                tasks[index].spec.side_effects = false;
+                is_stored[index] = true;
+            }
+        }
+
+        if is_stored == stored_before || !is_stored.contains(&false) {
+            return tasks;
         }
     }
-    tasks
 }
