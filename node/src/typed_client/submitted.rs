@@ -116,7 +116,8 @@ impl SubmittedTask {
         let limits = WaitLimits { needs_device: true, ..WaitLimits::default() };
         let followed = follow_task(connection, &self.id, limits).await?;
         if followed.lacks_device {
-            return Err(self.cancel_as_unfit(&followed.view).await);
+            self.give_up(&followed.view).await?;
+            return self.wait_on(connection).await;
         }
         read_result(followed.view)
     }
@@ -133,17 +134,18 @@ impl SubmittedTask {
                 return Ok(());
             }
             if no_fit.is_over(view.reason(), false) {
-                return Err(self.cancel_as_unfit(&view).await);
+                return self.give_up(&view).await;
             }
             tokio::time::sleep(PLACEMENT_POLL_PAUSE).await;
         }
     }
 
-    async fn cancel_as_unfit(&self, view: &ResultView) -> CallError {
-        match self.cancel().await {
-            Ok(_) => CallError::NoDevice { why: NoFitReason::new(view.cause.as_ref(), view.detail.as_ref()).words },
-            Err(error) => error,
+    /// Cancels a task that has no device, and returns that as the error. `Ok` if the task has run in the meantime.
+    async fn give_up(&self, view: &ResultView) -> Result<(), CallError> {
+        if !matches!(self.cancel().await?, Status::Cancelling | Status::Cancelled) {
+            return Ok(());
         }
+        Err(CallError::NoDevice { why: NoFitReason::new(view.cause.as_ref(), view.detail.as_ref()).words })
     }
 }
 
