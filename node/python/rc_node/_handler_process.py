@@ -21,6 +21,8 @@ Handler = Callable[[Any], Any]
 
 #: Stands before the name of a module that was started with ``python -m``.
 MODULE_FLAG = "-m"
+#: Set for the children of a handler's process. Those of ``multiprocessing`` may import the script once more.
+CHILD_VARIABLE = "RC_HANDLER_CHILD"
 
 
 class TaskPipes(NamedTuple):
@@ -56,6 +58,7 @@ def main() -> None:
         os.dup2(nothing.fileno(), 0)
     os.dup2(2, 1)
     sys.stdout = sys.stderr
+    os.environ[CHILD_VARIABLE] = "1"
 
     _link_into_home(setting["home_links"])
     # The sandbox has the directory only if it is among the worker's files.

@@ -95,11 +95,14 @@ class Worker:
 
     def serve(self) -> None:
         """Offers the task types until Ctrl-C, SIGTERM or ``stop()``. Running tasks then move to other workers."""
+        atexit.unregister(self._warn_if_unserved)
         if _handler_process.pipes is not None:
             handlers = {name: registration.handler for name, registration in self._registrations.items()}
             _handler_process.answer_tasks(_handler_process.pipes, handlers)
 
-        atexit.unregister(self._warn_if_unserved)
+        if _handler_process.CHILD_VARIABLE in os.environ:
+            return
+
         offer = self._offer()
         with ExitStack() as stack, suppress(KeyboardInterrupt):
             # A temporary node would ignore the owner's limits, such as those for the battery.
@@ -132,7 +135,7 @@ class Worker:
         links = {str(path.relative_to(home)): str(path.resolve()) for path in _outermost(named) if home in path.parents}
         program = _own_program()
         software = [str(path) for path in _outermost([*_python_files(), *self._files])]
-        search_path = os.pathsep.join(os.path.abspath(entry) for entry in sys.path)
+        search_path = [*filter(None, [self._env.get("PYTHONPATH")]), *map(os.path.abspath, sys.path)]
 
         handlers = {}
         for name, registration in self._registrations.items():
@@ -141,7 +144,7 @@ class Worker:
                 "warm": self._warm,
                 "software": software,
                 "writable": [str(path) for path in self._writable],
-                "env": {**self._env, "PYTHONPATH": search_path},
+                "env": {**self._env, "PYTHONPATH": os.pathsep.join(search_path)},
                 "run_ms_max": None if registration.timeout is None else round(1000 * registration.timeout),
                 "memory_bytes_max": registration.memory_bytes,
             }

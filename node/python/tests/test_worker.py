@@ -20,7 +20,7 @@ EXAMPLES = SOURCES.parents[1] / "examples"
 PYTHON = shutil.which("python3", path="/usr/local/bin:/usr/bin") if os.geteuid() == 0 else sys.executable
 
 SCRIPT = """
-import asyncio, os, sys, time
+import asyncio, multiprocessing, os, sys, time
 import rc_node
 import neighbour
 
@@ -39,6 +39,11 @@ def describe(payload):
 async def evaluate_later(payload):
     await asyncio.sleep(0)
     return eval(payload)
+
+@worker.task
+def use_pool(payload):
+    with multiprocessing.get_context("spawn").Pool(1) as pool:
+        return pool.apply(abs, [payload])
 
 @worker.task(timeout=1)
 def hang(payload):
@@ -164,6 +169,19 @@ class Workers(unittest.TestCase):
             self.assertIn("set by its worker", str(late))
             self.assertRegex(str(self.failure("hoard")), "(?i)memory")
             self.assertEqual(self.client.call("evaluate", "6 * 7"), 42)
+
+    def test_a_handler_starts_processes_that_import_the_script(self):
+        with self.worker("worker.py"):
+            self.assertEqual(self.client.result(self.client.submit("use_pool", -7), timeout=PATIENCE), 7)
+
+    def test_the_end_of_another_worker_leaves_a_process_warm(self):
+        with self.worker("worker.py"):
+            self.client.call("describe")
+            with self.worker(
+                str(shutil.copy(EXAMPLES / "handlers/worker.py", self.folder / "other.py")), task_type="words"
+            ):
+                pass
+            self.assertEqual(self.client.call("describe")["calls"], 2)
 
     def test_a_worker_that_is_started_again_runs_the_new_code(self):
         with self.worker("worker.py"):

@@ -106,7 +106,7 @@ class TaskExecutor:
 
     def register_handler(self, task_type: str, handler: Handler | BaseTaskHandler) -> None:
         """Makes a function a task type; it gets the payload and returns the result."""
-        if not callable(handler):
+        if isinstance(handler, BaseTaskHandler) and not callable(handler):
             handler = handler.execute
         limits, requirements, sandbox = self.resource_limits, {}, {}
         if "execution_time" in limits:

@@ -131,7 +131,7 @@ impl NodeHandle {
     /// Gives back the running attempts of these types, and ends their idle processes.
     async fn withdraw_handlers(self, task_types: BTreeSet<String>) {
         let (config, factory) = &mut *self.subsystems.permissions.state.lock().await;
-        factory.workers.remove(&task_types);
+        let versions = factory.workers.remove(&task_types);
         tracing::info!(?task_types, "a worker has stopped");
 
         match factory.build(config.clone()).await {
@@ -139,7 +139,10 @@ impl NodeHandle {
             Ok(built) => drop(self.apply_handlers(built, config, task_types).await),
             Err(error) => tracing::error!(%error, "cannot withdraw the task types of a worker"),
         }
-        factory.pool.end_idle();
+
+        for version in versions {
+            factory.pool.end_idle_of(&version);
+        }
     }
 
     /// Makes the node use handlers that were built from `config`. Attempts that need a `withdrawn` task type or

@@ -30,7 +30,7 @@ struct WorkerHandler {
     program: OfferedHandler,
     idle_time: Duration,
     /// A worker that is started again may have new code, so its tasks must get new processes.
-    offer_number: u64,
+    version: String,
 }
 
 impl WorkerHandlers {
@@ -55,7 +55,8 @@ impl WorkerHandlers {
         for (task_type, program) in offer.handlers {
             self.check_name(&task_type, config)?;
             let idle_time = check_program(&task_type, &program)?;
-            checked.insert(task_type, WorkerHandler { program, idle_time, offer_number: self.offer_count });
+            let version = format!("{task_type} {}", self.offer_count);
+            checked.insert(task_type, WorkerHandler { program, idle_time, version });
         }
 
         let task_types = checked.keys().cloned().collect();
@@ -63,8 +64,10 @@ impl WorkerHandlers {
         Ok(task_types)
     }
 
-    pub(super) fn remove(&mut self, task_types: &BTreeSet<String>) {
-        self.by_type.retain(|task_type, _| !task_types.contains(task_type));
+    /// Removes handlers, and returns the versions by which the pool knows their processes.
+    pub(super) fn remove(&mut self, task_types: &BTreeSet<String>) -> Vec<String> {
+        let removed = task_types.iter().filter_map(|task_type| self.by_type.remove(task_type));
+        removed.map(|handler| handler.version).collect()
     }
 
     fn check_name(&self, task_type: &str, config: &NodeConfig) -> Result<(), InvalidRequest> {
@@ -118,7 +121,7 @@ impl WorkerHandlers {
         let network = config.allow.contains(TaskPermission::NetworkAccess.as_str());
 
         let mut handlers: Vec<Arc<dyn TaskHandler>> = Vec::new();
-        for (task_type, WorkerHandler { program, idle_time, offer_number }) in &self.by_type {
+        for (task_type, WorkerHandler { program, idle_time, version }) in &self.by_type {
             // Links are resolved now, as for the paths that the owner allows.
             let writable: Vec<_> = program.writable.iter().filter_map(|path| path.canonicalize().ok()).collect();
             let grants = CommandGrants { network, read: true, write: true, paths: writable.clone() };
@@ -126,7 +129,7 @@ impl WorkerHandlers {
             let runner = CommandHandler::new(Arc::clone(sandbox), sandbox.work_root().to_owned(), grants)
                 .with_software(&software)
                 .with_hardware(Arc::clone(hardware))
-                .with_warm_program(Arc::clone(pool), *idle_time, format!("{task_type} {offer_number}"));
+                .with_warm_program(Arc::clone(pool), *idle_time, version.clone());
 
             // Without a file sandbox, a request for certain files would be refused.
             let files = if runner.enforces().contains(&FILESYSTEM) { writable } else { Vec::new() };

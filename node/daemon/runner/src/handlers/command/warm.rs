@@ -80,7 +80,7 @@ impl CommandHandler {
     }
 
     pub(super) fn end_idle_processes(&self) {
-        self.warm.iter().for_each(|settings| settings.pool.end_idle());
+        self.warm.iter().for_each(|settings| settings.pool.free_memory(None));
     }
 
     /// Decides whether a command runs warm, and with which others. Also frees the memory that it reserves.
@@ -174,7 +174,7 @@ impl CommandHandler {
         let killed = process.memory_kills.count() > 0;
         let done = self.conclude(ctx, payload, Arc::clone(&process.inputs), ended, killed, kills).await;
         if stays && done.is_ok() && !ctx.is_cancelled() && process.remove_outputs(globs).await {
-            pool.put(task.key, variable(ctx, GPU_VARIABLE), task.idle_time, process);
+            pool.put(&task, variable(ctx, GPU_VARIABLE), process);
         } else {
             process.end().await;
         }

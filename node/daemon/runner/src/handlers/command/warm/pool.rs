@@ -12,6 +12,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::WarmTask;
 use super::meter::ProcessMeter;
 use super::process::WarmProcess;
 use crate::warm_state::WarmState;
@@ -32,6 +33,8 @@ pub struct WarmPool {
 /// A process that a task of the runtime looks after. Dropping this ends it.
 struct IdleProcess {
     key: blake3::Hash,
+    /// The version of the owner's program that it runs, unless it runs a command.
+    program: Option<String>,
     gpu: Option<String>,
     wake: oneshot::Sender<()>,
     keeper: JoinHandle<Option<WarmProcess>>,
@@ -90,20 +93,22 @@ impl WarmPool {
         }
     }
 
-    /// Keeps a process for `time`. If there are too many, the one that has been idle longest ends.
-    pub(super) fn put(&self, key: blake3::Hash, gpu: Option<&str>, time: Duration, process: WarmProcess) {
+    /// Keeps the process of a task for its idle time. If there are too many, the one that has been idle longest ends.
+    pub(super) fn put(&self, task: &WarmTask<'_>, gpu: Option<&str>, process: WarmProcess) {
         let (wake, woken) = oneshot::channel();
-        let keeper = tokio::spawn(keep(process, time, woken, self.state.idle_max.subscribe()));
+        let keeper = tokio::spawn(keep(process, task.idle_time, woken, self.state.idle_max.subscribe()));
+        let program = task.settings.own_program.as_ref().map(|(_, version)| version.clone());
+
         let mut idle = self.idle();
         idle.retain(|process| !process.wake.is_closed());
-        idle.push_back(IdleProcess { key, gpu: gpu.map(str::to_owned), wake, keeper });
+        idle.push_back(IdleProcess { key: task.key, program, gpu: gpu.map(str::to_owned), wake, keeper });
         let surplus = idle.len().saturating_sub(*self.state.idle_max.borrow());
         idle.drain(..surplus);
     }
 
-    /// Ends all idle processes.
-    pub fn end_idle(&self) {
-        self.idle().clear();
+    /// Ends the idle processes that run this version of a program of the owner.
+    pub fn end_idle_of(&self, version: &str) {
+        self.idle().retain(|process| process.program.as_deref() != Some(version));
     }
 
     /// Ends the idle processes, which have no reservation, unless the task that reserves memory can use them.
