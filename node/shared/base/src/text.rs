@@ -135,7 +135,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
 }
 
 /// The number of the line that begins or continues after these bytes.
-fn line_of(before: &[u8]) -> usize {
+pub fn line_of(before: &[u8]) -> usize {
     1 + before.iter().filter(|byte| **byte == b'\n').count()
 }
 

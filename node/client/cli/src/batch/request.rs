@@ -412,10 +412,11 @@ fn refused(place: &str, error: InvalidRequest) -> CliError {
 
 /// Reads the file or the standard input that the tasks are made of; empty for a range or a table.
 pub(crate) fn read(args: &BatchSubmitArgs) -> Result<String, CliError> {
-    match args.file.as_deref().or(args.each_line.then_some(STDIN)) {
-        Some(file) => InputText::open(Path::new(file), !args.each_line)?.read(BATCH_BYTES_MAX as u64),
-        None => Ok(String::new()),
-    }
+    let Some(file) = args.file.as_deref().or(args.each_line.then_some(STDIN)) else {
+        return Ok(String::new());
+    };
+    let input = InputText::open(Path::new(file), !args.each_line)?;
+    if args.each_line { input.read_lines(BATCH_BYTES_MAX as u64) } else { input.read(BATCH_BYTES_MAX as u64) }
 }
 
 /// Reads the tasks of a file: a JSON list, JSON objects one after the other, or a batch as the HTTP API takes it.

@@ -5,7 +5,7 @@ use crate::args::SubmitArgs;
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_base::text::{self, NotText};
-use rc_node_base::units::show_size;
+use rc_node_base::units::{show_limit, show_size};
 use rc_node_config::SettingsLayer;
 use rc_node_model::routes::BLOBS;
 use rc_node_store::blobs::StoreLimits;
@@ -20,6 +20,8 @@ pub(crate) const FLOW_BYTES_MAX: u64 = 64 << 20;
 const REST_BYTES_MAX: u64 = 1 << 20;
 /// The beginning of a longer file is checked before the rest is read.
 const BEGINNING_BYTES: u64 = 1 << 20;
+/// Longest line of a list or a table, bytes. No system passes a longer argument to a command.
+const LINE_BYTES_MAX: usize = 1 << 20;
 
 /// A file or standard input, as far as it has been read.
 pub(crate) struct InputText {
@@ -78,14 +80,39 @@ impl InputText {
         Ok(self.known_bytes <= max && self.read_up_to(max).map(|()| self.bytes.len() as u64 <= max)?)
     }
 
-    /// All bytes, if there are at most `max`.
-    pub(crate) fn bytes(&mut self, max: u64) -> Result<Vec<u8>, CliError> {
-        if self.fits(max)? { Ok(std::mem::take(&mut self.bytes)) } else { Err(self.too_large(max)) }
+    /// All bytes of a list or a table, if there are at most `max`. Stops reading at a line that is too long.
+    pub(crate) fn bytes_of_lines(&mut self, max: u64) -> Result<Vec<u8>, CliError> {
+        let mut line_start = 0;
+        loop {
+            if self.known_bytes.max(self.bytes.len() as u64) > max {
+                return Err(self.too_large(max));
+            }
+
+            while let Some(window) = self.bytes.get(line_start..=line_start + LINE_BYTES_MAX) {
+                match window.iter().rposition(|byte| matches!(byte, b'\n' | b'\r')) {
+                    Some(end) => line_start += end + 1,
+                    None => return Err(self.line_too_long(line_start)),
+                }
+            }
+
+            let read = self.source.by_ref().take(LINE_BYTES_MAX as u64).read_to_end(&mut self.bytes);
+            if read.map_err(|error| CliError::file("read", &self.name, &error))? == 0 {
+                return Ok(std::mem::take(&mut self.bytes));
+            }
+        }
+    }
+
+    /// The same as text.
+    pub(crate) fn read_lines(mut self, max: u64) -> Result<String, CliError> {
+        text::decode(self.bytes_of_lines(max)?).map_err(|error| self.not_text(error))
     }
 
     /// The whole text, if it has at most `max` bytes.
     pub(crate) fn read(mut self, max: u64) -> Result<String, CliError> {
-        text::decode(self.bytes(max)?).map_err(|error| self.not_text(error))
+        if !self.fits(max)? {
+            return Err(self.too_large(max));
+        }
+        text::decode(std::mem::take(&mut self.bytes)).map_err(|error| self.not_text(error))
     }
 
     /// The whole text, if it has no more than the node's longest payload and `rest`. Asks the node only for a text that
@@ -110,6 +137,12 @@ impl InputText {
         let is_known = self.known_bytes > max;
         let length = if is_known { format!("has {}", show_size(self.known_bytes)) } else { "is too long".to_owned() };
         let why = format!("{} {length}; the limit is {}", self.name, show_size(max));
+        CliError::new(ExitKind::Usage, "the request is too large", why, BLOB_HINT)
+    }
+
+    fn line_too_long(&self, line_start: usize) -> CliError {
+        let line = text::line_of(&self.bytes[..line_start]);
+        let why = format!("{}:{line}: the line is longer than {}", self.name, show_limit(LINE_BYTES_MAX as u64));
         CliError::new(ExitKind::Usage, "the request is too large", why, BLOB_HINT)
     }
 
@@ -167,6 +200,32 @@ mod tests {
         assert_eq!(why(rows.as_bytes(), true, huge), "it is not JSON from line 1, column 2");
         let length = format!("FILE has {}; the limit is {}", show_size(huge), show_size(FLOW_BYTES_MAX));
         assert_eq!(why(rows.as_bytes(), false, FLOW_BYTES_MAX), length);
+    }
+
+    /// Reads lines from a source of unknown length, such as a pipe.
+    fn read_lines(source: impl Read + Send + 'static, max: u64) -> Result<usize, String> {
+        let input = InputText { name: "LIST".to_owned(), source: Box::new(source), known_bytes: 0, bytes: Vec::new() };
+        input.read_lines(max).map(|text| text.len()).map_err(|error| error.why)
+    }
+
+    #[test]
+    fn an_endless_line_is_refused_with_its_number() {
+        for lines_before in [0, 1, 700_000] {
+            let endless = io::Cursor::new("ab\n".repeat(lines_before)).chain(io::repeat(b'x'));
+            let why = format!("LIST:{}: the line is longer than 1 MiB", lines_before + 1);
+            assert_eq!(read_lines(endless, 8 << 20), Err(why));
+        }
+        assert_eq!(read_lines(io::repeat(b'\n'), 8 << 20).unwrap_err(), "LIST is too long; the limit is 8.0 MiB");
+    }
+
+    #[test]
+    fn lines_up_to_the_limit_are_read_with_any_line_end() {
+        for end in ["\n", "\r\n", "\r"] {
+            let longest = "x".repeat(LINE_BYTES_MAX);
+            let list = ["a", &longest, &longest].join(end);
+            assert_eq!(read_lines(io::Cursor::new(list.clone()), 8 << 20), Ok(list.len()));
+            assert!(read_lines(io::Cursor::new(list + "x"), 8 << 20).is_err());
+        }
     }
 
     #[test]

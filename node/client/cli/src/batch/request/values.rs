@@ -52,7 +52,7 @@ pub(super) fn read_table(file: &str, args: &BatchSubmitArgs) -> Result<Parameter
         paths.chain(flags.outs.iter().chain(&flags.env).chain(&flags.checkpoint).chain(&flags.cwd).cloned()).collect();
     let mut input = InputText::open(Path::new(file), false)?;
     let command = SweepCommand { argv: &args.argv, options, has_decimal_commas: args.decimal_comma };
-    let bytes = input.bytes(BATCH_BYTES_MAX as u64)?;
+    let bytes = input.bytes_of_lines(BATCH_BYTES_MAX as u64)?;
     let table = ParameterTable::read(&input.name, bytes, &command)?;
     table.notices.iter().for_each(|notice| ProgressReporter::stderr().notice(&format!("rc-node: {notice}")));
     Ok(table)
