@@ -66,7 +66,7 @@ pub(crate) struct Coordinator {
     recheck_all: bool,
     /// Devices with news, such as free room: waiting tasks that fit them may be placed.
     changed_devices: BTreeSet<DeviceId>,
-    /// How many more leases this device accepted of its own when that was last checked.
+    /// How many more of its own leases this device had room for at the last check.
     room_here: u32,
     /// How long tasks run, by type.
     runs: RunTimes,
@@ -120,17 +120,17 @@ impl Coordinator {
         self.runs.usual_for(&entry.spec().task_type, entry.coordinated().size(), now)
     }
 
-    /// Something changed that may allow any waiting task to be placed.
+    /// Notes a change that may allow any waiting task to be placed.
     pub(crate) const fn recheck_all(&mut self) {
         self.recheck_all = true;
     }
 
-    /// A device has news that may allow waiting tasks to be placed there.
+    /// Notes that a device has news that may allow waiting tasks to be placed there.
     pub(crate) fn device_changed(&mut self, device: DeviceId) {
         self.changed_devices.insert(device);
     }
 
-    /// A device has a new record.
+    /// Handles a new record of a device.
     pub(crate) fn record_changed(&mut self, record: &DeviceRecord) {
         self.runs.note_speed(record);
         self.device_changed(record.device);
@@ -141,13 +141,13 @@ impl Coordinator {
         &mut self.awaits
     }
 
-    /// Something changed that may allow a copy of a straggler to start.
+    /// Notes a change that may allow a copy of a straggler to start.
     pub(crate) const fn recheck_copies(&mut self) {
         self.copies.look_again();
         self.takeovers.look_again();
     }
 
-    /// The credits of a device end, because a session with it ends or begins.
+    /// Forgets the credits of a device, because a session with it ends or begins.
     pub(crate) fn restart(&mut self, device: DeviceId) {
         self.account_mut(device).restart();
     }
@@ -157,10 +157,16 @@ impl Coordinator {
         self.account(device).counted()
     }
 
-    /// The number of those leases that have a slot or wait for one. A result travels without its slot (rule 28f).
+    /// The number of this device's open leases to a device.
+    pub(crate) fn open_leases_at(&self, device: DeviceId) -> u32 {
+        self.account(device).leases
+    }
+
+    /// The number of open leases to a device that have a slot or wait for one. A lease whose results are being
+    /// transferred needs no slot (rule 28f).
     fn slots_used(&self, record: &DeviceRecord) -> u32 {
         let delivering = self.takeovers.deliveries_from(record.device).min(record.capacity.max_concurrent_tasks);
-        self.counted_at(record.device).0.saturating_sub(delivering)
+        self.open_leases_at(record.device).saturating_sub(delivering)
     }
 
     /// The number of open leases.

@@ -1,7 +1,7 @@
 //! The scheduler's state machine: dispatches each input to the module that handles it and collects the effects.
 //!
-//! A handler is a method of the part that it changes, with the others that it needs as parameters. It is a method of
-//! [`Scheduler`] only if it needs most of them. Where several methods need the same parts, a type borrows just these:
+//! A handler is a method of the part that it changes, and takes the other parts that it needs as parameters. It is a
+//! method of [`Scheduler`] only if it needs most parts. Where several methods need the same parts, a type borrows them:
 //! `DecisionInputs` and `DeviceChooser` decide for the coordinator, `LeaseWindow` for the holder, `RecordReplicator`
 //! and `TaskPurger` keep the records.
 
@@ -58,7 +58,8 @@ pub struct Scheduler {
 impl Scheduler {
     /// An empty core; `restore` fills it.
     pub(crate) fn empty(env: LocalContext, seed: [u8; 32], series: Option<u32>) -> Self {
-        let (me, inc) = (env.me(), env.inc());
+        let me = env.me();
+        let inc = env.inc();
         Self {
             env,
             agenda: PendingWork::default(),
@@ -124,14 +125,17 @@ impl Scheduler {
         let planned = self.agenda.planned().map(|planned| planned.max(self.env.now()));
         let slack = self.peers.slack();
         let overslept = planned.is_some_and(|planned| now.mono > planned + self.env.config().isolated + slack);
-        self.env.advance(now, planned.filter(|_| overslept).unwrap_or(now.mono));
-        if overslept && let Some(planned) = planned {
+        let slept_since = if overslept { planned } else { None };
+        self.env.advance(now, slept_since.unwrap_or(now.mono));
+
+        if let Some(planned) = slept_since {
             self.discount_sleep(now.mono.since(planned));
         }
         if overslept && self.peers.knows_any() {
             self.peers.note_absence(OwnAbsence::Stopped);
             self.wake();
         }
+
         while let Some(timer) = self.agenda.next_due(self.env.now()) {
             self.timer_due(timer);
         }
@@ -150,6 +154,7 @@ impl Scheduler {
         self.resume_isolated();
         self.return_lent_slots();
         self.review_long_commands();
+
         self.place();
         self.start_next();
         self.lend_slots();
@@ -159,6 +164,7 @@ impl Scheduler {
         self.settle_quiet();
         self.purger().purge_surplus();
         self.flush_grants();
+
         if let Some(effect) = self.disk.flush(self.env.now()) {
             self.agenda.emit(effect);
         }
@@ -186,12 +192,15 @@ impl Scheduler {
                 self.disk.stage(DiskEntry::Forget(task, key));
             }
             self.replicator().refresh_replica_set(task);
-            // Before the holder would stop an attempt that should go on.
+
+            // These steps come before `hold`, which would stop an attempt that should go on.
             self.reopen_if_mistaken(task);
             self.reopen_if_overtaken(task);
             self.keep_attempt(task);
             self.hold(task);
-            // First, because a device that is about to receive the record may be the one that has to act.
+
+            // The push comes first, because a device that is about to receive the record may be the one that has to
+            // act.
             self.replicator().push(task);
             self.coordinate(task);
             self.report_end(task);
@@ -206,7 +215,9 @@ impl Scheduler {
                     self.store.get(task).and_then(|entry| coordinator::alert(self.env.me(), task, entry.record()));
                 self.agenda.clear(TimerKind::Task(task));
                 self.agenda.notify(SchedulerEvent::Settled { task });
-                alert.into_iter().for_each(|alert| self.agenda.notify(alert));
+                if let Some(alert) = alert {
+                    self.agenda.notify(alert);
+                }
                 self.coordinator.awaits_mut().ended(&self.env, &self.store, &mut self.agenda, task);
             }
             Some(EndChange::Reopened) => self.coordinator.awaits_mut().reopened(task),
@@ -241,11 +252,14 @@ impl Scheduler {
         match message {
             PeerMessage::Hello(hello) if from != self.env.me() => return self.handle_hello(from, hello),
             PeerMessage::Members(members) => {
-                members.into_iter().for_each(|member| self.learn_member(from, member));
+                for member in members {
+                    self.learn_member(from, member);
+                }
                 return;
             }
             _ => {}
         }
+
         if !self.peers.is_in_session(from) {
             self.agenda.count_dropped();
             return;
@@ -253,6 +267,7 @@ impl Scheduler {
         if message.needs_beats() {
             self.peers.expect_beats(&self.env, &mut self.agenda, from);
         }
+
         // A handler that needs only a few parts gets no others.
         let Self { env, agenda, store, replication, peers, disk, coordinator, holder, commands, .. } = self;
         match message {
@@ -270,7 +285,7 @@ impl Scheduler {
             }
             PeerMessage::Look => self.show_readings(from),
             PeerMessage::Grant(grant) => coordinator.handle_grant(env, agenda, from, grant),
-            PeerMessage::Move(back) => self.handle_move(from, back),
+            PeerMessage::Move(offer) => self.handle_move(from, offer),
             PeerMessage::Announce(announce) => {
                 let horizon = disk.horizon();
                 self.replicator().handle_announce(from, announce, horizon);
@@ -290,8 +305,8 @@ impl Scheduler {
                 commands.add_live(from, &live);
                 coordinator::handle_live(env, peers, store, coordinator, agenda, from, live);
             }
-            PeerMessage::Await(asked) => coordinator.awaits_mut().handle_await(env, store, replication, from, asked),
-            PeerMessage::Awaited(told) => coordinator.awaits_mut().handle_awaited(peers, store, agenda, from, told),
+            PeerMessage::Await(query) => coordinator.awaits_mut().handle_await(env, store, replication, from, query),
+            PeerMessage::Awaited(reply) => coordinator.awaits_mut().handle_awaited(peers, store, agenda, from, reply),
             PeerMessage::Gone(gone) => self.handle_gone(gone),
             PeerMessage::Record(record) => {
                 // Records of devices that are not members are not stored, so flooding this device with them achieves
@@ -313,8 +328,8 @@ impl Scheduler {
         }
     }
 
-    /// The disk works again, or has stopped. Others take over while it does not work, so continuing afterwards takes a
-    /// new incarnation.
+    /// Handles a disk that has stopped working or works again. Other devices take over while it does not work, so
+    /// continuing afterwards takes a new incarnation.
     pub(crate) fn disk_health_changed(&mut self) {
         if !self.is_disk_healthy() {
             self.suspend_isolated();
@@ -332,11 +347,12 @@ impl Scheduler {
         self.disk.is_usable(self.env.now(), self.env.config().patience)
     }
 
+    /// Marks all open tasks to be evaluated again.
     pub(crate) fn dirty_open(&mut self) {
         self.agenda.recheck_all(self.store.open().iter().copied());
     }
 
-    /// Something changed that may allow waiting tasks to be placed.
+    /// Notes a change that may allow waiting tasks to be placed.
     pub(crate) fn view_changed(&mut self) {
         self.coordinator.recheck_all();
     }

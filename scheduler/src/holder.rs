@@ -51,16 +51,16 @@ pub(crate) struct LeaseHolder {
     queue: TaskQueue,
     /// Leases held, waiting or running.
     runs: HeldLeases,
-    /// How many of them have started and not ended, without those in `beside`.
+    /// The number of attempts that have started and not ended, without the attempts in `beside`.
     active: u32,
     /// Attempts that share the slot of a replica.
     beside: BTreeSet<TaskId>,
     /// Suspended attempts. They count as active, so that no new lease takes their place.
     suspended: BTreeMap<TaskId, Suspension>,
     long_commands: LongCommands,
-    /// Attempts whose commands have ended, and whose results travel.
+    /// Attempts whose commands have ended, and whose results are being transferred.
     delivering: BTreeSet<TaskId>,
-    /// Whether an exclusive one is running.
+    /// Whether an exclusive attempt is running.
     exclusive: bool,
     reserved: ReservationLedger,
     cpu: CpuLedger,
@@ -68,7 +68,7 @@ pub(crate) struct LeaseHolder {
     lacks_room: bool,
     /// The attempt beside which no other task has run so far.
     alone: Option<TaskId>,
-    /// Whether it takes leases beyond its slots, so that their data travels meanwhile (rule 28f).
+    /// Whether the device takes leases beyond its slots, so that their data is fetched meanwhile (rule 28f).
     fetches_ahead: bool,
     /// Consecutive measurements above the overload threshold.
     overloaded: u8,
@@ -83,13 +83,13 @@ impl LeaseHolder {
         &self.runs
     }
 
-    /// The number of slots in use, of so many, and of leases that wait for one.
+    /// The number of slots in use, out of `slots`, and the number of leases that wait for one.
     pub(crate) fn load(&self, slots: u32) -> (u32, u32) {
         let busy = if self.starts_nothing() || self.cpu.is_full() { slots } else { self.occupied_slots(slots) };
         (busy, ((self.runs.len() - self.beside.len()) as u32).saturating_sub(self.active))
     }
 
-    /// The number of slots, of so many, that attempts have left while their results travel (rule 28f).
+    /// The number of slots, out of `slots`, that attempts have left while their results are transferred (rule 28f).
     pub(crate) fn lent_slots(&self, slots: u32) -> u32 {
         (self.delivering.len() as u32).min(slots)
     }
@@ -112,11 +112,13 @@ impl LeaseHolder {
     /// Notes how much of the CPU the attempts use. Returns whether they now overload the device, if that has
     /// changed.
     pub(crate) fn note_usage(&mut self, cpu_ppm: u32) -> Option<bool> {
-        let was = self.is_overloaded();
+        let was_overloaded = self.is_overloaded();
         // Commands that fill the cores keep further ones waiting already (rule 26c).
-        let is_much = cpu_ppm > OVERLOAD_PPM && self.active > 0 && !self.cpu.is_full();
-        self.overloaded = if is_much { self.overloaded.saturating_add(1) } else { 0 };
-        Some(self.is_overloaded()).filter(|is| was != *is)
+        let is_high = cpu_ppm > OVERLOAD_PPM && self.active > 0 && !self.cpu.is_full();
+        self.overloaded = if is_high { self.overloaded.saturating_add(1) } else { 0 };
+
+        let is_overloaded = self.is_overloaded();
+        (is_overloaded != was_overloaded).then_some(is_overloaded)
     }
 
     /// Whether the attempts overload the device.
@@ -131,8 +133,7 @@ impl LeaseHolder {
 
     /// How many leases of a coordinator wait here.
     pub(crate) fn waiting_of(&self, granter: DeviceId) -> u32 {
-        let waits = |run: &HeldLease| run.by == granter && run.phase == LeasePhase::Waiting;
-        self.runs.iter().filter(|(_, run)| waits(run)).count() as u32
+        self.runs.iter().filter(|(_, run)| run.by == granter && run.phase == LeasePhase::Waiting).count() as u32
     }
 
     /// Whether an attempt of an incarnation before `inc` is still ending.
@@ -144,8 +145,7 @@ impl LeaseHolder {
     pub(crate) fn held_of(&self, granter: DeviceId, inc: Incarnation) -> (u32, u64) {
         // The coordinator no longer counts a lease whose task has ended.
         let ended = LeasePhase::Stopping(StopReason::Superseded);
-        let counts = |run: &HeldLease| run.by == granter && run.inc == inc && run.phase != ended;
-        let held = self.runs.iter().filter(|(_, run)| counts(run));
+        let held = self.runs.iter().filter(|(_, run)| run.by == granter && run.inc == inc && run.phase != ended);
         held.fold((0, 0), |(count, hash), (task, run)| (count + 1, hash ^ lease_hash(task, run.epoch)))
     }
 
@@ -156,15 +156,17 @@ impl LeaseHolder {
         run.phase = LeasePhase::Stopping(why);
 
         // A suspended command may clean up like any other, unless a successor may already run.
-        let may_clean_up = |it: Suspension| why != StopReason::Superseded && !it.has(SuspensionCause::Isolation);
-        if suspension.is_some_and(may_clean_up) {
+        if let Some(suspension) = suspension
+            && why != StopReason::Superseded
+            && !suspension.has(SuspensionCause::Isolation)
+        {
             agenda.emit(Effect::Resume { task, epoch: run.started_as });
         }
         agenda.emit(Effect::Stop { task, epoch: run.started_as, why });
         self.long_commands.note_end(task);
     }
 
-    /// A lease of this coordinator has arrived.
+    /// Notes that a lease of the coordinator `by` has arrived.
     pub(crate) fn leased(&mut self, now: MonoTime, by: DeviceId) {
         self.credits.leased(now, by);
     }
@@ -182,6 +184,7 @@ impl LeaseHolder {
         check(!self.exclusive || active == 1 || self.active_tasks() == 1, || {
             format!("an exclusive attempt runs beside {active}")
         })?;
+
         let mut granted = BTreeMap::new();
         for (task, run) in self.runs.iter() {
             *granted.entry(run.by).or_default() += 1;
@@ -190,6 +193,7 @@ impl LeaseHolder {
                 format!("{task} is in phase {:?}, queued: {queued}", run.phase)
             })?;
         }
+
         check(!is_blocked || self.queue.len() == 0, || "the device accepts no work, and leases wait here".into())?;
         check(granted == *self.runs.counts(), || "the held leases differ from the counts by coordinator".into())
     }
@@ -199,7 +203,7 @@ impl LeaseHolder {
 #[derive(Clone, Debug)]
 pub(crate) struct HeldLease {
     pub(crate) epoch: Epoch,
-    /// The lease under which the attempt started. The driver knows it by this one.
+    /// The lease under which the attempt started. The driver knows the attempt by this epoch.
     pub(crate) started_as: Epoch,
     pub(crate) inc: Incarnation,
     pub(crate) by: DeviceId,
@@ -218,7 +222,7 @@ pub(crate) struct HeldLease {
     pub(crate) suspended_for: TimeSpan,
     /// When it will have made up for the time in which it lent its slot (rule 27f).
     repaid_at: MonoTime,
-    /// It and its copy, or its original, compare their progress (rule 27e).
+    /// Whether the attempt compares its progress with its copy, or with its original (rule 27e).
     is_racing: bool,
     pub(crate) percent: Option<u8>,
     pub(crate) text: String,
@@ -227,11 +231,11 @@ pub(crate) struct HeldLease {
 impl HeldLease {
     /// The progress report for other devices.
     pub(crate) fn live(&self, task: TaskId) -> ProgressUpdate {
-        let (epoch, started_wall_ms, percent) = (self.epoch, self.started_wall_ms, self.percent);
+        let Self { epoch, started_wall_ms, percent, .. } = *self;
         ProgressUpdate { task, epoch, started_wall_ms, percent, text: self.text.clone() }
     }
 
-    /// Sends that report to the coordinator now, instead of with the next heartbeat.
+    /// Sends the progress report to the coordinator now, instead of with the next heartbeat.
     fn tell_granter(&mut self, task: TaskId, peers: &PeerSessions, agenda: &mut PendingWork) {
         if peers.is_in_session(self.by) {
             self.live_told.push(self.by);

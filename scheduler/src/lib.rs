@@ -13,7 +13,8 @@
 //! use std::collections::VecDeque;
 //!
 //! let now = ClockTimes { mono: MonoTime(0), wall_ms: 1_700_000_000_000 };
-//! let (device, seed) = (DeviceId([1; 16]), [7; 32]);
+//! let device = DeviceId([1; 16]);
+//! let seed = [7; 32];
 //! let mut disk = DurableState::default();
 //! disk.incarnation.boots = 1;
 //! let mut scheduler = Scheduler::restore(device, SchedulerConfig::default(), seed, disk, now)?;

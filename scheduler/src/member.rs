@@ -80,9 +80,11 @@ impl MemberSet {
                 }
             }
         };
+
         if self.map.get(&other.device) == Some(&merged) {
             return None;
         }
+
         // Updated per member: hashing the whole map with every change would be slow in a large cluster.
         self.hash ^= hash(&merged);
         if let Some(old) = self.map.insert(other.device, merged) {

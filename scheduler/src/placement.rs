@@ -1,8 +1,8 @@
 //! Chooses the device for a task: filter, score, pick, and an explanation of all three.
 //!
-//! Pure functions of the task and of gossiped device records, in integers, so that peers with the same records reach
-//! the same answer. Knows nothing about queues, credits, leases or liveness: the caller puts what it knows of these
-//! into a [`PlacementCandidate`].
+//! All functions are pure functions of the task and of gossiped device records. They use integer arithmetic, so that
+//! peers with the same records reach the same answer. The module knows nothing about queues, credits, leases or
+//! liveness: the caller puts that knowledge into a [`PlacementCandidate`].
 
 mod candidate;
 mod contention;

@@ -116,14 +116,17 @@ impl TaskQueue {
             Some(_) => self.remove(task),
             None => {}
         }
+
         let class = class.with_batch(self.admit(class));
         self.places.insert(task, QueuePosition { class, since, came: now });
         match self.types.get_mut(&spec.task_type) {
             Some(count) => *count += 1,
             None => _ = self.types.insert(spec.task_type.clone(), 1),
         }
+
         let is_less_urgent = self.lines.keys().next().is_some_and(|least| class.priority < least.priority);
-        let (demanding, batch_lines) = (&mut self.demanding, &mut self.batch_lines);
+        let demanding = &mut self.demanding;
+        let batch_lines = &mut self.batch_lines;
         self.lines.entry(class).or_insert_with(|| {
             let TaskClass { priority, share, batch_key, .. } = class;
             let kind = HeadKind {
@@ -138,6 +141,7 @@ impl TaskQueue {
             }
             QueueLine { kind, tasks: BTreeSet::new(), since_us: 0, state: LineState::Ready, held: None }
         });
+
         self.change(class, |line| {
             if line.tasks.first().is_none_or(|first| (since, task) < *first) {
                 line.state = LineState::Ready;
@@ -145,6 +149,7 @@ impl TaskQueue {
             line.since_us += u128::from(since.0);
             line.tasks.insert((since, task));
         });
+
         if is_less_urgent {
             // It must not take what more urgent tasks have left.
             self.unstick_all();
@@ -203,16 +208,19 @@ impl TaskQueue {
     /// Changes a line and updates the index of heads.
     fn change(&mut self, class: TaskClass, change: impl FnOnce(&mut QueueLine)) {
         let Some(line) = self.lines.get_mut(&class) else { return };
-        let (before, elsewhere) = ((line.tasks.first().copied(), line.state), line.elsewhere());
+        let before = (line.tasks.first().copied(), line.state);
+        let elsewhere = line.elsewhere();
         change(line);
         let after = (line.tasks.first().copied(), line.state);
         self.elsewhere = self.elsewhere + line.elsewhere() - elsewhere;
+
         if before == after {
             return;
         }
         if before.0 != after.0 {
             line.held = None;
         }
+
         let TaskClass { priority, share, .. } = class;
         if let (Some((since, task)), state) = before {
             let lines = match state {
@@ -228,6 +236,7 @@ impl TaskQueue {
                 }
             }
         }
+
         if let (Some((since, task)), state) = after {
             let lines = match state {
                 LineState::Stuck(why) => self.stuck.entry((why, priority)).or_default(),
@@ -242,6 +251,7 @@ impl TaskQueue {
             self.lines.remove(&class);
             self.leave(class);
         }
+
         if let Some(shares) = self.ready.get_mut(&priority)
             && shares.get(&share).is_some_and(BTreeMap::is_empty)
         {
@@ -348,7 +358,7 @@ impl TaskQueue {
 
     /// The tasks of a line in order, if it belongs to a batch.
     pub(crate) fn batch_line(&self, class: TaskClass) -> impl Iterator<Item = TaskId> {
-        let line = self.lines.get(&class).filter(|_| class.batch_key.is_some());
+        let line = if class.batch_key.is_some() { self.lines.get(&class) } else { None };
         line.into_iter().flat_map(|line| line.tasks.iter().map(|(_, task)| *task))
     }
 

@@ -28,7 +28,7 @@ pub type SlotSet = u64;
 /// Number of slots in a record. The normal form uses far fewer.
 pub const SLOTS_MAX: usize = 64;
 
-/// Facts of a task that succeeds in its first attempt.
+/// Number of facts of a task that succeeds in its first attempt.
 const FACTS_USUAL: usize = 5;
 
 /// How many facts of each kind the normal form keeps.
@@ -47,7 +47,7 @@ mod keep {
     pub(super) const DEPENDENCIES: usize = crate::task::DEPENDENCY_FACTS_MAX;
 }
 
-/// The facts known of one task.
+/// The facts that are known about one task.
 #[derive(Clone, Debug, Default)]
 pub struct FactRecord {
     slots: Vec<Option<Fact>>,
@@ -60,25 +60,26 @@ impl PartialEq for FactRecord {
     fn eq(&self, other: &Self) -> bool {
         self.hash == other.hash
             && self.facts().count() == other.facts().count()
-            && self.facts().all(|fact| other.facts().any(|theirs| theirs == fact))
+            && self.facts().all(|fact| other.facts().any(|other_fact| other_fact == fact))
     }
 }
 
 /// The result of merging a fact.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MergeOutcome {
-    /// It is new, and in this slot.
+    /// The fact is new, and was put into this slot.
     New(usize),
-    /// It was already known, in this slot.
+    /// The record already had the fact in this slot.
     Known(usize),
-    /// The record has no place for it, or it is absurd.
+    /// The record has no free slot for the fact, or the fact is invalid.
     Ignored,
-    /// A different value existed under the same key; one of the two stays, the same one on every device. An alarm.
+    /// The record had a different value under the same key, which is a reason for an alarm. Every device keeps the same
+    /// one of the two values.
     Conflict(usize),
 }
 
 impl FactRecord {
-    /// A record of these facts.
+    /// Builds a record from these facts.
     #[must_use]
     pub fn from_facts(facts: impl IntoIterator<Item = Fact>) -> Self {
         let mut record = Self::default();
@@ -129,12 +130,12 @@ impl FactRecord {
 
     /// The facts in these slots, with their slots.
     pub(crate) fn facts_in(&self, mut slots: SlotSet) -> impl Iterator<Item = (usize, &Fact)> {
-        let each = core::iter::from_fn(move || {
+        let slot_numbers = core::iter::from_fn(move || {
             let slot = (slots != 0).then_some(slots.trailing_zeros() as usize)?;
             slots &= slots - 1;
             Some(slot)
         });
-        each.filter_map(|slot| Some((slot, self.get(slot)?)))
+        slot_numbers.filter_map(|slot| Some((slot, self.get(slot)?)))
     }
 
     /// XOR of the hashes of the facts, equal for equal sets.
@@ -163,16 +164,17 @@ impl FactRecord {
     fn add(&mut self, fact: Fact) -> MergeOutcome {
         let key = fact.key();
         if let Some(slot) = self.slot_of(&key) {
-            let Some(mine) = &mut self.slots[slot] else { return MergeOutcome::Ignored };
-            if *mine == fact {
+            let Some(stored) = &mut self.slots[slot] else { return MergeOutcome::Ignored };
+            if *stored == fact {
                 return MergeOutcome::Known(slot);
             }
-            if fact.is_kept_before(mine) {
-                self.hash ^= mine.hash() ^ fact.hash();
-                *mine = fact;
+            if fact.is_kept_before(stored) {
+                self.hash ^= stored.hash() ^ fact.hash();
+                *stored = fact;
             }
             return MergeOutcome::Conflict(slot);
         }
+
         let slot = match self.slots.iter().position(Option::is_none) {
             Some(free) => free,
             None if self.slots.len() < SLOTS_MAX => {
@@ -184,6 +186,7 @@ impl FactRecord {
             }
             None => return MergeOutcome::Ignored,
         };
+
         self.hash ^= fact.hash();
         self.slots[slot] = Some(fact);
         MergeOutcome::New(slot)
@@ -198,14 +201,14 @@ impl FactRecord {
     }
 
     /// The slots that normalising must keep: decisions that may have been reported, and the outcomes that the winning
-    /// one names.
+    /// decision names.
     fn pinned(&self) -> SlotSet {
         let state = self.resolve();
-        let named = state.settled.and_then(|settled| settled.verdict.epoch());
+        let decided_epoch = state.settled.and_then(|settled| settled.verdict.epoch());
         self.slots()
             .filter(|(_, fact)| match fact {
                 Fact::Settled(settled) => self.is_marked(settled),
-                Fact::Closed(closed) => Some(closed.epoch) == named,
+                Fact::Closed(closed) => Some(closed.epoch) == decided_epoch,
                 _ => false,
             })
             .fold(0, |mask, (slot, _)| mask | 1 << slot)
@@ -219,83 +222,139 @@ impl FactRecord {
 
     /// Drops the facts that the normal form does not keep.
     fn drop_surplus(&mut self) -> Vec<(usize, FactKey)> {
-        // A record of the first round with this few facts of each kind is its own normal form.
+        if self.is_trivially_normal() {
+            return Vec::new();
+        }
+
+        let surplus = self.find_surplus();
+        for (slot, _) in &surplus {
+            self.remove(*slot);
+        }
+        surplus
+    }
+
+    /// Whether the record is in its first round, and has so few facts of each kind that the normal form keeps them all.
+    fn is_trivially_normal(&self) -> bool {
         let mut counts = [0usize; FactKey::KINDS];
-        self.facts().for_each(|fact| counts[fact.kind()] += 1);
-        let more = self.facts().any(|fact| match fact {
+        for fact in self.facts() {
+            counts[fact.kind()] += 1;
+        }
+
+        let may_have_obsolete_facts = self.facts().any(|fact| match fact {
             Fact::Reopened(_) => true,
-            // Two facts about one dependency are one too many.
+            // Two facts may be about the same dependency.
             Fact::DepDone(_) => counts[fact.kind()] > 1,
             _ => false,
         });
-        if !more && counts.iter().all(|count| *count <= keep::OTHERS) {
-            return Vec::new();
-        }
-        let mut out = Vec::new();
+        !may_have_obsolete_facts && counts.iter().all(|count| *count <= keep::OTHERS)
+    }
+
+    /// The facts that the normal form does not keep, with their slots.
+    fn find_surplus(&self) -> Vec<(usize, FactKey)> {
         let round = self.resolve().round;
-        let pinned = self.pinned();
+        let mut surplus = SurplusFacts { pinned: self.pinned(), facts: Vec::new() };
+
         let mut leases = Vec::new();
         let mut closed = Vec::new();
         let mut good = Vec::new();
         let mut settled = Vec::new();
         let mut committed = Vec::new();
-        let (mut submitted, mut cancels, mut reopened) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut dependencies, mut unknown) = (Vec::new(), Vec::new());
+        let mut submitted = Vec::new();
+        let mut cancels = Vec::new();
+        let mut reopened = Vec::new();
+        let mut dependencies = Vec::new();
+        let mut unknown = Vec::new();
         for (slot, fact) in self.slots() {
-            let key = fact.key();
+            let entry = KeyedSlot { key: fact.key(), slot };
             match fact {
-                Fact::Leased(_) => leases.push((key, slot)),
+                Fact::Leased(_) => leases.push(entry),
                 Fact::Closed(f) => match &f.close {
-                    LeaseEnd::Finished(outcome) if outcome.is_ok() => good.push((key, slot)),
-                    _ => closed.push((key, slot)),
+                    LeaseEnd::Finished(outcome) if outcome.is_ok() => good.push(entry),
+                    _ => closed.push(entry),
                 },
-                Fact::Settled(f) if f.round < round => out.push((slot, key)),
-                Fact::Committed(f) if f.round < round => out.push((slot, key)),
-                Fact::Settled(_) => settled.push((key, slot)),
-                Fact::Committed(_) => committed.push((key, slot)),
-                Fact::DepDone(_) => dependencies.push((key, slot)),
-                Fact::Submitted(_) => submitted.push((key, slot)),
-                Fact::CancelAsked(_) => cancels.push((key, slot)),
-                Fact::Reopened(_) => reopened.push((key, slot)),
-                Fact::Unknown { .. } => unknown.push((key, slot)),
+                Fact::Settled(f) if f.round < round => surplus.add(entry),
+                Fact::Committed(f) if f.round < round => surplus.add(entry),
+                Fact::Settled(_) => settled.push(entry),
+                Fact::Committed(_) => committed.push(entry),
+                Fact::DepDone(_) => dependencies.push(entry),
+                Fact::Submitted(_) => submitted.push(entry),
+                Fact::CancelAsked(_) => cancels.push(entry),
+                Fact::Reopened(_) => reopened.push(entry),
+                Fact::Unknown { .. } => unknown.push(entry),
             }
         }
-        // If several coordinators recorded the same dependency, one fact is enough.
-        dependencies.sort_unstable();
-        let mut twice = Vec::new();
-        let mut last = None;
-        dependencies.retain(|(key, slot)| {
-            let FactKey::DepDone(dep, _) = key else { return true };
-            let first = last.replace(*dep) != Some(*dep);
-            if !first {
-                twice.push((*slot, *key));
-            }
-            first
-        });
-        let mut shed = |mut list: Vec<(FactKey, usize)>, limit: usize, highest: bool| {
-            if list.len() > limit {
-                list.sort_unstable();
-                if highest {
-                    list.reverse();
-                }
-                list.sort_by_key(|(_, slot)| pinned & 1 << slot == 0);
-                out.extend(list.drain(limit..).map(|(key, slot)| (slot, key)));
-            }
-        };
-        shed(leases, keep::LEASES, true);
-        shed(closed, keep::CLOSED, true);
-        shed(good, keep::OK_OUTCOMES, false);
-        shed(settled, keep::SETTLED, true);
-        shed(committed, keep::SETTLED, true);
-        shed(submitted, keep::OTHERS, false);
-        shed(cancels, keep::OTHERS, false);
-        shed(reopened, keep::OTHERS, true);
-        shed(unknown, keep::OTHERS, false);
-        shed(dependencies, keep::DEPENDENCIES, false);
-        out.extend(twice);
-        for (slot, _) in &out {
-            self.remove(*slot);
+        let duplicates = take_duplicate_dependencies(&mut dependencies);
+
+        // The last argument says whether the highest keys are kept, or the lowest.
+        surplus.shed(leases, keep::LEASES, true);
+        surplus.shed(closed, keep::CLOSED, true);
+        surplus.shed(good, keep::OK_OUTCOMES, false);
+        surplus.shed(settled, keep::SETTLED, true);
+        surplus.shed(committed, keep::SETTLED, true);
+        surplus.shed(submitted, keep::OTHERS, false);
+        surplus.shed(cancels, keep::OTHERS, false);
+        surplus.shed(reopened, keep::OTHERS, true);
+        surplus.shed(unknown, keep::OTHERS, false);
+        surplus.shed(dependencies, keep::DEPENDENCIES, false);
+        for duplicate in duplicates {
+            surplus.add(duplicate);
         }
-        out
+        surplus.facts
     }
+}
+
+/// The key of a fact and the slot that holds it. Sorts by key.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct KeyedSlot {
+    key: FactKey,
+    slot: usize,
+}
+
+/// Collects the facts that the normal form drops.
+struct SurplusFacts {
+    /// The slots that are kept in preference to all others.
+    pinned: SlotSet,
+    /// The facts to drop, in the form that [`FactRecord::normalise`] returns.
+    facts: Vec<(usize, FactKey)>,
+}
+
+impl SurplusFacts {
+    fn add(&mut self, entry: KeyedSlot) {
+        self.facts.push((entry.slot, entry.key));
+    }
+
+    /// Drops all but `limit` facts of a group. Keeps the pinned facts first, then the highest or the lowest keys.
+    fn shed(&mut self, mut group: Vec<KeyedSlot>, limit: usize, keeps_highest: bool) {
+        if group.len() <= limit {
+            return;
+        }
+
+        group.sort_unstable();
+        if keeps_highest {
+            group.reverse();
+        }
+        group.sort_by_key(|entry| self.pinned & 1 << entry.slot == 0);
+
+        for entry in group.drain(limit..) {
+            self.add(entry);
+        }
+    }
+}
+
+/// Leaves only the smallest key for each dependency, and returns the other entries. If several coordinators recorded
+/// the same dependency, one fact is enough.
+fn take_duplicate_dependencies(dependencies: &mut Vec<KeyedSlot>) -> Vec<KeyedSlot> {
+    dependencies.sort_unstable();
+
+    let mut duplicates = Vec::new();
+    let mut previous = None;
+    dependencies.retain(|entry| {
+        let FactKey::DepDone(dependency, _) = entry.key else { return true };
+        let is_duplicate = previous.replace(dependency) == Some(dependency);
+        if is_duplicate {
+            duplicates.push(*entry);
+        }
+        !is_duplicate
+    });
+    duplicates
 }

@@ -122,15 +122,16 @@ impl ReservationNote {
     pub fn of(has: &Capacity) -> Option<Self> {
         let mut words = has.notes.get(RESERVED_NOTE)?.split(' ');
         let mut next = || words.next()?.parse::<u64>().ok();
-        let (budget_bytes, tasks) = (next()?, next()?);
+        let budget_bytes = next()?;
+        let tasks = next()?;
         let mut amounts =
             || Some(Reservation { cores_milli: next()?, memory_bytes: next()?, gpus: next()?, learned_bytes: next()? });
         Some(Self { budget_bytes, tasks, all: amounts()?, replicas: amounts()?, lent: amounts().unwrap_or_default() })
     }
 
     pub(crate) fn encode(self) -> String {
-        let lent = self.lent.amounts().into_iter().filter(|_| !self.lent.is_empty());
-        let amounts = self.all.amounts().into_iter().chain(self.replicas.amounts()).chain(lent);
+        let lent = if self.lent.is_empty() { None } else { Some(self.lent.amounts()) };
+        let amounts = self.all.amounts().into_iter().chain(self.replicas.amounts()).chain(lent.into_iter().flatten());
         amounts.fold(format!("{} {}", self.budget_bytes, self.tasks), |text, amount| format!("{text} {amount}"))
     }
 }
@@ -147,7 +148,8 @@ pub(crate) fn has_room_for(spec: &TaskSpec, has: &Capacity) -> bool {
 
 /// Whether a task cannot start on a device before a replica there has ended.
 pub(crate) fn is_crowded_out(spec: &TaskSpec, has: &Capacity) -> bool {
-    let (wanted, is_exclusive) = (Reservation::of(spec), spec.requirements.exclusive);
+    let wanted = Reservation::of(spec);
+    let is_exclusive = spec.requirements.exclusive;
     if wanted.is_empty() && !is_exclusive {
         return false;
     }

@@ -61,7 +61,8 @@ impl<'a> ReplicaId<'a> {
     /// The name of a task, if it is a replica.
     #[must_use]
     pub fn of(spec: &'a TaskSpec) -> Option<Self> {
-        Self::parse(spec.idempotency_key.as_deref()?).filter(|_| spec.required_permissions.contains(SERVE_PERMISSION))
+        let id = Self::parse(spec.idempotency_key.as_deref()?)?;
+        spec.required_permissions.contains(SERVE_PERMISSION).then_some(id)
     }
 
     /// Whether this replica, which has the specification `spec`, must not join `other` on a device (rule 33b).

@@ -231,7 +231,9 @@ impl RecordStore {
             Fact::Submitted(submitted) => record::verify(task, submitted),
             _ => None,
         });
-        let (Some(spec), Some(cold)) = (spec, self.cold.get(task).copied()) else { return false };
+        let Some(spec) = spec else { return false };
+        let Some(cold) = self.cold.get(task).copied() else { return false };
+
         let mut entry = RecordEntry::from_disk(Arc::new(spec), record, cold.ended, now);
         for device in &self.cold.locations(&cold).stored {
             entry.compared(*device, true);

@@ -127,7 +127,7 @@ impl<'a> SchedulerView<'a> {
     /// The latest record of another device.
     #[must_use]
     pub fn device(&self, device: DeviceId) -> Option<&'a DeviceRecord> {
-        self.0.devices.get(device).filter(|_| device != self.0.env.me())
+        if device == self.0.env.me() { None } else { self.0.devices.get(device) }
     }
 
     /// The other devices.
@@ -335,7 +335,8 @@ impl<'a> SchedulerView<'a> {
     #[must_use]
     #[doc(hidden)]
     pub fn awaits_results(&self, task: TaskId) -> Option<DeviceId> {
-        let (env, entry) = (&self.0.env, self.0.store.get(task)?);
+        let env = &self.0.env;
+        let entry = self.0.store.get(task)?;
         let home = self.0.devices.get(entry.record().resolve().submitted?.by).filter(|home| home.device != env.me())?;
         let may_redo = crate::coordinator::may_redo(env, entry, &self.own().capacity, &home.capacity);
         (may_redo && crate::coordinator::traits_of(env, entry).is_job_command).then_some(home.device)

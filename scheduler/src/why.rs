@@ -117,6 +117,7 @@ impl SchedulerView<'_> {
             Some(entry) => core.coordinator.objections(&core.env, &core.peers, &core.devices, entry),
             None => core.coordinator.objections_to(&core.env, &core.peers, None, spec, record),
         };
+
         let candidates: Vec<_> = self
             .told_by_all()
             .map(|(record, reachable)| PlacementCandidate {
@@ -126,6 +127,7 @@ impl SchedulerView<'_> {
                 ..PlacementCandidate::new(record)
             })
             .collect();
+
         let against = |record: &DeviceRecord| Some(objections.against(record)).filter(|against| *against > 0);
         let records = candidates.iter().map(|candidate| candidate.record);
         let avoided = records.filter_map(|record| Some((record.device, why_avoided(against(record)?)))).collect();

@@ -19,7 +19,8 @@ pub struct LocalCatalog<'a> {
 impl<'a> LocalCatalog<'a> {
     /// Adds a version of the entry with this name, unless it was cancelled.
     pub fn add_version(&mut self, view: SchedulerView<'a>, name: &'a str, version: EntryVersion) {
-        let (Some(record), Some(spec)) = (view.record(version.task), view.spec(version.task)) else { return };
+        let Some(record) = view.record(version.task) else { return };
+        let Some(spec) = view.spec(version.task) else { return };
         if record.resolve().cancel_asked || record.resolve().settled.is_some() {
             return;
         }

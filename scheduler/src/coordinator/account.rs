@@ -24,14 +24,23 @@ pub(super) struct CreditAccount {
     /// Most open leases that the device accepts, until `until`.
     limit: u32,
     until: MonoTime,
-    /// When it was last asked for credits, if it has not answered since.
+    /// When the device was last asked for credits, if it has not answered since.
     asked: Option<MonoTime>,
-    /// The priority for which it was last asked.
+    /// The priority for which the device was last asked.
     asked_for: Option<Priority>,
-    /// It answered that it is full, and remembers the request until this time.
+    /// The device answered that it is full, and remembers the request until this time.
     denied_until: MonoTime,
-    /// When this coordinator last granted it a lease.
+    /// When this coordinator last granted the device a lease.
     leased: MonoTime,
+}
+
+/// The consequences of a device's answer to a request for credits.
+#[derive(PartialEq, Eq, Debug)]
+pub(super) struct GrantOutcome {
+    /// The device accepts fewer leases than before.
+    pub(super) is_lower: bool,
+    /// When to ask again, if the device is full and its answer may not count all leases.
+    pub(super) ask_again_at: Option<MonoTime>,
 }
 
 impl CreditAccount {
@@ -96,10 +105,11 @@ impl CreditAccount {
 
     /// Notes that the device is asked for credits.
     pub(super) const fn ask(&mut self, priority: Priority, now: MonoTime) {
-        (self.asked, self.asked_for) = (Some(now), Some(priority));
+        self.asked = Some(now);
+        self.asked_for = Some(priority);
     }
 
-    /// Notes that the device is told that this coordinator wants none. It forgets the last request.
+    /// Notes that the request for credits is withdrawn, so that the device no longer remembers it.
     pub(super) const fn ask_none(&mut self, now: MonoTime) {
         self.denied_until = now;
     }
@@ -109,16 +119,18 @@ impl CreditAccount {
         self.leased = now;
     }
 
-    /// Notes how many leases the device accepts until `until`. Returns whether that is fewer than before, and when to ask
-    /// again if it is full and the answer may not count all leases.
-    pub(super) fn grant(&mut self, limit: u32, now: MonoTime, until: MonoTime) -> (bool, Option<MonoTime>) {
-        let (is_lower, is_full) = (limit < self.limit(now), limit <= self.leases);
-        // The question may have overtaken a lease, which was written to disk first. The answer then does not count it.
+    /// Notes how many leases the device accepts until `until`.
+    pub(super) fn grant(&mut self, limit: u32, now: MonoTime, until: MonoTime) -> GrantOutcome {
+        let is_lower = limit < self.limit(now);
+        let is_full = limit <= self.leases;
+        // The request may have overtaken a lease, which was written to disk first. The answer then omits that lease.
         let overtook = self.asked.take().is_some_and(|asked| asked < self.leased + ASK_PATIENCE);
         let again = now + if overtook { ASK_PATIENCE } else { ASK_AGAIN };
-        (self.limit, self.until) = (limit, until);
+
+        self.limit = limit;
+        self.until = until;
         self.denied_until = if is_full { again } else { now };
-        (is_lower, (is_full && overtook).then_some(again))
+        GrantOutcome { is_lower, ask_again_at: (is_full && overtook).then_some(again) }
     }
 
     /// Forgets the credits: they end with each session.
@@ -141,7 +153,7 @@ mod tests {
         assert_eq!(account.room(now + ASK_PATIENCE), LeaseRoom::No, "it does not answer");
         assert_eq!(account.room(now + ASK_AGAIN), LeaseRoom::Unknown);
         assert!(account.was_asked_below(Priority::High) && !account.was_asked_below(Priority::Low));
-        assert_eq!(account.grant(1, now, now + ASK_AGAIN), (false, None));
+        assert_eq!(account.grant(1, now, now + ASK_AGAIN), GrantOutcome { is_lower: false, ask_again_at: None });
         assert_eq!(
             (account.room(now), account.room(now + ASK_AGAIN)),
             (LeaseRoom::Yes, LeaseRoom::Unknown),
@@ -149,14 +161,14 @@ mod tests {
         );
         account.open(7, TimeSpan(5));
         assert_eq!(account.room(now), LeaseRoom::Unknown, "the credit is used");
-        assert_eq!(account.grant(1, now, now + ASK_AGAIN), (false, None));
-        assert_eq!(account.grant(0, now, now + ASK_AGAIN), (true, None));
+        assert_eq!(account.grant(1, now, now + ASK_AGAIN), GrantOutcome { is_lower: false, ask_again_at: None });
+        assert_eq!(account.grant(0, now, now + ASK_AGAIN), GrantOutcome { is_lower: true, ask_again_at: None });
         assert_eq!((account.room(now), account.room(now + ASK_PATIENCE)), (LeaseRoom::Full, LeaseRoom::Full));
         account.lease(now);
         account.ask(Priority::Low, now);
         assert_eq!(
             account.grant(1, now, now + ASK_AGAIN),
-            (false, Some(now + ASK_PATIENCE)),
+            GrantOutcome { is_lower: false, ask_again_at: Some(now + ASK_PATIENCE) },
             "the lease is on its way"
         );
         assert_eq!(account.room(now + ASK_PATIENCE), LeaseRoom::Unknown);

@@ -24,10 +24,17 @@ const LOAN_SHOWS_AFTER: TimeSpan = TimeSpan::from_secs(1);
 /// The leases that this coordinator has granted without a credit.
 #[derive(Clone, Debug, Default)]
 pub(super) struct BorrowedSlots {
-    /// The latest one on each device, while it is open.
+    /// The latest such lease on each device, while it is open.
     latest: BTreeMap<DeviceId, TaskId>,
-    /// No search before this time, unless one of them ends.
+    /// The next search waits until this time, unless one of these leases ends.
     rest_until: MonoTime,
+}
+
+/// A device that would lend a slot to a task.
+struct LoanOffer {
+    task: TaskId,
+    device: DeviceId,
+    score_ppm: u32,
 }
 
 impl Scheduler {
@@ -47,8 +54,7 @@ impl Scheduler {
         let devices = 1 + self.devices.others().len();
         for _ in 0..devices {
             let mut heads = self.coordinator.queue.most_urgent_heads().into_iter();
-            let Some((task, (device, score_ppm))) = heads.find_map(|task| Some((task, self.lending_device(task)?)))
-            else {
+            let Some(LoanOffer { task, device, score_ppm }) = heads.find_map(|task| self.best_loan(task)) else {
                 return;
             };
             self.coordinator.borrowed.latest.insert(device, task);
@@ -57,10 +63,12 @@ impl Scheduler {
         }
     }
 
-    /// The best device that would lend a slot to a task, with its score.
-    fn lending_device(&self, task: TaskId) -> Option<(DeviceId, u32)> {
-        let entry =
-            self.store.get(task).filter(|entry| self.env.now().since(entry.seen().waiting()) >= FREE_SLOT_WAIT)?;
+    /// The best device that would lend a slot to a task. `None` if the task should wait for a free slot instead.
+    fn best_loan(&self, task: TaskId) -> Option<LoanOffer> {
+        let entry = self.store.get(task)?;
+        if self.env.now().since(entry.seen().waiting()) < FREE_SLOT_WAIT {
+            return None;
+        }
         let spec = entry.spec();
         let chooser = self.chooser();
 
@@ -85,10 +93,10 @@ impl Scheduler {
         let (_, device, terms) = loans
             .filter(|(_, device, _)| !self.awaits_loan_on(*device, traits_of(&self.env, entry).job))
             .min_by_key(|(cause, device, terms)| (*cause, Reverse(adjustments.net_total(*device, *terms))))?;
-        Some((device, adjustments.shown_total(device, terms)))
+        Some(LoanOffer { task, device, score_ppm: adjustments.shown_total(device, terms) })
     }
 
-    /// A task's request, for which each lease of this coordinator counts as a slot unless it is suspended.
+    /// A task's request for a loan. Each lease of this coordinator counts as a slot in it, unless it is suspended.
     fn request_beside_own_leases<'a>(&self, entry: &'a RecordEntry) -> LoanRequest<'a> {
         let mut request = self.loan_request(entry);
         if traits_of(&self.env, entry).job.is_none() {

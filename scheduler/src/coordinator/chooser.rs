@@ -1,4 +1,4 @@
-//! Borrows the parts of the core that choosing a device for a task takes. Only computes: it changes nothing.
+//! Borrows the parts of the core that are needed to choose a device for a task. Changes nothing.
 
 use super::Coordinator;
 use crate::core::{LocalContext, Scheduler};
@@ -29,7 +29,7 @@ impl<'a> DeviceChooser<'a> {
 }
 
 impl Scheduler {
-    /// Borrows the parts that choosing a device takes.
+    /// Borrows the parts that are needed to choose a device.
     pub(crate) fn chooser(&self) -> DeviceChooser<'_> {
         let Self { env, store, peers, devices, coordinator, holder, .. } = self;
         DeviceChooser { env, store, peers, devices, coordinator, holder, window: self.window() }

@@ -8,23 +8,30 @@ use crate::task::TaskTraits;
 use crate::time::MonoTime;
 use alloc::boxed::Box;
 
-/// Kept with a task that this device coordinates.
+/// A lease that is counted among this device's open leases.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct CountedLease {
+    pub(super) holder: DeviceId,
+    /// See [`super::lease_hash`].
+    pub(super) hash: u64,
+}
+
+/// The coordinator's state for one task.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CoordinatedTask {
-    /// For the lease and for its copy: the holder under which it is counted among this device's open leases, and its
-    /// hash there.
-    pub(super) counted: [Option<(DeviceId, u64)>; 2],
-    /// Its needs of a device besides its requirements.
+    /// The task's lease and its copy, while they are counted.
+    pub(super) counted: [Option<CountedLease>; 2],
+    /// The task's needs of a device besides its requirements.
     pub(super) needs: KnownNeeds,
-    /// Its traits, if it is a command and has waited here.
+    /// The task's traits, if it is a command and has waited here.
     pub(super) traits: Option<Box<TaskTraits>>,
-    /// Its large data.
+    /// The task's large data.
     pub(super) data: KnownData,
-    /// The size of its input, if it is a command of a job and has waited here.
+    /// The size of the task's input, if it is a command of a job and has waited here.
     pub(super) size: Option<InputSize>,
-    /// Its dependencies are being queried.
+    /// Whether the task's dependencies are being queried.
     pub(super) awaits: bool,
-    /// Its end waits until then for a second disk; zero if it has never waited.
+    /// The commit waits for a second disk until this time; zero if it has never waited.
     pub(super) copy_due: MonoTime,
 }
 

@@ -2,9 +2,9 @@
 //! goes to another device each time while one fits (rule 23a).
 //!
 //! An incarnation counts if it ended for certain while it held a lease of the task whose end it had not reported: its
-//! device has booted since (and may say so, `Died`), or its host refuses connections, so the process is gone. A device
-//! that is merely silent or asleep may only have closed its lid, and one that handed the lease back, because it was
-//! reclaimed or shut down, has ended it. Each incarnation counts once, however many leases it held.
+//! device has booted since (and may say so, `Died`), or its host refuses connections, so the process is gone. Silence
+//! and sleep do not count, because the owner may only have closed the lid. Nor does a lease that the device handed back
+//! because it was reclaimed or shut down. Each incarnation counts once, however many leases it held.
 
 use crate::core::{LocalContext, Scheduler};
 use crate::id::{DeviceId, Epoch, Incarnation};
@@ -32,14 +32,14 @@ pub(super) fn crashed_too_often(
 /// How many incarnations crashed with the task.
 pub(super) fn crashes(env: &LocalContext, peers: &PeerSessions, record: &FactRecord) -> usize {
     // A retry gives the task a new chance: earlier crashes no longer count.
-    let begun_again = record.facts().filter_map(|fact| match fact {
+    let retries = record.facts().filter_map(|fact| match fact {
         Fact::Reopened(reopened) => Some(reopened.epoch),
         _ => None,
     });
-    died_with(env, peers, record, begun_again.max().unwrap_or_default()).len()
+    died_with(env, peers, record, retries.max().unwrap_or_default()).len()
 }
 
-/// The incarnations that crashed with the task, of those that held it by a lease above `floor`.
+/// The incarnations that crashed while they held the task under a lease above `floor`.
 pub(super) fn died_with(
     env: &LocalContext,
     peers: &PeerSessions,
@@ -58,11 +58,11 @@ pub(super) fn died_with(
 }
 
 /// Whether the process of this incarnation of a device is gone for certain.
-fn has_ended(env: &LocalContext, peers: &PeerSessions, device: DeviceId, life: Incarnation) -> bool {
+fn has_ended(env: &LocalContext, peers: &PeerSessions, device: DeviceId, incarnation: Incarnation) -> bool {
     if device == env.me() {
-        return env.inc().boots > life.boots;
+        return env.inc().boots > incarnation.boots;
     }
-    peers.get(device).is_some_and(|peer| peer.has_ended(life))
+    peers.get(device).is_some_and(|peer| peer.has_ended(incarnation))
 }
 
 impl Scheduler {
@@ -72,14 +72,20 @@ impl Scheduler {
         let mut died = Vec::new();
         for task in self.store.open() {
             let Some(entry) = self.store.get(*task) else { continue };
-            died.extend(entry.record().facts().filter_map(|fact| match fact {
-                Fact::Leased(lease) if lease.to == self.env.me() && lease.to_inc.boots < self.env.inc().boots => {
-                    close_of(entry.record(), lease).is_none().then_some((*task, *lease))
+            for fact in entry.record().facts() {
+                if let Fact::Leased(lease) = fact
+                    && lease.to == self.env.me()
+                    && lease.to_inc.boots < self.env.inc().boots
+                    && close_of(entry.record(), lease).is_none()
+                {
+                    died.push((*task, *lease));
                 }
-                _ => None,
-            }));
+            }
         }
-        died.into_iter().for_each(|(task, lease)| self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Died)));
+
+        for (task, lease) in died {
+            self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Died));
+        }
     }
 }
 

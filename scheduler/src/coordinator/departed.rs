@@ -21,24 +21,45 @@ const NAMED_MAX: usize = 8;
 impl DecisionInputs<'_> {
     /// The next step in place of a lease, if all devices that could run the task have left.
     pub(super) fn after_departures(&self) -> Option<NextAction> {
-        let (members, only) = (self.peers.members(), &self.entry.spec().requirements.only_devices);
-        // A task that names no devices and was submitted after the departure waits for a new device.
-        let since = self.peers.departed_since(self.entry.seen().record()).filter(|_| only.is_empty());
-        let fitted = since.filter(|device| self.devices.get(*device).is_some_and(|record| self.could_fit(record)));
-        let gone: Vec<_> = only.iter().copied().chain(fitted).filter(|device| self.is_gone(*device)).collect();
-        let unnamed = members.iter().map(|member| member.device).filter(|_| only.is_empty());
-        if gone.is_empty() || only.iter().copied().chain(unnamed).any(|device| self.may_still_run(device)) {
+        let gone = self.departed_candidates();
+        if gone.is_empty() || self.has_remaining_candidate() {
             return None;
         }
+
         let due = self.peers.members_changed() + GRACE;
         if self.env.now() < due {
             return Some(NextAction::Wait(due));
         }
         Some(NextAction::Settle(TaskVerdict::Failed {
             class: ErrorClass::DeviceLost,
-            message: self.who_left(&gone),
+            message: self.departure_message(&gone),
             epoch: None,
         }))
+    }
+
+    /// The devices that could have run the task, and have left.
+    fn departed_candidates(&self) -> Vec<DeviceId> {
+        let named = &self.entry.spec().requirements.only_devices;
+        if !named.is_empty() {
+            return named.iter().copied().filter(|device| self.is_gone(*device)).collect();
+        }
+
+        // A task that names no devices and was submitted after the departure waits for a new device.
+        self.peers
+            .departed_since(self.entry.seen().record())
+            .filter(|device| self.devices.get(*device).is_some_and(|record| self.could_fit(record)))
+            .filter(|device| self.is_gone(*device))
+            .collect()
+    }
+
+    /// Whether any device may still run the task.
+    fn has_remaining_candidate(&self) -> bool {
+        let named = &self.entry.spec().requirements.only_devices;
+        if named.is_empty() {
+            self.peers.members().iter().any(|member| self.may_still_run(member.device))
+        } else {
+            named.iter().any(|device| self.may_still_run(*device))
+        }
     }
 
     /// Whether a device has left or was removed. One that was only forgotten works as long as it is online.
@@ -55,17 +76,21 @@ impl DecisionInputs<'_> {
         has_right && !self.is_gone(device) && self.devices.get(device).is_none_or(|record| self.could_fit(record))
     }
 
-    /// Whether a device is and has what the task needs, whatever its load and state.
+    /// Whether a device meets the task's lasting requirements, whatever its load and state.
     fn could_fit(&self, record: &DeviceRecord) -> bool {
         !unmet(self.entry.spec(), &PlacementCandidate::new(record)).iter().any(UnmetRequirement::is_lasting)
     }
 
-    fn who_left(&self, gone: &[DeviceId]) -> String {
-        let name = |device: &DeviceId| {
-            let name = self.devices.get(*device).map(|record| &record.capacity.name).filter(|name| !name.is_empty());
-            name.map_or_else(|| device.to_string(), String::clone)
-        };
-        let names = gone.iter().take(NAMED_MAX).map(name).collect::<Vec<_>>().join(", ");
+    /// The name of a device, or its id if no name is known.
+    fn device_name(&self, device: DeviceId) -> String {
+        match self.devices.get(device) {
+            Some(record) if !record.capacity.name.is_empty() => record.capacity.name.clone(),
+            _ => device.to_string(),
+        }
+    }
+
+    fn departure_message(&self, gone: &[DeviceId]) -> String {
+        let names = gone.iter().take(NAMED_MAX).map(|device| self.device_name(*device)).collect::<Vec<_>>().join(", ");
         let is_revoked = gone.iter().any(|device| self.peers.members().is_refused(*device));
         let removed = if is_revoked { "revoked" } else { "forgotten" };
         match gone {

@@ -1,6 +1,6 @@
 //! Dependencies: finds out how the tasks that a coordinated task waits for ended, and tells other coordinators (rule
-//! 29). Ends of tasks with a record here are known; for the others it asks their replica sets, and every few seconds
-//! all peers. Only an end that may be reported counts.
+//! 29). The end of a task with a record here is known. For any other task, this device asks the replica set, and every
+//! few seconds all peers. Only a committed end counts.
 
 use super::next_action::NextAction;
 use crate::bytes::Bytes;
@@ -43,10 +43,10 @@ enum DependencyOutcome {
 /// A dependency of tasks that this device coordinates.
 #[derive(Clone, Debug, Default)]
 struct AwaitedDependency {
-    /// The tasks that wait for it, each with the number of the group that it is in there.
+    /// The tasks that wait for this dependency, each with the number of its group that contains the dependency.
     by: BTreeMap<TaskId, u8>,
     end: Option<DependencyOutcome>,
-    /// The peers without a record of it, since all were last asked.
+    /// The peers that have answered the latest query without having a record of the dependency.
     lacking: BTreeSet<DeviceId>,
 }
 
@@ -54,8 +54,8 @@ struct AwaitedDependency {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DependencyTracker {
     dependencies: BTreeMap<TaskId, AwaitedDependency>,
-    /// For each group of a waiting task, at most the number of dependencies whose end is unknown. Evaluating a task
-    /// takes time for each of its dependencies, so it is done once for a group, and not once for each end.
+    /// For each group of a waiting task, a lower bound on the number of dependencies whose end is unknown. Evaluating a
+    /// task takes time for each of its dependencies, so it is done once for a group, and not once for each end.
     unknown: BTreeMap<(TaskId, u8), u32>,
     /// Dependencies to query at once.
     fresh: BTreeSet<TaskId>,
@@ -67,14 +67,15 @@ pub(crate) struct DependencyTracker {
 
 /// The groups of dependencies not recorded as completed.
 fn open_groups(entry: &RecordEntry) -> impl Iterator<Item = DependencyGroup> + '_ {
-    let done =
-        |task: TaskId| entry.record().facts().any(|fact| matches!(fact, Fact::DepDone(done) if done.dep == task));
-    dependency_groups(entry.spec())
-        .into_iter()
-        .filter(move |group| !group.tasks.first().is_some_and(|task| done(*task)))
+    let groups = dependency_groups(entry.spec()).into_iter();
+    groups.filter(|group| !group.tasks.first().is_some_and(|dep| is_recorded_as_done(entry.record(), *dep)))
 }
 
-/// How a task ended, if that may be reported.
+fn is_recorded_as_done(record: &FactRecord, dep: TaskId) -> bool {
+    record.facts().any(|fact| matches!(fact, Fact::DepDone(done) if done.dep == dep))
+}
+
+/// How a task ended, if its end is committed.
 fn end_of(record: &FactRecord) -> Option<DependencyOutcome> {
     let state = record.resolve();
     let status = state.status();
@@ -86,12 +87,13 @@ fn end_of(record: &FactRecord) -> Option<DependencyOutcome> {
 }
 
 impl DependencyTracker {
-    /// Learns how a dependency ended. A task that waits for it is evaluated again if it failed or completed a group.
+    /// Learns how a dependency ended. A waiting task is evaluated again if the dependency failed or completes a group.
     fn learn(&mut self, dep: TaskId, end: DependencyOutcome, agenda: &mut PendingWork) {
         let Some(dependency) = self.dependencies.get_mut(&dep) else { return };
         let is_completed = matches!(end, DependencyOutcome::Completed(_));
         dependency.end = Some(end);
         self.fresh.remove(&dep);
+
         for (task, group) in &dependency.by {
             let unknown = self.unknown.entry((*task, *group)).or_default();
             *unknown = unknown.saturating_sub(1);
@@ -101,7 +103,7 @@ impl DependencyTracker {
         }
     }
 
-    /// Stops querying for a task that waited for these.
+    /// Stops querying the dependencies `after` for a task.
     fn release(&mut self, task: TaskId, after: &[TaskId]) {
         self.unknown.extract_if((task, 0)..=(task, u8::MAX), |_, _| true).for_each(drop);
         for dep in after {
@@ -117,12 +119,12 @@ impl DependencyTracker {
 
     /// Queues an answer to a peer that asked how a task ended.
     fn tell(&mut self, device: DeviceId, task: TaskId, end: &DependencyOutcome) {
-        let told = match end {
+        let ended = match end {
             DependencyOutcome::Completed(body) => (task, Status::Completed, body.clone()),
             DependencyOutcome::Other(status) => (task, *status, Bytes::default()),
             DependencyOutcome::Gone => return,
         };
-        self.answers.entry(device).or_default().ended.push(told);
+        self.answers.entry(device).or_default().ended.push(ended);
     }
 
     /// Sends the answers that are due.
@@ -130,14 +132,15 @@ impl DependencyTracker {
         for (device, answer) in core::mem::take(&mut self.answers) {
             let mut part = DependencyReply::default();
             let mut bytes = 0;
-            for ended in answer.ended {
-                if !part.ended.is_empty() && (part.ended.len() == AWAIT_MAX || bytes + ended.2.len() > BODIES_MAX) {
+            for (task, status, body) in answer.ended {
+                if !part.ended.is_empty() && (part.ended.len() == AWAIT_MAX || bytes + body.len() > BODIES_MAX) {
                     agenda.send(device, PeerMessage::Awaited(core::mem::take(&mut part)));
                     bytes = 0;
                 }
-                bytes += ended.2.len();
-                part.ended.push(ended);
+                bytes += body.len();
+                part.ended.push((task, status, body));
             }
+
             let mut lacking = answer.lacking.chunks(AWAIT_MAX);
             part.lacking = lacking.next().map(<[TaskId]>::to_vec).unwrap_or_default();
             agenda.send(device, PeerMessage::Awaited(part));
@@ -151,7 +154,7 @@ impl DependencyTracker {
     }
 
     /// The next step for the dependencies of a task that was never leased; `None` if all have completed.
-    pub(super) fn duty(&self, env: &LocalContext, entry: &RecordEntry) -> Option<NextAction> {
+    pub(super) fn next_action(&self, env: &LocalContext, entry: &RecordEntry) -> Option<NextAction> {
         if entry.spec().after.is_empty() {
             return None;
         }
@@ -161,10 +164,13 @@ impl DependencyTracker {
         {
             return Some(NextAction::Wait(retried + PERIOD));
         }
+
         let is_in_lane = entry.spec().required_permissions.contains(crate::Capacity::LANES_CAPABILITY);
-        let (mut done, mut waits) = (Vec::new(), false);
+        let mut done = Vec::new();
+        let mut waits = false;
         for group in open_groups(entry) {
-            let (mut values, mut whole) = (Bytes::default(), true);
+            let mut values = Bytes::default();
+            let mut is_complete = true;
             for task in &group.tasks {
                 match self.dependencies.get(task).and_then(|dependency| dependency.end.as_ref()) {
                     Some(DependencyOutcome::Completed(body)) if group.used => values = body.clone(),
@@ -176,14 +182,16 @@ impl DependencyTracker {
                     Some(DependencyOutcome::Gone) => {
                         return Some(failed(format!("no device has a record of dependency {task}")));
                     }
-                    None => whole = false,
+                    None => is_complete = false,
                 }
             }
-            waits |= !whole;
-            if let Some(dep) = group.tasks.first().copied().filter(|_| whole) {
+            if !is_complete {
+                waits = true;
+            } else if let Some(&dep) = group.tasks.first() {
                 done.push(DepDone { dep, by: env.me(), status: Status::Completed, values });
             }
         }
+
         match (done.is_empty(), waits) {
             (false, _) => Some(NextAction::RecordDependencies(done)),
             (true, true) => Some(NextAction::Await),
@@ -205,6 +213,7 @@ impl DependencyTracker {
         if core::mem::replace(&mut entry.coordinated_mut().awaits, true) {
             return;
         }
+
         let mut first_awaited = Vec::new();
         for (number, group) in (0..=u8::MAX).zip(open_groups(entry)) {
             let unknown = self.unknown.entry((task, number)).or_default();
@@ -217,7 +226,10 @@ impl DependencyTracker {
                 *unknown += u32::from(is_new && dependency.end.is_none());
             }
         }
-        first_awaited.into_iter().for_each(|dep| self.look_for(store, replication, agenda, dep));
+
+        for dep in first_awaited {
+            self.look_for(store, replication, agenda, dep);
+        }
     }
 
     /// Stops querying for a task that no longer waits or has another coordinator.
@@ -252,12 +264,13 @@ impl DependencyTracker {
         }
     }
 
-    /// Handles that a task's end became known here.
+    /// Passes the end of a task on to the peers and the tasks that wait for it.
     pub(crate) fn ended(&mut self, env: &LocalContext, store: &RecordStore, agenda: &mut PendingWork, task: TaskId) {
         let watchers = self.watchers.remove(&task);
         if watchers.is_none() && !self.dependencies.contains_key(&task) {
             return;
         }
+
         let Some(end) = store.get(task).and_then(|entry| end_of(entry.record())) else { return };
         for (device, until) in watchers.unwrap_or_default() {
             if env.now() < until {
@@ -267,7 +280,7 @@ impl DependencyTracker {
         self.learn(task, end, agenda);
     }
 
-    /// Handles that an ended task was retried.
+    /// Forgets the end of a task that was retried.
     pub(crate) fn reopened(&mut self, task: TaskId) {
         if let Some(dependency) = self.dependencies.get_mut(&task) {
             dependency.end = None;
@@ -278,28 +291,28 @@ impl DependencyTracker {
     pub(crate) fn loaded(
         &mut self,
         agenda: &mut PendingWork,
-        reader: LoadPurpose,
+        purpose: LoadPurpose,
         task: TaskId,
         record: Option<&FactRecord>,
     ) {
         let Some(end) = record.and_then(end_of) else { return };
-        match reader {
+        match purpose {
             LoadPurpose::Awaiting(device) => self.tell(device, task, &end),
             _ => self.learn(task, end, agenda),
         }
     }
 
-    /// A peer that coordinates tasks asks about their dependencies.
+    /// Handles a peer's query about the dependencies of tasks that it coordinates.
     pub(crate) fn handle_await(
         &mut self,
         env: &LocalContext,
         store: &RecordStore,
         replication: &mut ReplicationState,
         from: DeviceId,
-        asked: DependencyQuery,
+        query: DependencyQuery,
     ) {
         let until = env.now() + WATCH;
-        for task in asked.tasks {
+        for task in query.tasks {
             if let Some(entry) = store.get(task) {
                 match end_of(entry.record()) {
                     Some(end) => self.tell(from, task, &end),
@@ -318,16 +331,16 @@ impl DependencyTracker {
         }
     }
 
-    /// A peer answers about dependencies.
+    /// Handles a peer's answer about dependencies.
     pub(crate) fn handle_awaited(
         &mut self,
         peers: &PeerSessions,
         store: &RecordStore,
         agenda: &mut PendingWork,
         from: DeviceId,
-        told: DependencyReply,
+        reply: DependencyReply,
     ) {
-        for (task, status, body) in told.ended {
+        for (task, status, body) in reply.ended {
             let unknown = self.dependencies.get(&task).is_some_and(|dependency| dependency.end.is_none());
             match status {
                 Status::Completed if unknown => self.learn(task, DependencyOutcome::Completed(body), agenda),
@@ -335,9 +348,10 @@ impl DependencyTracker {
                 _ => {}
             }
         }
+
         let others: Vec<_> = peers.all().keys().copied().filter(|id| !peers.members().has_left(*id)).collect();
         let mut gone = Vec::new();
-        for task in told.lacking {
+        for task in reply.lacking {
             let Some(dependency) = self.dependencies.get_mut(&task).filter(|known| known.end.is_none()) else {
                 continue;
             };
@@ -346,6 +360,7 @@ impl DependencyTracker {
                 gone.push(task);
             }
         }
+
         for task in gone {
             if !store.entries().contains_key(&task) && !store.cold().has(task) {
                 self.learn(task, DependencyOutcome::Gone, agenda);
@@ -362,26 +377,32 @@ impl DependencyTracker {
         replication: &mut ReplicationState,
         agenda: &mut PendingWork,
     ) {
-        let open = self.dependencies.iter_mut().filter(|(_, dependency)| dependency.end.is_none());
-        let open: Vec<_> = open
-            .map(|(task, dependency)| {
+        let mut open = Vec::new();
+        for (task, dependency) in &mut self.dependencies {
+            if dependency.end.is_none() {
                 dependency.lacking.clear();
-                *task
-            })
-            .collect();
+                open.push(*task);
+            }
+        }
         if open.is_empty() {
             return;
         }
-        open.into_iter().for_each(|task| self.look_for(store, replication, agenda, task));
-        let up: Vec<_> = peers.up().collect();
+
+        for task in open {
+            self.look_for(store, replication, agenda, task);
+        }
+
         let fresh: Vec<_> = core::mem::take(&mut self.fresh).into_iter().collect();
-        for (device, tasks) in up.iter().flat_map(|device| fresh.chunks(AWAIT_MAX).map(|tasks| (*device, tasks))) {
-            agenda.send(device, PeerMessage::Await(DependencyQuery { tasks: tasks.to_vec() }));
+        for device in peers.up() {
+            send_queries(agenda, device, &fresh);
         }
         if !peers.members().present().any(|member| member != env.me()) {
             // There is nobody to ask.
-            fresh.into_iter().for_each(|task| self.learn(task, DependencyOutcome::Gone, agenda));
+            for task in fresh {
+                self.learn(task, DependencyOutcome::Gone, agenda);
+            }
         }
+
         agenda.set_earlier(TimerKind::Await, env.now() + PERIOD);
     }
 
@@ -390,6 +411,7 @@ impl DependencyTracker {
         if self.fresh.is_empty() && self.answers.is_empty() {
             return;
         }
+
         let mut asks: BTreeMap<DeviceId, Vec<TaskId>> = BTreeMap::new();
         for task in core::mem::take(&mut self.fresh) {
             for device in first(peers.members().replica_hosts(), task, env.config().replica_set_size) {
@@ -398,12 +420,18 @@ impl DependencyTracker {
                 }
             }
         }
+
         for (device, tasks) in asks {
-            for tasks in tasks.chunks(AWAIT_MAX) {
-                agenda.send(device, PeerMessage::Await(DependencyQuery { tasks: tasks.to_vec() }));
-            }
+            send_queries(agenda, device, &tasks);
         }
         self.flush_answers(agenda);
+    }
+}
+
+/// Asks a device how these tasks ended, in as many messages as that takes.
+fn send_queries(agenda: &mut PendingWork, device: DeviceId, tasks: &[TaskId]) {
+    for tasks in tasks.chunks(AWAIT_MAX) {
+        agenda.send(device, PeerMessage::Await(DependencyQuery { tasks: tasks.to_vec() }));
     }
 }
 

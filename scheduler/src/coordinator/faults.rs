@@ -39,7 +39,7 @@ impl FaultHistory {
         self.last = now;
     }
 
-    /// Whether no device was at fault lately, so that nobody needs to know the kind of a task.
+    /// Whether no device was at fault lately, in which case a task's kind of work need not be computed.
     fn is_over(&self, now: MonoTime, pause: TimeSpan) -> bool {
         self.seen.is_empty() || now >= self.last + pause
     }
@@ -51,9 +51,9 @@ pub(crate) enum KnownNeeds {
     /// Not read yet.
     #[default]
     Unread,
-    /// The task type says all.
+    /// The task needs nothing beyond its type.
     Nothing,
-    /// These.
+    /// The task has further needs.
     These(Box<AllNeeds>),
 }
 
@@ -73,7 +73,7 @@ pub(crate) struct DevicePenalties<'a> {
     /// The faults of devices with any work.
     faults: &'a FaultHistory,
     past: PlacementHistory,
-    /// The devices that were at fault with it since it was submitted or retried.
+    /// The devices that were at fault with the task since it was submitted or retried.
     at_fault: BTreeSet<DeviceId>,
     needs: Cow<'a, AllNeeds>,
     /// The kind of work, if any device was at fault lately.
@@ -97,15 +97,15 @@ pub(super) const UNNAMED: u16 = 64;
 /// The device was at fault with the task, or could not run the same kind of work, since the task was submitted or
 /// retried. Or the task has failed, and is not worth a try there.
 const TRIED: u16 = 32;
-/// It has failed commands of the job that succeeded elsewhere.
+/// The device has failed commands of the job that succeeded elsewhere.
 const DROPPED: u16 = 16;
-/// It has failed all its commands of a job that gets no second tries, while another device does better.
+/// The device has failed all its commands of a job that gets no second tries, while another device does better.
 const FAILING: u16 = 8;
-/// It would run the task in another way.
+/// The device has an older version, which would run the task in another way.
 const OLDER: u16 = 4;
-/// It failed the task or crashed with it before.
+/// The device failed the task or crashed with it before.
 const BLAMED: u16 = 2;
-/// It could not run the same kind of work lately, or has no success in the job of a failed command.
+/// The device could not run the same kind of work lately, or has no success in the job of a failed command.
 const FAULTY: u16 = 1;
 
 impl DevicePenalties<'_> {
@@ -119,7 +119,8 @@ impl DevicePenalties<'_> {
         self.rerun.as_ref().is_some_and(|rerun| !rerun.permits(record))
     }
 
-    /// Whether the last holder has only passed the task on, so that it waits for none of the devices that it named.
+    /// Whether the last holder has only passed the task on. The task then waits for none of the devices that were
+    /// named.
     pub(super) fn is_passed_on(&self) -> bool {
         self.rerun.as_ref().is_some_and(|rerun| rerun.mark.cause == RerunCause::PassedOn)
     }
@@ -139,8 +140,9 @@ impl DevicePenalties<'_> {
     pub(crate) fn against(&self, record: &DeviceRecord) -> u16 {
         let device = record.device;
         let fault = self.work.and_then(|work| self.faults.seen.get(&(work, device)).copied());
-        let mut all = 0;
-        let mut add = |is: bool, what| all |= if is { what } else { 0 };
+
+        let mut penalties = 0;
+        let mut add = |applies: bool, penalty| penalties |= if applies { penalty } else { 0 };
         add(!self.needs.kind.are_granted(&record.capacity), PATHS);
         add(is_smaller(record, self.memory_need), SMALL);
         add(self.at_fault.contains(&device) || fault.is_some_and(|at| at >= self.since), TRIED);
@@ -157,14 +159,14 @@ impl DevicePenalties<'_> {
             add(siblings.may_move() && !siblings.is_worth_trying(record, self.env.me()), TRIED);
             add(siblings.may_move() && !siblings.is_proven(device), FAULTY);
         }
-        all
+        penalties
     }
 }
 
 /// The objection to a device that gets no more commands of a job (rule 24j).
 pub const DROPPED_FROM_JOB: &str = "commands of this job failed there, and then succeeded on another device";
 
-/// The same for a job that gets no second tries.
+/// The objection to a device that only fails, in a job that gets no second tries.
 pub const FAILING_IN_JOB: &str = "the job's first commands failed there or could not start, unlike elsewhere";
 
 /// Why a device with objections is chosen only if no other one fits, in words.
@@ -214,28 +216,25 @@ impl Coordinator {
     ) -> DevicePenalties<'a> {
         let now = env.now();
         let needs = needs_of(env, entry, spec, record);
-        let known = !self.faults.is_over(now, env.config().fault_pause);
+        let has_recent_faults = !self.faults.is_over(now, env.config().fault_pause);
+        let job_memory_need = entry.map_or(0, |entry| self.jobs.memory_need(env, entry));
+        let read_traits = || entry.map_or_else(|| env.read_traits(spec), |entry| traits_of(env, entry));
+
         DevicePenalties {
             env,
             faults: &self.faults,
             past: past(env, peers, record),
             at_fault: faults(record).map(|(device, _)| device).collect(),
-            work: known.then(|| needs.kind.work(&spec.task_type)),
+            work: has_recent_faults.then(|| needs.kind.work(&spec.task_type)),
             needs,
             since: entry.map_or(now, |entry| entry.seen().round()),
-            memory_need: memory_needs(record)
-                .map(|(_, bytes)| bytes)
-                .fold(entry.map_or(0, |entry| self.jobs.memory_need(env, entry)), u64::max),
-            siblings: self.siblings.evidence_for(
-                || entry.map_or_else(|| env.read_traits(spec), |it| traits_of(env, it)),
-                spec,
-                record,
-            ),
+            memory_need: memory_needs(record).map(|(_, bytes)| bytes).fold(job_memory_need, u64::max),
+            siblings: self.siblings.evidence_for(read_traits, spec, record),
             rerun: None,
         }
     }
 
-    /// The devices that a task should be kept away from, for the class in which it waits.
+    /// The devices that a task should be kept away from. They are part of the queue class in which the task waits.
     pub(super) fn kept_from(
         &self,
         env: &LocalContext,
@@ -245,6 +244,7 @@ impl Coordinator {
     ) -> Vec<DeviceId> {
         let objections = self.objections(env, peers, devices, entry);
         let mut kept_from = objections.past.devices();
+
         let AllNeeds { kind, preferred } = &*objections.needs;
         let has_lessons = objections.work.is_some() || objections.memory_need > 0 || objections.siblings.is_some();
         if has_lessons || objections.rerun.is_some() || !kind.paths.is_empty() || preferred.is_some() {
@@ -264,20 +264,24 @@ impl Coordinator {
         device: DeviceId,
         outcome: &AttemptOutcome,
     ) {
-        let (now, fault) = (env.now(), outcome.cause().filter(|cause| is_fault(*cause)));
+        let now = env.now();
+        let fault = outcome.cause().filter(|cause| is_fault(*cause));
         let Some(entry) = store.get(task) else { return };
         self.jobs.learn(env, entry, outcome);
-        // With fewer neighbours, the device can still do this work.
+
+        // A device that ran out of memory can still do this work with fewer tasks beside it.
         if outcome.memory_need().is_some()
             || fault.is_none() && (!outcome.is_ok() || self.faults.is_over(now, env.config().fault_pause))
         {
             return;
         }
+
         let work = read_needs(env, entry.spec(), entry.record()).kind.work(&entry.spec().task_type);
         if fault.is_none() {
             self.faults.seen.remove(&(work, device));
             return;
         }
+
         let is_news = !self.faults.seen.contains_key(&(work, device));
         self.faults.note(work, device, now);
         if is_news && self.queue.len() > 0 {
@@ -286,7 +290,7 @@ impl Coordinator {
         }
     }
 
-    /// Learns from the end of an attempt for the other commands of its job. Returns whether they need another look.
+    /// Learns from the end of an attempt for the other commands of its job. Returns whether to evaluate them again.
     pub(crate) fn learn_for_siblings(
         &mut self,
         env: &LocalContext,
@@ -295,11 +299,11 @@ impl Coordinator {
         outcome: &AttemptOutcome,
     ) -> bool {
         let job = compared_job(env, entry);
-        job.is_some_and(|job| self.siblings.learn(env.now(), (job, entry), holder, outcome))
+        job.is_some_and(|job| self.siblings.learn(env.now(), job, entry, holder, outcome))
     }
 
-    /// Whether a lease to this device hands the task over from one that was at fault, and how many losses that counts
-    /// as. Otherwise it is a new attempt.
+    /// The number of losses that a lease to `to` counts as, if it hands the task over from a device that was at fault.
+    /// `None` if the lease is a new attempt.
     pub(super) fn handed_over(
         &self,
         env: &LocalContext,

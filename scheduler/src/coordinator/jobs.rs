@@ -1,4 +1,4 @@
-//! Learns from some tasks of a job for its other ones: how long they take (rule 22c), and how much memory they need
+//! Learns from the finished tasks of a job how long its other tasks take (rule 22c), and how much memory they need
 //! (rule 24g). Nothing of this is stored.
 
 use super::Coordinator;
@@ -26,9 +26,19 @@ struct MemoryLesson {
     /// A task that arrives later belongs to another run of the job.
     until: MonoTime,
     successes: u32,
-    /// The successes after which the need is halved. Grows whenever that was wrong.
+    /// The number of successes after which the need is halved. Grows whenever halving was a mistake.
     patience: u32,
     was_halved: bool,
+}
+
+impl MemoryLesson {
+    const fn new(bytes: u64, until: MonoTime) -> Self {
+        Self { bytes, until, successes: 0, patience: PATIENCE_FIRST, was_halved: false }
+    }
+
+    fn applies_to(&self, entry: &RecordEntry) -> bool {
+        entry.seen().round() < self.until && !is_replica(entry.spec())
+    }
 }
 
 /// The knowledge about jobs.
@@ -47,6 +57,11 @@ pub(super) fn job_of(env: &LocalContext, entry: &RecordEntry) -> u64 {
         .unwrap_or_else(|| needs_of(env, Some(entry), spec, entry.record()).kind.work(&spec.task_type))
 }
 
+/// Whether a task is one of the commands of a job.
+fn has_job(env: &LocalContext, entry: &RecordEntry) -> bool {
+    entry.coordinated().size.is_some() || traits_of(env, entry).wants_second_try
+}
+
 /// The needs that holders have found when a task ran out of memory, since it was submitted or retried.
 pub(super) fn memory_needs(record: &FactRecord) -> impl Iterator<Item = (DeviceId, u64)> {
     record.failures().filter_map(|(device, outcome)| Some((device, outcome.memory_need()?)))
@@ -57,19 +72,24 @@ pub(super) fn is_smaller(record: &DeviceRecord, bytes: u64) -> bool {
     record.capacity.memory_total_bytes.is_some_and(|total| total < bytes)
 }
 
-/// Whether a task with these needs has failed alone on a device, or needs clearly more than it has. One of about the
-/// same size may have more free.
+/// Whether a task with these needs has failed alone on a device, or needs clearly more memory than the device has.
+/// Another device of about the same size may have more memory free.
 pub(super) fn is_too_small(record: &DeviceRecord, needs: &[(DeviceId, u64)]) -> bool {
-    needs
-        .iter()
-        .any(|(holder, bytes)| is_smaller(record, if *holder == record.device { *bytes } else { bytes / 4 * 3 }))
+    needs.iter().any(|(holder, bytes)| {
+        let required = if *holder == record.device { *bytes } else { bytes / 4 * 3 };
+        is_smaller(record, required)
+    })
 }
 
 impl JobLessons {
+    /// The job of a task and the lesson about it, if there is one.
     fn lesson(&self, env: &LocalContext, entry: &RecordEntry) -> Option<(u64, MemoryLesson)> {
-        let applies = |lesson: &MemoryLesson| entry.seen().round() < lesson.until && !is_replica(entry.spec());
-        let job = self.memory.values().any(applies).then(|| job_of(env, entry))?;
-        Some((job, self.memory.get(&job).copied().filter(applies)?))
+        if !self.memory.values().any(|lesson| lesson.applies_to(entry)) {
+            return None;
+        }
+        let job = job_of(env, entry);
+        let lesson = self.memory.get(&job).filter(|lesson| lesson.applies_to(entry))?;
+        Some((job, *lesson))
     }
 
     /// The memory that the tasks of this task's job need; 0 if none has run out of it.
@@ -79,30 +99,33 @@ impl JobLessons {
 
     /// Learns from the end of an attempt.
     pub(super) fn learn(&mut self, env: &LocalContext, entry: &RecordEntry, outcome: &AttemptOutcome) {
-        let (need, until) = (outcome.memory_need(), env.now() + env.config().fault_pause);
-        let first = |bytes| MemoryLesson { bytes, until, successes: 0, patience: PATIENCE_FIRST, was_halved: false };
-        let known = self.lesson(env, entry).or_else(|| need.map(|bytes| (job_of(env, entry), first(bytes))));
-        let Some((job, mut lesson)) = known else { return };
+        let need = outcome.memory_need();
+        let until = env.now() + env.config().fault_pause;
+        let (job, mut lesson) = match (self.lesson(env, entry), need) {
+            (Some(known), _) => known,
+            (None, Some(bytes)) => (job_of(env, entry), MemoryLesson::new(bytes, until)),
+            (None, None) => return,
+        };
 
         lesson.until = until;
         lesson.successes += u32::from(outcome.is_ok());
         if let Some(bytes) = need {
             let patience = lesson.patience.saturating_mul(if lesson.was_halved { 4 } else { 1 });
-            lesson = MemoryLesson { patience, ..first(bytes.max(lesson.bytes)) };
+            lesson = MemoryLesson { patience, ..MemoryLesson::new(bytes.max(lesson.bytes), until) };
         } else if lesson.successes >= lesson.patience {
             lesson = MemoryLesson { bytes: lesson.bytes / 2, successes: 0, was_halved: true, ..lesson };
         }
 
         self.memory.insert(job, lesson);
         let is_full = self.memory.len() > JOBS_MAX;
-        let oldest = self.memory.values().map(|lesson| lesson.until).min().filter(|_| is_full);
-        self.memory.retain(|_, lesson| lesson.bytes > 0 && Some(lesson.until) != oldest);
+        let evicted_until = if is_full { self.memory.values().map(|lesson| lesson.until).min() } else { None };
+        self.memory.retain(|_, lesson| lesson.bytes > 0 && Some(lesson.until) != evicted_until);
     }
 }
 
 impl Coordinator {
-    /// The amounts that a task asks for, and the memory that it has turned out to need. After two failures for lack of
-    /// it, that is all.
+    /// The amounts that a task asks for, and the memory that it has turned out to need. A task that has run out of
+    /// memory twice reserves all memory.
     pub(crate) fn reservation(&self, env: &LocalContext, entry: &RecordEntry) -> Reservation {
         let own = memory_needs(entry.record()).map(|(_, bytes)| bytes).reduce(|_, _| u64::MAX).unwrap_or(0);
         Reservation { learned_bytes: own.max(self.jobs.memory_need(env, entry)), ..Reservation::of(entry.spec()) }
@@ -110,9 +133,8 @@ impl Coordinator {
 
     /// Forgets the run times of the previous job when the commands of another one begin.
     pub(super) fn note_job(&mut self, env: &LocalContext, store: &RecordStore, entry: &RecordEntry) {
-        let has_job =
-            |entry: &RecordEntry| entry.coordinated().size.is_some() || traits_of(env, entry).wants_second_try;
-        if has_job(entry) && !self.leased.keys().any(|(_, task)| store.get(*task).is_some_and(has_job)) {
+        let mut leased = self.leased.keys().filter_map(|(_, task)| store.get(*task));
+        if has_job(env, entry) && !leased.any(|other| has_job(env, other)) {
             let job = job_of(env, entry);
             self.takeovers.forget_ended_jobs(env.now());
             self.siblings.begin_run(job, entry);
@@ -124,20 +146,22 @@ impl Coordinator {
 }
 
 impl DeviceChooser<'_> {
-    /// Whether this coordinator's own leases leave a device no room for a task (rule 26b). Smaller ones do not count,
-    /// because a stream of them would keep the task out for ever.
+    /// Whether this coordinator's own leases leave a device no room for a task (rule 26b). Leases of smaller tasks do
+    /// not count, because a stream of them would keep the task out for ever.
     pub(super) fn is_booked(&self, wanted: Reservation, record: &DeviceRecord) -> bool {
         // A lease waits for a GPU at its holder, which knows the makers (rule 26a).
         let wanted = Reservation { gpus: 0, ..wanted };
         if wanted.is_empty() {
             return false;
         }
-        let has = &record.capacity;
+
+        let capacity = &record.capacity;
         let leased = self.coordinator.leased_to(record.device).filter_map(|task| self.store.get(task));
         let tasks = leased.filter(|entry| !is_replica(entry.spec()));
-        let others = tasks.take(has.max_concurrent_tasks.saturating_sub(1).max(1) as usize);
+        let others = tasks.take(capacity.max_concurrent_tasks.saturating_sub(1).max(1) as usize);
         let taken: Reservation =
             others.map(|entry| self.coordinator.reservation(self.env, entry).not_below(wanted)).sum();
-        !wanted.fits_beside(taken + ReservationNote::of(has).unwrap_or_default().replicas, Reservation::limit_of(has))
+        let replicas = ReservationNote::of(capacity).unwrap_or_default().replicas;
+        !wanted.fits_beside(taken + replicas, Reservation::limit_of(capacity))
     }
 }

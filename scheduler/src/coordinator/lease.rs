@@ -3,7 +3,7 @@
 use super::Coordinator;
 use crate::core::{LocalContext, Scheduler};
 use crate::id::{DeviceId, Epoch, Incarnation, TaskId};
-use crate::record::{Fact, LeaseEnd, LeasedFact};
+use crate::record::{Fact, LeaseEnd, LeasedFact, ResolvedState};
 
 /// The purpose of a lease.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -14,8 +14,36 @@ enum LeasePurpose {
     Copy,
     /// The running attempt goes on under a lease of this device.
     Continuation,
-    /// The same above the leases of others, with these numbers.
+    /// The running attempt goes on under a lease of this device that outranks the leases of others, with these counts.
     Kept { attempt: u32, losses: u32 },
+}
+
+/// The counts that a lease carries.
+struct LeaseCounts {
+    attempt: u32,
+    losses: u32,
+}
+
+impl LeaseCounts {
+    /// The counts of the next lease of a task. `handed_over` comes from [`Coordinator::handed_over`].
+    fn next(state: &ResolvedState<'_>, kind: LeasePurpose, handed_over: Option<u32>) -> Self {
+        if let LeasePurpose::Kept { attempt, losses } = kind {
+            return Self { attempt, losses };
+        }
+        let Some(last) = state.lease else { return Self { attempt: 1, losses: 0 } };
+
+        let (attempt, losses) = match state.closed.map(|closed| &closed.close) {
+            // A copy or a continuation is neither an attempt nor a loss.
+            _ if kind != LeasePurpose::Next => (last.attempt, last.losses),
+            _ if handed_over.is_some() => (last.attempt, last.losses.saturating_add(handed_over.unwrap_or(0))),
+            // The attempt failed, or its copy, or both.
+            _ if state.failure().is_some() => (last.attempt.saturating_add(1), last.losses),
+            _ if state.data_wait().is_some() => (last.attempt, last.losses),
+            Some(LeaseEnd::Released(why)) if why.is_free() => (last.attempt, last.losses),
+            _ => (last.attempt, last.losses.saturating_add(1)),
+        };
+        Self { attempt, losses }
+    }
 }
 
 impl Scheduler {
@@ -40,39 +68,25 @@ impl Scheduler {
     }
 
     fn grant(&mut self, task: TaskId, to: DeviceId, score_ppm: u32, kind: LeasePurpose) -> Option<Epoch> {
-        let is_copy = kind == LeasePurpose::Copy;
-        let to_inc = if to == self.env.me() { Some(self.env.inc()) } else { self.peers.inc_of(to) }?;
+        let to_inc = if to == self.env.me() { self.env.inc() } else { self.peers.inc_of(to)? };
         let entry = self.store.get(task)?;
         let state = entry.record().resolve();
 
-        let (mut term, mut n, mut attempt, mut losses) = (self.peers.term(), 0, 1, 0);
         // A continuation stays in the term of the lease before it: if another device has taken the task over, in a later
         // term, its attempt has the newer fencing token and wins.
-        if let Some(last) = state.fence.filter(|last| kind == LeasePurpose::Continuation || last.epoch.term() >= term) {
-            (term, n) = last.epoch.next();
-        }
+        let own_term = self.peers.term();
+        let (term, n) = match state.fence {
+            Some(last) if kind == LeasePurpose::Continuation || last.epoch.term() >= own_term => last.epoch.next(),
+            _ => (own_term, 0),
+        };
+        let epoch = Epoch::new(term, n, tag(&self.env));
 
-        let copy_of = state.lease.filter(|_| is_copy).map(|first| first.epoch);
+        let copy_of = if kind == LeasePurpose::Copy { state.lease.map(|first| first.epoch) } else { None };
         let handed_over = self.coordinator.handed_over(&self.env, &self.peers, &self.devices, entry, to);
-        if let LeasePurpose::Kept { attempt: kept, losses: lost } = kind {
-            (attempt, losses) = (kept, lost);
-        } else if let Some(last) = state.lease {
-            let close = state.closed.map(|closed| &closed.close);
-            (attempt, losses) = match close {
-                // Neither an attempt nor a loss.
-                _ if kind != LeasePurpose::Next => (last.attempt, last.losses),
-                _ if handed_over.is_some() => (last.attempt, last.losses.saturating_add(handed_over.unwrap_or(0))),
-                // The attempt failed, or its copy, or both.
-                _ if state.failure().is_some() => (last.attempt.saturating_add(1), last.losses),
-                _ if state.data_wait().is_some() => (last.attempt, last.losses),
-                Some(LeaseEnd::Released(why)) if why.is_free() => (last.attempt, last.losses),
-                _ => (last.attempt, last.losses.saturating_add(1)),
-            };
-        }
-
+        let LeaseCounts { attempt, losses } = LeaseCounts::next(&state, kind, handed_over);
         let by = self.env.me();
         let by_inc = self.env.inc();
-        let epoch = Epoch::new(term, n, tag(&self.env));
+
         if kind == LeasePurpose::Next {
             let Coordinator { queue, runs, .. } = &mut self.coordinator;
             queue.serve(task, runs);
@@ -88,7 +102,8 @@ impl Scheduler {
 
 /// 24 bits that distinguish the leases of two coordinators that do not hear each other and picked the same term.
 fn tag(env: &LocalContext) -> u32 {
-    let (me, Incarnation { boots, wakes }) = (env.me(), env.inc());
+    let me = env.me();
+    let Incarnation { boots, wakes } = env.inc();
     let mut hasher = blake3::Hasher::new();
     hasher.update(&me.0).update(&boots.to_le_bytes()).update(&wakes.to_le_bytes());
     let [a, b, c, ..] = *hasher.finalize().as_bytes();

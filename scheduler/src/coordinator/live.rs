@@ -8,7 +8,7 @@ use crate::id::{DeviceId, TaskId};
 use crate::message::ProgressUpdate;
 use crate::record::LeasedFact;
 use crate::session::PeerSessions;
-use crate::store::{LiveState, RecordStore};
+use crate::store::{LiveState, RecordEntry, RecordStore};
 
 /// The progress of a running attempt, if this device holds or granted it.
 pub(crate) fn progress(store: &RecordStore, holder: &LeaseHolder, task: TaskId) -> Option<LiveState> {
@@ -30,33 +30,39 @@ pub(crate) fn handle_live(
 ) {
     let Some(entry) = store.get_mut(live.task) else { return };
     let state = entry.record().resolve();
-    let is_up = |device: DeviceId| peers.is_up(device);
-    let is_of = |lease: &LeasedFact| lease.epoch == live.epoch && lease.to == from;
-    let first = state.lease.is_some_and(is_of) && state.closed.is_none();
+    let is_reported = |lease: &LeasedFact| lease.epoch == live.epoch && lease.to == from;
+    let is_of_original = state.lease.is_some_and(is_reported) && state.closed.is_none();
+    let is_of_copy = state.copy.is_some_and(is_reported);
     // A copy's progress is shown only when there is none of the original attempt.
-    let copy = state.copy.is_some_and(is_of)
+    let shows_copy = is_of_copy
         && state.copy_closed.is_none()
-        && (state.closed.is_some() || state.lease.is_some_and(|lease| lease.to != env.me() && !is_up(lease.to)));
-    if live.is_delivery() && (first || state.copy.is_some_and(is_of)) {
-        coordinator.note_delivery(env, entry, (from, live.task));
+        && (state.closed.is_some() || state.lease.is_some_and(|lease| lease.to != env.me() && !peers.is_up(lease.to)));
+
+    if live.is_delivery() && (is_of_original || is_of_copy) {
+        coordinator.note_delivery(env, entry, from, live.task);
     }
-    if first && live.started_wall_ms.is_some() && entry.note_running(live.epoch, env.now()) {
-        // From now on it may get a copy.
+    if is_of_original && live.started_wall_ms.is_some() && entry.note_running(live.epoch, env.now()) {
+        // From now on the attempt may get a copy.
         agenda.recheck(live.task);
     }
-    if first || copy {
-        let (task, epoch, percent, text) = (live.task, live.epoch, live.percent, live.text.clone());
-        let has_started = live.started_wall_ms.is_some();
-        let live = live.into();
-        entry.note_transfer(&live, env.now());
-        let was = entry.report(live);
-        let begins = has_started && was.as_ref().is_none_or(|was| was.started_wall_ms.is_none());
-        let (said, words) = was.map_or_else(Default::default, |was| (was.percent, was.text));
-        if begins {
-            agenda.notify(SchedulerEvent::Started { task, epoch });
-        }
-        if (said, &words) != (percent, &text) {
-            agenda.notify(SchedulerEvent::Progress { task, epoch, percent, text });
-        }
+    if is_of_original || shows_copy {
+        show_progress(env, entry, agenda, live);
+    }
+}
+
+/// Keeps a progress report with its task, and tells the driver what has changed.
+fn show_progress(env: &LocalContext, entry: &mut RecordEntry, agenda: &mut PendingWork, update: ProgressUpdate) {
+    let ProgressUpdate { task, epoch, percent, started_wall_ms, .. } = update;
+    let text = update.text.clone();
+    let live = update.into();
+    entry.note_transfer(&live, env.now());
+    let previous = entry.report(live);
+
+    if started_wall_ms.is_some() && previous.as_ref().is_none_or(|previous| previous.started_wall_ms.is_none()) {
+        agenda.notify(SchedulerEvent::Started { task, epoch });
+    }
+    let (old_percent, old_text) = previous.map(|previous| (previous.percent, previous.text)).unwrap_or_default();
+    if old_percent != percent || old_text != text {
+        agenda.notify(SchedulerEvent::Progress { task, epoch, percent, text });
     }
 }

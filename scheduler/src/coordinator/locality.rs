@@ -23,7 +23,7 @@ use alloc::vec::Vec;
 const BELIEVED: TimeSpan = TimeSpan::from_secs(600);
 /// Most pairs of a blob and a device that are remembered.
 const SIGHTINGS_MAX: usize = 4_096;
-/// Each call in a task counts like so much input, because it lengthens the run in the same way (rule 22f).
+/// Each call in a task counts like this much input, because it lengthens the run in the same way (rule 22f).
 const BYTES_PER_CALL: u64 = 1 << 20;
 /// Most tasks of a batch that are searched for one whose data a device has.
 const LOOK_AHEAD: usize = 64;
@@ -34,9 +34,9 @@ pub(crate) enum KnownData {
     /// Not read yet.
     #[default]
     Unread,
-    /// It has none.
+    /// The task has no large data.
     Small,
-    /// This.
+    /// The task has large data.
     Large(Box<TaskData>),
 }
 
@@ -49,7 +49,9 @@ impl BlobSightings {
         if self.0.len() >= SIGHTINGS_MAX {
             let mut oldest = Vec::from_iter(self.0.iter().map(|(key, at)| (*at, *key)));
             oldest.sort_unstable();
-            oldest.iter().take(SIGHTINGS_MAX / 2).for_each(|(_, key)| _ = self.0.remove(key));
+            for (_, key) in oldest.iter().take(SIGHTINGS_MAX / 2) {
+                self.0.remove(key);
+            }
         }
         self.0.extend(blobs.map(|blob| ((blob, device), now)));
     }
@@ -58,12 +60,12 @@ impl BlobSightings {
         self.0.get(&(blob, device)).is_some_and(|at| now < *at + BELIEVED)
     }
 
-    /// A device got a lease, so it has the task's data by the time that another task could start there.
+    /// Notes that a device got a lease. It has the task's data by the time that another task could start there.
     pub(super) fn leased(&mut self, env: &LocalContext, entry: &RecordEntry, device: DeviceId) {
         self.note(blobs_of(entry), device, env.now());
     }
 
-    /// A lease is over. Its holder has the data and the results if the attempt ran.
+    /// Notes that a lease is over. Its holder has the data and the results if the attempt ran.
     pub(super) fn closed(&mut self, env: &LocalContext, entry: &RecordEntry, device: DeviceId) {
         let state = entry.record().resolve();
         let closed = [state.closed, state.copy_closed].into_iter().flatten().find(|closed| closed.by == device);
@@ -74,7 +76,11 @@ impl BlobSightings {
                 let warm = warm.filter(|key| (env.data_reader().results)(&outcome.body).contains_key(key));
                 self.note(blobs_of(entry).chain(results.into_keys()).chain(warm), device, env.now());
             }
-            _ => blobs_of(entry).for_each(|blob| _ = self.0.remove(&(blob, device))),
+            _ => {
+                for blob in blobs_of(entry) {
+                    self.0.remove(&(blob, device));
+                }
+            }
         }
     }
 }
@@ -101,11 +107,21 @@ pub(super) fn learn_data(env: &LocalContext, entry: &mut RecordEntry) {
         let data = read_data(env, entry.spec(), entry.record());
         entry.coordinated_mut().data = data.map_or(KnownData::Small, |data| KnownData::Large(Box::new(data)));
 
-        let submitted = entry.record().resolve().submitted.filter(|_| traits_of(env, entry).is_job_command);
-        let bytes = submitted.map(|submitted| (env.data_reader().work)(entry.spec(), &submitted.payload));
-        let calls = traits_of(env, entry).awaited.map_or(0, |place| place.calls).saturating_mul(BYTES_PER_CALL);
-        entry.coordinated_mut().size = bytes.map(|bytes| InputSize::of_bytes(bytes.saturating_add(calls)));
+        entry.coordinated_mut().size = input_size(env, entry);
     }
+}
+
+/// The size of a task's input, if the task is a command of a job.
+fn input_size(env: &LocalContext, entry: &RecordEntry) -> Option<InputSize> {
+    let traits = traits_of(env, entry);
+    if !traits.is_job_command {
+        return None;
+    }
+
+    let submitted = entry.record().resolve().submitted?;
+    let bytes = (env.data_reader().work)(entry.spec(), &submitted.payload);
+    let call_bytes = traits.awaited.map_or(0, |place| place.calls).saturating_mul(BYTES_PER_CALL);
+    Some(InputSize::of_bytes(bytes.saturating_add(call_bytes)))
 }
 
 /// The large data of any task. `entry` is its record here, if there is one.
@@ -142,8 +158,7 @@ impl DeviceChooser<'_> {
         let Some(data) = known_data(entry) else { return FetchEstimates::default() };
         let online = offers.iter().filter(|offer| offer.candidate.reachable);
         let records: Vec<_> = online.map(|offer| offer.candidate.record).collect();
-        let has = |record: &DeviceRecord, blob| self.has_blob(entry, data, record, blob);
-        FetchEstimates::of_task(data, &records, has)
+        FetchEstimates::of_task(data, &records, |record: &DeviceRecord, blob| self.has_blob(entry, data, record, blob))
     }
 
     /// Waits longer than usual for the answer of a device that has all the data: on a slow link, where it matters most,
@@ -159,6 +174,7 @@ impl DeviceChooser<'_> {
         {
             return;
         }
+
         for offer in offers.iter_mut().filter(|offer| offer.room == LeaseRoom::No) {
             let device = offer.candidate.record.device;
             if fetches.of(device).is_none() && self.coordinator.account(device).owes_answer(now) {
@@ -171,15 +187,14 @@ impl DeviceChooser<'_> {
     /// this each device would come to fetch the data of all tasks.
     pub(super) fn task_with_data_at(&self, class: TaskClass, device: DeviceId) -> Option<TaskId> {
         let record = self.devices.get(device)?;
-        let is_there = |entry: &RecordEntry| {
-            let has_all = |data: &TaskData| {
-                let mut all = data.blobs.keys().copied().chain(data.warm);
-                all.all(|blob| self.has_blob(entry, data, record, blob))
-            };
-            known_data(entry).is_some_and(has_all)
-        };
         let mut line = self.coordinator.queue.batch_line(class).take(LOOK_AHEAD);
-        line.find(|task| self.store.get(*task).is_some_and(is_there))
+        line.find(|task| self.store.get(*task).is_some_and(|entry| self.has_all_data(entry, record)))
+    }
+
+    /// Whether a task has large data, and a device has all of it, including a warm process.
+    fn has_all_data(&self, entry: &RecordEntry, record: &DeviceRecord) -> bool {
+        let Some(data) = known_data(entry) else { return false };
+        data.blobs.keys().copied().chain(data.warm).all(|blob| self.has_blob(entry, data, record, blob))
     }
 }
 

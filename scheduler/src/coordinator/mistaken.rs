@@ -12,7 +12,8 @@ use crate::task::ErrorClass;
 impl DecisionInputs<'_> {
     /// The success that replaces an end without a result.
     fn overruled_success(&self) -> Option<Epoch> {
-        let (record, state) = (self.entry.record(), &self.state);
+        let record = self.entry.record();
+        let state = &self.state;
         let reported = record.facts().filter_map(|fact| match fact {
             Fact::Settled(it @ SettledFact { verdict: TaskVerdict::Result(epoch), .. }) if record.is_marked(it) => {
                 Some(*epoch)
@@ -20,8 +21,8 @@ impl DecisionInputs<'_> {
             _ => None,
         });
         // A new round drops the decisions of earlier ones. Rule 24f names the result that it has set aside.
-        let set_aside = Some(state.floor).filter(|_| !state.cancel_asked);
-        let unreported = record.result(self.entry.spec()).filter(|_| record.is_withdrawn() || state.round > 0);
+        let set_aside = if state.cancel_asked { None } else { Some(state.floor) };
+        let unreported = if record.is_withdrawn() || state.round > 0 { record.result(self.entry.spec()) } else { None };
 
         let known = reported.chain(set_aside).filter(|epoch| record.successes().any(|success| success == *epoch));
         known.chain(unreported).max()
@@ -40,7 +41,7 @@ impl DecisionInputs<'_> {
 }
 
 impl Scheduler {
-    /// Begins a new round if the task's end is no result, and should be one or may yet be one.
+    /// Begins a new round if the task has ended without a result, although it has succeeded or still may.
     pub(crate) fn reopen_if_mistaken(&mut self, task: TaskId) {
         let Some(entry) = self.store.get(task) else { return };
         let Some(settled) = entry.record().resolve().settled else { return };
@@ -48,11 +49,11 @@ impl Scheduler {
             return;
         }
 
-        let case = self.case(task, entry);
-        if let Some(success) = case.overruled_success() {
+        let inputs = self.decision_inputs(task, entry);
+        if let Some(success) = inputs.overruled_success() {
             self.begin_round(task);
             self.settle(task, TaskVerdict::Result(success));
-        } else if settled.round < REPEAT_ROUNDS_MAX && case.has_failed_apart(settled) {
+        } else if settled.round < REPEAT_ROUNDS_MAX && inputs.has_failed_apart(settled) {
             self.begin_round(task);
         }
     }

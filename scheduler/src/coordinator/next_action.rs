@@ -21,7 +21,7 @@ use crate::store::RecordEntry;
 use crate::task::ErrorClass;
 use crate::time::{MonoTime, TimeSpan};
 use alloc::format;
-use alloc::string::ToString;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 /// The coordinator's next step for a task.
@@ -29,7 +29,7 @@ use alloc::vec::Vec;
 pub(crate) enum NextAction {
     /// Another device coordinates it, or nothing can be done before something happens.
     Nothing,
-    /// Look again at this time.
+    /// Evaluate the task again at this time.
     Wait(MonoTime),
     /// Query its dependencies.
     Await,
@@ -63,6 +63,11 @@ impl NextAction {
             class => TaskVerdict::Failed { class: *class, message: message.clone(), epoch: Some(epoch) },
         })
     }
+
+    /// The task fails because its devices were lost.
+    const fn lost(message: String) -> Self {
+        Self::Settle(TaskVerdict::Failed { class: ErrorClass::DeviceLost, message, epoch: None })
+    }
 }
 
 /// Pause before the next lease after one that ended without the task's fault, multiplied by the number of such ends.
@@ -80,7 +85,7 @@ enum AttemptState {
     NoLease,
     /// All holders have released or lost it.
     Over,
-    /// A holder has it; look again at this time.
+    /// A holder has it; evaluate the task again at this time.
     Open(MonoTime),
 }
 
@@ -106,6 +111,7 @@ impl PeerSessions {
         {
             return Some(lease.by);
         }
+
         // A keyed task may be accepted by two devices at once without either knowing, so the order of its replica set
         // decides.
         if entry.spec().idempotency_key.is_some()
@@ -113,9 +119,11 @@ impl PeerSessions {
         {
             return Some(*first);
         }
+
         if let Some(acceptor) = entry.acceptors().filter(|by| is_willing(*by)).min() {
             return Some(acceptor);
         }
+
         // A device that is being sent the record acts as soon as it has it, and may be unable to say so for as long as
         // its disk takes.
         let replicas = entry.replicas().expected();
@@ -126,14 +134,14 @@ impl PeerSessions {
     }
 
     /// Whether a replica of the task can only be heard through another peer, so that its facts come with a delay.
-    fn are_kept_out_of_hearing(&self, entry: &RecordEntry) -> bool {
+    fn has_relayed_replica(&self, entry: &RecordEntry) -> bool {
         let replica_set = entry.replica_set().iter().copied();
         let mut replicas = replica_set.chain(entry.replicas().devices()).chain(entry.acceptors());
         replicas.any(|device| self.relay_to(device).is_some())
     }
 }
 
-/// A task, with all that its next step depends on. Only computes: it changes nothing.
+/// A task, with everything that its next step depends on. Changes nothing.
 pub(super) struct DecisionInputs<'a> {
     pub(super) env: &'a LocalContext,
     pub(super) peers: &'a PeerSessions,
@@ -148,38 +156,40 @@ pub(super) struct DecisionInputs<'a> {
 }
 
 impl Scheduler {
-    /// The case of a task whose next step is to be decided.
-    pub(super) fn case<'a>(&'a self, task: TaskId, entry: &'a RecordEntry) -> DecisionInputs<'a> {
+    /// Borrows the parts that are needed to decide a task's next step.
+    pub(super) fn decision_inputs<'a>(&'a self, task: TaskId, entry: &'a RecordEntry) -> DecisionInputs<'a> {
         let Self { env, peers, devices, coordinator, holder, .. } = self;
-        let (is_disk_healthy, state) = (self.is_disk_healthy(), entry.record().resolve());
+        let is_disk_healthy = self.is_disk_healthy();
+        let state = entry.record().resolve();
         DecisionInputs { env, peers, devices, coordinator, holder, is_disk_healthy, task, entry, state }
     }
 }
 
 impl DecisionInputs<'_> {
     /// The next step of this device for the task.
-    pub(super) fn duty(&self) -> NextAction {
-        let (entry, state) = (self.entry, &self.state);
+    pub(super) fn next_action(&self) -> NextAction {
+        let Self { entry, state, .. } = self;
         if state.committed.is_some() {
             return NextAction::Nothing;
         }
         if state.marker() == Some((self.env.me(), self.env.inc())) && state.is_complete() {
             return self.commit();
         }
+
         if self.peers.coordinator_of(self.task, entry, state, self.is_disk_healthy) != Some(self.env.me())
             || !(self.peers.is_synced() || entry.is_accepted_here())
         {
             return NextAction::Nothing;
         }
         let relayed = self.peers.heard_of() + self.env.config().beat;
-        if self.env.now() < relayed && !entry.is_accepted_here() && self.peers.are_kept_out_of_hearing(entry) {
+        if self.env.now() < relayed && !entry.is_accepted_here() && self.peers.has_relayed_replica(entry) {
             return NextAction::Wait(relayed);
         }
+
         if let Some(settled) = state.settled
             && state.is_complete()
         {
-            // The decision of another device, or of an earlier incarnation of this one, that was never committed: take
-            // it over.
+            // Take over a decision that another device, or an earlier incarnation of this one, never committed.
             return if self.peers.is_synced() {
                 NextAction::Settle(settled.verdict.clone())
             } else {
@@ -189,6 +199,7 @@ impl DecisionInputs<'_> {
         if let Some(epoch) = entry.record().result(entry.spec()) {
             return NextAction::Settle(TaskVerdict::Result(epoch));
         }
+
         let end = self.attempt_end();
         if state.cancel_asked {
             return match end {
@@ -197,12 +208,25 @@ impl DecisionInputs<'_> {
             };
         }
         if matches!(end, AttemptState::NoLease)
-            && let Some(duty) = self.coordinator.awaits.duty(self.env, entry)
+            && let Some(action) = self.coordinator.awaits.next_action(self.env, entry)
         {
-            return duty;
+            return action;
         }
-        let duty = match (end, state.lease) {
-            // No device runs it, and in the queue it would wake this one twice a second.
+
+        let action = self.action_for_attempt(end);
+        if (action == NextAction::Lease || state.data_wait().is_some())
+            && let Some(instead) = self.after_departures()
+        {
+            return instead;
+        }
+        if action == NextAction::Lease { self.lease_unless_held_back() } else { action }
+    }
+
+    /// The next step that follows from the state of the latest attempt.
+    fn action_for_attempt(&self, attempt: AttemptState) -> NextAction {
+        let Self { entry, state, .. } = self;
+        match (attempt, state.lease) {
+            // No device runs such a task, and in the queue it would wake this device twice a second.
             (AttemptState::NoLease, _) if ENTRY_TYPES.contains(&entry.spec().task_type.as_str()) => NextAction::Nothing,
             (AttemptState::NoLease, _) if is_hold(entry.spec()) => NextAction::Nothing,
             (AttemptState::NoLease, _) | (_, None) => self.first_lease(),
@@ -214,63 +238,67 @@ impl DecisionInputs<'_> {
                 // same relays; without a pause the two would outbid each other in circles.
                 (None, None) => self.after_loss(lease, (lease.by != self.env.me()).then_some(entry.seen().lease())),
             },
-        };
-        if (duty == NextAction::Lease || state.data_wait().is_some())
-            && let Some(duty) = self.after_departures()
-        {
-            return duty;
         }
-        if duty == NextAction::Lease
-            && let Some(duty) = self.without_permitted_device()
-        {
-            return duty;
+    }
+
+    /// Leases a task that is due for a lease, unless no device may run it again or another device may go on with it.
+    fn lease_unless_held_back(&self) -> NextAction {
+        if let Some(failure) = self.without_permitted_device() {
+            return failure;
         }
-        if let Some(until) = self.earlier_holder_may_answer_until().filter(|_| duty == NextAction::Lease) {
+        if let Some(until) = self.earlier_holder_may_answer_until() {
             return NextAction::Wait(until);
         }
-        match self.peers.is_cut_off_until(self.env).filter(|_| !is_replica(entry.spec())) {
-            // The others go on with the task, unless it has only been here.
-            Some(until)
-                if duty == NextAction::Lease && !(entry.acceptors().eq([self.env.me()]) && state.lease.is_none()) =>
-            {
-                NextAction::Wait(until)
-            }
-            _ => duty,
+
+        // While this device is cut off, the others go on with the task, unless it has only been here.
+        if let Some(until) = self.peers.is_cut_off_until(self.env)
+            && !is_replica(self.entry.spec())
+            && !(self.entry.acceptors().eq([self.env.me()]) && self.state.lease.is_none())
+        {
+            return NextAction::Wait(until);
         }
+        NextAction::Lease
     }
 
     /// When a split has just ended, the holder of an earlier lease that is still open may keep its attempt (rule 27c).
     fn earlier_holder_may_answer_until(&self) -> Option<MonoTime> {
-        let (record, current) = (self.entry.record(), self.state.lease?.epoch);
-        let is_open = |it: &&LeasedFact| it.epoch < current && it.to != self.env.me() && record.close_of(it).is_none();
-        // The later lease may have come through a third device, before the return of its granter.
-        let since = |it: &LeasedFact| {
-            let is_online = self.peers.is_online_as(self.env, it.to, it.to_inc);
-            self.peers.returned().max(is_online.then(|| self.entry.seen().lease()))
-        };
+        let record = self.entry.record();
+        let current = self.state.lease?.epoch;
+        let earlier = record.leases().filter(|lease| lease.epoch < current && lease.to != self.env.me());
+        let open = earlier.filter(|lease| record.close_of(lease).is_none());
 
-        let until = record.leases().filter(is_open).filter_map(since).max()? + self.env.config().beat;
+        let until = open.filter_map(|lease| self.holder_may_answer_since(lease)).max()? + self.env.config().beat;
         (self.env.now() < until).then_some(until)
+    }
+
+    /// The time from which the answer of an earlier lease's holder is awaited.
+    fn holder_may_answer_since(&self, earlier: &LeasedFact) -> Option<MonoTime> {
+        // The later lease may have come through a third device, before the return of its granter.
+        let is_online = self.peers.is_online_as(self.env, earlier.to, earlier.to_inc);
+        self.peers.returned().max(is_online.then(|| self.entry.seen().lease()))
     }
 
     /// Whether no other device can store anything of the task: neither a host of replicas nor another device that it
     /// is pushed to.
     fn is_alone(&self) -> bool {
-        let members = self.peers.members();
-        let gone = |device| {
-            device == self.env.me()
-                || members.has_left(device)
-                || self.peers.get(device).is_none_or(|peer| peer.is_confirmed_lost() || peer.stores_nothing())
-        };
-        members.replica_hosts().chain(push_targets(self.env, self.peers, self.task, self.entry)).all(gone)
+        let hosts = self.peers.members().replica_hosts();
+        let mut others = hosts.chain(push_targets(self.env, self.peers, self.task, self.entry));
+        others.all(|device| device == self.env.me() || self.cannot_store(device))
+    }
+
+    fn cannot_store(&self, device: DeviceId) -> bool {
+        self.peers.members().has_left(device)
+            || self.peers.get(device).is_none_or(|peer| peer.is_confirmed_lost() || peer.stores_nothing())
     }
 
     fn commit(&self) -> NextAction {
         let Some(settled) = self.state.settled else { return NextAction::Nothing };
-        let (replicas, needed) = (self.entry.replicas(), self.entry.settlement_slots(settled));
+        let replicas = self.entry.replicas();
+        let needed = self.entry.settlement_slots(settled);
         if replicas.here() & needed != needed {
             return NextAction::Nothing;
         }
+
         let copies = replicas.with_all(needed).count();
         if copies == 0
             && !self.is_alone()
@@ -278,6 +306,7 @@ impl DecisionInputs<'_> {
         {
             return wait;
         }
+
         NextAction::Commit(CommittedFact {
             round: settled.round,
             term: settled.term,
@@ -286,37 +315,49 @@ impl DecisionInputs<'_> {
         })
     }
 
-    /// The wait for a second disk; `None` once it is over. It has a limit only for a task that was accepted here and can
-    /// have no other result, where a person waits for no other reason than a disk elsewhere.
+    /// The wait for a second disk; `None` once it is over. The wait has a limit only for a task that was accepted here
+    /// and can have no other result, because a person would then wait for nothing but a disk elsewhere.
     fn wait_for_copy(&self, verdict: &TaskVerdict) -> Option<NextAction> {
-        let (me, now) = (self.env.me(), self.env.now());
-        let is_handed_back =
-            |lease: &_| matches!(self.entry.record().close_of(lease), Some(LeaseEnd::Released(why)) if why.is_free());
         let is_awaited = traits_of(self.env, self.entry).awaited.is_some();
-        let backup = self.state.copy.filter(|copy| is_awaited && copy.to == me && Some(copy.epoch) == verdict.epoch());
-        let is_beaten = |lease: &LeasedFact| backup.is_some_and(|copy| copy.copy_of == Some(lease.epoch));
-        let is_elsewhere =
-            |lease: &LeasedFact| lease.by != me || lease.to != me && !is_handed_back(lease) && !is_beaten(lease);
-        if verdict.epoch().is_none() || !self.entry.is_accepted_here() || self.entry.record().leases().any(is_elsewhere)
-        {
+        let me = self.env.me();
+        let winning_backup =
+            self.state.copy.filter(|copy| is_awaited && copy.to == me && Some(copy.epoch) == verdict.epoch());
+        if verdict.epoch().is_none() || !self.entry.is_accepted_here() || self.may_end_elsewhere(winning_backup) {
             return Some(NextAction::Nothing);
         }
+
+        let now = self.env.now();
         let is_brief = now < self.coordinator.copies_late_until || is_awaited;
         let wait = if is_brief { LATE_COPY_WAIT } else { self.env.config().ack_timeout };
-        let due =
-            Some(self.entry.coordinated().copy_due).filter(|due| *due > self.entry.seen().end()).unwrap_or(now + wait);
+        let planned = self.entry.coordinated().copy_due;
+        let due = if planned > self.entry.seen().end() { planned } else { now + wait };
         (now < due).then_some(NextAction::AwaitCopy(due))
     }
 
-    /// Delays the first lease by one beat where another device may be about to write it. For a keyed task, the
-    /// coordinator follows from the members alone, so a device that has just learned of a member, or that an unheard
-    /// one is alive, waits until the others know too. A replica that has just received the record waits to hear who
-    /// else has: of several that got it at the same moment, only one may act. And after another coordinator recorded
-    /// completed dependencies, that one may be about to grant the lease.
+    /// Whether another device has granted a lease of the task, or has held one that it did not hand back and that
+    /// `winning_backup` has not beaten.
+    fn may_end_elsewhere(&self, winning_backup: Option<&LeasedFact>) -> bool {
+        let me = self.env.me();
+        let record = self.entry.record();
+        record.leases().any(|lease| {
+            let is_handed_back = matches!(record.close_of(lease), Some(LeaseEnd::Released(why)) if why.is_free());
+            let is_beaten = winning_backup.is_some_and(|copy| copy.copy_of == Some(lease.epoch));
+            lease.by != me || lease.to != me && !is_handed_back && !is_beaten
+        })
+    }
+
+    /// Delays the first lease by one beat where another device may be about to write it:
+    ///
+    /// - The coordinator of a keyed task follows from the members alone. A device that has just learned of a member, or
+    ///   that a member which it does not hear is alive, waits until the others know too.
+    /// - A replica that has just received the record waits to hear which other devices have it. Several may have got it
+    ///   at the same moment, and only one may act.
+    /// - Another coordinator that has recorded completed dependencies may be about to grant the lease.
     fn first_lease(&self) -> NextAction {
-        let noted = |fact: &Fact| matches!(fact, Fact::DepDone(done) if done.by != self.env.me());
-        let noted = if self.entry.record().facts().any(noted) { self.entry.seen().change() } else { MonoTime(0) };
-        let due = self.undisputed_since().max(noted);
+        let is_by_other = |fact: &Fact| matches!(fact, Fact::DepDone(done) if done.by != self.env.me());
+        let recorded_by_other =
+            if self.entry.record().facts().any(is_by_other) { self.entry.seen().change() } else { MonoTime(0) };
+        let due = self.undisputed_since().max(recorded_by_other);
         self.lease_from(if due == MonoTime(0) { due } else { due + self.env.config().beat })
     }
 
@@ -325,7 +366,7 @@ impl DecisionInputs<'_> {
         if self.env.now() < due { NextAction::Wait(due) } else { NextAction::Lease }
     }
 
-    /// Since when, plus one beat, no other device can be about to write the first lease; zero if none ever could.
+    /// One beat after this time, no other device can be about to write the first lease. Zero if none ever could.
     fn undisputed_since(&self) -> MonoTime {
         if self.entry.spec().idempotency_key.is_some() {
             // A split ends link by link: the device for which this one stands in may have been sent the task, too.
@@ -343,18 +384,21 @@ impl DecisionInputs<'_> {
         }
     }
 
+    /// The next step after a lease has ended without an outcome. A pause counts from `since`; `None` means no pause.
     fn after_loss(&self, lease: &LeasedFact, since: Option<MonoTime>) -> NextAction {
-        let lost =
-            |message| NextAction::Settle(TaskVerdict::Failed { class: ErrorClass::DeviceLost, message, epoch: None });
         if let Some(crashes) = crashed_too_often(self.env, self.peers, self.entry.spec(), self.entry.record()) {
             let limit = self.entry.spec().retry.crash_limit;
-            return lost(format!("its device crashed {crashes} times while running it (crash_limit {limit})"));
+            return NextAction::lost(format!(
+                "its device crashed {crashes} times while running it (crash_limit {limit})"
+            ));
         }
+
         // A replica is lost again and again in the course of months.
         let losses = if is_replica(self.entry.spec()) { lease.losses.min(LOSSES_FREE + 2) } else { lease.losses };
         if losses >= self.env.config().releases_max {
-            return lost("its devices were lost or gave it back too often".to_string());
+            return NextAction::lost("its devices were lost or gave it back too often".to_string());
         }
+
         let pause = TimeSpan(LOSS_PAUSE.0 * u64::from(losses.saturating_sub(LOSSES_FREE)));
         since.map_or(NextAction::Lease, |since| self.lease_from(since + pause))
     }
@@ -378,7 +422,8 @@ impl DecisionInputs<'_> {
 
     /// A lease and its copy are one attempt, which is over when both are.
     fn attempt_end(&self) -> AttemptState {
-        let (state, seen) = (&self.state, self.entry.seen());
+        let state = &self.state;
+        let seen = self.entry.seen();
         let Some(lease) = state.lease else { return AttemptState::NoLease };
         let end = self.lease_end(lease, state.closed, seen.lease());
         let Some(copy) = state.copy else { return end };
@@ -389,54 +434,71 @@ impl DecisionInputs<'_> {
         }
     }
 
+    /// The state of one lease, which arrived here at `seen`.
     fn lease_end(&self, lease: &LeasedFact, closed: Option<&ClosedFact>, seen: MonoTime) -> AttemptState {
         if closed.is_some() {
             return AttemptState::Over;
         }
+
         let now = self.env.now();
-        // The time in which the holder transfers data or suspends the attempt does not count (rules 31c, 27d).
-        let is_suspended = match lease.to == self.env.me() {
-            true => self.holder.suspension_cause(self.task).is_some(),
-            false => suspension_of(self.devices, self.task, lease).is_some(),
-        };
-        let held_up = if is_suspended { now } else { self.entry.seen().held_up() };
-        let overrun_of = |since: MonoTime| since.max(held_up) + self.entry.spec().timeout + self.env.config().overrun;
-        let overrun = overrun_of(seen).max(self.list_expected_by(lease));
+        let overrun = self.overrun_at(lease, seen).max(self.list_expected_by(lease));
         let over = if lease.to == self.env.me() {
             match self.holder.runs().get(self.task) {
                 // A lease that waits or is being stopped here cannot be lost; an attempt that runs too long can.
                 Some(run) if run.phase != LeasePhase::Running => {
                     return AttemptState::Open(now + self.env.config().overrun);
                 }
-                Some(run) => overrun_of(run.started + run.suspended_for),
+                Some(run) => self.overrun_at(lease, run.started + run.suspended_for),
                 None if lease.to_inc == self.env.inc() || !self.peers.is_synced() => overrun,
                 None => now,
             }
         } else {
-            match self.peers.get(lease.to) {
-                // Its membership has not arrived here yet.
-                None => overrun.min(seen + self.env.config().silent_holder_max),
-                Some(peer) if peer.is_up() && peer.is_synced() && peer.inc() > Some(lease.to_inc) => now,
-                Some(peer) => match peer.life() {
-                    // The proof concerns the incarnation known then; a lease to a later one waits for silence.
-                    PeerLiveness::Lost { confirmed: true, proven: true } if Some(lease.to_inc) <= peer.inc() => now,
-                    PeerLiveness::Lost { confirmed: true, .. } => {
-                        let patience = TimeSpan(now.since(seen).0 / 4).min(self.env.config().silent_holder_max);
-                        let patience = if is_replica(self.entry.spec()) { TimeSpan(0) } else { patience };
-                        // A lease that arrives only now shows that somebody has heard its holder or granter.
-                        let arrived = seen + self.env.config().beat;
-                        overrun.min((peer.heard() + patience.max(self.env.config().dead)).max(arrived))
-                    }
-                    // It can neither begin the task nor report its end, and begins a new incarnation when its disk works
-                    // again.
-                    _ => match peer.unable_since() {
-                        Some(since) => overrun.min(since.max(seen) + self.env.config().patience),
-                        None => overrun,
-                    },
-                },
-            }
+            self.peer_loses_lease_at(lease, seen, overrun)
         };
         if now >= over { AttemptState::Over } else { AttemptState::Open(over) }
+    }
+
+    /// When an attempt that began at `since` has overrun its timeout. The time in which the holder transfers data or
+    /// suspends the attempt does not count (rules 31c, 27d).
+    fn overrun_at(&self, lease: &LeasedFact, since: MonoTime) -> MonoTime {
+        let is_suspended = if lease.to == self.env.me() {
+            self.holder.suspension_cause(self.task).is_some()
+        } else {
+            suspension_of(self.devices, self.task, lease).is_some()
+        };
+        let now = self.env.now();
+        let held_up = if is_suspended { now } else { self.entry.seen().held_up() };
+        since.max(held_up) + self.entry.spec().timeout + self.env.config().overrun
+    }
+
+    /// When a lease to another device counts as lost. The lease arrived here at `seen`, and times out at `overrun`.
+    fn peer_loses_lease_at(&self, lease: &LeasedFact, seen: MonoTime, overrun: MonoTime) -> MonoTime {
+        let now = self.env.now();
+        let Some(peer) = self.peers.get(lease.to) else {
+            // The holder's membership has not arrived here yet.
+            return overrun.min(seen + self.env.config().silent_holder_max);
+        };
+        if peer.is_up() && peer.is_synced() && peer.inc() > Some(lease.to_inc) {
+            return now;
+        }
+
+        match peer.life() {
+            // The proof concerns the incarnation known then; a lease to a later one waits for silence.
+            PeerLiveness::Lost { confirmed: true, proven: true } if Some(lease.to_inc) <= peer.inc() => now,
+            PeerLiveness::Lost { confirmed: true, .. } => {
+                let patience = TimeSpan(now.since(seen).0 / 4).min(self.env.config().silent_holder_max);
+                let patience = if is_replica(self.entry.spec()) { TimeSpan(0) } else { patience };
+                // A lease that arrives only now shows that somebody has heard its holder or granter.
+                let arrived = seen + self.env.config().beat;
+                overrun.min((peer.heard() + patience.max(self.env.config().dead)).max(arrived))
+            }
+            // A holder whose disk does not work can neither begin the task nor report its end. It begins a new
+            // incarnation when the disk works again.
+            _ => match peer.unable_since() {
+                Some(since) => overrun.min(since.max(seen) + self.env.config().patience),
+                None => overrun,
+            },
+        }
     }
 }
 

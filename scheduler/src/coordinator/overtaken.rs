@@ -10,32 +10,59 @@ use crate::record::{CancelAsked, Fact, ReopenedFact, TaskVerdict};
 /// From this round on, a decision that is made again stands, so that no two devices take turns for ever.
 pub(super) const REPEAT_ROUNDS_MAX: u32 = 16;
 
+/// A decision that has to be replaced.
+struct Overtaken {
+    /// The result that replaces the decision, if it is known yet.
+    result: Option<Epoch>,
+}
+
 impl DecisionInputs<'_> {
-    /// The result that replaces a decision about this lease, if it is known yet; `None` if the decision stands.
-    fn replacement(&self, decided: Epoch) -> Option<Option<Epoch>> {
-        let (record, state, me) = (self.entry.record(), &self.state, self.env.me());
-        let is_newer = |epoch: &Epoch| record.is_newer(*epoch, decided);
+    /// Checks a decision about the lease `decided`. `None` if the decision stands.
+    fn overtaken(&self, decided: Epoch) -> Option<Overtaken> {
+        let record = self.entry.record();
         if !self.entry.spec().side_effects {
             // Any result will do. But if both sides of a split have reported one, one of the two changes anyway.
-            let reported = record.facts().filter_map(|fact| match fact {
-                Fact::Settled(settled) if record.is_marked(settled) => settled.verdict.epoch(),
-                _ => None,
-            });
-            return reported.filter(is_newer).filter(|epoch| record.successes().any(|ok| ok == *epoch)).max().map(Some);
+            return self.newer_reported_success(decided).map(|epoch| Overtaken { result: Some(epoch) });
         }
-        let runs_here = || self.holder.runs().get(self.task).filter(|run| run.phase == LeasePhase::Running);
+
         // A decision that may have been reported gives way only to an attempt that has certainly started.
         let is_overtaken = record.may_be_overtaken(decided)
-            && (record.successes().chain(runs_here().map(|run| run.epoch)).any(|epoch| is_newer(&epoch))
-                || state.committed.is_none()
-                    && (state.marker().is_some_and(|(marker, _)| marker == me)
-                        || self.peers.coordinator_of(self.task, self.entry, state, self.is_disk_healthy) == Some(me)));
+            && (self.has_newer_attempt_started(decided)
+                || self.state.committed.is_none() && self.is_up_to_this_device());
         if !is_overtaken {
             return None;
         }
+
         // A coordinator of an older version may decide the same in the new round; only a result replaces that again.
-        let result = record.result(self.entry.spec()).filter(is_newer);
-        (result.is_some() && state.round < REPEAT_ROUNDS_MAX || decided > state.floor).then_some(result)
+        let result = record.result(self.entry.spec()).filter(|epoch| record.is_newer(*epoch, decided));
+        let may_repeat = result.is_some() && self.state.round < REPEAT_ROUNDS_MAX;
+        (may_repeat || decided > self.state.floor).then_some(Overtaken { result })
+    }
+
+    /// The highest lease that is newer than `decided`, and whose success may have been reported.
+    fn newer_reported_success(&self, decided: Epoch) -> Option<Epoch> {
+        let record = self.entry.record();
+        let reported = record.facts().filter_map(|fact| match fact {
+            Fact::Settled(settled) if record.is_marked(settled) => settled.verdict.epoch(),
+            _ => None,
+        });
+        let newer = reported.filter(|epoch| record.is_newer(*epoch, decided));
+        newer.filter(|epoch| record.successes().any(|success| success == *epoch)).max()
+    }
+
+    /// Whether an attempt that is newer than `decided` has succeeded, or runs on this device.
+    fn has_newer_attempt_started(&self, decided: Epoch) -> bool {
+        let record = self.entry.record();
+        let running_here = self.holder.runs().get(self.task).filter(|run| run.phase == LeasePhase::Running);
+        let mut started = record.successes().chain(running_here.map(|run| run.epoch));
+        started.any(|epoch| record.is_newer(epoch, decided))
+    }
+
+    /// Whether this device has to commit the decision, or coordinates the task.
+    fn is_up_to_this_device(&self) -> bool {
+        let me = self.env.me();
+        self.state.marker().is_some_and(|(marker, _)| marker == me)
+            || self.peers.coordinator_of(self.task, self.entry, &self.state, self.is_disk_healthy) == Some(me)
     }
 }
 
@@ -45,15 +72,23 @@ impl Scheduler {
         let Some(entry) = self.store.get(task) else { return };
         let Some(settled) = entry.record().resolve().settled else { return };
         let Some(epoch) = settled.verdict.epoch() else { return };
-        let case = self.case(task, entry);
-        let Some(result) = case.replacement(epoch).filter(|_| case.is_disk_healthy) else { return };
-        let (by, round, is_cancelled) = (self.env.me(), settled.round + 1, case.state.cancel_asked);
-        let repeater = Some(settled.by).filter(|other| epoch <= case.state.floor && *other != by);
-        self.write(task, Fact::Reopened(ReopenedFact { round, by, settled_term: settled.term, epoch }));
-        if let (Some(other), Some(entry)) = (repeater, self.store.get_mut(task)) {
-            // It may lack facts that it has acknowledged.
-            entry.replicas_mut().doubt(other);
+        let inputs = self.decision_inputs(task, entry);
+        let Some(Overtaken { result }) = inputs.overtaken(epoch) else { return };
+        if !inputs.is_disk_healthy {
+            return;
         }
+
+        let by = self.env.me();
+        let round = settled.round + 1;
+        let is_cancelled = inputs.state.cancel_asked;
+        let decider = settled.by;
+        let is_repeated = epoch <= inputs.state.floor && decider != by;
+        self.write(task, Fact::Reopened(ReopenedFact { round, by, settled_term: settled.term, epoch }));
+        if is_repeated && let Some(entry) = self.store.get_mut(task) {
+            // A device that repeats an overtaken decision may lack facts that it has acknowledged.
+            entry.replicas_mut().doubt(decider);
+        }
+
         if let Some(result) = result {
             // In the same write, or a coordinator of an older version would choose the lowest lease again.
             self.settle(task, TaskVerdict::Result(result));

@@ -2,6 +2,7 @@
 //! device granted (rule 28), so stale gossip cannot overload anyone; if the best device has not been asked for credits,
 //! it is asked first.
 
+use super::account::GrantOutcome;
 use super::chooser::DeviceChooser;
 use super::faults::UNNAMED;
 use super::offer::{DeviceOffer, LeaseRoom};
@@ -13,11 +14,11 @@ use crate::message::{CreditGrant, CreditRequest, PeerMessage};
 use crate::placement::{
     PickedDevice, PlacementCandidate, ResourceSupply, ScoreAdjustments, fits, fits_soon, pick_adjusted, score,
 };
-use crate::queue::{AskingHead, OrderInputs, QueueHead, StuckReason, TaskClass};
+use crate::queue::{OrderInputs, QueueHead, StuckReason, TaskClass};
 use crate::record::{LeaseEnd, RefusalGrounds, ReleaseReason};
 use crate::replication::rendezvous;
-use crate::store::RecordStore;
-use crate::task::Priority;
+use crate::store::{RecordEntry, RecordStore};
+use crate::task::{Priority, TaskSpec};
 use crate::time::TimeSpan;
 use crate::timers::TimerKind;
 use alloc::collections::BTreeMap;
@@ -59,7 +60,7 @@ impl Coordinator {
         agenda.send(device, PeerMessage::Want(CreditRequest { count: 0, priority: Priority::Background }));
     }
 
-    /// Asks a device for credits for so many leases.
+    /// Asks a device for credits for `count` leases.
     pub(super) fn want(
         &mut self,
         env: &LocalContext,
@@ -72,7 +73,7 @@ impl Coordinator {
         agenda.send(device, PeerMessage::Want(CreditRequest { count, priority }));
     }
 
-    /// A device answered how many leases it accepts from this coordinator.
+    /// Handles a device's answer about how many leases it accepts from this coordinator.
     pub(crate) fn handle_grant(
         &mut self,
         env: &LocalContext,
@@ -83,9 +84,9 @@ impl Coordinator {
         let now = env.now();
         let until = env.now() + env.config().credit_ttl;
         let account = self.account_mut(from);
-        let (lower, again) = account.grant(grant.limit, now, until);
+        let GrantOutcome { is_lower, ask_again_at } = account.grant(grant.limit, now, until);
         let counted = account.leases;
-        if let Some(again) = again {
+        if let Some(again) = ask_again_at {
             agenda.set_earlier(TimerKind::Place, again);
         }
 
@@ -97,7 +98,7 @@ impl Coordinator {
         self.changed_devices.insert(from);
         self.recheck_copies();
 
-        if lower && counted <= grant.limit {
+        if is_lower && counted <= grant.limit {
             // Unused credits are being recalled, and no lease that relies on them is in flight.
             self.full.remove(&from);
             self.want_none(env, agenda, from);
@@ -110,17 +111,18 @@ impl Coordinator {
         if room > core::mem::replace(&mut self.room_here, room) {
             self.changed_devices.insert(devices.own().device);
         }
-        let news = core::mem::take(&mut self.changed_devices);
+        let changed = core::mem::take(&mut self.changed_devices);
         if core::mem::take(&mut self.recheck_all) {
             return self.queue.unstick_all();
         }
-        if self.queue.len() == 0 || news.is_empty() {
+        if self.queue.len() == 0 || changed.is_empty() {
             return;
         }
+
         let records: Vec<_> =
-            news.iter().filter_map(|device| devices.get(*device)).map(PlacementCandidate::new).collect();
+            changed.iter().filter_map(|device| devices.get(*device)).map(PlacementCandidate::new).collect();
         self.queue.unstick(
-            |device| news.contains(&device),
+            |device| changed.contains(&device),
             |task| store.get(task).is_none_or(|entry| records.iter().any(|record| fits(entry.spec(), record))),
         );
     }
@@ -130,7 +132,10 @@ impl Scheduler {
     /// Leases the commands beside replicas without credits (rule 33j).
     fn place_beside(&mut self) {
         for task in core::mem::take(&mut self.coordinator.beside) {
-            let Some(entry) = self.store.get(task).filter(|_| self.coordinator.queue.contains(task)) else { continue };
+            if !self.coordinator.queue.contains(task) {
+                continue;
+            }
+            let Some(entry) = self.store.get(task) else { continue };
             let candidates = self.chooser().offers(task).into_iter().map(|offer| offer.candidate);
             if let Some(best) = crate::placement::pick(task, entry.spec(), candidates) {
                 self.lease(task, best.device, 0);
@@ -148,19 +153,40 @@ impl Scheduler {
         }
 
         self.place_beside();
+        self.place_queued();
+        self.place_copies();
+        self.take_over_late_work();
 
+        if self.coordinator.queue.len() > 0 {
+            self.borrow_slots();
+            watch_waiting(&self.env, &mut self.agenda);
+        } else if self.coordinator.copies.is_empty()
+            && self.coordinator.takeovers.watched().is_empty()
+            && !self.coordinator.full.is_empty()
+        {
+            // Credits that the full devices might offer now would be wasted.
+            for device in core::mem::take(&mut self.coordinator.full) {
+                if self.peers.is_up(device) {
+                    self.coordinator.want_none(&self.env, &mut self.agenda, device);
+                }
+            }
+        }
+    }
+
+    /// Works through the queue, until each of its lines is empty or has to wait.
+    fn place_queued(&mut self) {
         // This device's room can grow without anything having ended: a lease that waited may have started.
         let room = if self.coordinator.queue.len() == 0 { 0 } else { self.window().local_room() };
         self.coordinator.look_again(&self.store, &self.devices, room);
         let supply = if self.coordinator.queue.is_demanding() {
-            self.chooser().most_there_is()
+            self.chooser().largest_supply()
         } else {
             ResourceSupply::default()
         };
 
         loop {
-            let scale = OrderInputs { now: self.env.now(), runs: &self.coordinator.runs, supply };
-            let Some(QueueHead { class, task, priority }) = self.coordinator.queue.next(&scale) else { break };
+            let order = OrderInputs { now: self.env.now(), runs: &self.coordinator.runs, supply };
+            let Some(QueueHead { class, task, priority }) = self.coordinator.queue.next(&order) else { break };
 
             // If no device has room, no task needs to be checked.
             let room = if self.holder.is_slot_kept_here(&self.env, priority) {
@@ -168,23 +194,20 @@ impl Scheduler {
             } else {
                 self.chooser().any_room(priority)
             };
-            match room {
-                LeaseRoom::Yes | LeaseRoom::Unknown => {}
-                room => {
-                    let again = if room == LeaseRoom::Asked { ASK_PATIENCE } else { ASK_AGAIN };
-                    self.agenda.set_earlier(TimerKind::Place, self.env.now() + again);
-                    break;
-                }
+            if !matches!(room, LeaseRoom::Yes | LeaseRoom::Unknown) {
+                let again = if room == LeaseRoom::Asked { ASK_PATIENCE } else { ASK_AGAIN };
+                self.agenda.set_earlier(TimerKind::Place, self.env.now() + again);
+                break;
             }
 
-            let next = self.chooser().choose(class, task, priority);
-            match next {
+            let decision = self.chooser().choose(class, task, priority);
+            match decision {
                 PlacementDecision::Lease { task, device, score_ppm, fetch } => {
                     if fetch >= FETCH_MIN {
                         let has_slot = self.devices.get(device).is_some_and(|record| {
                             self.coordinator.slots_used(record) < record.capacity.max_concurrent_tasks
                         });
-                        self.coordinator.transfers.add(self.env.now(), (device, task), fetch, has_slot);
+                        self.coordinator.transfers.add(self.env.now(), device, task, fetch, has_slot);
                     }
                     self.lease(task, device, score_ppm);
                     if device == self.env.me() {
@@ -208,52 +231,26 @@ impl Scheduler {
                 }
             }
         }
-
-        self.place_copies();
-        self.take_over_late_work();
-        if self.coordinator.queue.len() > 0 {
-            self.borrow_slots();
-            watch_waiting(&self.env, &mut self.agenda);
-        } else if self.coordinator.copies.is_empty()
-            && self.coordinator.takeovers.watched().is_empty()
-            && !self.coordinator.full.is_empty()
-        {
-            // Credits that they might offer now would be wasted.
-            for device in core::mem::take(&mut self.coordinator.full) {
-                if self.peers.is_up(device) {
-                    self.coordinator.want_none(&self.env, &mut self.agenda, device);
-                }
-            }
-        }
     }
 }
 
 impl DeviceChooser<'_> {
     /// The largest supply of each resource that any device has to spare.
-    fn most_there_is(&self) -> ResourceSupply {
-        let takes = self.devices.all().filter(|record| record.capacity.blocked.is_empty());
-        takes.map(|record| ResourceSupply::of(&record.capacity)).fold(ResourceSupply::default(), ResourceSupply::max)
+    fn largest_supply(&self) -> ResourceSupply {
+        let available = self.devices.all().filter(|record| record.capacity.blocked.is_empty());
+        available
+            .map(|record| ResourceSupply::of(&record.capacity))
+            .fold(ResourceSupply::default(), ResourceSupply::max)
     }
 
+    /// Decides about the task at the head of a line.
     fn choose(&self, class: TaskClass, task: TaskId, priority: Priority) -> PlacementDecision {
         let Some(entry) = self.store.get(task) else {
             return PlacementDecision::Wait(StuckReason { answer_of: None, fits_here: false });
         };
         let spec = entry.spec();
 
-        let mut offers = self.offers(task);
-        if let Some(here) = offers.first_mut().filter(|_| self.holder.is_slot_kept_here(self.env, priority)) {
-            here.room = LeaseRoom::Yes;
-        }
-        offers.retain(|offer| offer.candidate.reachable);
-        // Devices that failed this task or crashed with it are avoided while another one fits, even a busy one.
-        if offers.iter().any(|offer| offer.avoid) {
-            // The devices that a holder has named are worth a short wait.
-            let counts = if offers.iter().any(|offer| offer.against & UNNAMED != 0) { fits_soon } else { fits };
-            let least = offers.iter().filter(|offer| counts(spec, &offer.candidate)).map(|offer| offer.against).min();
-            offers.iter_mut().for_each(|offer| offer.avoid = least.is_some_and(|least| offer.against > least));
-        }
-
+        let mut offers = self.online_offers(task, spec, priority);
         let fetches = self.fetches(entry, &offers);
         self.await_devices_with_data(class, &fetches, &mut offers);
         self.skip_slow_devices(task, class, &fetches, &mut offers);
@@ -261,80 +258,89 @@ impl DeviceChooser<'_> {
         let adjustments = self.adjustments(spec, &fetches);
         let held_for = self.reserve_for_more_urgent(&mut offers, priority);
 
-        let best_of = |may: fn(LeaseRoom) -> bool| {
-            let fit = offers.iter().filter(|offer| may(offer.room) && !offer.avoid);
-            pick_adjusted(task, fit.map(|offer| offer.candidate), adjustments)
-        };
-        let lease = |chosen| self.lease_to(class, task, chosen, adjustments);
         let here = offers.iter().find(|offer| offer.candidate.record.device == self.env.me());
         let fits_here = here.is_some_and(|offer| fits(spec, &offer.candidate) && !offer.avoid);
-
-        let Some(best) = best_of(LeaseRoom::may_be) else {
-            // A full device keeps its next free slot for the most urgent task that it knows of (rule 28d).
-            let asked = |offer: &&DeviceOffer<'_>| {
-                offer.room == LeaseRoom::Full
-                    && !offer.avoid
-                    && self.coordinator.account(offer.candidate.record.device).was_asked_below(priority)
-            };
-            let full = offers.iter().filter(asked).filter(|offer| fits(spec, &offer.candidate));
-            let devices: Vec<_> = full.map(|offer| offer.candidate.record.device).collect();
-            let why = StuckReason { answer_of: None, fits_here };
-            return if devices.is_empty() {
-                PlacementDecision::Wait(why)
-            } else {
-                PlacementDecision::Ask { full: devices.len(), devices, why }
-            };
+        let Some(best) = pick_among(task, &offers, adjustments, |offer| offer.room.may_be()) else {
+            return self.ask_full_devices(spec, &offers, priority, StuckReason { answer_of: None, fits_here });
         };
-        let is_best = |offer: &&DeviceOffer<'_>| offer.candidate.record.device == best.device;
-        if offers.iter().find(is_best).is_some_and(|offer| offer.room == LeaseRoom::Yes) {
-            return lease(best);
+
+        let best_offer = offers.iter().find(|offer| offer.candidate.record.device == best.device);
+        if best_offer.is_some_and(|offer| offer.room == LeaseRoom::Yes) {
+            return self.lease_to(class, task, best, adjustments);
         }
 
         // A lease that was handed back because it waited goes where it can start at once.
-        let has_waited = entry.record().resolve().closed.is_some_and(|closed| match closed.close {
-            LeaseEnd::Released(why) => matches!(why, ReleaseReason::Refused { grounds: RefusalGrounds::Busy, .. }),
-            LeaseEnd::Finished(_) => false,
-        });
-        if has_waited {
-            let idle = offers.iter().filter(|offer| offer.room == LeaseRoom::Yes && !offer.avoid);
-            let idle = idle.filter(|offer| self.idle_slots(offer.candidate.record.device) > 0);
-            if let Some(idle) = pick_adjusted(task, idle.map(|offer| offer.candidate), adjustments) {
-                return lease(idle);
-            }
-        }
-
-        // Many coordinators have the same view, and so the same best device. Once that one is full, the view of the
-        // others is just as old: the best of those with credits is good enough. So it is in a large cluster once many
-        // have answered: each device that was not asked yet may look better than it is (rule 19c).
-        let full = offers.iter().filter(|offer| offer.room == LeaseRoom::Full).count();
-        let usable =
-            |offer: &&DeviceOffer<'_>| offer.room == LeaseRoom::Yes && !offer.avoid && fits(spec, &offer.candidate);
-        if (full > 0 || self.peers.is_large() && offers.iter().filter(usable).count() >= ASK_MAX)
-            && let Some(in_hand) = best_of(|room| room == LeaseRoom::Yes)
-            && adjustments.of(in_hand.device) >= adjustments.of(best.device)
+        let can_start = |offer: &DeviceOffer<'_>| {
+            offer.room == LeaseRoom::Yes && self.idle_slots(offer.candidate.record.device) > 0
+        };
+        if was_refused_as_busy(entry)
+            && let Some(idle) = pick_among(task, &offers, adjustments, can_start)
         {
-            return lease(in_hand);
+            return self.lease_to(class, task, idle, adjustments);
         }
 
-        offers.retain(|offer| offer.room == LeaseRoom::Unknown && fits(spec, &offer.candidate));
-        let device = |offer: &DeviceOffer<'_>| offer.candidate.record.device;
-        if full > 0 && fetches.is_empty() {
-            // In an order specific to the task, or all coordinators would ask the same next devices.
-            offers
-                .sort_by_cached_key(|offer| Reverse((adjustments.of(device(offer)), rendezvous(device(offer), task))));
-        } else {
-            let total =
-                |offer: &DeviceOffer<'_>| Reverse(adjustments.net_total(device(offer), score(spec, &offer.candidate)));
-            offers.sort_by_cached_key(|offer| (device(offer) != best.device, total(offer), device(offer)));
+        // Many coordinators have the same view, and so the same best device. Once that device is full, the view of the
+        // other devices is just as old, so the best device with credits is good enough. The same holds in a large
+        // cluster once many devices have answered: each device that was not asked yet may look better than it is (rule
+        // 19c).
+        let full = offers.iter().filter(|offer| offer.room == LeaseRoom::Full).count();
+        if (full > 0 || self.peers.is_large() && count_with_credits(spec, &offers) >= ASK_MAX)
+            && let Some(with_credit) = pick_among(task, &offers, adjustments, |offer| offer.room == LeaseRoom::Yes)
+            && adjustments.of(with_credit.device) >= adjustments.of(best.device)
+        {
+            return self.lease_to(class, task, with_credit, adjustments);
         }
 
         // The task does not take credits elsewhere while the best device may have room, so only that device's answer
-        // matters; or, if credits are reserved for more urgent tasks, the answer that those wait for.
+        // matters. If its credits are reserved for more urgent tasks, the answer that these tasks wait for matters.
         let answer_of = held_for.get(&best.device).copied().or((full == 0).then_some(best.device));
-        PlacementDecision::Ask {
-            devices: offers.iter().map(device).collect(),
-            full,
-            why: StuckReason { answer_of, fits_here },
+        let devices = devices_to_ask(task, offers, adjustments, best.device, full);
+        PlacementDecision::Ask { devices, full, why: StuckReason { answer_of, fits_here } }
+    }
+
+    /// The offers of the devices that are online. A device with objections is avoided only while a better one fits,
+    /// even a busy one.
+    fn online_offers(&self, task: TaskId, spec: &TaskSpec, priority: Priority) -> Vec<DeviceOffer<'_>> {
+        let mut offers = self.offers(task);
+        if self.holder.is_slot_kept_here(self.env, priority)
+            && let Some(here) = offers.first_mut()
+        {
+            here.room = LeaseRoom::Yes;
+        }
+        offers.retain(|offer| offer.candidate.reachable);
+
+        if offers.iter().any(|offer| offer.avoid) {
+            // The devices that a holder has named are worth a short wait.
+            let counts = if offers.iter().any(|offer| offer.against & UNNAMED != 0) { fits_soon } else { fits };
+            let least = offers.iter().filter(|offer| counts(spec, &offer.candidate)).map(|offer| offer.against).min();
+            for offer in &mut offers {
+                offer.avoid = least.is_some_and(|least| offer.against > least);
+            }
+        }
+        offers
+    }
+
+    /// The decision when no device has room. A full device keeps its next free slot for the most urgent task that it
+    /// knows of (rule 28d), so it is asked again if it knows only of less urgent ones.
+    fn ask_full_devices(
+        &self,
+        spec: &TaskSpec,
+        offers: &[DeviceOffer<'_>],
+        priority: Priority,
+        why: StuckReason,
+    ) -> PlacementDecision {
+        let mut devices = Vec::new();
+        for offer in offers.iter().filter(|offer| offer.room == LeaseRoom::Full && !offer.avoid) {
+            let device = offer.candidate.record.device;
+            if self.coordinator.account(device).was_asked_below(priority) && fits(spec, &offer.candidate) {
+                devices.push(device);
+            }
+        }
+
+        if devices.is_empty() {
+            PlacementDecision::Wait(why)
+        } else {
+            PlacementDecision::Ask { full: devices.len(), devices, why }
         }
     }
 
@@ -346,57 +352,47 @@ impl DeviceChooser<'_> {
         to: PickedDevice,
         adjustments: ScoreAdjustments<'_>,
     ) -> PlacementDecision {
-        let (device, ScoreAdjustments { spec, speeds, fetches }) = (to.device, adjustments);
-        match fetches.of(device).and_then(|_| self.task_with_data_at(class, device)) {
-            Some(task) => PlacementDecision::Lease {
-                task,
-                device,
-                score_ppm: to.terms.total() + speeds.bonus(spec, device),
-                fetch: TimeSpan::ZERO,
-            },
-            None => {
-                let fetch = fetches.time(device);
-                PlacementDecision::Lease {
-                    task: head,
-                    device,
-                    score_ppm: adjustments.shown_total(device, to.terms),
-                    fetch,
-                }
-            }
+        let device = to.device;
+        let ScoreAdjustments { spec, speeds, fetches } = adjustments;
+        if fetches.of(device).is_some()
+            && let Some(task) = self.task_with_data_at(class, device)
+        {
+            let score_ppm = to.terms.total() + speeds.bonus(spec, device);
+            return PlacementDecision::Lease { task, device, score_ppm, fetch: TimeSpan::ZERO };
         }
+
+        let score_ppm = adjustments.shown_total(device, to.terms);
+        PlacementDecision::Lease { task: head, device, score_ppm, fetch: fetches.time(device) }
     }
 
-    /// Reserves credits for more urgent tasks that wait for an answer of their best device: if that one is full, they
-    /// go where credits are in hand. Returns the devices whose credits are all reserved, each with the device whose
+    /// Reserves credits for more urgent tasks that wait for an answer of their best device, because they need the
+    /// credits if that device is full. Returns the devices whose credits are all reserved, each with the device whose
     /// answer decides.
     fn reserve_for_more_urgent(
         &self,
         offers: &mut [DeviceOffer<'_>],
         priority: Priority,
     ) -> BTreeMap<DeviceId, DeviceId> {
-        let scale =
+        let order =
             OrderInputs { now: self.env.now(), runs: &self.coordinator.runs, supply: ResourceSupply::default() };
-        let asking = self.coordinator.queue.asking_above(priority, &scale);
+        let asking = self.coordinator.queue.asking_above(priority, &order);
         let mut held = BTreeMap::new();
         if asking.is_empty() {
             return held;
         }
+
         for offer in offers.iter_mut().filter(|offer| offer.room == LeaseRoom::Yes) {
             let device = offer.candidate.record.device;
-            let fit = |asking: &&AskingHead| {
-                self.store
-                    .get(asking.task)
-                    .is_some_and(|entry| fits(entry.spec(), &PlacementCandidate::new(offer.candidate.record)))
-            };
-            let waiting: Vec<_> = asking.iter().filter(fit).collect();
-            let in_hand = if device == self.env.me() {
+            let candidate = PlacementCandidate::new(offer.candidate.record);
+            let waiting: Vec<_> = asking.iter().filter(|head| self.task_fits(head.task, &candidate)).collect();
+            let credits = if device == self.env.me() {
                 // This device accepts no work beyond its slots after a long task was leased to it.
                 self.window.local_room().min(self.idle_slots(device))
             } else {
                 self.coordinator.account(device).credit(self.env.now())
             };
             if let Some(first) = waiting.first()
-                && waiting.iter().map(|asking| asking.len).sum::<usize>() >= in_hand as usize
+                && waiting.iter().map(|head| head.len).sum::<usize>() >= credits as usize
             {
                 offer.room = LeaseRoom::Asked;
                 held.insert(device, first.of);
@@ -404,6 +400,61 @@ impl DeviceChooser<'_> {
         }
         held
     }
+
+    /// Whether a task has a record here, and fits a device.
+    pub(super) fn task_fits(&self, task: TaskId, candidate: &PlacementCandidate<'_>) -> bool {
+        self.store.get(task).is_some_and(|entry| fits(entry.spec(), candidate))
+    }
+}
+
+/// The best of the eligible devices that are not avoided.
+fn pick_among(
+    task: TaskId,
+    offers: &[DeviceOffer<'_>],
+    adjustments: ScoreAdjustments<'_>,
+    is_eligible: impl Fn(&DeviceOffer<'_>) -> bool,
+) -> Option<PickedDevice> {
+    let eligible = offers.iter().filter(|offer| !offer.avoid && is_eligible(offer));
+    pick_adjusted(task, eligible.map(|offer| offer.candidate), adjustments)
+}
+
+/// The number of devices to which a task could be leased at once.
+fn count_with_credits(spec: &TaskSpec, offers: &[DeviceOffer<'_>]) -> usize {
+    offers.iter().filter(|offer| offer.room == LeaseRoom::Yes && !offer.avoid && fits(spec, &offer.candidate)).count()
+}
+
+/// Whether a busy device has handed back the task's latest lease.
+fn was_refused_as_busy(entry: &RecordEntry) -> bool {
+    entry.record().resolve().closed.is_some_and(|closed| {
+        matches!(closed.close, LeaseEnd::Released(ReleaseReason::Refused { grounds: RefusalGrounds::Busy, .. }))
+    })
+}
+
+/// The devices that fit a task and have not been asked for credits, in the order in which to ask them. `full` devices
+/// have answered that they are full.
+fn devices_to_ask(
+    task: TaskId,
+    mut offers: Vec<DeviceOffer<'_>>,
+    adjustments: ScoreAdjustments<'_>,
+    best: DeviceId,
+    full: usize,
+) -> Vec<DeviceId> {
+    let ScoreAdjustments { spec, fetches, .. } = adjustments;
+    offers.retain(|offer| offer.room == LeaseRoom::Unknown && fits(spec, &offer.candidate));
+
+    if full > 0 && fetches.is_empty() {
+        // The order is specific to the task, or all coordinators would ask the same devices next.
+        offers.sort_by_cached_key(|offer| {
+            let device = offer.candidate.record.device;
+            Reverse((adjustments.of(device), rendezvous(device, task)))
+        });
+    } else {
+        offers.sort_by_cached_key(|offer| {
+            let device = offer.candidate.record.device;
+            (device != best, Reverse(adjustments.net_total(device, score(spec, &offer.candidate))), device)
+        });
+    }
+    offers.iter().map(|offer| offer.candidate.record.device).collect()
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //! [`may_rerun`] says which devices are permitted; this module only chooses the moment.
 
 use super::crash::crashes;
-use super::faults::{faults, traits_of};
+use super::faults::{DevicePenalties, faults, traits_of};
 use super::jobs::{is_too_small, memory_needs};
 use super::next_action::{DecisionInputs, LOSS_PAUSE, LOSSES_FREE, NextAction};
 use super::siblings::SiblingEvidence;
@@ -38,28 +38,26 @@ pub(super) struct PendingRerun {
 
 impl PendingRerun {
     pub(super) fn of(env: &LocalContext, devices: &DeviceRecords, entry: &RecordEntry) -> Option<Self> {
-        let (spec, record) = (entry.spec(), entry.record());
+        let spec = entry.spec();
+        let record = entry.record();
         let state = record.resolve();
-        let counts = |lease: &&LeasedFact| {
-            lease.epoch > state.floor
-                && lease.copy_of.is_none()
-                && match record.close_of(lease) {
-                    Some(LeaseEnd::Released(why)) => {
-                        !matches!(why, ReleaseReason::Refused { .. } | ReleaseReason::Stale)
-                    }
-                    Some(LeaseEnd::Finished(it)) => !it.waits_for_data() && it.cause() != Some(RerunCause::NotStarted),
-                    None => true,
-                }
-        };
-        state.lease.filter(|_| state.settled.is_none())?;
-        let lease = record.leases().filter(counts).max_by_key(|lease| lease.epoch)?;
+        if state.lease.is_none() || state.settled.is_some() {
+            return None;
+        }
+
+        let originals = record.leases().filter(|lease| lease.epoch > state.floor && lease.copy_of.is_none());
+        let lease = originals.filter(|lease| may_have_started(record, lease)).max_by_key(|lease| lease.epoch)?;
         let outcome = record.outcome(lease.epoch).filter(|outcome| !outcome.is_ok())?;
 
         let traits = traits_of(env, entry);
-        let of_job = || traits.wants_second_try.then(|| RerunCause::FailureInJob.into());
+        let mark = match outcome.rerun_mark() {
+            Some(mark) => mark,
+            None if traits.wants_second_try => RerunCause::FailureInJob.into(),
+            None => return None,
+        };
         Some(Self {
             epoch: lease.epoch,
-            mark: outcome.rerun_mark().or_else(of_job)?,
+            mark,
             traits,
             is_retried: is_retried(spec, lease, outcome),
             was_sandboxed: were_failures_sandboxed(record, devices),
@@ -81,6 +79,17 @@ impl PendingRerun {
     }
 }
 
+/// Whether the holder of a lease may have started its attempt.
+fn may_have_started(record: &FactRecord, lease: &LeasedFact) -> bool {
+    match record.close_of(lease) {
+        Some(LeaseEnd::Released(why)) => !matches!(why, ReleaseReason::Refused { .. } | ReleaseReason::Stale),
+        Some(LeaseEnd::Finished(outcome)) => {
+            !outcome.waits_for_data() && outcome.cause() != Some(RerunCause::NotStarted)
+        }
+        None => true,
+    }
+}
+
 /// Whether all attempts of this round that started and failed are known to have run in a sandbox.
 pub(crate) fn were_failures_sandboxed(record: &FactRecord, devices: &DeviceRecords) -> bool {
     let mut started = record.failures().filter(|(_, outcome)| outcome.has_started());
@@ -97,14 +106,21 @@ fn is_retried(spec: &TaskSpec, lease: &LeasedFact, outcome: &AttemptOutcome) -> 
 /// Whether another device may run a task that has failed on one.
 #[derive(PartialEq)]
 enum AlternativeDevice {
-    /// One fits and has not been tried.
+    /// A device fits and has not been tried.
     Ready,
-    /// One would fit, but has been silent for a moment, or has just handed the task back.
+    /// A device would fit, but has been silent for a moment, or has just handed the task back.
     Silent,
-    /// One would fit, but is overloaded or installs the software; or its link or that of this device is down.
+    /// A device would fit, but is overloaded or installs the software; or its link or this device's link is down.
     Absent,
-    /// None.
+    /// No other device is worth a try.
     No,
+}
+
+/// Whether a device that has just refused a task counts as unfit.
+#[derive(Clone, Copy, PartialEq)]
+enum Refusals {
+    Count,
+    Ignore,
 }
 
 impl DecisionInputs<'_> {
@@ -116,7 +132,7 @@ impl DecisionInputs<'_> {
         outcome: &AttemptOutcome,
     ) -> NextAction {
         use RerunCause as Cause;
-        let (spec, ended) = (self.entry.spec(), self.entry.seen().end());
+        let ended = self.entry.seen().end();
         let fail = || NextAction::fail(closed.epoch, outcome);
         let is_lost_too_often = lease.losses >= self.env.config().releases_max;
 
@@ -127,7 +143,7 @@ impl DecisionInputs<'_> {
                 Some(self.with_more_memory().unwrap_or_else(fail))
             }
             Some(Cause::Kill | Cause::SuspectedKill | Cause::OutOfMemory | Cause::SuspectedMemory) => {
-                Some(self.after_kill().filter(|_| !is_lost_too_often).unwrap_or_else(fail))
+                Some(if is_lost_too_often { fail() } else { self.after_kill().unwrap_or_else(fail) })
             }
             Some(Cause::PassedOn | Cause::AwaitsProgram | Cause::Placeholder | Cause::Fallback) => {
                 let pause = TimeSpan(LOSS_PAUSE.0 * u64::from(lease.losses.saturating_sub(LOSSES_FREE)));
@@ -136,12 +152,19 @@ impl DecisionInputs<'_> {
             Some(cause) => self.on_other_device(cause),
             None => None,
         };
-        let retried = || {
-            let has_served = is_replica(spec) && outcome.run > spec.retry.max_delay;
-            let delay = if has_served { spec.retry.base_delay } else { spec.retry.delay(self.task, lease.attempt) };
-            is_retried(spec, lease, outcome).then(|| self.lease_from(ended + delay))
-        };
-        moved.or_else(retried).or_else(|| self.on_other_device(Cause::FailureInJob)).unwrap_or_else(fail)
+        moved
+            .or_else(|| self.retry_by_policy(lease, outcome))
+            .or_else(|| self.on_other_device(Cause::FailureInJob))
+            .unwrap_or_else(fail)
+    }
+
+    /// The retry after its delay; `None` if the task's retry policy does not cover the failure.
+    fn retry_by_policy(&self, lease: &LeasedFact, outcome: &AttemptOutcome) -> Option<NextAction> {
+        let spec = self.entry.spec();
+        let ended = self.entry.seen().end();
+        let has_served = is_replica(spec) && outcome.run > spec.retry.max_delay;
+        let delay = if has_served { spec.retry.base_delay } else { spec.retry.delay(self.task, lease.attempt) };
+        is_retried(spec, lease, outcome).then(|| self.lease_from(ended + delay))
     }
 
     /// Fails a task that is due for a lease, if it must not run again on any device that could run it.
@@ -157,7 +180,7 @@ impl DecisionInputs<'_> {
         self.peers.members().may_run(record.device) && could_run(self.entry.spec(), record)
     }
 
-    /// `None` if the task has reached its crash limit.
+    /// The next step after a kill; `None` if the task has reached its crash limit.
     fn after_kill(&self) -> Option<NextAction> {
         let record = self.entry.record();
         let kills = faults(record).filter(|(_, cause)| cause.is_kill()).count() + crashes(self.env, self.peers, record);
@@ -169,11 +192,13 @@ impl DecisionInputs<'_> {
         (limit == 0 || kills < limit).then(|| self.lease_from(due))
     }
 
-    /// `None` if no device has as much memory as the task needs (rule 24g).
+    /// The next step after a lack of memory; `None` if no device has as much as the task needs (rule 24g).
     fn with_more_memory(&self) -> Option<NextAction> {
-        let (now, needs) = (self.env.now(), Vec::from_iter(memory_needs(self.entry.record())));
+        let now = self.env.now();
+        let needs = Vec::from_iter(memory_needs(self.entry.record()));
         let large = self.devices.all().filter(|record| !is_too_small(record, &needs) && self.could_run(record));
         let large: Vec<_> = large.map(|record| record.device).collect();
+
         if large.iter().any(|device| self.is_online(*device)) {
             return Some(NextAction::Lease);
         }
@@ -181,9 +206,11 @@ impl DecisionInputs<'_> {
             .then(|| NextAction::Wait(now + self.env.config().dead))
     }
 
-    /// `None` if no other device can do better.
+    /// The next step toward a try on another device; `None` if no other device can do better.
     fn on_other_device(&self, cause: RerunCause) -> Option<NextAction> {
-        let (now, ended, dead) = (self.env.now(), self.entry.seen().end(), self.env.config().dead);
+        let now = self.env.now();
+        let ended = self.entry.seen().end();
+        let dead = self.env.config().dead;
         let siblings = match cause {
             RerunCause::FailureInJob => {
                 Some(self.coordinator.siblings.evidence(self.env, self.entry).filter(SiblingEvidence::may_move)?)
@@ -206,7 +233,7 @@ impl DecisionInputs<'_> {
             (AlternativeDevice::Silent, None) => return (now < ended + dead).then_some(NextAction::Wait(ended + dead)),
             (AlternativeDevice::Absent, None) => cause != RerunCause::SuspectedDevice,
         };
-        // Nothing happens when the wait is over, so look again.
+        // No event marks the end of the wait, so the task is evaluated again.
         waits.then_some(NextAction::Wait(now + dead))
     }
 
@@ -214,9 +241,11 @@ impl DecisionInputs<'_> {
         device == self.env.me() || self.peers.is_up(device)
     }
 
-    /// Whether other devices may run the task without this one: it came from them, went to them, or is theirs to submit.
+    /// Whether other devices may run the task without this device: it came from them, went to them, or is a scheduled
+    /// run that they may submit themselves.
     fn may_run_elsewhere(&self) -> bool {
-        let (me, spec) = (self.env.me(), self.entry.spec());
+        let me = self.env.me();
+        let spec = self.entry.spec();
         let is_scheduled = spec.idempotency_key.as_ref().is_some_and(|key| key.starts_with(RUN_KEY_PREFIX));
         let has_left = self.entry.record().leases().any(|lease| lease.to != me);
         !is_replica(spec) && (is_scheduled || has_left || self.entry.acceptors().any(|by| by != me))
@@ -225,34 +254,44 @@ impl DecisionInputs<'_> {
     /// Whether another device should be tried: placement would choose one that was not at fault with the task.
     fn other_device(&self) -> AlternativeDevice {
         let objections = self.coordinator.objections(self.env, self.peers, self.devices, self.entry);
-        let is_best_new = |counts_refusals: bool, fits: Fits, may: &dyn Fn(DeviceId) -> bool| {
-            objections.is_best_untried(self.devices.all().filter(|record| {
-                let refused = objections.bars(record) || counts_refusals && objections.past().is_refused_by(record);
-                let may_run = self.peers.members().may_run(record.device);
-                let candidate = PlacementCandidate { refused, may_run, ..PlacementCandidate::new(record) };
-                may(record.device) && fits(self.entry.spec(), &candidate)
-            }))
-        };
-        let peer = |device| self.peers.get(device);
-        let is_not_lost = |device| {
-            device == self.env.me()
-                || peer(device).is_some_and(|peer| !matches!(peer.life(), PeerLiveness::Lost { .. }))
-        };
+        let is_online = |device| self.is_online(device);
         let is_left_to_others = self.peers.hears_nobody() && self.may_run_elsewhere();
         let is_awaited = |since| self.env.now() < since + ABSENCE_MAX || is_left_to_others;
+        let may_return = |device| self.peers.get(device).and_then(PeerSession::silent_since).is_some_and(is_awaited);
 
-        if is_best_new(true, fits, &|device| self.is_online(device)) {
+        if self.would_pick_untried(&objections, Refusals::Count, fits, is_online) {
             AlternativeDevice::Ready
-        } else if is_best_new(false, fits, &is_not_lost) {
+        } else if self.would_pick_untried(&objections, Refusals::Ignore, fits, |device| self.is_not_lost(device)) {
             AlternativeDevice::Silent
-        } else if is_best_new(true, fits, &|device| {
-            peer(device).and_then(PeerSession::silent_since).is_some_and(is_awaited)
-        }) || is_best_new(true, fits_soon, &|device| self.is_online(device))
+        } else if self.would_pick_untried(&objections, Refusals::Count, fits, may_return)
+            || self.would_pick_untried(&objections, Refusals::Count, fits_soon, is_online)
         {
             AlternativeDevice::Absent
         } else {
             AlternativeDevice::No
         }
+    }
+
+    /// Whether the best of the eligible devices that fit is one that was not at fault with the task.
+    fn would_pick_untried(
+        &self,
+        objections: &DevicePenalties<'_>,
+        refusals: Refusals,
+        fits: Fits,
+        is_eligible: impl Fn(DeviceId) -> bool,
+    ) -> bool {
+        objections.is_best_untried(self.devices.all().filter(|record| {
+            let refused =
+                objections.bars(record) || refusals == Refusals::Count && objections.past().is_refused_by(record);
+            let may_run = self.peers.members().may_run(record.device);
+            let candidate = PlacementCandidate { refused, may_run, ..PlacementCandidate::new(record) };
+            is_eligible(record.device) && fits(self.entry.spec(), &candidate)
+        }))
+    }
+
+    fn is_not_lost(&self, device: DeviceId) -> bool {
+        device == self.env.me()
+            || self.peers.get(device).is_some_and(|peer| !matches!(peer.life(), PeerLiveness::Lost { .. }))
     }
 }
 

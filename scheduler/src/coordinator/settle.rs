@@ -1,6 +1,7 @@
 //! Carries out the coordinator's next step. A decision is a fact, written once and never derived again (rules 7, 24,
 //! 25).
 
+use super::coordinated::CountedLease;
 use super::faults::{learn_needs, traits_of};
 use super::locality::learn_data;
 use super::next_action::NextAction;
@@ -10,7 +11,7 @@ use crate::device::DeviceRecords;
 use crate::effect::SchedulerEvent;
 use crate::id::{DeviceId, TaskId};
 use crate::queue::{SubmitterShare, TaskClass};
-use crate::record::{Fact, FactRecord, LeasedFact, SettledFact, TaskVerdict};
+use crate::record::{Fact, FactRecord, SettledFact, TaskVerdict};
 use crate::service::is_replica;
 use crate::session::PeerSessions;
 use crate::store::{RecordEntry, RecordStore};
@@ -31,18 +32,19 @@ impl Coordinator {
     ) {
         let Some(entry) = store.get_mut(task) else { return };
         let state = entry.record().resolve();
-        let counts = |lease: &&LeasedFact| {
-            lease.by == env.me()
+        let leases = [(state.lease, state.closed), (state.copy, state.copy_closed)].map(|(lease, closed)| {
+            let lease = lease?;
+            let counts = closed.is_none()
+                && lease.by == env.me()
                 && state.settled.is_none()
-                && (lease.to == env.me() || peers.inc_of(lease.to) == Some(lease.to_inc))
-        };
-        let open = [state.lease.filter(|_| state.closed.is_none()), state.copy.filter(|_| state.copy_closed.is_none())];
-        let now = open.map(|lease| lease.filter(counts).map(|lease| (lease.to, lease_hash(task, lease.epoch))));
-        if !self.recount(env, entry, task, now) {
+                && (lease.to == env.me() || peers.inc_of(lease.to) == Some(lease.to_inc));
+            counts.then(|| CountedLease { holder: lease.to, hash: lease_hash(task, lease.epoch) })
+        });
+        if !self.recount(env, entry, task, leases) {
             return;
         }
 
-        let mut holders = now.into_iter().flatten().map(|(device, _)| device).filter(|device| *device != env.me());
+        let mut holders = leases.into_iter().flatten().map(|lease| lease.holder).filter(|device| *device != env.me());
         if holders.any(|device| self.waiting_at(devices, device) > 0) {
             watch_waiting(env, agenda);
         }
@@ -54,27 +56,29 @@ impl Coordinator {
         env: &LocalContext,
         entry: &mut RecordEntry,
         task: TaskId,
-        now: [Option<(DeviceId, u64)>; 2],
+        leases: [Option<CountedLease>; 2],
     ) -> bool {
-        let before = core::mem::replace(&mut entry.coordinated_mut().counted, now);
-        if before == now {
+        let before = core::mem::replace(&mut entry.coordinated_mut().counted, leases);
+        if before == leases {
             return false;
         }
-        if now.contains(&None) {
+        if leases.contains(&None) {
             self.end_backup(env.now(), task, entry);
         }
 
         let task_type = &entry.spec().task_type;
-        for (device, hash) in before.into_iter().filter(|lease| !now.contains(lease)).flatten() {
+        let ended = before.into_iter().filter(|lease| !leases.contains(lease)).flatten();
+        for CountedLease { holder: device, hash } in ended {
             let took = self.leased.remove(&(device, task)).unwrap_or_default();
             self.account_mut(device).close(hash, took);
             self.siblings.note_closed(device, task);
             self.sightings.closed(env, entry, device);
-            self.note_arrival(env, entry, (device, task));
+            self.note_arrival(env, entry, device, task);
             self.changed_devices.insert(device);
         }
 
-        for (device, hash) in now.into_iter().filter(|lease| !before.contains(lease)).flatten() {
+        let begun = leases.into_iter().filter(|lease| !before.contains(lease)).flatten();
+        for CountedLease { holder: device, hash } in begun {
             if !is_replica(entry.spec()) {
                 self.runs.begins(task_type, entry.coordinated().size(), device, env.now());
             }
@@ -110,8 +114,10 @@ impl Coordinator {
         let Some(entry) = store.get_mut(task) else { return };
         learn_needs(env, entry);
         learn_data(env, entry);
+
         let entry = &store.entries()[&task];
         self.note_job(env, store, entry);
+
         let kept_from = self.kept_from(env, peers, devices, entry);
         // While the task waits, a device may turn out to have crashed with it.
         if !self.queue.contains(task) || !kept_from.is_empty() {
@@ -120,35 +126,38 @@ impl Coordinator {
             let class = TaskClass::of(entry.spec(), share, &kept_from).sized(entry.coordinated().size(), job);
             let class = class.in_job(traits_of(env, entry).job);
             self.queue.insert(task, entry.spec(), class, entry.seen().record(), env.now());
-            self.beside.extend(crate::service::is_beside(entry.spec()).then_some(task));
+            if crate::service::is_beside(entry.spec()) {
+                self.beside.insert(task);
+            }
         }
     }
 }
 
 impl Scheduler {
-    /// Does what this device should do now about a task.
+    /// Carries out this device's next step as the coordinator of a task.
     pub(crate) fn coordinate(&mut self, task: TaskId) {
         let Self { env, agenda, store, peers, devices, coordinator, .. } = self;
         coordinator.count_leases(env, peers, devices, store, agenda, task);
         self.ask_in_place_of_others(task);
+
         let Some(entry) = self.store.get(task) else { return };
-        let duty = self.case(task, entry).duty();
+        let action = self.decision_inputs(task, entry).next_action();
         let awaits = entry.coordinated().awaits;
 
-        if !matches!(duty, NextAction::Copy { .. }) {
+        if !matches!(action, NextAction::Copy { .. }) {
             self.coordinator.copies.remove(task);
         }
-        if !matches!(duty, NextAction::Watch(_)) {
+        if !matches!(action, NextAction::Watch(_)) {
             self.coordinator.takeovers.unwatch(task);
         }
-        if duty != NextAction::Lease {
+        if action != NextAction::Lease {
             self.coordinator.queue.remove(task);
         }
-        if awaits && !matches!(duty, NextAction::Await | NextAction::RecordDependencies(_)) {
+        if awaits && !matches!(action, NextAction::Await | NextAction::RecordDependencies(_)) {
             self.coordinator.awaits.stop(&mut self.store, task);
         }
 
-        match duty {
+        match action {
             NextAction::Nothing => self.agenda.clear(TimerKind::Task(task)),
             NextAction::Wait(until) => self.agenda.set(TimerKind::Task(task), until),
             NextAction::Await => {
@@ -156,7 +165,9 @@ impl Scheduler {
                 coordinator.awaits.start(env, store, replication, agenda, task);
             }
             NextAction::RecordDependencies(done) => {
-                done.into_iter().for_each(|done| self.write(task, Fact::DepDone(done)))
+                for dependency in done {
+                    self.write(task, Fact::DepDone(dependency));
+                }
             }
             NextAction::Lease => {
                 let Self { env, agenda, store, peers, devices, coordinator, .. } = self;
@@ -174,7 +185,9 @@ impl Scheduler {
             NextAction::Settle(verdict) => self.settle(task, verdict),
             NextAction::AwaitCopy(until) => {
                 self.agenda.set(TimerKind::Task(task), until);
-                self.store.get_mut(task).into_iter().for_each(|entry| entry.coordinated_mut().copy_due = until);
+                if let Some(entry) = self.store.get_mut(task) {
+                    entry.coordinated_mut().copy_due = until;
+                }
             }
             NextAction::Commit(committed) => {
                 let now = self.env.now();
@@ -187,12 +200,13 @@ impl Scheduler {
         }
     }
 
+    /// Writes the decision about how a task ended, in a term that outranks any earlier decision.
     pub(crate) fn settle(&mut self, task: TaskId, verdict: TaskVerdict) {
         let Some(entry) = self.store.get(task) else { return };
         let state = entry.record().resolve();
-        let seen = state.settled.map_or(0, |settled| settled.term.saturating_add(1));
+        let above_settled = state.settled.map_or(0, |settled| settled.term.saturating_add(1));
         let fenced = state.fence.map_or(0, |lease| lease.epoch.term());
-        let term = self.peers.term().max(fenced).max(seen).max(SettledFact::BY_HOLDER + 1);
+        let term = self.peers.term().max(fenced).max(above_settled).max(SettledFact::BY_HOLDER + 1);
         let by = self.env.me();
         let by_inc = self.env.inc();
         let round = state.round;
@@ -201,7 +215,7 @@ impl Scheduler {
         if let Some(other) = outbid.filter(|other| self.peers.is_up(*other))
             && let Some(entry) = self.store.get_mut(task)
         {
-            // With the same facts it would not have acted: it lacks some that it has acknowledged.
+            // With the same facts the other device would not have decided, so it lacks some that it has acknowledged.
             entry.replicas_mut().doubt(other);
         }
 
@@ -209,19 +223,21 @@ impl Scheduler {
     }
 }
 
-/// The alert for a task that this device decided to fail after its last attempt. Tasks that failed only because of a
-/// dependency had no attempt, and the alert was about that one.
+/// The alert for a task that this device decided to fail after its last attempt. A task that failed only because of a
+/// dependency gets none: it had no attempt, and the dependency has its own alert.
 pub(crate) fn alert(me: DeviceId, task: TaskId, record: &FactRecord) -> Option<SchedulerEvent> {
     let state = record.resolve();
     let verdict = &state.settled.filter(|settled| settled.by == me)?.verdict;
-    let told = state.outcome.and_then(|outcome| outcome.error.as_ref()).map(|(_, message)| message.clone());
     let (class, message) = match verdict {
         TaskVerdict::Failed { class: ErrorClass::DependencyFailed, .. }
         | TaskVerdict::Result(_)
-        | TaskVerdict::Cancelled => None,
-        TaskVerdict::Failed { class, message, .. } => Some((*class, message.clone())),
-        TaskVerdict::Timeout(_) => Some((ErrorClass::Timeout, told.unwrap_or_default())),
-    }?;
+        | TaskVerdict::Cancelled => return None,
+        TaskVerdict::Failed { class, message, .. } => (*class, message.clone()),
+        TaskVerdict::Timeout(_) => {
+            let error = state.outcome.and_then(|outcome| outcome.error.as_ref());
+            (ErrorClass::Timeout, error.map(|(_, message)| message.clone()).unwrap_or_default())
+        }
+    };
     Some(SchedulerEvent::Alert { task, class, message, attempts: state.lease.map_or(0, |lease| lease.attempt) })
 }
 
@@ -229,6 +245,7 @@ pub(crate) fn alert(me: DeviceId, task: TaskId, record: &FactRecord) -> Option<S
 mod tests {
     use super::*;
     use crate::id::Epoch;
+    use crate::record::LeasedFact;
     use crate::task::TaskSpec;
     use alloc::sync::Arc;
 

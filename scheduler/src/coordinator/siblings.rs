@@ -19,7 +19,8 @@ const FAILURES_MAX: u32 = 3;
 const FIRST_FAILURES: u32 = 2;
 /// Most devices that try one command. A record keeps only a few outcomes (rule 9).
 const TRIES_MAX: usize = 4;
-/// A device stays in a job while it has this many successes for each wrong failure: some commands fail by chance.
+/// A device stays in a job while it has this many successes for each of its `wrong_failures`, because some commands
+/// fail by chance.
 const SUCCESSES_PER_WRONG_FAILURE: u32 = 10;
 /// A command that arrives this long after the end of all others belongs to another run of the job.
 const RUN_GAP: TimeSpan = TimeSpan::from_secs(1);
@@ -72,7 +73,7 @@ fn is_plain_failure(outcome: &AttemptOutcome) -> bool {
     matches!(outcome.error, Some((ErrorClass::Task, _))) && outcome.is_measurement() && !outcome.is_over_own_limit()
 }
 
-/// The devices with such a failure since the task was submitted or retried.
+/// The devices on which a task has failed without a known cause, since it was submitted or retried.
 fn plain_failures(record: &FactRecord) -> impl Iterator<Item = DeviceId> {
     record.failures().filter(|(_, outcome)| is_plain_failure(outcome)).map(|(device, _)| device)
 }
@@ -103,13 +104,15 @@ impl SiblingOutcomes {
     pub(super) fn learn(
         &mut self,
         now: MonoTime,
-        (id, entry): (u64, &RecordEntry),
+        id: u64,
+        entry: &RecordEntry,
         holder: DeviceId,
         outcome: &AttemptOutcome,
     ) -> bool {
         if outcome.waits_for_data() || matches!(outcome.cause(), Some(RerunCause::PassedOn | RerunCause::Fallback)) {
             return false;
         }
+
         if self.jobs.len() >= JOBS_MAX
             && !self.jobs.contains_key(&id)
             && let Some((&oldest, _)) = self.jobs.iter().min_by_key(|(_, job)| job.last_end)
@@ -137,27 +140,29 @@ impl SiblingOutcomes {
         is_news
     }
 
-    /// Forgets an earlier run of a job whose command arrives while none runs: the user may have fixed something.
+    /// Forgets an earlier run of a job when a command arrives while no other runs: the user may have fixed something.
     pub(super) fn begin_run(&mut self, job: u64, entry: &RecordEntry) {
         if self.jobs.get(&job).is_some_and(|earlier| entry.seen().round() > earlier.last_end + RUN_GAP) {
             self.jobs.remove(&job);
         }
     }
 
-    /// `None` unless a command of the task's job has failed.
+    /// The evidence for a task with a record here; `None` unless a command of its job has failed.
     pub(super) fn evidence(&self, env: &LocalContext, entry: &RecordEntry) -> Option<SiblingEvidence<'_>> {
         self.evidence_for(|| traits_of(env, entry), entry.spec(), entry.record())
     }
 
-    /// The same for any task.
+    /// Like [`Self::evidence`], for any task.
     pub(super) fn evidence_for(
         &self,
         traits: impl FnOnce() -> TaskTraits,
         spec: &TaskSpec,
         record: &FactRecord,
     ) -> Option<SiblingEvidence<'_>> {
-        // Finding the job takes longer.
-        self.jobs.values().find(|job| job.has_failures)?;
+        // Reading the traits to find the job takes longer than this check.
+        if !self.jobs.values().any(|job| job.has_failures) {
+            return None;
+        }
         let traits = traits();
         let job = self.jobs.get(&traits.job?).filter(|job| job.has_failures)?;
 

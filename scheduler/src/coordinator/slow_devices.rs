@@ -29,12 +29,12 @@ const MORE: u64 = 4;
 /// work it was given is done.
 const EACH_MAX: u32 = 64;
 
-/// Shorter tasks are counted in so many parts of the task that is placed.
+/// Shorter tasks are counted in fractions of the task that is placed; this is the denominator.
 const PARTS: u64 = 64;
 
 /// The waiting work, measured in tasks like the one that is placed.
 struct WorkLeft {
-    /// The tasks that take about as long, or longer, with that one.
+    /// The tasks that take about as long or longer, including the task that is placed.
     alike: u64,
     /// The commands of its job with smaller inputs, in [`PARTS`].
     shorter: u64,
@@ -43,9 +43,39 @@ struct WorkLeft {
 /// Slots that become free at the same time.
 struct SlotGroup {
     count: u32,
+    /// The time until they are free, microseconds.
     wait: u64,
     /// How long the task would run in one of them.
     takes: u64,
+}
+
+/// When the slots of all devices would complete a task. Times are microseconds from now.
+struct SlotForecast {
+    slots: Vec<SlotGroup>,
+    /// For each offer, the earliest end of the task on its device; `None` if the task gets no slot there.
+    ends: Vec<Option<u64>>,
+}
+
+impl SlotForecast {
+    /// The work that all slots together complete before `end`, if each task counts as `parts`.
+    fn done_before(&self, end: u64, parts: u64) -> u64 {
+        let by_group = self.slots.iter().map(|group| {
+            let per_slot = end.saturating_sub(group.wait + 1).saturating_mul(parts) / group.takes;
+            per_slot.saturating_mul(group.count.into())
+        });
+        by_group.fold(0, u64::saturating_add)
+    }
+
+    /// The earliest of the devices' ends before which all the work that is left would be done.
+    fn first_late_end(&self, left: &WorkLeft) -> Option<u64> {
+        // Shorter tasks fill the gaps that the others leave.
+        let all_parts = left.alike.saturating_mul(PARTS).saturating_add(left.shorter);
+        let is_needed = |end: &u64| self.done_before(*end, 1) < left.alike || self.done_before(*end, PARTS) < all_parts;
+
+        let mut ends: Vec<_> = self.ends.iter().flatten().copied().collect();
+        ends.sort_unstable();
+        ends.get(ends.partition_point(is_needed)).copied()
+    }
 }
 
 impl Coordinator {
@@ -55,12 +85,12 @@ impl Coordinator {
         open.map(|((_, task), _)| *task).filter(move |task| self.takeovers.delivers_since(device, *task).is_none())
     }
 
-    /// The expected duration of all these leases.
+    /// The expected duration of the open leases to a device, microseconds.
     fn work_at(&self, device: DeviceId) -> u64 {
         self.account(device).work().0
     }
 
-    /// Whether so many of them are for tasks of at least this priority.
+    /// Whether at least `count` of the leases to a device are for tasks of at least this priority.
     fn has_leases(&self, store: &RecordStore, device: DeviceId, count: u32, priority: Priority) -> bool {
         let is_ahead = |task: &TaskId| store.get(*task).is_some_and(|entry| entry.spec().priority >= priority);
         self.leased_to(device).filter(is_ahead).take(count as usize).count() == count as usize
@@ -77,9 +107,12 @@ impl DeviceChooser<'_> {
         offers: &mut [DeviceOffer<'_>],
     ) {
         let Some(entry) = self.store.get(task) else { return };
-        let (queue, runs, now) = (&self.coordinator.queue, &self.coordinator.runs, self.env.now());
-        let (spec, traits) = (entry.spec(), traits_of(self.env, entry));
+        let Coordinator { queue, runs, .. } = self.coordinator;
+        let now = self.env.now();
+        let spec = entry.spec();
+        let traits = traits_of(self.env, entry);
         self.skip_late_devices(entry, class, offers);
+
         // A single task that has just come takes any free core: somebody may be waiting for it.
         let is_single = spec.batch.is_none() && !queue.may_go_last(task, ASK_PATIENCE, now);
         let fetches_matter = offers.iter().any(|offer| fetches.time(offer.candidate.record.device) >= FETCH_MIN)
@@ -90,6 +123,7 @@ impl DeviceChooser<'_> {
         {
             return;
         }
+
         let takes_any_core = is_single && !traits.is_job_command;
         let place = traits.awaited;
         if spec.batch.is_some() || place.is_some() {
@@ -99,19 +133,21 @@ impl DeviceChooser<'_> {
         if !offers.iter().any(|offer| offer.room.may_be()) {
             return;
         }
-        // The work of all devices while the slowest does one task: if more tasks are left, there is enough for
-        // everybody.
+
+        // If more tasks are left than all devices complete while the slowest does one, there is enough work for every
+        // device.
         let paces: Vec<DevicePace> = offers.iter().map(|offer| self.next_pace(spec, offer)).collect();
         let (Some(fastest), Some(slowest)) = (paces.iter().min(), paces.iter().max()) else { return };
-        let meanwhile =
+        let done_meanwhile =
             offers.iter().zip(&paces).map(|(offer, pace)| slowest.relative_throughput(*pace, slots_of(offer)));
-        let WorkLeft { alike, shorter } = self.work_left(entry, class, place, usual);
-        let left = alike.saturating_add(shorter / PARTS);
-        if !fetches_matter && meanwhile.fold(0, u64::saturating_add) < left {
+        let left = self.work_left(entry, class, place, usual);
+        let tasks_left = left.alike.saturating_add(left.shorter / PARTS);
+        if !fetches_matter && done_meanwhile.fold(0, u64::saturating_add) < tasks_left {
             return;
         }
-        // Only now for tasks outside a batch: the more devices have room, the likelier is one that has the task's type
-        // warm.
+
+        // A task outside a batch skips busy devices only this late: the more devices have room, the likelier it is that
+        // one of them has the task's type warm.
         self.skip_busy_devices(entry, fetches, offers, |_| true);
         // Examining all running attempts is costly, and among equally fast devices a free one finishes first anyway.
         if !fetches_matter
@@ -119,40 +155,51 @@ impl DeviceChooser<'_> {
         {
             return;
         }
-        let backlog = self.coordinator.transfers.backlog(now);
-        let (mut slots, mut ends) = (Vec::<SlotGroup>::new(), Vec::with_capacity(offers.len()));
-        for (offer, pace) in offers.iter().zip(&paces) {
-            let first = slots.len();
-            if !offer.avoid && fits_when_free(spec, offer) {
-                self.add_slots(spec, offer, *pace, usual, &mut slots);
-            }
-            if let fetch @ 1.. = fetches.time(offer.candidate.record.device).0 {
-                slots[first..].iter_mut().for_each(|slots| slots.wait = slots.wait.max(backlog.0 + fetch));
-            }
-            ends.push(slots[first..].iter().map(|slots: &SlotGroup| slots.wait + slots.takes).min());
-        }
-        let done_before = |end: u64, parts: u64| {
-            let each = |slots: &SlotGroup| end.saturating_sub(slots.wait + 1).saturating_mul(parts) / slots.takes;
-            slots.iter().map(|slots| each(slots).saturating_mul(slots.count.into())).fold(0, u64::saturating_add)
-        };
-        // Shorter tasks fill the gaps that the others leave.
-        let all = alike.saturating_mul(PARTS).saturating_add(shorter);
-        let is_needed = |end: &u64| done_before(*end, 1) < alike || done_before(*end, PARTS) < all;
-        let mut in_order: Vec<_> = ends.iter().flatten().copied().collect();
-        in_order.sort_unstable();
-        let Some(late) = in_order.get(in_order.partition_point(is_needed)) else { return };
+
+        let forecast = self.forecast(spec, fetches, offers, &paces, usual);
+        let Some(late) = forecast.first_late_end(&left) else { return };
         let held = queue.held_since(class).map_or(TimeSpan::ZERO, |since| now.since(since));
-        for (offer, end) in offers.iter_mut().zip(ends) {
+        for (offer, end) in offers.iter_mut().zip(forecast.ends) {
             let is_exempt = takes_any_core && offer.candidate.active_tasks() < cores_of(offer.candidate.record);
-            if !is_exempt && end.is_some_and(|end| end >= *late && held.0 < HELD_MAX.0.min(end)) {
+            if !is_exempt && end.is_some_and(|end| end >= late && held.0 < HELD_MAX.0.min(end)) {
                 offer.room = LeaseRoom::No;
             }
         }
     }
 
-    /// The work that waits beside a task which takes the time `own`, here or with its client (rule 22f).
+    /// Estimates when each device would complete a task of the duration `usual`. `paces` has one entry for each offer.
+    fn forecast(
+        &self,
+        spec: &TaskSpec,
+        fetches: &FetchEstimates,
+        offers: &[DeviceOffer<'_>],
+        paces: &[DevicePace],
+        usual: TimeSpan,
+    ) -> SlotForecast {
+        let backlog = self.coordinator.transfers.backlog(self.env.now());
+        let mut slots = Vec::new();
+        let mut ends = Vec::with_capacity(offers.len());
+
+        for (offer, pace) in offers.iter().zip(paces) {
+            let first = slots.len();
+            if !offer.avoid && fits_when_free(spec, offer) {
+                self.add_slots(spec, offer, *pace, usual, &mut slots);
+            }
+            let fetch = fetches.time(offer.candidate.record.device).0;
+            if fetch > 0 {
+                for group in &mut slots[first..] {
+                    group.wait = group.wait.max(backlog.0 + fetch);
+                }
+            }
+            ends.push(slots[first..].iter().map(|group| group.wait + group.takes).min());
+        }
+        SlotForecast { slots, ends }
+    }
+
+    /// The work that waits in the queue or with the client, beside a task that takes the time `own` (rule 22f).
     fn work_left(&self, entry: &RecordEntry, class: TaskClass, place: Option<JobPlace>, own: TimeSpan) -> WorkLeft {
-        let (queue, runs, now) = (&self.coordinator.queue, &self.coordinator.runs, self.env.now());
+        let Coordinator { queue, runs, .. } = self.coordinator;
+        let now = self.env.now();
         let task_type = &entry.spec().task_type;
         let parts = |size| runs.usual_for(task_type, size, now).unwrap_or(own).0.saturating_mul(PARTS) / own.0.max(1);
 
@@ -180,7 +227,7 @@ impl DeviceChooser<'_> {
         self.pace_among(spec, offer.candidate.record, offer.candidate.active_tasks().saturating_add(1))
     }
 
-    /// The pace of a task on a device that has so many tasks. More tasks than cores slow each other down.
+    /// The pace of a task on a device that has `tasks` tasks. More tasks than cores slow each other down.
     pub(super) fn pace_among(&self, spec: &TaskSpec, record: &DeviceRecord, tasks: u32) -> DevicePace {
         let runs = &self.coordinator.runs;
         let pace = runs.pace(&spec.task_type, record.device);
@@ -200,7 +247,7 @@ impl DeviceChooser<'_> {
                 .any(|wait| *wait <= lead)
     }
 
-    /// Removes the devices, of those that `which` chooses, that have enough queued work of at least this task's priority.
+    /// Removes the devices that `which` selects, if they have enough queued work of at least this task's priority.
     fn skip_busy_devices(
         &self,
         entry: &RecordEntry,
@@ -209,7 +256,8 @@ impl DeviceChooser<'_> {
         which: impl Fn(DeviceId) -> bool,
     ) {
         for offer in offers.iter_mut().filter(|offer| offer.room == LeaseRoom::Yes) {
-            let (device, slots) = (offer.candidate.record.device, slots_of(offer));
+            let device = offer.candidate.record.device;
+            let slots = slots_of(offer);
             let most = AHEAD.0 * u64::from(slots);
             if which(device)
                 && self.coordinator.slots_used(offer.candidate.record) >= slots
@@ -231,10 +279,12 @@ impl DeviceChooser<'_> {
         usual: TimeSpan,
         all: &mut Vec<SlotGroup>,
     ) {
-        let (now, device) = (self.env.now(), offer.candidate.record.device);
+        let now = self.env.now();
+        let device = offer.candidate.record.device;
         let slots = Reservation::of(spec).slots_on(&offer.candidate.record.capacity);
         let takes = pace.takes(usual).0.max(1);
         let counted = self.coordinator.slots_used(offer.candidate.record);
+
         let room = match offer.room {
             LeaseRoom::Yes if device == self.env.me() => self.window.local_room(),
             LeaseRoom::Yes => self.coordinator.account(device).credit(now),
@@ -245,6 +295,7 @@ impl DeviceChooser<'_> {
         if idle > 0 {
             all.push(SlotGroup { count: idle, wait: 0, takes });
         }
+
         if counted > EACH_MAX || counted > slots && !self.coordinator.transfers.go_to(device) {
             let busy = counted.min(slots);
             all.push(SlotGroup { count: busy, wait: self.coordinator.work_at(device) / u64::from(busy.max(1)), takes });
@@ -255,11 +306,14 @@ impl DeviceChooser<'_> {
 
     /// For each slot that this coordinator uses on a device, the time until it is free.
     fn slot_waits(&self, device: DeviceId, pace: DevicePace) -> Vec<u64> {
-        let (now, mut waits, mut queued) = (self.env.now(), Vec::new(), Vec::new());
+        let now = self.env.now();
+        let mut waits = Vec::new();
+        let mut queued = Vec::new();
         for task in self.coordinator.leased_to(device) {
             let Some(entry) = self.store.get(task) else { continue };
             let Some(usual) = self.coordinator.usual_time(entry, now) else { continue };
-            let (takes, transfer) = (pace.takes(usual).0, self.coordinator.transfers.get(device, task));
+            let takes = pace.takes(usual).0;
+            let transfer = self.coordinator.transfers.get(device, task);
             match transfer.map_or(Some(entry.seen().lease()), PlannedTransfer::command_starts) {
                 Some(start) => {
                     let ran = now.since(start + entry.seen().suspended_for()).0;
@@ -268,8 +322,11 @@ impl DeviceChooser<'_> {
                 None => queued.push(takes),
             }
         }
+
         for takes in queued {
-            waits.iter_mut().min().into_iter().for_each(|first| *first += takes);
+            if let Some(first_free) = waits.iter_mut().min() {
+                *first_free += takes;
+            }
         }
         waits
     }

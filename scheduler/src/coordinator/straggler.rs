@@ -22,7 +22,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 /// Interval of the search for an idle device, unless news trigger one earlier.
-const EVERY: TimeSpan = TimeSpan::from_ms(500);
+const SEARCH_EVERY: TimeSpan = TimeSpan::from_ms(500);
 /// Interval at which an attempt is checked while too few of its type have ended to define a threshold.
 const UNKNOWN_EVERY: TimeSpan = TimeSpan::from_secs(2);
 /// Most copies of one attempt, including those that were handed back before they started.
@@ -36,7 +36,7 @@ pub(crate) struct StragglerQueue {
     /// Ordered by when they became stragglers.
     in_order: BTreeSet<(MonoTime, TaskId)>,
     since: BTreeMap<TaskId, MonoTime>,
-    /// No search before this time.
+    /// The next search waits until this time.
     rest_until: MonoTime,
 }
 
@@ -80,18 +80,22 @@ impl DecisionInputs<'_> {
             return NextAction::Copy { since: self.entry.seen().lease(), until };
         }
 
-        let (now, config) = (self.env.now(), self.env.config());
-        let asks = self.entry.spec().may_be_copied();
-        let running = running_since(self.env, self.holder, self.task, self.entry, lease);
-        let Some(running) = running.filter(|_| asks && may_copy(self.env, self.peers, self.entry)) else {
+        let Some(running) = running_since(self.env, self.holder, self.task, self.entry, lease) else {
             return NextAction::Wait(until);
         };
+        let allows_copies = self.entry.spec().may_be_copied();
+        if !allows_copies || !may_copy(self.env, self.peers, self.entry) {
+            return NextAction::Wait(until);
+        }
+
+        let now = self.env.now();
+        let config = self.env.config();
         let Some(usual) = self.coordinator.runs.most_take(&self.entry.spec().task_type, config.straggler_samples)
         else {
             return NextAction::Wait(until.min(now + UNKNOWN_EVERY));
         };
-        let long = usual.0.saturating_mul(u64::from(config.straggler_percent)) / 100;
-        let since = running + self.entry.seen().suspended_for() + TimeSpan(long).max(config.straggler_floor);
+        let threshold = TimeSpan(usual.0.saturating_mul(u64::from(config.straggler_percent)) / 100);
+        let since = running + self.entry.seen().suspended_for() + threshold.max(config.straggler_floor);
         if now < since { NextAction::Wait(until.min(since)) } else { NextAction::Copy { since, until } }
     }
 }
@@ -99,24 +103,32 @@ impl DecisionInputs<'_> {
 /// The copies of the current attempt.
 pub(super) fn copies_of(entry: &RecordEntry) -> impl Iterator<Item = &LeasedFact> {
     let state = entry.record().resolve();
-    let (attempt, floor) = (state.lease.map(|lease| lease.attempt), state.floor);
+    let attempt = state.lease.map(|lease| lease.attempt);
+    let floor = state.floor;
     entry.record().leases().filter(move |it| it.copy_of.is_some() && Some(it.attempt) == attempt && it.epoch > floor)
 }
 
-/// Only the coordinator that granted the lease, in the same incarnation, makes a copy of it, and only one at a time: so
-/// there is never a second one, whoever else acts meanwhile. A copy that its holder has returned is replaced a few times.
+/// Whether this device may make a copy of a task's attempt. Only the coordinator that granted the lease may, in the
+/// same incarnation and one copy at a time, so there is never a second copy, whichever devices act meanwhile.
 pub(super) fn may_copy(env: &LocalContext, peers: &PeerSessions, entry: &RecordEntry) -> bool {
     let state = entry.record().resolve();
-    let is_returned = |copy| match entry.record().close_of(copy) {
-        Some(LeaseEnd::Released(why)) => matches!(why, ReleaseReason::Refused { .. }) || !entry.spec().speculative,
-        _ => false,
-    };
-    let had_one = || copies_of(entry).count() >= COPIES_MAX || !copies_of(entry).all(is_returned);
     state.lease.is_some_and(|lease| (lease.by, lease.by_inc) == (env.me(), env.inc()))
         && state.closed.is_none()
-        && !had_one()
+        && !has_used_up_copies(entry)
         // A task that may have crashed a device is not given to two at once.
         && crashes(env, peers, entry.record()) == 0
+}
+
+/// Whether an attempt has had its copy. A copy that its holder has returned is replaced a few times.
+fn has_used_up_copies(entry: &RecordEntry) -> bool {
+    copies_of(entry).count() >= COPIES_MAX || !copies_of(entry).all(|copy| is_returned(entry, copy))
+}
+
+fn is_returned(entry: &RecordEntry, copy: &LeasedFact) -> bool {
+    match entry.record().close_of(copy) {
+        Some(LeaseEnd::Released(why)) => matches!(why, ReleaseReason::Refused { .. }) || !entry.spec().speculative,
+        _ => false,
+    }
 }
 
 /// Since when the attempt of a lease has run, as far as this device knows.
@@ -141,12 +153,13 @@ impl Scheduler {
         if self.coordinator.copies.is_empty() || now < self.coordinator.copies.rest_until {
             return;
         }
-        self.coordinator.copies.rest_until = now + EVERY;
-        self.agenda.set_earlier(TimerKind::Copies, now + EVERY);
+        self.coordinator.copies.rest_until = now + SEARCH_EVERY;
+        self.agenda.set_earlier(TimerKind::Copies, now + SEARCH_EVERY);
         let chooser = self.chooser();
         if !self.devices.all().any(|record| chooser.idle_slots(record.device) > 0) {
             return;
         }
+
         let tasks: Vec<_> = self.coordinator.copies.in_order.iter().take(LOOKS_MAX).map(|(_, task)| *task).collect();
         let mut asked: BTreeMap<DeviceId, u32> = BTreeMap::new();
         for task in tasks {
@@ -160,8 +173,9 @@ impl Scheduler {
                 StragglerDecision::Wait => {}
             }
         }
+
         for (device, count) in asked {
-            // Tasks that wait for their first lease go before those that have one.
+            // Tasks that wait for their first lease go before tasks that have one.
             let count = count.min(self.chooser().idle_slots(device));
             self.coordinator.want(&self.env, &mut self.agenda, device, count, Priority::Background);
             self.agenda.set_earlier(TimerKind::Copies, now + ASK_PATIENCE);
@@ -175,6 +189,7 @@ impl DeviceChooser<'_> {
     fn choose_copy(&self, task: TaskId) -> StragglerDecision {
         let Some(entry) = self.store.get(task) else { return StragglerDecision::Wait };
         let Some(lease) = entry.record().resolve().lease else { return StragglerDecision::Wait };
+
         let mut offers = self.offers(task);
         let fetches = self.fetches(entry, &offers);
         offers.retain(|offer| {
@@ -187,6 +202,7 @@ impl DeviceChooser<'_> {
                 && self.idle_slots(record.device) > 0
                 && fits(entry.spec(), &offer.candidate)
         });
+
         let best = |room: LeaseRoom| {
             let candidates = offers.iter().filter(|offer| offer.room == room).map(|offer| offer.candidate);
             pick_adjusted(task, candidates, self.adjustments(entry.spec(), &fetches))

@@ -28,6 +28,7 @@ use crate::time::TimeSpan;
 use crate::timers::TimerKind;
 use alloc::collections::BTreeMap;
 use arrival::WorkOutlook;
+use ledger::TrialPair;
 
 /// Younger leases are left alone unless their data travels, so that short commands cost no search.
 const AGE_MIN: TimeSpan = TimeSpan::from_ms(500);
@@ -36,10 +37,11 @@ const SEARCH_EVERY: TimeSpan = TimeSpan::from_ms(250);
 /// The longest time that a recall is expected to take on a link that transfers fill.
 const RECALL_TIME: TimeSpan = TimeSpan::from_secs(4);
 
-/// Whether a task may get a copy. With a GPU or a sensor, speed is not what matters, and the sandbox lets the task at more
-/// than its own files.
+/// Whether a task may get a copy. A task with a GPU or a sensor gets none: speed is not what matters there, and the
+/// sandbox gives the task access to more than its own files.
 fn may_run_twice(env: &LocalContext, entry: &RecordEntry, cause: RerunCause, sandboxes: RunSandboxes) -> bool {
-    let (needs, traits) = (&entry.spec().requirements, traits_of(env, entry));
+    let needs = &entry.spec().requirements;
+    let traits = traits_of(env, entry);
     (entry.spec().may_be_copied() || traits.is_bulk && may_rerun(&traits, cause, sandboxes).is_ok())
         && !needs.exclusive
         && !needs.requires_gpu
@@ -57,7 +59,7 @@ pub(crate) fn may_redo(env: &LocalContext, entry: &RecordEntry, earlier: &Capaci
     may_run_twice(env, entry, RerunCause::SlowResults, sandboxes)
 }
 
-/// Whether this rule concerns a task.
+/// Whether rule 28e applies to a task.
 fn is_watched(env: &LocalContext, entry: &RecordEntry) -> bool {
     entry.coordinated().size.is_some() && traits_of(env, entry).is_job_command
         || entry.spec().may_be_copied() && entry.spec().computes()
@@ -78,6 +80,7 @@ impl DecisionInputs<'_> {
         if lease.by != self.env.me() || self.state.closed.is_some() || !is_watched(self.env, self.entry) {
             return otherwise;
         }
+
         let from = self.entry.seen().lease() + AGE_MIN;
         if self.env.now() < from && self.coordinator.transfers.get(lease.to, self.task).is_none() {
             return NextAction::Wait(until.min(from));
@@ -94,7 +97,7 @@ impl Scheduler {
             return;
         }
         self.agenda.set_earlier(TimerKind::Copies, now + SEARCH_EVERY);
-        for (device, holder) in self.coordinator.takeovers.failed_trials(now) {
+        for TrialPair { device, holder } in self.coordinator.takeovers.failed_trials(now) {
             self.send_move(device, MoveOffer { count: 0, to: holder });
         }
 
@@ -144,12 +147,15 @@ impl DeviceChooser<'_> {
         if !is_watched(self.env, entry) {
             return;
         }
+
         let now = self.env.now();
         let job = self.coordinator.takeovers.job(ledger::job_key(self.env, entry));
         let may_wait = self.coordinator.queue.held_since(class).is_none_or(|since| now < since + RECALL_TIME);
-        let returned = entry.record().resolve().closed.filter(|_| may_wait && is_job_with_data(self.env, entry));
-        let returned = returned.filter(|closed| matches!(closed.close, LeaseEnd::Released(_)));
-        // Its input has stalled, so it should run where that is.
+
+        let returned = entry.record().resolve().closed.filter(|closed| {
+            matches!(closed.close, LeaseEnd::Released(_)) && may_wait && is_job_with_data(self.env, entry)
+        });
+        // The transfer of the command's input has stalled, so the command should run where the input is.
         let is_recalled = returned.zip(job).is_some_and(|(closed, job)| job.avoids(closed.by, now));
 
         let is_late = |offer: &DeviceOffer<'_>| {
@@ -159,14 +165,19 @@ impl DeviceChooser<'_> {
                 || is_recalled && device != self.env.me()
                 || self.peers.unresponsive_since(self.env, device).is_some()
         };
-        let can_do_it = |offer: &DeviceOffer<'_>| {
-            let is_ours = offer.room.may_be() || self.coordinator.counted_at(offer.candidate.record.device).0 > 0;
-            is_ours && !is_late(offer) && !offer.avoid && fits_when_free(entry.spec(), offer)
-        };
+        if !offers.iter().any(is_late) {
+            return;
+        }
 
-        if offers.iter().any(is_late) && offers.iter().any(can_do_it) {
+        let has_alternative = offers.iter().any(|offer| {
+            let takes_leases =
+                offer.room.may_be() || self.coordinator.open_leases_at(offer.candidate.record.device) > 0;
+            takes_leases && !is_late(offer) && !offer.avoid && fits_when_free(entry.spec(), offer)
+        });
+        if has_alternative {
             for offer in offers.iter_mut().filter(|offer| is_late(offer)) {
-                (offer.room, offer.avoid) = (LeaseRoom::No, true);
+                offer.room = LeaseRoom::No;
+                offer.avoid = true;
             }
         }
     }

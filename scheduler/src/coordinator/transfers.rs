@@ -40,7 +40,7 @@ pub(super) struct PlannedTransfers {
 }
 
 impl PlannedTransfers {
-    pub(super) fn add(&mut self, now: MonoTime, (device, task): (DeviceId, TaskId), takes: TimeSpan, has_slot: bool) {
+    pub(super) fn add(&mut self, now: MonoTime, device: DeviceId, task: TaskId, takes: TimeSpan, has_slot: bool) {
         let ends = now + self.backlog(now) + takes;
         self.by_holder
             .entry(device)
@@ -54,7 +54,7 @@ impl PlannedTransfers {
         transfer
     }
 
-    /// The next lease on a device gets a slot.
+    /// Notes that the next lease on a device gets a slot.
     pub(super) fn slot_freed(&mut self, now: MonoTime, device: DeviceId) {
         let open = self.by_holder.get_mut(&device).into_iter().flat_map(BTreeMap::values_mut);
         if let Some(next) = open.filter(|it| it.has_slot_since.is_none()).min_by_key(|it| it.ends) {
@@ -66,6 +66,7 @@ impl PlannedTransfers {
         self.by_holder.get(&device)?.get(&task).copied()
     }
 
+    /// Whether any transfer goes to a device.
     pub(super) fn go_to(&self, device: DeviceId) -> bool {
         self.by_holder.contains_key(&device)
     }

@@ -1,5 +1,5 @@
-//! The agenda: what follows from an input. Effects for the driver, deadlines, and tasks to evaluate again. Every part
-//! may add to it; only the state machine works it off.
+//! The agenda collects what follows from an input: effects for the driver, deadlines, and tasks to evaluate again.
+//! Every part may add to it; only the state machine works through it.
 
 use crate::core::DropCounters;
 use crate::effect::{CommandReply, Effect, PollOutput, SchedulerEvent};

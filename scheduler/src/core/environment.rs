@@ -25,9 +25,10 @@ pub(crate) struct LocalContext {
 }
 
 impl LocalContext {
-    /// The environment of a device that starts now, and has run for so many seconds before.
+    /// The environment of a device that starts now, and has run for `ran_s` seconds before.
     pub(crate) fn new(me: DeviceId, config: SchedulerConfig, inc: Incarnation, now: ClockTimes, ran_s: u64) -> Self {
-        let (data_reader, ran_us) = (DataReader::default(), ran_s.saturating_mul(1_000_000));
+        let data_reader = DataReader::default();
+        let ran_us = ran_s.saturating_mul(1_000_000);
         Self {
             me,
             config,
@@ -78,7 +79,7 @@ impl LocalContext {
         TaskTraits::in_job(spec, (self.data_reader.job)(spec), (self.is_bulk_command)(spec))
     }
 
-    /// Replaces the test that no task passes.
+    /// Replaces the default test for bulk commands, which no task passes.
     pub(super) const fn set_bulk_command_test(&mut self, test: fn(&TaskSpec) -> bool) {
         self.is_bulk_command = test;
     }
@@ -103,7 +104,7 @@ impl LocalContext {
         self.ran_us
     }
 
-    /// The same in seconds.
+    /// [`Self::ran_us`] in seconds.
     pub(crate) fn ran_s(&self) -> u32 {
         u32::try_from(self.ran_us / 1_000_000).unwrap_or(u32::MAX)
     }

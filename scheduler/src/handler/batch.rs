@@ -97,14 +97,16 @@ pub(super) fn known_of_batches(store: &RecordStore, holder: &LeaseHolder, id: u6
                     reply.tasks.push((*index, *task));
                 }
             }
+
             // Each place has one task, even if several claim it.
             reply.tasks.dedup_by_key(|(index, _)| *index);
             if let Some(again) = began_again(&status_bytes)
                 && let Err(at) = reply.tasks.binary_search_by_key(&again, |(index, _)| *index)
+                && let Some(first) = known.tasks.iter().find(|(index, _)| *index == again)
             {
-                let first = known.tasks.iter().find(|(index, _)| *index == again);
-                first.into_iter().for_each(|first| reply.tasks.insert(at, *first));
+                reply.tasks.insert(at, *first);
             }
+
             reply.status_bytes = status_bytes.into();
         }
         QuerySubject::Batches(limit) => {
@@ -151,10 +153,13 @@ impl Scheduler {
 
     /// Whether this device has accepted the batch, and can keep up with its facts.
     fn has_accepted(&self, about: &QuerySubject) -> bool {
-        let (QuerySubject::Batch(batch, _), me, cold) = (about, self.env.me(), self.store.cold()) else { return false };
+        let QuerySubject::Batch(batch, _) = about else { return false };
         let Some((_, task)) = self.store.batches().get(*batch).and_then(|known| known.tasks.first()) else {
             return false;
         };
+
+        let me = self.env.me();
+        let cold = self.store.cold();
         let is_acceptor = match self.store.get(*task) {
             Some(entry) => entry.acceptors().eq([me]),
             None => cold.record(*task).is_some_and(|record| cold.acceptors(record).eq([me])),
@@ -233,6 +238,7 @@ impl PendingCommands {
             return;
         }
         let Some(pending) = self.batch_queries.0.remove(&id) else { return };
+
         let silent = peers.silent(&pending.answered);
         let MergedBatchAnswers { status_bytes, tasks, batches, more } = pending.found;
         let reply = match pending.about {
@@ -243,6 +249,7 @@ impl PendingCommands {
                 let again = began_again(&status_bytes);
                 let rounds = status_bytes.iter().map(|status_byte| round(*status_byte)).collect();
                 let statuses: Vec<_> = status_bytes.into_iter().map(status).collect();
+
                 // A single answer may be outdated; the merged status decides.
                 let wanted = |index: u32| {
                     let status = statuses.get(index as usize).copied().flatten();
@@ -258,6 +265,7 @@ impl PendingCommands {
             }
             _ => return,
         };
+
         agenda.reply(pending.command, reply);
     }
 }

@@ -49,7 +49,8 @@ impl Scheduler {
             let was_blocked = self.is_blocked();
             let was = self.devices.set_capacity(capacity);
             let is = &self.devices.own().capacity;
-            let (blocked, unplugged) = (was.blocked != is.blocked, was.mains && !is.mains);
+            let blocked = was.blocked != is.blocked;
+            let unplugged = was.mains && !is.mains;
             let has_other_replicas = !listed_replicas(&was).eq(listed_replicas(is));
             let has_other_volumes = !listed_volumes(&was).eq(listed_volumes(is));
             let was_resting = was.notes.contains_key(RESTING_NOTE);
@@ -117,7 +118,8 @@ impl Scheduler {
         if from == Some(record.device) {
             self.peers.compare_with_last(&self.env, &mut self.agenda, &record);
         }
-        let (device, is_own_word) = (record.device, from == Some(record.device));
+        let device = record.device;
+        let is_own_word = from == Some(record.device);
         let listed_before = self.devices.get(device).map(|old| Vec::from_iter(listed_attempts(&old.capacity)));
         if !record.is_bounded()
             || self.peers.members().get(device).is_none()
@@ -143,11 +145,13 @@ impl Scheduler {
     pub(crate) fn flush_gossip(&mut self) {
         let (active, queued) = self.holder.load(self.devices.own().capacity.max_concurrent_tasks);
         self.devices.set_load(active, queued, self.store.needs_internet());
+
         let now = self.env.now();
         let earliest = self.devices.gossip_earliest();
         if now < earliest && self.agenda.deadline(TimerKind::Gossip).is_some_and(|at| at <= earliest) {
             return;
         }
+
         let again = self.peers.rarely(GOSSIP_MAX);
         let can_wait = self.peers.is_large() && !self.devices.has_other_tasks();
         let load_pause = if can_wait { again } else { self.peers.stretched(GOSSIP_MIN) };
@@ -156,6 +160,7 @@ impl Scheduler {
             self.agenda.set_earlier(TimerKind::Gossip, due);
             return;
         }
+
         // Not computed with every input, as there may be many peers.
         let latency_us = self.peers.median_round_trip_us();
         let (record, is_for_all) = self.devices.gossip(now, latency_us, load_pause);

@@ -259,7 +259,9 @@ impl Scheduler {
         for device in &waiting {
             self.agenda.send(*device, PeerMessage::Query(RecordQuery { id, about: about.clone() }));
         }
-        let (answered, live) = (BTreeSet::new(), BTreeMap::new());
+
+        let answered = BTreeSet::new();
+        let live = BTreeMap::new();
         let pending =
             PendingQuery { command, purpose, waiting, found, live, loading, late: false, more, answered, until };
         self.commands.queries.pending.insert(id, pending);
@@ -273,13 +275,16 @@ impl Scheduler {
             let reply = known_of_batches(&self.store, &self.holder, query.id, &query.about);
             return self.agenda.send(from, PeerMessage::BatchReply(reply));
         }
+
         let LocalAnswer { found, resting, more } = self.known(&query.about);
-        let (asked, id) = (resting.len(), query.id);
+        let asked = resting.len();
+        let id = query.id;
         if asked > 0 && self.commands.queries.served.len() >= QUERIES_MAX {
             // No answer is better than one that says that the task is not here.
             self.agenda.count_dropped();
             return;
         }
+
         let loading: BTreeSet<_> = resting
             .into_iter()
             .filter(|task| self.replication.load(&self.store, *task, LoadPurpose::Served(from, id)))
@@ -290,6 +295,7 @@ impl Scheduler {
             self.agenda.count_dropped();
             return;
         }
+
         let until = patience(&self.env);
         self.commands
             .queries
@@ -341,11 +347,13 @@ impl Scheduler {
             let live = pending.live.remove(&task).or_else(|| self.view().live(task));
             FoundTask { task, facts: record.facts().cloned().collect(), live }
         };
+
         // Members that became known during the query, or have not said hello yet, have not answered either.
         let mut silent = self.peers.silent(&pending.answered);
         if pending.late {
             silent.push(self.env.me());
         }
+
         let reply = match pending.purpose {
             QueryPurpose::Cancel(task) if self.store.entries().contains_key(&task) => {
                 self.ask_cancel(task);
@@ -372,6 +380,7 @@ impl Scheduler {
                 CommandReply::Tasks { tasks: tasks.collect(), silent, more }
             }
         };
+
         self.agenda.reply(pending.command, reply);
     }
 }

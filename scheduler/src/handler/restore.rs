@@ -52,20 +52,26 @@ impl SchedulerRestore {
         if durable.incarnation.boots == 0 {
             return Err(RestoreError::NoIncarnation);
         }
+
         let env = LocalContext::new(me, config, durable.incarnation, now, durable.ran_s);
         let mut core = Scheduler::empty(env, seed, durable.series);
         durable.members.into_iter().for_each(|member| core.peers.restore_member(member));
         if let Some(devices) = durable.belongs {
             core.peers.certify(devices);
         }
+
         let last_purged = core.purger().restore_purges(durable.purged_numbers);
         if durable.series.is_none() {
             core.purger().save_clock();
         }
-        last_purged.into_iter().for_each(|last| core.commands.accepted.note_number(last));
+        if let Some(last) = last_purged {
+            core.commands.accepted.note_number(last);
+        }
+
         // Before the records: what they show of a device is added to its peer.
         core.peers.restore_peers(&core.env, &mut core.replication);
         durable.devices.into_iter().for_each(|record| core.handle_device(None, record));
+
         let mut this = Self { core, seen: BTreeMap::new() };
         let mut ended: BTreeMap<TaskId, u32> = durable.ended.into_iter().collect();
         let mut tasks: BTreeMap<TaskId, Vec<Fact>> = BTreeMap::new();
@@ -100,6 +106,7 @@ impl SchedulerRestore {
             let latest = self.seen.entry(device).or_default();
             *latest = inc.max(*latest);
         };
+
         let core = &mut self.core;
         match fact {
             Fact::Submitted(f) => {
@@ -173,7 +180,9 @@ impl Scheduler {
             self.agenda.count_refused(facts.len() as u64);
             return;
         };
-        if let Some(place) = spec.batch.filter(|_| by == self.env.me()) {
+        if let Some(place) = spec.batch
+            && by == self.env.me()
+        {
             self.commands.accepted.note_batch(number, place.batch);
         }
         let record = FactRecord::from_facts(facts);

@@ -176,8 +176,11 @@ impl NewTask {
     /// # Errors
     /// No device would accept the task.
     pub fn keyed_id(&self) -> Result<Option<TaskId>, SpecError> {
-        let (spec, key) = (check(self)?, self.spec.idempotency_key.as_ref());
-        Ok(key.filter(|_| self.after_new.is_empty()).map(|key| keyed_task_id(key, &spec, &self.payload)))
+        let spec = check(self)?;
+        if !self.after_new.is_empty() {
+            return Ok(None);
+        }
+        Ok(self.spec.idempotency_key.as_ref().map(|key| keyed_task_id(key, &spec, &self.payload)))
     }
 }
 
@@ -339,7 +342,8 @@ impl Scheduler {
         let Some(entry) = self.store.get(task) else { return };
         let state = entry.record().resolve();
         if !state.is_reportable() {
-            let (by, round) = (self.env.me(), state.round);
+            let by = self.env.me();
+            let round = state.round;
             self.write(task, Fact::CancelAsked(CancelAsked { by, round }));
         }
     }

@@ -26,7 +26,9 @@ impl Scheduler {
     pub(super) fn write_withdrawal(&mut self, id: CommandId, task: TaskId) {
         let state = self.store.entries()[&task].record().resolve();
         if state.settled.is_none() && !state.cancel_asked {
-            let (round, by, by_inc) = (state.round, self.env.me(), self.env.inc());
+            let round = state.round;
+            let by = self.env.me();
+            let by_inc = self.env.inc();
             let mark = SettledFact { round, term: SettledFact::BY_HOLDER, by, by_inc, verdict: TaskVerdict::Cancelled };
             self.write(task, Fact::Settled(mark));
             self.settle(task, TaskVerdict::Cancelled);

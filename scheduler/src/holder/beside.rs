@@ -10,8 +10,9 @@ use crate::record::LeasedFact;
 impl Scheduler {
     /// Starts a lease that was just taken.
     pub(super) fn start_beside(&mut self, task: TaskId, lease: &LeasedFact) {
-        let start = start_of(task, &self.store.entries()[&task], lease);
-        let (Some(start), Some(run)) = (start, self.holder.runs.get_mut(task)) else { return };
+        let Some(start) = start_of(task, &self.store.entries()[&task], lease) else { return };
+        let Some(run) = self.holder.runs.get_mut(task) else { return };
+
         run.phase = LeasePhase::Running;
         self.holder.queue.remove(task);
         self.holder.beside.insert(task);

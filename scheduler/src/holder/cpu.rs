@@ -16,59 +16,67 @@ const FREE_MILLI_MIN: u32 = 250;
 /// A command that has not been measured counts as one core: while its data travels, and after its start.
 const FETCH_COUNTS_FOR: TimeSpan = TimeSpan::from_secs(10);
 const START_COUNTS_FOR: TimeSpan = TimeSpan::from_secs(1);
-/// After this time, a command holds up only those of its own job.
+/// After this time, a command holds up only the commands of its own job.
 const HOLDS_UP_OTHERS_FOR: TimeSpan = TimeSpan::from_secs(5);
-/// After a command that has taken less than this, those of its job start unchecked for as long.
+/// After a command that has taken less than this, the commands of its job start unchecked for the same time.
 const QUICK: TimeSpan = TimeSpan::from_ms(500);
 
 /// The commands here, and the CPU that they want.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CpuLedger {
     commands: BTreeMap<TaskId, CommandDemand>,
-    /// The job of the last command that has ended, if that was quick, and the time of its end.
-    quick: Option<(Option<u64>, MonoTime)>,
+    /// The last command that has ended, if it was quick.
+    quick: Option<QuickCommand>,
     /// The measurements show that no CPU is free.
     is_full: bool,
+}
+
+/// A command that has taken less than [`QUICK`].
+#[derive(Clone, Copy, Debug)]
+struct QuickCommand {
+    job: Option<u64>,
+    ended: MonoTime,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct CommandDemand {
     job: Option<u64>,
     priority: Priority,
+    /// The cores that the command uses or waits for, in thousandths; `None` until it is measured.
     milli: Option<u32>,
 }
 
-/// The cores of a device that follows the rule.
-fn watched_cores_milli(has: &Capacity) -> Option<u32> {
-    if has.notes.contains_key(CPU_WATCH_NOTE) { has.cpu_cores_milli } else { None }
+/// The cores of a device, in thousandths, if it follows rule 26c.
+fn watched_cores_milli(capacity: &Capacity) -> Option<u32> {
+    if capacity.notes.contains_key(CPU_WATCH_NOTE) { capacity.cpu_cores_milli } else { None }
 }
 
-fn is_watched(spec: &TaskSpec, has: &Capacity) -> bool {
-    spec.task_type == "command" && watched_cores_milli(has).is_some() && !is_replica(spec)
+fn is_watched(spec: &TaskSpec, capacity: &Capacity) -> bool {
+    spec.task_type == "command" && watched_cores_milli(capacity).is_some() && !is_replica(spec)
 }
 
 impl CpuLedger {
     fn is_quick(&self, job: Option<u64>, now: MonoTime) -> bool {
-        self.quick.is_some_and(|(quick, ended)| quick == job && now.since(ended) < QUICK)
+        self.quick.is_some_and(|quick| quick.job == job && now.since(quick.ended) < QUICK)
     }
 
     pub(super) const fn is_full(&self) -> bool {
         self.is_full
     }
 
-    /// Forgets a command whose program has ended after this time.
+    /// Forgets a command whose program has ended after the time `run`.
     pub(super) fn note_end(&mut self, task: TaskId, run: Option<TimeSpan>, now: MonoTime) {
         if let Some(command) = self.commands.remove(&task) {
-            self.quick = run.is_some_and(|run| run < QUICK).then_some((command.job, now));
+            self.quick = run.is_some_and(|run| run < QUICK).then_some(QuickCommand { job: command.job, ended: now });
         }
     }
 }
 
 impl LeaseHolder {
-    /// The most leases that a device takes while no CPU is free: one further for each core, whose data can travel.
-    pub(super) fn window_for_cpu(&self, has: &Capacity) -> Option<u32> {
-        let cores = watched_cores_milli(has)?.div_ceil(CORE_MILLI);
-        self.cpu.is_full.then(|| self.busy_slots(has.max_concurrent_tasks) + cores)
+    /// The most leases that a device takes while no CPU is free: one more for each core, so that data can be fetched.
+    pub(super) fn window_for_cpu(&self, capacity: &Capacity) -> Option<u32> {
+        let cores = watched_cores_milli(capacity)?.div_ceil(CORE_MILLI);
+        self.cpu.is_full.then(|| self.busy_slots(capacity.max_concurrent_tasks) + cores)
     }
 
     /// The CPU that a command is taken to want.
@@ -78,7 +86,7 @@ impl LeaseHolder {
         command.milli.unwrap_or(if now < counts_until { CORE_MILLI } else { 0 })
     }
 
-    /// Whether a command still holds up those of other jobs, and single ones.
+    /// Whether a command still holds up the commands of other jobs, and single commands.
     fn holds_up_others(&self, task: TaskId, now: MonoTime) -> bool {
         self.runs
             .get(task)
@@ -86,16 +94,16 @@ impl LeaseHolder {
     }
 
     /// Whether the commands that are not suspended leave no CPU, if each wants as much as `milli` says.
-    fn lacks_cpu(&self, has: &Capacity, milli: impl Fn(TaskId, &CommandDemand) -> u32) -> bool {
-        let Some(cores_milli) = watched_cores_milli(has) else { return false };
+    fn lacks_cpu(&self, capacity: &Capacity, milli: impl Fn(TaskId, &CommandDemand) -> u32) -> bool {
+        let Some(cores_milli) = watched_cores_milli(capacity) else { return false };
         let running = self.cpu.commands.iter().filter(|(task, _)| !self.suspended.contains_key(task));
         let wanted = running.fold(0, |sum: u32, (task, command)| sum.saturating_add(milli(*task, command)));
         wanted > 0 && wanted.saturating_add(FREE_MILLI_MIN) > cores_milli
     }
 
-    /// Whether the commands leave no CPU, if those that are not measured yet compute.
-    pub(super) fn may_lack_cpu(&self, has: &Capacity, now: MonoTime) -> bool {
-        self.lacks_cpu(has, |task, command| self.expected_milli(task, command, now))
+    /// Whether the commands leave no CPU, assuming that a command which is not measured yet uses a core.
+    pub(super) fn may_lack_cpu(&self, capacity: &Capacity, now: MonoTime) -> bool {
+        self.lacks_cpu(capacity, |task, command| self.expected_milli(task, command, now))
     }
 }
 
@@ -113,9 +121,9 @@ impl Scheduler {
     /// Whether a waiting lease must not start, because commands that are at least as urgent take the CPU.
     pub(super) fn awaits_cpu(&self, task: TaskId) -> bool {
         let entry = &self.store.entries()[&task];
-        let has = &self.devices.own().capacity;
+        let capacity = &self.devices.own().capacity;
         let now = self.env.now();
-        if !is_watched(entry.spec(), has) {
+        if !is_watched(entry.spec(), capacity) {
             return false;
         }
         let job = traits_of(&self.env, entry).job;
@@ -123,7 +131,7 @@ impl Scheduler {
             return false;
         }
 
-        self.holder.lacks_cpu(has, |other, command| {
+        self.holder.lacks_cpu(capacity, |other, command| {
             let is_of_job = job.is_some() && command.job == job;
             let counts =
                 command.priority >= entry.spec().priority && (is_of_job || self.holder.holds_up_others(other, now));
@@ -141,13 +149,14 @@ impl Scheduler {
         }
     }
 
-    /// A full device stays so while the successor of a command has not been measured.
+    /// Updates whether the CPU is full. A full device stays full while the successor of a command has not been
+    /// measured.
     pub(crate) fn review_cpu(&mut self) {
-        let has = &self.devices.own().capacity;
+        let capacity = &self.devices.own().capacity;
         let now = self.env.now();
         let holder = &self.holder;
 
-        self.holder.cpu.is_full = holder.lacks_cpu(has, |task, command| {
+        self.holder.cpu.is_full = holder.lacks_cpu(capacity, |task, command| {
             if command.job.is_none() && !holder.holds_up_others(task, now) {
                 0
             } else if holder.cpu.is_full {

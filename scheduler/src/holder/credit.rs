@@ -37,6 +37,21 @@ struct CreditDemand {
     answered: bool,
 }
 
+impl CreditDemand {
+    /// Whether the request has been answered, and `outstanding` credits cover it.
+    const fn is_served(&self, outstanding: u32) -> bool {
+        self.answered && outstanding >= self.count
+    }
+}
+
+/// A coordinator with credits that it has not used. Ordered by the time of the last use.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct UnusedCredits {
+    used: MonoTime,
+    device: DeviceId,
+    is_recalled: bool,
+}
+
 /// The credits granted to a coordinator.
 #[derive(Clone, Copy, Debug, Default)]
 struct GrantedCredits {
@@ -55,9 +70,11 @@ pub(crate) struct CreditLedger {
     given: BTreeMap<DeviceId, GrantedCredits>,
     /// Free slots kept for more urgent tasks.
     pub(super) kept: Vec<KeptSlot>,
-    /// The coordinator for which the last one was kept.
+    /// The coordinator for which the last slot was kept.
     pub(super) last_kept_for: DeviceId,
+    /// A ring of buckets that count completed attempts.
     completed: [u32; BUCKETS],
+    /// The number of the latest bucket, counted from the start of the clock.
     bucket: u64,
 }
 
@@ -109,11 +126,12 @@ impl CreditLedger {
     /// Notes that a coordinator gets an answer. It does not ask again for a while, so its request lasts longer.
     fn answered(&mut self, device: DeviceId, until: MonoTime) {
         if let Some(want) = self.wants.get_mut(&device) {
-            (want.answered, want.until) = (true, until);
+            want.answered = true;
+            want.until = until;
         }
     }
 
-    /// Lowers the limits of coordinators that have more than their share; returns the new ones.
+    /// Lowers the limits of coordinators that have more than their share; returns the new limits.
     fn level(&mut self, targets: &BTreeMap<DeviceId, u32>, now: MonoTime) -> Vec<(DeviceId, u32)> {
         let Self { given, kept, .. } = self;
         let mut lower = Vec::new();
@@ -128,6 +146,11 @@ impl CreditLedger {
             }
         }
         lower
+    }
+
+    /// Whether credits of a coordinator are being recalled.
+    fn is_recalled(&self, device: DeviceId) -> bool {
+        self.given.get(&device).is_some_and(|given| given.recalled.is_some())
     }
 
     fn is_slot_kept_for(&self, device: DeviceId, now: MonoTime) -> bool {
@@ -160,7 +183,8 @@ impl CreditLedger {
     /// Notes that a lease of `from` arrived.
     pub(crate) fn leased(&mut self, now: MonoTime, from: DeviceId) {
         if let Some(given) = self.given.get_mut(&from) {
-            (given.used, given.recalled) = (now, None);
+            given.used = now;
+            given.recalled = None;
         }
         // A request that waits for its answer may have overtaken the lease, which was written to disk first.
         if let Some(want) = self.wants.get_mut(&from).filter(|want| want.answered) {
@@ -186,7 +210,8 @@ impl LeaseHolder {
 
     /// Grants a coordinator more leases, whatever the window, because a slot is kept for it.
     pub(super) fn grant_kept(&mut self, env: &LocalContext, agenda: &mut PendingWork, device: DeviceId, more: u32) {
-        let (now, until) = (env.now(), env.now() + env.config().credit_ttl);
+        let now = env.now();
+        let until = now + env.config().credit_ttl;
         let limit = self.runs.count_of(device) + self.outstanding(device, now) + more;
         self.credits.give(device, GrantedCredits { limit, until, used: now, recalled: None });
         agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
@@ -204,6 +229,7 @@ impl LeaseHolder {
         if self.credits.is_slot_kept_for(device, env.now()) {
             return;
         }
+
         let over = (self.runs.len() as u32).saturating_sub(window);
         let limit = self.runs.count_of(device).saturating_sub(over);
         if let Some(given) = self.credits.given.get_mut(&device)
@@ -216,30 +242,41 @@ impl LeaseHolder {
         }
     }
 
-    /// Recalls unused credits, enough for each coordinator without any to get some.
-    fn recall(&mut self, env: &LocalContext, agenda: &mut PendingWork, window: u32, hungry: u32) {
+    /// The coordinators with unused credits and without a kept slot, the one that has been idle longest first.
+    fn unused_credits(&self, now: MonoTime) -> Vec<UnusedCredits> {
+        let mut unused = Vec::new();
+        for (&device, given) in &self.credits.given {
+            if self.outstanding(device, now) > 0 && !self.credits.is_slot_kept_for(device, now) {
+                unused.push(UnusedCredits { used: given.used, device, is_recalled: given.recalled.is_some() });
+            }
+        }
+        unused.sort_unstable();
+        unused
+    }
+
+    /// Recalls unused credits, enough for each of the `starved` coordinators that have none to get some.
+    fn recall(&mut self, env: &LocalContext, agenda: &mut PendingWork, window: u32, starved: u32) {
         let now = env.now();
-        let given = self.credits.given.iter().map(|(device, given)| (given.used, *device, given.recalled.is_some()));
-        let mut idle: Vec<_> = given
-            .filter(|(_, device, _)| self.outstanding(*device, now) > 0 && !self.credits.is_slot_kept_for(*device, now))
-            .collect();
-        idle.sort_unstable();
-        let coming =
-            idle.iter().filter(|(.., recalled)| *recalled).map(|(_, device, _)| self.outstanding(*device, now));
+        let unused = self.unused_credits(now);
+        let recalled = unused.iter().filter(|credits| credits.is_recalled);
+        let returning = recalled.map(|credits| self.outstanding(credits.device, now)).fold(0, u32::saturating_add);
         let room = window.saturating_sub(self.runs.len() as u32);
-        let mut missing = hungry.min(room).saturating_sub(coming.fold(0, u32::saturating_add));
-        for (used, device, recalled) in idle {
-            if missing == 0 || recalled {
+        let mut missing = starved.min(room).saturating_sub(returning);
+
+        for UnusedCredits { used, device, is_recalled } in unused {
+            if missing == 0 || is_recalled {
                 continue;
             }
             if now < used + IDLE {
                 agenda.set_earlier(TimerKind::Recall, used + IDLE);
                 return;
             }
+
             missing = missing.saturating_sub(self.outstanding(device, now));
             let limit = self.runs.count_of(device);
             if let Some(given) = self.credits.given.get_mut(&device) {
-                (given.recalled, given.until) = (Some(limit), now + env.config().credit_ttl);
+                given.recalled = Some(limit);
+                given.until = now + env.config().credit_ttl;
             }
             agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
         }
@@ -255,32 +292,48 @@ impl Scheduler {
         let now = self.env.now();
         self.holder.credits.wants.retain(|_, want| now < want.until && want.count > 0);
         self.holder.credits.given.retain(|_, given| now < given.until);
-        let is_served = |(device, want): (&DeviceId, &CreditDemand)| {
-            want.answered && self.holder.outstanding(*device, now) >= want.count
-        };
-        if self.holder.credits.wants.iter().all(is_served) {
+        let mut wants = self.holder.credits.wants.iter();
+        if wants.all(|(device, want)| want.is_served(self.holder.outstanding(*device, now))) {
             return;
         }
+
+        let targets = self.window().targets();
+        let starved = self.answer_wants(&targets);
+        if starved > 0 {
+            let window = self.window().size();
+            self.holder.recall(&self.env, &mut self.agenda, window, starved);
+            // Ended leases will not be replaced, because another coordinator has none.
+            for (device, limit) in self.holder.credits.level(&targets, now) {
+                self.agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
+            }
+        }
+    }
+
+    /// Answers the requests for credits, the most urgent first. `targets` has each coordinator's share of the whole
+    /// window. Returns the number of coordinators that are left without any credit.
+    fn answer_wants(&mut self, targets: &BTreeMap<DeviceId, u32>) -> u32 {
+        let now = self.env.now();
         let mut wants: Vec<_> = self.holder.credits.wants.iter().map(|(device, want)| (*device, *want)).collect();
         wants.sort_by_key(|(device, want)| (core::cmp::Reverse(want.priority), *device));
+
         let window = self.window();
         let shares: BTreeMap<_, _> = window.shares(window.free()).into_iter().collect();
-        let targets = window.targets();
         // Leases accepted when the rate was higher are not replaced as they end.
         let over = (self.holder.runs.len() as u32).saturating_sub(window.size());
         let step = (window.size() / 8).max(1);
-        let mut hungry = 0;
+
+        let mut starved = 0;
         for (device, want) in wants {
-            let is_recalled = self.holder.credits.given.get(&device).is_some_and(|given| given.recalled.is_some());
-            if is_recalled || self.holder.credits.is_slot_kept_for(device, now) {
+            if self.holder.credits.is_recalled(device) || self.holder.credits.is_slot_kept_for(device, now) {
                 continue;
             }
             let outstanding = self.holder.outstanding(device, now);
             let more = shares.get(&device).copied().unwrap_or(0);
-            hungry += u32::from(outstanding + more == 0);
+            starved += u32::from(outstanding + more == 0);
             if want.answered && (more == 0 || (outstanding > 0 && more < step)) {
                 continue;
             }
+
             let limit = (self.holder.runs.count_of(device) + outstanding + more).saturating_sub(over);
             // Leases that a coordinator holds beyond its share are not replaced when they end.
             let limit = targets.get(&device).map_or(limit, |target| limit.min(*target));
@@ -292,13 +345,6 @@ impl Scheduler {
             self.holder.credits.give(device, GrantedCredits { limit, until, used, recalled: None });
             self.agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
         }
-        if hungry > 0 {
-            let window = self.window().size();
-            self.holder.recall(&self.env, &mut self.agenda, window, hungry);
-            // Ended leases will not be replaced, because another coordinator has none.
-            for (device, limit) in self.holder.credits.level(&targets, now) {
-                self.agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
-            }
-        }
+        starved
     }
 }

@@ -33,7 +33,7 @@ impl Rival<'_> {
         self.note.is_some_and(|note| note.cause.is_some())
     }
 
-    /// Whether it reports its progress, which it does from the start of a suspension to the end of the race.
+    /// Whether the rival reports its progress, which it does from the start of a suspension to the end of the race.
     fn races(&self) -> bool {
         self.note.is_some_and(|note| note.ran > TimeSpan::ZERO && note.cause != Some(SuspensionCause::Isolation))
     }
@@ -52,6 +52,11 @@ fn times_given_back(entry: &RecordEntry) -> u32 {
     leases.filter(|lease| record.close_of(lease) == Some(&LeaseEnd::Released(ReleaseReason::Drained))).count() as u32
 }
 
+/// Whether a requirement will be met once the device has a free slot, or once the command's volume has followed it.
+fn is_temporary(unmet: &UnmetRequirement) -> bool {
+    matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. }) || unmet.missing_volume().is_some()
+}
+
 impl Scheduler {
     /// Stops the attempts that are behind, that another device should run, or whose memory is needed.
     pub(super) fn give_way(&mut self) {
@@ -62,7 +67,7 @@ impl Scheduler {
             }
         }
 
-        // One at a time, or all would give way for one free slot or one reading.
+        // Only one attempt gives way at a time, or all would do so for one free slot or one reading.
         let now = self.env.now();
         if now < self.holder.long_commands.settles_at {
             return;
@@ -120,10 +125,10 @@ impl Scheduler {
     /// Whether memory has become short during a suspension. A command that made it short by itself would never end if it
     /// gave way each time.
     fn is_memory_needed(&self, task: TaskId) -> bool {
-        let has = &self.devices.own().capacity;
+        let capacity = &self.devices.own().capacity;
         let Some(suspension) = self.holder.suspended.get(&task) else { return false };
-        let least = memory_floor_bytes(has).min(suspension.free_bytes / 4 * 3);
-        self.is_set_aside(task) && has.memory_available_bytes.is_some_and(|free| free < least)
+        let least = memory_floor_bytes(capacity).min(suspension.free_bytes / 4 * 3);
+        self.is_set_aside(task) && capacity.memory_available_bytes.is_some_and(|free| free < least)
     }
 
     /// Whether a free device should start a copy of an attempt. The coordinator knows whether the task allows that.
@@ -174,24 +179,20 @@ impl Scheduler {
         let may_borrow = suspension.has(SuspensionCause::Policy);
         let request = self.loan_request(entry);
         self.successors(entry).any(|record| {
-            let has = &record.capacity;
-            let has_slot = record.active_tasks.saturating_add(record.queued_tasks) < has.max_concurrent_tasks;
-            has_slot && has.blocked.is_empty() && has_room_for(entry.spec(), has)
-                || may_borrow && request.lenders_on(has).is_some()
+            let capacity = &record.capacity;
+            let has_slot = record.active_tasks.saturating_add(record.queued_tasks) < capacity.max_concurrent_tasks;
+            has_slot && capacity.blocked.is_empty() && has_room_for(entry.spec(), capacity)
+                || may_borrow && request.lenders_on(capacity).is_some()
         })
     }
 
     /// The online devices that could run a task once they have a slot. A volume follows when its command has stopped.
     fn successors<'a>(&'a self, entry: &'a RecordEntry) -> impl Iterator<Item = &'a DeviceRecord> {
         let objections = self.coordinator.objections(&self.env, &self.peers, &self.devices, entry);
-        let passes = |unmet: &UnmetRequirement| {
-            matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. }) || unmet.missing_volume().is_some()
-        };
-
         self.devices.others().map(|(_, record)| record).filter(move |record| {
             self.peers.is_up(record.device)
                 && self.peers.members().may_run(record.device)
-                && unmet(entry.spec(), &PlacementCandidate::new(record)).iter().all(passes)
+                && unmet(entry.spec(), &PlacementCandidate::new(record)).iter().all(is_temporary)
                 && !objections.are_worth_waiting(objections.against(record))
                 && entry.record().failures().all(|(device, _)| device != record.device)
         })

@@ -14,15 +14,16 @@ impl LeaseHolder {
     pub(super) fn free_gpu(
         &self,
         spec: &TaskSpec,
-        has: &Capacity,
+        capacity: &Capacity,
         counts: impl Fn(TaskId) -> bool,
     ) -> Result<Option<usize>, GpusInUse> {
         if !spec.requirements.requires_gpu {
             return Ok(None);
         }
+
         let asked = spec.requirements.required_tags.iter().find_map(|tag| tag.strip_prefix(Capacity::GPU_MAKER_TAG));
         let mut suitable =
-            (0..has.gpus.len()).filter(|gpu| asked.is_none_or(|maker| maker == has.gpus[*gpu])).peekable();
+            (0..capacity.gpus.len()).filter(|gpu| asked.is_none_or(|maker| maker == capacity.gpus[*gpu])).peekable();
         if suitable.peek().is_none() {
             return Ok(None);
         }

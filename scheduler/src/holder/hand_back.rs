@@ -3,9 +3,9 @@
 use super::LeasePhase;
 use crate::coordinator::{Coordinator, is_job_with_data};
 use crate::core::{LocalContext, Scheduler};
-use crate::device::DeviceRecords;
+use crate::device::{DeviceRecord, DeviceRecords};
 use crate::effect::StopReason;
-use crate::id::DeviceId;
+use crate::id::{DeviceId, TaskId};
 use crate::message::MoveOffer;
 use crate::placement::{PlacementCandidate, ResourceSupply, fits};
 use crate::queue::OrderInputs;
@@ -21,32 +21,51 @@ pub(super) fn too_busy(devices: &DeviceRecords) -> ReleaseReason {
 }
 
 /// The inputs for ordering the leases that wait here.
-pub(super) fn scale<'a>(env: &LocalContext, devices: &DeviceRecords, coordinator: &'a Coordinator) -> OrderInputs<'a> {
+pub(super) fn order_inputs<'a>(
+    env: &LocalContext,
+    devices: &DeviceRecords,
+    coordinator: &'a Coordinator,
+) -> OrderInputs<'a> {
     OrderInputs { now: env.now(), runs: coordinator.runs(), supply: ResourceSupply::of(&devices.own().capacity) }
 }
 
 impl Scheduler {
-    /// Handles a coordinator's request to move leases to an idle device: hands back leases of its own that have waited
-    /// long here, or will; those whose turn is next first.
-    pub(crate) fn handle_move(&mut self, granter: DeviceId, back: MoveOffer) {
-        if back.count == 0 {
-            return self.end_trials(granter, back.to);
+    /// Handles a coordinator's request to move its leases from this device to an idle one.
+    pub(crate) fn handle_move(&mut self, granter: DeviceId, offer: MoveOffer) {
+        if offer.count == 0 {
+            return self.end_trials(granter, offer.to);
         }
-        let Some(record) = self.devices.get(back.to) else { return };
-        let there = PlacementCandidate::new(record);
-        let could_start = |entry: &RecordEntry| {
-            let objections = self.coordinator.objections(&self.env, &self.peers, &self.devices, entry);
-            fits(entry.spec(), &there)
-                && has_room_for(entry.spec(), &record.capacity)
-                && !has_been_at(entry, back.to)
-                && !objections.are_worth_waiting(objections.against(record))
-        };
-        let (now, after) = (self.env.now(), self.env.config().move_after);
+        let Some(target) = self.devices.get(offer.to) else { return };
+        let count = offer.count as usize;
+
+        let mut going = self.long_waiting_leases(granter, target, count);
+        // Rule 28e: the device with the data is at least as fast, and has run out of work.
+        let speeds = self.coordinator.runs().speeds();
+        if offer.to == granter && speeds.class_of(granter) >= speeds.class_of(self.env.me()) {
+            self.add_unstarted_leases(target, &mut going);
+        }
+
+        let why = too_busy(&self.devices);
+        for task in going.into_iter().take(count) {
+            if self.holder.queue.contains(task) {
+                self.release(task, why);
+            } else {
+                self.holder.stop(task, StopReason::Drained, &mut self.agenda);
+            }
+        }
+    }
+
+    /// Up to `count` leases of a coordinator that have waited long here, or will, and could start on `target`. The
+    /// lease whose turn is next comes first.
+    fn long_waiting_leases(&self, granter: DeviceId, target: &DeviceRecord, count: usize) -> Vec<TaskId> {
+        let now = self.env.now();
+        let after = self.env.config().move_after;
         let slots = u64::from(self.devices.own().capacity.max_concurrent_tasks.max(1));
+
         let mut ahead = TimeSpan::ZERO;
         let mut going = Vec::new();
-        for (task, takes) in self.holder.queue.in_order(&scale(&self.env, &self.devices, &self.coordinator)) {
-            if going.len() >= back.count as usize {
+        for (task, takes) in self.holder.queue.in_order(&order_inputs(&self.env, &self.devices, &self.coordinator)) {
+            if going.len() >= count {
                 break;
             }
             let waits = TimeSpan(ahead.0 / slots);
@@ -55,41 +74,43 @@ impl Scheduler {
             if now.since(run.started) < after && waits < after {
                 continue;
             }
-            if self.store.get(task).is_some_and(could_start) {
+            if self.store.get(task).is_some_and(|entry| self.could_start_on(entry, target)) {
                 going.push(task);
             }
         }
+        going
+    }
 
-        // Rule 28e: the device with the data is at least as fast, and has run out of work.
-        let speeds = self.coordinator.runs().speeds();
-        if back.to == granter && speeds.class_of(granter) >= speeds.class_of(self.env.me()) {
-            let is_from_there = |entry: &RecordEntry| {
-                entry.acceptors().eq([granter])
-                    && is_job_with_data(&self.env, entry)
-                    && could_start(entry)
-                    && !has_been_at(entry, self.env.me())
-            };
-            let unstarted = self.holder.runs.iter().filter(|(task, run)| {
-                run.by == granter
-                    && run.started_wall_ms.is_none()
-                    && !matches!(run.phase, LeasePhase::Stopping(_))
-                    && !going.contains(task)
-                    && self.store.get(*task).is_some_and(is_from_there)
-            });
-            let mut unstarted: Vec<_> =
-                unstarted.map(|(task, run)| (run.phase == LeasePhase::Waiting, run.started, task)).collect();
-            unstarted.sort_unstable();
-            going.extend(unstarted.into_iter().rev().map(|(.., task)| task));
-        }
+    /// Adds the leases of a coordinator whose commands have not started, and whose data that coordinator has. Waiting
+    /// leases come first, and among equal ones the latest.
+    fn add_unstarted_leases(&self, granter: &DeviceRecord, going: &mut Vec<TaskId>) {
+        let unstarted = self.holder.runs.iter().filter(|(task, run)| {
+            run.by == granter.device
+                && run.started_wall_ms.is_none()
+                && !matches!(run.phase, LeasePhase::Stopping(_))
+                && !going.contains(task)
+                && self.store.get(*task).is_some_and(|entry| self.could_return_to_data(entry, granter))
+        });
+        let mut unstarted: Vec<_> =
+            unstarted.map(|(task, run)| (run.phase == LeasePhase::Waiting, run.started, task)).collect();
+        unstarted.sort_unstable();
+        going.extend(unstarted.into_iter().rev().map(|(.., task)| task));
+    }
 
-        let why = too_busy(&self.devices);
-        for task in going.into_iter().take(back.count as usize) {
-            if self.holder.queue.contains(task) {
-                self.release(task, why);
-            } else {
-                self.holder.stop(task, StopReason::Drained, &mut self.agenda);
-            }
-        }
+    /// Whether a command's data is on `source`, which alone has accepted it, and the command could start there.
+    fn could_return_to_data(&self, entry: &RecordEntry, source: &DeviceRecord) -> bool {
+        entry.acceptors().eq([source.device])
+            && is_job_with_data(&self.env, entry)
+            && self.could_start_on(entry, source)
+            && !has_been_at(entry, self.env.me())
+    }
+
+    fn could_start_on(&self, entry: &RecordEntry, target: &DeviceRecord) -> bool {
+        let objections = self.coordinator.objections(&self.env, &self.peers, &self.devices, entry);
+        fits(entry.spec(), &PlacementCandidate::new(target))
+            && has_room_for(entry.spec(), &target.capacity)
+            && !has_been_at(entry, target.device)
+            && !objections.are_worth_waiting(objections.against(target))
     }
 
     /// Gives up the copies of a coordinator's attempts that go on at `holder` (rule 28e).

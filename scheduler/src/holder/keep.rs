@@ -12,13 +12,17 @@ impl Scheduler {
     /// Leases a task to this device again, above all other leases, if its attempt here should go on.
     pub(crate) fn keep_attempt(&mut self, task: TaskId) {
         let Some(run) = self.holder.runs.get(task).filter(|run| run.phase == LeasePhase::Running) else { return };
-        let Some(entry) = self.store.get(task).filter(|_| !run.is_copy) else { return };
-        let (record, state) = (entry.record(), entry.record().resolve());
+        if run.is_copy {
+            return;
+        }
+        let Some(entry) = self.store.get(task) else { return };
+        let record = entry.record();
+        let state = record.resolve();
         if state.cancel_asked || self.peers.absence() == OwnAbsence::Stopped || !self.is_disk_healthy() {
             return;
         }
 
-        // After many other leases, the record has dropped this one.
+        // After many other leases, the record may have dropped the lease of this attempt.
         let (attempt, losses) = match record.slot_of(&FactKey::Leased(run.epoch)).and_then(|slot| record.get(slot)) {
             Some(Fact::Leased(own)) => (own.attempt, own.losses),
             _ => (1, 0),
@@ -41,13 +45,14 @@ impl Scheduler {
         }
     }
 
-    /// Whether the attempt here, whose lease followed so many losses, wins over a higher lease of another device.
+    /// Whether the attempt here, whose lease counts `losses` losses, wins over a higher lease of another device.
     fn wins_over(&self, entry: &RecordEntry, state: &ResolvedState<'_>, rival: &LeasedFact, losses: u32) -> bool {
         let was_alone = self.peers.absence() == OwnAbsence::Alone;
         // A third device may pass the lease on before its holder's hello arrives.
         let is_rival_lost = !was_alone && self.peers.get(rival.to).is_some_and(PeerSession::is_confirmed_lost);
         let was_rival_away = is_rival_lost || self.peers.inc_of(rival.to) > Some(rival.to_inc);
         let is_rival_over = state.closed.is_some() && state.good.is_none();
+
         if is_replica(entry.spec()) {
             is_rival_over || (was_alone, losses) < (was_rival_away, rival.losses)
         } else {

@@ -1,8 +1,8 @@
-//! Keeps a slot that becomes free for a more urgent task (rule 28d). How much work a device takes ahead depends on how
-//! short earlier tasks were, and what it took may be long.
+//! Keeps a slot that becomes free for a more urgent task (rule 28d). A device takes more work ahead the shorter earlier
+//! tasks were, but the work that it took may turn out to be long.
 
 use super::LeaseHolder;
-use super::hand_back::scale;
+use super::hand_back::order_inputs;
 use super::share::CapacityClaim;
 use crate::core::{LocalContext, Scheduler};
 use crate::id::DeviceId;
@@ -15,7 +15,7 @@ use core::cmp::Reverse;
 
 /// How long a slot is kept: a credit, two writes to slow disks and a lease take less on a slow Wi-Fi.
 const KEPT_FOR: TimeSpan = TimeSpan::from_ms(500);
-/// With a kept slot go credits for this fraction of the attempts that ended in the last second.
+/// A kept slot comes with credits for the attempts that ended in the last second, divided by this number.
 const BATCH: u32 = 8;
 
 /// A free slot in which no less urgent lease starts.
@@ -27,12 +27,20 @@ pub(super) struct KeptSlot {
     pub(super) until: MonoTime,
     /// How many tasks this device may still lease to itself.
     own: u32,
-    /// Whether it has leased one, which is not on disk yet.
+    /// Whether this device has leased itself a task, and that lease is not on disk yet.
     leased: bool,
 }
 
+/// The coordinators for which a slot may be kept.
+#[derive(Clone, Copy, PartialEq)]
+enum Claimants {
+    All,
+    /// This device's own tasks have turned out to run elsewhere.
+    OnlyOthers,
+}
+
 impl LeaseHolder {
-    /// Whether a slot is kept here for a task of this device that is so urgent.
+    /// Whether a slot is kept here for this device's own tasks of this priority.
     pub(crate) fn is_slot_kept_here(&self, env: &LocalContext, priority: Priority) -> bool {
         let now = env.now();
         self.credits.kept.iter().any(|slot| slot.own > 0 && priority >= slot.priority && now < slot.until)
@@ -41,7 +49,8 @@ impl LeaseHolder {
     /// Notes that this device has leased a task to itself.
     pub(crate) fn leased_here(&mut self) {
         if let Some(slot) = self.credits.kept.iter_mut().find(|slot| slot.own > 0) {
-            (slot.own, slot.leased) = (slot.own - 1, true);
+            slot.own -= 1;
+            slot.leased = true;
         }
     }
 }
@@ -50,35 +59,35 @@ impl Scheduler {
     /// Keeps the slot of an attempt that has ended if a coordinator wants room for a task that is more urgent than the
     /// leases that wait here.
     pub(super) fn keep_slot(&mut self) {
-        self.keep_slot_for(true);
+        self.keep_slot_for(Claimants::All);
     }
 
-    /// This device is one of the coordinators, unless its own tasks have turned out to run elsewhere.
-    fn keep_slot_for(&mut self, may_be_own: bool) {
+    fn keep_slot_for(&mut self, claimants: Claimants) {
         // Nearly always, all tasks are equally urgent.
         let Some(least) = self.holder.queue.least_urgent() else { return };
-        if self
-            .coordinator
-            .queue()
-            .most_urgent()
-            .max(self.holder.credits.most_urgent())
-            .is_none_or(|most| most <= least)
-        {
+        let most_urgent = self.coordinator.queue().most_urgent().max(self.holder.credits.most_urgent());
+        if most_urgent.is_none_or(|most| most <= least) {
             return;
         }
-        let (now, slots) = (self.env.now(), self.devices.own().capacity.max_concurrent_tasks);
+
+        let now = self.env.now();
+        let slots = self.devices.own().capacity.max_concurrent_tasks;
         self.holder.credits.kept.retain(|slot| now < slot.until);
         if self.window().size() == 0 || self.holder.busy_slots(slots) + self.holder.credits.kept.len() as u32 >= slots {
             return;
         }
-        let scale = scale(&self.env, &self.devices, &self.coordinator);
-        let Some(next) = self.holder.queue.next(&scale) else { return };
+
+        let order = order_inputs(&self.env, &self.devices, &self.coordinator);
+        let Some(next) = self.holder.queue.next(&order) else { return };
         let mut claims = self.window().claims();
-        claims.retain(|claim| claim.priority > next.priority && (may_be_own || claim.who != self.env.me()));
+        claims.retain(|claim| {
+            claim.priority > next.priority && (claimants == Claimants::All || claim.who != self.env.me())
+        });
         // Equally urgent coordinators take turns.
         let last = self.holder.credits.last_kept_for;
         let first = claims.into_iter().min_by_key(|claim| (Reverse(claim.priority), claim.who <= last, claim.who));
         let Some(CapacityClaim { who: coordinator, priority, needs, .. }) = first else { return };
+
         // Each kept slot costs a round trip, which is long for short tasks.
         let leases = needs.min(self.holder.credits.rate(now) / BATCH).max(1);
         let own = if coordinator == self.env.me() { leases } else { 0 };
@@ -94,50 +103,56 @@ impl Scheduler {
         if self.holder.credits.kept.is_empty() {
             return false;
         }
-        let waits_for_answer = self.waits_for_answer_above(priority);
-        let (now, me) = (self.env.now(), self.env.me());
-        let is_needed =
-            |slot: &KeptSlot| now < slot.until && (slot.coordinator != me || slot.leased || waits_for_answer);
-        let over: Vec<_> = self.holder.credits.kept.extract_if(.., |slot| !is_needed(slot)).collect();
-        for slot in over {
-            if slot.coordinator == me {
-                self.keep_slot_for(false);
-            } else {
-                // It must ask again before another slot is kept for it.
-                self.holder.credits.forget_want(slot.coordinator);
-                let window = self.window().size();
-                self.holder.take_kept_back(&self.env, &mut self.agenda, window, slot.coordinator);
-            }
-        }
+        self.drop_needless_kept_slots(priority);
+
         let kept = self.holder.credits.kept.iter().filter(|slot| slot.priority > priority);
-        let (count, until) = kept.fold((0, None), |(count, until): (u32, Option<MonoTime>), slot| {
-            (count + 1, Some(until.map_or(slot.until, |until| until.min(slot.until))))
-        });
         let slots = self.devices.own().capacity.max_concurrent_tasks;
-        let are_kept = self.holder.busy_slots(slots) + count >= slots;
-        if let Some(until) = until.filter(|_| are_kept) {
+        let are_kept = self.holder.busy_slots(slots) + kept.clone().count() as u32 >= slots;
+        if are_kept && let Some(until) = kept.map(|slot| slot.until).min() {
             self.agenda.set_earlier(TimerKind::Recall, until);
         }
         are_kept
     }
 
+    /// Stops keeping the slots whose time is over, or that this device no longer needs for its own tasks. `priority`
+    /// belongs to the lease that would start next.
+    fn drop_needless_kept_slots(&mut self, priority: Priority) {
+        let waits_for_answer = self.waits_for_answer_above(priority);
+        let now = self.env.now();
+        let me = self.env.me();
+        let is_needed =
+            |slot: &KeptSlot| now < slot.until && (slot.coordinator != me || slot.leased || waits_for_answer);
+        let needless: Vec<_> = self.holder.credits.kept.extract_if(.., |slot| !is_needed(slot)).collect();
+
+        for slot in needless {
+            if slot.coordinator == me {
+                self.keep_slot_for(Claimants::OnlyOthers);
+            } else {
+                // The coordinator must ask again before another slot is kept for it.
+                self.holder.credits.forget_want(slot.coordinator);
+                let window = self.window().size();
+                self.holder.take_kept_back(&self.env, &mut self.agenda, window, slot.coordinator);
+            }
+        }
+    }
+
     /// Whether a more urgent task of this device that could run here waits for the answer of a better device.
     fn waits_for_answer_above(&self, priority: Priority) -> bool {
         let here = PlacementCandidate::new(self.devices.own());
-        let scale = scale(&self.env, &self.devices, &self.coordinator);
-        let asking = self.coordinator.queue().asking_above(priority, &scale);
+        let order = order_inputs(&self.env, &self.devices, &self.coordinator);
+        let asking = self.coordinator.queue().asking_above(priority, &order);
         asking.iter().any(|asking| self.store.get(asking.task).is_some_and(|entry| fits(entry.spec(), &here)))
     }
 
-    /// Ends the keeping of a slot for a coordinator, whose lease has arrived.
+    /// Stops keeping a slot for a coordinator, because its lease has arrived.
     pub(super) fn fill_kept_slot(&mut self, coordinator: DeviceId, priority: Priority) {
-        let Some(place) = self.holder.credits.kept.iter().position(|slot| slot.coordinator == coordinator) else {
+        let Some(index) = self.holder.credits.kept.iter().position(|slot| slot.coordinator == coordinator) else {
             return;
         };
-        let slot = self.holder.credits.kept.remove(place);
+        let slot = self.holder.credits.kept.remove(index);
         if coordinator != self.env.me() {
             if priority < slot.priority {
-                // Coordinators lease their most urgent tasks first, so it has no other one.
+                // Coordinators lease their most urgent tasks first, so this coordinator has no more urgent task.
                 self.holder.credits.lower_want(coordinator, priority);
             }
             let window = self.window().size();

@@ -19,9 +19,9 @@ use core::cmp::Reverse;
 const SHORT_WAIT: TimeSpan = TimeSpan::from_ms(250);
 /// After a loan, the lender is owed run time: as much as the loan has taken, or this share of it for a higher priority.
 const PRIORITY_DEBT_PERCENT: u64 = 25;
-/// It lends again when it is owed no more than this.
+/// A lender lends again when it is owed no more than this.
 const DEBT_TOLERATED: TimeSpan = TimeSpan::from_secs(1);
-/// It is never owed more, so that the next task waits only seconds.
+/// A lender is never owed more than this, so that the next task waits only seconds.
 const DEBT_MAX: TimeSpan = TimeSpan::from_secs(4);
 /// A lender whose job has no slot takes one after this time, because its borrower may never end.
 const TURN: TimeSpan = TimeSpan::from_secs(600);
@@ -32,7 +32,7 @@ impl LeaseHolder {
         self.suspended.iter().filter(|(_, it)| it.borrower.is_some()).map(|(task, _)| *task)
     }
 
-    /// The number of slots in use, of so many. A lender and its borrower share one.
+    /// The number of slots in use, out of `slots`. A lender and its borrower share one.
     pub(super) fn occupied_slots(&self, slots: u32) -> u32 {
         self.busy_slots(slots).saturating_sub(self.lenders().count() as u32)
     }
@@ -41,9 +41,9 @@ impl LeaseHolder {
 impl Scheduler {
     /// From when on an attempt would lend its slot; `None` if it would not.
     pub(super) fn lends_from(&self, task: TaskId) -> Option<MonoTime> {
-        let has = &self.devices.own().capacity;
+        let capacity = &self.devices.own().capacity;
         // An owner who allows one task may rely on no two overlapping.
-        let may_overlap = has.max_concurrent_tasks as usize > 1 + sleeping_replicas(has).count();
+        let may_overlap = capacity.max_concurrent_tasks as usize > 1 + sleeping_replicas(capacity).count();
         let runs = self.holder.is_at_work(task) && !self.holder.suspended.contains_key(&task);
         if !may_overlap || !runs || !may_lend(self.store.get(task)?.spec()) {
             return None;
@@ -89,17 +89,19 @@ impl Scheduler {
     pub(super) fn start_on_loan(&mut self, task: TaskId) {
         let Some(entry) = self.store.get(task) else { return };
         let Some(lease) = entry.record().resolve().lease_to(self.env.me()) else { return };
-        let has = &self.devices.own().capacity;
+        let capacity = &self.devices.own().capacity;
         let wanted = self.coordinator.reservation(&self.env, entry);
 
         let may_start = lease.copy_of.is_none()
             && self.peers.is_online_as(&self.env, lease.by, lease.by_inc)
-            && self.holder.has_room_for(Reservation { cores_milli: 0, ..wanted }, has);
+            && self.holder.has_room_for(Reservation { cores_milli: 0, ..wanted }, capacity);
         let Some(lenders) = self.lenders_for(entry) else { return };
-        if !may_start || self.grounds(task, false).is_some() {
+        if !may_start || self.refusal_grounds(task, lease).is_some() {
             return;
         }
-        let Ok(gpu) = self.holder.free_gpu(entry.spec(), has, |it| !self.holder.reserved.is_asleep(it)) else { return };
+        let Ok(gpu) = self.holder.free_gpu(entry.spec(), capacity, |it| !self.holder.reserved.is_asleep(it)) else {
+            return;
+        };
         let Some(start) = start_of(task, entry, lease) else { return };
 
         for (lender, cause) in lenders {
@@ -117,6 +119,7 @@ impl Scheduler {
         }
     }
 
+    /// The attempts here that would lend their slots to a task, each with the cause of its suspension.
     fn lenders_for(&self, entry: &RecordEntry) -> Option<Vec<(TaskId, SuspensionCause)>> {
         let mut request = self.loan_request(entry);
         for task in self.holder.runs.running().into_iter().filter(|task| !self.holder.suspended.contains_key(task)) {
@@ -172,13 +175,13 @@ impl Scheduler {
     }
 
     fn has_room_to_resume(&self, lender: TaskId) -> bool {
-        let has = &self.devices.own().capacity;
+        let capacity = &self.devices.own().capacity;
         let borrower = self.holder.suspended.get(&lender).and_then(|suspension| suspension.borrower);
-        let is_busy = self.holder.is_overloaded() || self.holder.may_lack_cpu(has, self.env.now());
+        let is_busy = self.holder.is_overloaded() || self.holder.may_lack_cpu(capacity, self.env.now());
         let lacks_cpu = is_busy && borrower.is_some_and(|task| self.holder.runs.get(task).is_some());
 
-        self.holder.occupied_slots(has.max_concurrent_tasks) < has.max_concurrent_tasks
-            && self.holder.has_cores_to_resume(lender, has)
+        self.holder.occupied_slots(capacity.max_concurrent_tasks) < capacity.max_concurrent_tasks
+            && self.holder.has_cores_to_resume(lender, capacity)
             && !lacks_cpu
     }
 

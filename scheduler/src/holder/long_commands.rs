@@ -70,8 +70,8 @@ impl LeaseHolder {
     }
 
     /// Plans a review if a device's new record may concern an attempt here.
-    pub(crate) fn record_changed(&mut self, has: &Capacity) {
-        if !self.suspended.is_empty() || listed_attempts(has).any(|(task, _)| self.runs.get(task).is_some()) {
+    pub(crate) fn record_changed(&mut self, capacity: &Capacity) {
+        if !self.suspended.is_empty() || listed_attempts(capacity).any(|(task, _)| self.runs.get(task).is_some()) {
             self.long_commands.review_now();
         }
     }

@@ -22,15 +22,16 @@ impl Scheduler {
         is_blocked(&self.peers, &self.devices)
     }
 
-    /// Handles that this device became available or unavailable. All peers hear it before a lease that is handed back
-    /// is leased again.
+    /// Handles a change in whether this device is available. All peers hear of it before a lease that is handed back is
+    /// leased again.
     pub(crate) fn blocked_changed(&mut self) {
         self.beat_all();
         if self.is_blocked() {
-            let waits = |phase| phase == LeasePhase::Waiting;
-            let waiting: Vec<_> =
-                self.holder.runs.iter().filter(|(_, run)| waits(run.phase)).map(|(task, _)| task).collect();
-            waiting.into_iter().for_each(|task| self.release(task, ReleaseReason::Drained));
+            let waiting = self.holder.runs.iter().filter(|(_, run)| run.phase == LeasePhase::Waiting);
+            let waiting: Vec<_> = waiting.map(|(task, _)| task).collect();
+            for task in waiting {
+                self.release(task, ReleaseReason::Drained);
+            }
         }
     }
 
@@ -51,7 +52,8 @@ impl Scheduler {
         }
     }
 
-    /// Resumes those commands. If the owner has lowered the limit of tasks meanwhile, the youngest wait like lenders.
+    /// Resumes the resting commands. If the owner has lowered the limit of tasks meanwhile, the youngest wait like
+    /// lenders.
     pub(crate) fn end_rest(&mut self) {
         let slots = self.devices.own().capacity.max_concurrent_tasks;
         let mut resting = self.holder.suspended_by(SuspensionCause::Policy);
@@ -66,7 +68,7 @@ impl Scheduler {
         }
     }
 
-    /// Stops all attempts. Those that succeed before they stop count.
+    /// Stops all attempts. An attempt that succeeds before it stops still counts.
     pub(crate) fn reclaim(&mut self) {
         self.stop_where(StopReason::Drained, |_| true);
     }

@@ -27,8 +27,9 @@ pub(super) struct ReservationLedger {
     sleeping: BTreeSet<TaskId>,
     /// The attempts whose `min_memory_bytes` is only a requirement.
     waived: BTreeSet<TaskId>,
-    /// The free memory when none was last reserved.
+    /// The free memory at the last time when no memory was reserved, bytes.
     free_before: u64,
+    /// The memory that reservations may add up to, bytes.
     budget: u64,
     /// The end of the time in which readings may count memory that was given back.
     doubted_until: Option<MonoTime>,
@@ -78,6 +79,11 @@ impl ReservationLedger {
     }
 }
 
+/// Whether a capacity lists a replica as sleeping, and tasks may use the replica's room meanwhile.
+fn lends_its_room(replica: &TaskSpec, capacity: &Capacity) -> bool {
+    sleeping_replicas(capacity).any(|id| Some(id) == ReplicaId::of(replica)) && !replica.requirements.exclusive
+}
+
 impl LeaseHolder {
     /// The number of attempts that will end by themselves.
     pub(super) fn active_tasks(&self) -> u32 {
@@ -85,38 +91,41 @@ impl LeaseHolder {
     }
 
     /// Whether a task can start beside the attempts here.
-    pub(super) fn has_room_for(&self, wanted: Reservation, has: &Capacity) -> bool {
+    pub(super) fn has_room_for(&self, wanted: Reservation, capacity: &Capacity) -> bool {
         // Every task counts one byte, so that a task that needs all memory runs alone.
         let bytes = |learned_bytes| Reservation { learned_bytes, ..Reservation::default() };
         let taken = self.reserved.all().sum::<Reservation>() + bytes(self.active_tasks().into());
-        (wanted + bytes(1)).fits_beside(taken, Reservation::limit_of(has))
+        (wanted + bytes(1)).fits_beside(taken, Reservation::limit_of(capacity))
     }
 
     /// Whether the cores that a suspended lender has reserved are free (rule 27f).
-    pub(super) fn has_cores_to_resume(&self, lender: TaskId, has: &Capacity) -> bool {
+    pub(super) fn has_cores_to_resume(&self, lender: TaskId, capacity: &Capacity) -> bool {
         let cores = |cores_milli| Reservation { cores_milli, ..Reservation::default() };
         let cores_of = |task| cores(self.reserved.tasks.get(&task).map_or(0, |held| held.cores_milli));
 
         let lent: Reservation = self.lenders().map(cores_of).sum();
         let in_use = self.reserved.all().sum::<Reservation>().cores_milli.saturating_sub(lent.cores_milli);
-        cores_of(lender).fits_beside(cores(in_use), Reservation::limit_of(has))
+        cores_of(lender).fits_beside(cores(in_use), Reservation::limit_of(capacity))
     }
 
     /// Whether a task could not start even after all attempts but the replicas have ended.
-    pub(super) fn is_held_by_replicas(&self, spec: &TaskSpec, has: &Capacity) -> bool {
+    pub(super) fn is_held_by_replicas(&self, spec: &TaskSpec, capacity: &Capacity) -> bool {
         let ledger = &self.reserved;
         let counts = |task| ledger.replicas.contains_key(&task) && (is_replica(spec) || !ledger.is_asleep(task));
         let mut replicas = ledger.replicas.iter().filter(|(task, _)| counts(**task)).map(|(_, held)| *held).peekable();
         replicas.peek().is_some()
             && (spec.requirements.exclusive
-                || !Reservation::of(spec).fits_beside(replicas.sum(), Reservation::limit_of(has))
-                || self.free_gpu(spec, has, counts).is_err())
+                || !Reservation::of(spec).fits_beside(replicas.sum(), Reservation::limit_of(capacity))
+                || self.free_gpu(spec, capacity, counts).is_err())
     }
 
     /// Whether a replica has its room, which tasks may have taken while it slept (rule 33h).
-    pub(crate) fn has_room_to_wake(&self, replica: TaskId, has: &Capacity) -> bool {
+    pub(crate) fn has_room_to_wake(&self, replica: TaskId, capacity: &Capacity) -> bool {
         let ledger = &self.reserved;
-        let Some(own) = ledger.replicas.get(&replica).filter(|_| !ledger.is_asleep(replica)) else { return false };
+        let Some(own) = ledger.replicas.get(&replica) else { return false };
+        if ledger.is_asleep(replica) {
+            return false;
+        }
         if self.active_tasks() == 0 {
             return true;
         }
@@ -125,18 +134,17 @@ impl LeaseHolder {
         let taken = others.chain(&ledger.tasks).map(|(_, held)| *held).sum();
         let gpu = self.runs.get(replica).and_then(|run| run.gpu);
         let is_gpu_taken = gpu.is_some() && self.runs.iter().any(|(task, run)| task != replica && run.gpu == gpu);
-        !self.exclusive && !is_gpu_taken && own.fits_beside(taken, Reservation::limit_of(has))
+        !self.exclusive && !is_gpu_taken && own.fits_beside(taken, Reservation::limit_of(capacity))
     }
 
     /// Reads from a capacity which replicas sleep.
     pub(crate) fn note_sleep(&mut self, now: MonoTime, store: &RecordStore, capacity: &Capacity) {
         let ledger = &mut self.reserved;
-        let is_listed = |spec| sleeping_replicas(capacity).any(|id| Some(id) == ReplicaId::of(spec));
-        let lends = |task: &TaskId| {
-            store.get(*task).is_some_and(|entry| is_listed(entry.spec()) && !entry.spec().requirements.exclusive)
-        };
         let lent_before = ledger.lent().memory_bytes;
-        ledger.sleeping = ledger.replicas.keys().copied().filter(lends).collect();
+        let replicas = ledger.replicas.keys().copied();
+        ledger.sleeping = replicas
+            .filter(|task| store.get(*task).is_some_and(|entry| lends_its_room(entry.spec(), capacity)))
+            .collect();
         if ledger.lent().memory_bytes > lent_before {
             ledger.doubted_until = Some(now + READING_AGE_MAX);
         }
@@ -146,7 +154,8 @@ impl LeaseHolder {
     pub(crate) fn note_reservations(&mut self, now: MonoTime, capacity: &mut Capacity) {
         let ledger = &mut self.reserved;
         let free = capacity.memory_available_bytes.unwrap_or(0);
-        let (all, replicas): (Reservation, Reservation) = (ledger.all().sum(), ledger.of_replicas().sum());
+        let all: Reservation = ledger.all().sum();
+        let replicas: Reservation = ledger.of_replicas().sum();
         ledger.doubted_until.take_if(|until| now >= *until);
         ledger.is_unpublished = false;
 
@@ -193,10 +202,11 @@ impl Scheduler {
         }
     }
 
-    /// Adds to an outcome without enough memory how much its task needs (rule 24g): enough that one task fewer fits
-    /// here, or, if it was alone, more than a device like this one has.
-    pub(super) fn with_memory_need(&self, outcome: AttemptOutcome, was_alone: bool) -> AttemptOutcome {
+    /// Adds the memory that a task needs to an outcome that ran out of it (rule 24g). The need is so large that one
+    /// task fewer fits here. If the task ran alone, the need is more than a device like this one has.
+    pub(super) fn with_memory_need(&self, task: TaskId, outcome: AttemptOutcome) -> AttemptOutcome {
         let Some(total) = self.devices.own().capacity.memory_total_bytes else { return outcome };
+        let was_alone = self.holder.alone == Some(task);
         let tasks = u64::from(self.holder.active_tasks() + 1).max(2);
         outcome.with_memory_need(if was_alone { total.saturating_add(total / 8) } else { total / tasks + 1 })
     }

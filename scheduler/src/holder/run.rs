@@ -1,6 +1,6 @@
 //! The life cycle of a lease on its holder: accepted or released, queued, started, stopped, closed (rules 26, 27).
 
-use super::hand_back::{scale, too_busy};
+use super::hand_back::{order_inputs, too_busy};
 use super::long_commands::LONG_AFTER;
 use super::suspend::goes_on;
 use super::{HeldLease, LeaseHolder, LeasePhase};
@@ -8,7 +8,7 @@ use crate::bytes::Bytes;
 use crate::coordinator::{FETCH_MIN, is_job_with_data, may_run_twice_on, traits_of, watch_waiting};
 use crate::core::{LocalContext, PendingWork, Scheduler};
 use crate::effect::{Effect, SchedulerEvent, StartAttempt, StopReason};
-use crate::id::{DeviceId, TaskId};
+use crate::id::{DeviceId, Epoch, TaskId};
 use crate::input::AttemptEvent;
 use crate::message::PeerMessage;
 use crate::placement::{UnmetRequirement, refusal};
@@ -27,6 +27,13 @@ const LIVE_AFTER: TimeSpan = TimeSpan::from_ms(500);
 /// Task types remembered as recently completed.
 const AFFINITY_MAX: usize = 8;
 
+/// The lease of an attempt that has ended.
+struct EndedLease {
+    run: HeldLease,
+    /// Why the attempt was stopped, if it was.
+    stopped: Option<StopReason>,
+}
+
 /// The recorded reason for an attempt that was stopped or never started.
 pub(super) const fn released(why: StopReason) -> ReleaseReason {
     match why {
@@ -38,14 +45,16 @@ pub(super) const fn released(why: StopReason) -> ReleaseReason {
 
 /// The results that a task uses, if all of them are here.
 fn inputs(entry: &RecordEntry) -> Option<Vec<(TaskId, Bytes)>> {
-    let given = |dep: TaskId| {
-        entry.record().facts().find_map(|fact| match fact {
-            Fact::DepDone(done) if done.dep == dep => Some((dep, done.values.clone())),
-            _ => None,
-        })
-    };
-    let used = entry.spec().uses.iter().filter_map(|place| entry.spec().after.get(*place as usize));
-    used.map(|dep| given(*dep)).collect()
+    let used = entry.spec().uses.iter().filter_map(|index| entry.spec().after.get(*index as usize));
+    used.map(|dep| Some((*dep, result_of(entry, *dep)?.clone()))).collect()
+}
+
+/// The result of a dependency, if the task's record has it.
+fn result_of(entry: &RecordEntry, dep: TaskId) -> Option<&Bytes> {
+    entry.record().facts().find_map(|fact| match fact {
+        Fact::DepDone(done) if done.dep == dep => Some(&done.values),
+        _ => None,
+    })
 }
 
 /// The order to start an attempt, if all that it needs is here.
@@ -74,8 +83,8 @@ impl LeaseHolder {
         }
     }
 
-    /// Removes an attempt that has ended. Returns its lease, and why it was stopped, if it was.
-    fn end(&mut self, task: TaskId, outcome: &AttemptOutcome) -> Option<(HeldLease, Option<StopReason>)> {
+    /// Removes an attempt that has ended.
+    fn end(&mut self, task: TaskId, outcome: &AttemptOutcome) -> Option<EndedLease> {
         let suspension = self.suspended.remove(&task);
         self.long_commands.note_end(task);
         let run = self.runs.remove(task)?;
@@ -84,15 +93,16 @@ impl LeaseHolder {
             self.active -= 1;
             self.exclusive &= self.reserved.has_replica(task) && self.active > 0;
         }
+
         let stopped = match run.phase {
             LeasePhase::Stopping(why) => Some(why),
-            // It could not be suspended.
+            // The attempt could not be suspended.
             _ if outcome.is_preempted() => suspension.map(|suspension| {
                 if suspension.has(SuspensionCause::Isolation) { StopReason::Isolated } else { StopReason::Drained }
             }),
             _ => None,
         };
-        Some((run, stopped))
+        Some(EndedLease { run, stopped })
     }
 
     /// Notes that a task of this type was completed. Returns the types completed recently, if they or their order change.
@@ -110,10 +120,9 @@ impl LeaseHolder {
 
     /// The leases of a coordinator that have waited so long that it would soon consider them lost.
     fn overdue(&self, env: &LocalContext, granter: DeviceId) -> Vec<TaskId> {
-        let (now, limit) = (env.now(), TimeSpan(env.config().overrun.0 / 2));
-        let is_overdue =
-            |run: &HeldLease| run.by == granter && run.phase == LeasePhase::Waiting && now.since(run.started) > limit;
-        self.runs.iter().filter(|(_, run)| is_overdue(run)).map(|(task, _)| task).collect()
+        let limit = TimeSpan(env.config().overrun.0 / 2);
+        let waiting = self.runs.iter().filter(|(_, run)| run.by == granter && run.phase == LeasePhase::Waiting);
+        waiting.filter(|(_, run)| env.now().since(run.started) > limit).map(|(task, _)| task).collect()
     }
 
     /// Sends the progress of longer attempts to a peer that has their record or granted them; called with each beat.
@@ -125,23 +134,19 @@ impl LeaseHolder {
         to: DeviceId,
     ) {
         let now = env.now();
-        let mut news = Vec::new();
         for (task, run) in self.runs.iter_mut() {
-            let keeps = store.get(task).is_some_and(|entry| entry.replicas().stored_by(to) != 0);
-            let long = run.phase == LeasePhase::Running && now.since(run.started) >= LIVE_AFTER;
-            if long && (keeps || run.by == to) && !run.live_told.contains(&to) {
+            let has_record = store.get(task).is_some_and(|entry| entry.replicas().stored_by(to) != 0);
+            let is_long = run.phase == LeasePhase::Running && now.since(run.started) >= LIVE_AFTER;
+            if is_long && (has_record || run.by == to) && !run.live_told.contains(&to) {
                 run.live_told.push(to);
-                news.push(run.live(task));
+                agenda.send(to, PeerMessage::Live(run.live(task)));
             }
-        }
-        for live in news {
-            agenda.send(to, PeerMessage::Live(live));
         }
     }
 }
 
 impl Scheduler {
-    /// Does what this device, as a holder, should do now about a task.
+    /// Carries out this device's next step as the holder of a task.
     pub(crate) fn hold(&mut self, task: TaskId) {
         let Some(entry) = self.store.get(task) else { return };
         let state = entry.record().resolve();
@@ -154,7 +159,10 @@ impl Scheduler {
             if current && !pointless {
                 return;
             }
-            if let Some(lease) = lease.filter(|lease| !pointless && goes_on(entry.record(), run.epoch, lease)) {
+            if let Some(lease) = lease
+                && !pointless
+                && goes_on(entry.record(), run.epoch, &lease)
+            {
                 if durable {
                     self.holder.continue_as(&self.env, &mut self.agenda, task, lease.epoch);
                 }
@@ -171,37 +179,22 @@ impl Scheduler {
 
         let Some(lease) = lease else { return };
         if lease.to_inc != self.env.inc() {
-            // A lease of an earlier incarnation; its attempt is gone, and the peers have been asked for whatever it
-            // left behind.
+            // The lease belongs to an earlier incarnation. Its attempt is gone, and the peers have been asked for
+            // whatever it left behind.
             if self.peers.is_synced() && lease.to_inc < self.env.inc() {
                 let died = lease.to_inc.boots < self.env.inc().boots;
-                self.close(
-                    task,
-                    &lease,
-                    LeaseEnd::Released(if died { ReleaseReason::Died } else { ReleaseReason::Stale }),
-                );
+                let why = if died { ReleaseReason::Died } else { ReleaseReason::Stale };
+                self.close(task, &lease, LeaseEnd::Released(why));
             }
             return;
         }
 
         if pointless {
             self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Superseded));
-        } else if !self.peers.is_online_as(&self.env, lease.by, lease.by_inc)
-            || !self.peers.may_coordinate(lease.by, entry)
-        {
-            self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Stale));
-        } else if lease.copy_of.is_some()
-            && !entry.spec().may_be_copied()
-            && !self.coordinator.redoes(task, entry)
-            && !may_run_twice_on(&self.env, entry, &self.devices.own().capacity)
-        {
-            // The task does not allow copies.
-            self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Superseded));
-        } else if let Some(grounds) = self.grounds(task, lease.copy_of.is_some()) {
-            let record_sequence = self.devices.own().sequence;
-            self.close(task, &lease, LeaseEnd::Released(ReleaseReason::Refused { record_sequence, grounds }));
+        } else if let Some(why) = self.reason_to_decline(task, entry, &lease) {
+            self.close(task, &lease, LeaseEnd::Released(why));
         } else if inputs(entry).is_none() {
-            // Its inputs are still in flight.
+            // The task's inputs are still in flight.
         } else if durable || lease.by != self.env.me() || !self.store.entries()[&task].spec().side_effects {
             // A lease of this device to itself may start before it is on disk only if running the task twice does no
             // harm.
@@ -209,18 +202,39 @@ impl Scheduler {
         }
     }
 
+    /// Why this device does not take a new lease, if it does not.
+    fn reason_to_decline(&self, task: TaskId, entry: &RecordEntry, lease: &LeasedFact) -> Option<ReleaseReason> {
+        if !self.peers.is_online_as(&self.env, lease.by, lease.by_inc) || !self.peers.may_coordinate(lease.by, entry) {
+            return Some(ReleaseReason::Stale);
+        }
+
+        let is_forbidden_copy = lease.copy_of.is_some()
+            && !entry.spec().may_be_copied()
+            && !self.coordinator.redoes(task, entry)
+            && !may_run_twice_on(&self.env, entry, &self.devices.own().capacity);
+        if is_forbidden_copy {
+            return Some(ReleaseReason::Superseded);
+        }
+
+        let grounds = self.refusal_grounds(task, lease)?;
+        Some(ReleaseReason::Refused { record_sequence: self.devices.own().sequence, grounds })
+    }
+
     /// Why this device refuses a task now, if it does: its owner's policy is checked here, whatever the coordinator
     /// believed.
-    pub(super) fn grounds(&self, task: TaskId, is_copy: bool) -> Option<RefusalGrounds> {
-        let spec = self.store.entries()[&task].spec();
+    pub(super) fn refusal_grounds(&self, task: TaskId, lease: &LeasedFact) -> Option<RefusalGrounds> {
+        let entry = &self.store.entries()[&task];
+        let spec = entry.spec();
         let capacity = &self.devices.own().capacity;
+
         let mut held = self.holder.runs.iter().filter_map(|(task, _)| ReplicaId::of(self.store.get(task)?.spec()));
         let has_rival = ReplicaId::of(spec).is_some_and(|replica| held.any(|other| replica.excludes(spec, other)));
-        let is_copy = is_copy && !self.coordinator.redoes(task, &self.store.entries()[&task]);
+        let is_copy = lease.copy_of.is_some() && !self.coordinator.redoes(task, entry);
         let is_taken = has_rival || self.is_volume_held(task);
         if is_taken || self.holder.is_held_by_replicas(spec, capacity) || is_copy && !capacity.mains {
             return Some(RefusalGrounds::Busy);
         }
+
         match refusal(spec, capacity) {
             Some(UnmetRequirement::TaskType { .. }) => Some(RefusalGrounds::TaskType),
             Some(UnmetRequirement::Permissions { .. }) => Some(RefusalGrounds::Permissions),
@@ -233,6 +247,7 @@ impl Scheduler {
         }
     }
 
+    /// Accepts a lease, and queues it for a slot.
     fn take(&mut self, task: TaskId, lease: &LeasedFact) {
         let entry = &self.store.entries()[&task];
         let class = TaskClass::of(entry.spec(), SubmitterShare::of(entry.spec(), entry.acceptors().min()), &[]);
@@ -259,10 +274,10 @@ impl Scheduler {
 
         let others = self.holder.runs.len() as u32;
         let slots = self.devices.own().capacity.max_concurrent_tasks;
-        let alone = self.holder.exclusive || entry.spec().requirements.exclusive;
+        let is_exclusive = self.holder.exclusive || entry.spec().requirements.exclusive;
         // A task may have to wait for a GPU, or behind one that does.
-        let alone = alone || !self.devices.own().capacity.gpus.is_empty();
-        let waits = run.by == self.env.me() && (others >= slots || alone && others > 0);
+        let may_wait_for_others = is_exclusive || !self.devices.own().capacity.gpus.is_empty();
+        let waits = run.by == self.env.me() && (others >= slots || may_wait_for_others && others > 0);
         let granter = run.by;
         let priority = entry.spec().priority;
 
@@ -295,8 +310,8 @@ impl Scheduler {
             && self.is_disk_healthy()
             && !self.is_blocked()
         {
-            let scale = scale(&self.env, &self.devices, &self.coordinator);
-            let Some(QueueHead { task, priority, .. }) = self.holder.queue.next(&scale) else { return };
+            let order = order_inputs(&self.env, &self.devices, &self.coordinator);
+            let Some(QueueHead { task, priority, .. }) = self.holder.queue.next(&order) else { return };
             if self.are_slots_kept_from(priority) {
                 return;
             }
@@ -308,7 +323,7 @@ impl Scheduler {
                 continue;
             }
             // While it waited, the owner may have changed the policy, or a replica may have started.
-            if let Some(grounds) = self.grounds(task, lease.copy_of.is_some()) {
+            if let Some(grounds) = self.refusal_grounds(task, &lease) {
                 let record_sequence = self.devices.own().sequence;
                 self.release(task, ReleaseReason::Refused { record_sequence, grounds });
                 continue;
@@ -373,76 +388,79 @@ impl Scheduler {
     }
 
     /// Handles an event of an attempt on this device.
-    pub(crate) fn handle_attempt(&mut self, task: TaskId, epoch: crate::id::Epoch, event: AttemptEvent) {
-        let Some(run) = self.holder.runs.get_mut(task).filter(|run| [run.epoch, run.started_as].contains(&epoch))
-        else {
+    pub(crate) fn handle_attempt(&mut self, task: TaskId, epoch: Epoch, event: AttemptEvent) {
+        let Some(run) = self.holder.runs.get(task).filter(|run| [run.epoch, run.started_as].contains(&epoch)) else {
             self.agenda.count_dropped();
             return;
         };
-        let epoch = run.epoch;
+
         match event {
-            AttemptEvent::Started => {
-                run.started_wall_ms = Some(self.env.wall_ms());
-                run.command_started = Some(self.env.now());
-                // Peers may have been told of a transfer.
-                run.text.clear();
-                run.live_told.clear();
-                let entry = self.store.get(task);
-                if run.by != self.env.me() && entry.is_some_and(|entry| is_job_with_data(&self.env, entry)) {
-                    self.holder.fetches_ahead |= self.env.now().since(run.started) >= FETCH_MIN;
-                    run.tell_granter(task, &self.peers, &mut self.agenda);
-                }
-                if entry.is_some_and(|entry| entry.spec().task_type == "command")
-                    && suspends_commands(&self.devices.own().capacity)
-                {
-                    self.holder.long_commands.review_by(self.env.now() + LONG_AFTER);
-                }
-                if entry.is_some_and(|entry| entry.spec().speculative) {
-                    // From now on it may become a straggler.
-                    self.agenda.recheck(task);
-                }
-                self.agenda.notify(SchedulerEvent::Started { task, epoch });
+            AttemptEvent::Started => self.handle_started(task),
+            AttemptEvent::Progress { percent, text } => self.handle_progress(task, percent, text),
+            AttemptEvent::Ended(_) if run.phase == LeasePhase::Waiting => self.agenda.count_dropped(),
+            AttemptEvent::Ended(outcome) => self.end(task, outcome),
+        }
+    }
+
+    /// Handles the start of an attempt's command, after its data has arrived.
+    fn handle_started(&mut self, task: TaskId) {
+        let Some(run) = self.holder.runs.get_mut(task) else { return };
+        run.started_wall_ms = Some(self.env.wall_ms());
+        run.command_started = Some(self.env.now());
+        // Peers may have been told of a transfer.
+        run.text.clear();
+        run.live_told.clear();
+
+        if let Some(entry) = self.store.get(task) {
+            if run.by != self.env.me() && is_job_with_data(&self.env, entry) {
+                self.holder.fetches_ahead |= self.env.now().since(run.started) >= FETCH_MIN;
+                run.tell_granter(task, &self.peers, &mut self.agenda);
             }
-            AttemptEvent::Progress { percent, text } => {
-                run.percent = percent;
-                run.text.clone_from(&text);
-                run.live_told.clear();
-                if let Some(entry) = self.store.get_mut(task) {
-                    let live = run.live(task);
-                    let ran = run.command_started.map(|started| self.env.now().since(started));
-                    if live.is_delivery()
-                        && traits_of(&self.env, entry).is_job_command
-                        && self.holder.delivering.insert(task)
-                    {
-                        run.tell_granter(task, &self.peers, &mut self.agenda);
-                        self.holder.reserved.remove(task, self.env.now());
-                        self.holder.long_commands.note_end(task);
-                        self.holder.cpu.note_end(task, ran, self.env.now());
-                        self.coordinator.note_delivery(&self.env, entry, (self.env.me(), task));
-                    }
-                    entry.note_transfer(&live.into(), self.env.now());
-                }
-                self.agenda.notify(SchedulerEvent::Progress { task, epoch, percent, text });
+            if entry.spec().task_type == "command" && suspends_commands(&self.devices.own().capacity) {
+                self.holder.long_commands.review_by(self.env.now() + LONG_AFTER);
             }
-            AttemptEvent::Ended(outcome) => {
-                if run.phase == LeasePhase::Waiting {
-                    self.agenda.count_dropped();
-                    return;
-                }
-                self.end(task, outcome);
+            if entry.spec().speculative {
+                // From now on the attempt may become a straggler.
+                self.agenda.recheck(task);
             }
         }
+
+        self.agenda.notify(SchedulerEvent::Started { task, epoch: run.epoch });
+    }
+
+    /// Handles a progress report. The command of a job frees its slot when it begins to deliver results (rule 28f).
+    fn handle_progress(&mut self, task: TaskId, percent: Option<u8>, text: String) {
+        let Some(run) = self.holder.runs.get_mut(task) else { return };
+        run.percent = percent;
+        run.text.clone_from(&text);
+        run.live_told.clear();
+
+        if let Some(entry) = self.store.get_mut(task) {
+            let now = self.env.now();
+            let live = run.live(task);
+            let ran = run.command_started.map(|started| now.since(started));
+            if live.is_delivery() && traits_of(&self.env, entry).is_job_command && self.holder.delivering.insert(task) {
+                run.tell_granter(task, &self.peers, &mut self.agenda);
+                self.holder.reserved.remove(task, now);
+                self.holder.long_commands.note_end(task);
+                self.holder.cpu.note_end(task, ran, now);
+                self.coordinator.note_delivery(&self.env, entry, self.env.me(), task);
+            }
+            entry.note_transfer(&live.into(), now);
+        }
+
+        self.agenda.notify(SchedulerEvent::Progress { task, epoch: run.epoch, percent, text });
     }
 
     /// Records the end of an attempt.
     fn end(&mut self, task: TaskId, outcome: AttemptOutcome) {
-        let Some((run, stopped)) = self.holder.end(task, &outcome) else { return };
+        let Some(EndedLease { run, stopped }) = self.holder.end(task, &outcome) else { return };
         self.holder.reserved.remove(task, self.env.now());
         self.holder.cpu.note_end(task, outcome.is_ok().then_some(outcome.run), self.env.now());
+
         let lacked_memory =
             outcome.is_out_of_memory() && self.store.get(task).is_some_and(|entry| !is_replica(entry.spec()));
-        let outcome =
-            if lacked_memory { self.with_memory_need(outcome, self.holder.alone == Some(task)) } else { outcome };
+        let outcome = if lacked_memory { self.with_memory_need(task, outcome) } else { outcome };
         let me = self.env.me();
         let ok = outcome.is_ok();
 
@@ -472,6 +490,7 @@ impl Scheduler {
             Some(why) if !ok => LeaseEnd::Released(released(why)),
             _ => LeaseEnd::Finished(outcome),
         };
+
         self.coordinator.device_changed(me);
         self.write(task, Fact::Closed(ClosedFact { epoch: run.epoch, by: me, by_inc: run.inc, close }));
         if lacked_memory {
@@ -480,6 +499,7 @@ impl Scheduler {
         self.decide(task);
     }
 
+    /// Stops the attempts that `which` selects, and releases their leases if they have not started.
     pub(super) fn stop_where(&mut self, why: StopReason, which: impl Fn(&HeldLease) -> bool) {
         let tasks: Vec<_> = self.holder.runs.iter().filter(|(_, run)| which(run)).map(|(task, _)| task).collect();
         for task in tasks {
@@ -494,6 +514,8 @@ impl Scheduler {
     /// Releases leases that have waited so long that their coordinator would soon consider them lost.
     pub(crate) fn release_overdue(&mut self, granter: DeviceId) {
         let refused = too_busy(&self.devices);
-        self.holder.overdue(&self.env, granter).into_iter().for_each(|task| self.release(task, refused));
+        for task in self.holder.overdue(&self.env, granter) {
+            self.release(task, refused);
+        }
     }
 }

@@ -18,7 +18,8 @@ pub(super) struct CapacityClaim<T> {
     pub(super) needs: u32,
 }
 
-/// The share of each claim, the more urgent first; of equal ones, those who have least are filled up first.
+/// The share of each claim. More urgent claims are served first; among equally urgent ones, the claimants that have
+/// least.
 pub(super) fn share_out<T: Copy + Ord>(mut free: u32, mut claims: Vec<CapacityClaim<T>>) -> Vec<(T, u32)> {
     claims.sort_by_key(|claim| (Reverse(claim.priority), claim.has, claim.who));
     let mut shares = Vec::with_capacity(claims.len());
@@ -27,7 +28,7 @@ pub(super) fn share_out<T: Copy + Ord>(mut free: u32, mut claims: Vec<CapacityCl
         let first = shares.len();
         shares.extend(equals.iter().map(|claim| (claim.who, up_to(claim, level))));
         free -= shares[first..].iter().map(|(_, share)| share).sum::<u32>();
-        // The remainder goes to those who had least.
+        // The remainder goes to the claimants that had least.
         for (claim, (_, share)) in equals.iter().zip(&mut shares[first..]) {
             if free > 0 && up_to(claim, level + 1) > *share {
                 *share += 1;
@@ -47,7 +48,8 @@ fn up_to<T>(claim: &CapacityClaim<T>, level: u32) -> u32 {
 fn level<T>(free: u32, claims: &[CapacityClaim<T>]) -> u32 {
     let takes = |level| claims.iter().map(|claim| u64::from(up_to(claim, level))).sum::<u64>();
     let highest = claims.iter().map(|claim| claim.has).max().unwrap_or(0).saturating_add(free);
-    let (mut low, mut high) = (0, highest);
+    let mut low = 0;
+    let mut high = highest;
     while low < high {
         let middle = low + (high - low).div_ceil(2);
         if takes(middle) <= u64::from(free) {

@@ -19,11 +19,11 @@ use alloc::vec::Vec;
 #[derive(Clone, Debug)]
 pub(super) struct Suspension {
     causes: BTreeSet<SuspensionCause>,
-    /// The task to which it has lent its slot.
+    /// The task to which the attempt has lent its slot.
     pub(super) borrower: Option<TaskId>,
     pub(super) since: MonoTime,
     pub(super) since_wall_ms: u64,
-    /// The device's free memory at that time.
+    /// The device's free memory at the start of the suspension.
     pub(super) free_bytes: u64,
 }
 
@@ -143,6 +143,7 @@ impl Scheduler {
                 && which(self.store.get(*task), run)
         });
         let runs: Vec<_> = runs.map(|(task, run)| (task, run.phase)).collect();
+
         for (task, phase) in runs {
             match phase {
                 LeasePhase::Waiting => self.release(task, released(why)),
@@ -152,14 +153,16 @@ impl Scheduler {
         }
     }
 
-    /// Ends the isolation of attempts once this device has asked its peers: those whose lease was superseded meanwhile
-    /// have been stopped.
+    /// Ends the isolation of attempts once this device has asked its peers. By then, an attempt whose lease was
+    /// superseded meanwhile has been stopped.
     pub(crate) fn resume_isolated(&mut self) {
         let isolated = self.holder.suspended_by(SuspensionCause::Isolation);
         if isolated.is_empty() || !self.peers.is_synced() || !self.is_disk_healthy() {
             return;
         }
-        let (now, limit) = (self.env.now(), self.env.config().isolated);
+
+        let now = self.env.now();
+        let limit = self.env.config().isolated;
         let hears = self.peers.all().values().any(|peer| peer.is_up() && now.since(peer.heard()) < limit);
         for task in isolated {
             if hears || self.has_taken_over(task) {
@@ -168,8 +171,8 @@ impl Scheduler {
         }
     }
 
-    /// Whether this device, which hears nobody, runs a suspended task on its own account. If it has come to coordinate
-    /// the task, it grants itself a lease and continues under that one, where it would otherwise start anew.
+    /// Whether this device, which hears nobody, runs a suspended task under a lease of its own. If it has come to
+    /// coordinate the task, it grants itself such a lease, so that the attempt continues instead of starting anew.
     fn has_taken_over(&mut self, task: TaskId) -> bool {
         let Some(entry) = self.store.get(task) else { return false };
         let state = entry.record().resolve();
@@ -177,6 +180,7 @@ impl Scheduler {
         if self.peers.coordinator_of(task, entry, &state, self.is_disk_healthy()) != Some(self.env.me()) {
             return false;
         }
+
         if lease.by != self.env.me() {
             self.lease_again(task, &lease);
             return false;

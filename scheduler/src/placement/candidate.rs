@@ -9,9 +9,9 @@ pub struct PlacementCandidate<'a> {
     pub record: &'a DeviceRecord,
     /// Leases that the caller granted and the record does not show yet; they count as active.
     pub leased_unseen: u32,
-    /// Whether the caller hears it.
+    /// Whether the device is online for the caller.
     pub reachable: bool,
-    /// Whether it refused this task on the basis of this very record.
+    /// Whether the device refused this task, and has published no newer record since.
     pub refused: bool,
     /// Whether the cluster lets it run tasks, whatever its record says.
     pub may_run: bool,

@@ -76,7 +76,7 @@ impl ContentionTerms {
     }
 }
 
-/// The share of the supply that a task asks for; of an empty supply, any demand is all.
+/// The share of the supply that a task asks for. If the supply is zero, any demand counts as all of it.
 #[must_use]
 pub fn contention(demand: ResourceDemand, supply: ResourceSupply, wait: TimeSpan) -> ContentionTerms {
     let share = |part: u64, whole: u64| if part > 0 && whole == 0 { PPM } else { share_ppm(part, whole) };

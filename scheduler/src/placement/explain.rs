@@ -10,7 +10,6 @@ use super::remedy::PlacementRemedy;
 use super::score::{ScoreTerms, score};
 use super::speed::DeviceSpeeds;
 use super::unmet::UnmetRequirement;
-use crate::device::DeviceRecord;
 use crate::id::{DeviceId, TaskId};
 use crate::task::{Reason, TaskSpec};
 use crate::time::TimeSpan;
@@ -24,11 +23,11 @@ use alloc::vec::Vec;
 pub struct ExplanationRow {
     /// The device.
     pub device: DeviceId,
-    /// Its name according to its record; if another device has the same, with the first characters of its id.
+    /// The name in its record. If another device has the same name, the first characters of the id are appended.
     pub name: String,
     /// Everything that rules it out; empty if it fits.
     pub unmet: Vec<UnmetRequirement>,
-    /// For each of these, what would remove it.
+    /// The remedy for each entry of `unmet`.
     pub remedies: Vec<PlacementRemedy>,
     /// Its score, or what it would score if it fitted.
     pub terms: ScoreTerms,
@@ -46,7 +45,7 @@ pub struct ExplanationRow {
     /// It failed this task or work like it, crashed with it, or does not grant its paths, and is avoided while another
     /// device fits.
     pub avoided: bool,
-    /// Which of these it is, in words; [`explain`] itself does not know.
+    /// The reason for `avoided`, in words. The caller fills it in, because [`explain`] does not know it.
     pub objection: Option<&'static str>,
     /// Running tasks according to its record.
     pub active_tasks: u32,
@@ -58,7 +57,8 @@ pub struct ExplanationRow {
     pub chosen: bool,
 }
 
-/// One row per candidate: first those that fit, the best first and avoided ones last; then the others by device id.
+/// Returns one row per candidate. The devices that fit come first, from best to worst and with avoided devices last.
+/// The other devices follow, sorted by id.
 #[must_use]
 pub fn explain<'a>(
     task: TaskId,
@@ -69,7 +69,7 @@ pub fn explain<'a>(
     explain_fetching(task, spec, candidates, failed, &FetchEstimates::default())
 }
 
-/// The same for a task whose data some devices would have to fetch.
+/// Like [`explain`], for a task whose data some devices would have to fetch.
 pub(crate) fn explain_fetching<'a>(
     task: TaskId,
     spec: &TaskSpec,
@@ -78,23 +78,30 @@ pub(crate) fn explain_fetching<'a>(
     fetches: &FetchEstimates,
 ) -> Vec<ExplanationRow> {
     let candidates: Vec<_> = candidates.into_iter().collect();
-    let mut names =
+    let mut unique_names =
         namesakes(candidates.iter().map(|candidate| (candidate.record.device, &*candidate.record.capacity.name)));
-    let mut name = |record: &DeviceRecord| names.remove(&record.device).unwrap_or_else(|| record.capacity.name.clone());
     let speeds = DeviceSpeeds::of(candidates.iter().map(|candidate| candidate.record));
     let adjustments = ScoreAdjustments { spec, speeds: &speeds, fetches };
-    let rows = candidates.iter().map(|candidate| row(candidate, name(candidate.record), failed, adjustments));
-    let mut rows: Vec<_> = rows.collect();
+
+    let mut rows = Vec::with_capacity(candidates.len());
+    for candidate in &candidates {
+        let record = candidate.record;
+        let name = unique_names.remove(&record.device).unwrap_or_else(|| record.capacity.name.clone());
+        rows.push(explain_candidate(candidate, name, failed, adjustments));
+    }
+
     rows.sort_by_key(|row| (!row.unmet.is_empty(), row.avoided, row.device));
-    let fit = rows.partition_point(|row| row.unmet.is_empty());
-    let unspoilt = rows[..fit].partition_point(|row| !row.avoided);
-    let (first, last) = rows[..fit].split_at_mut(unspoilt);
-    for group in [first, last] {
+    let fitting_count = rows.partition_point(|row| row.unmet.is_empty());
+    let (fitting, ruled_out) = rows.split_at_mut(fitting_count);
+    let preferred_count = fitting.partition_point(|row| !row.avoided);
+    let (preferred, avoided) = fitting.split_at_mut(preferred_count);
+    for group in [preferred, avoided] {
         sort(task, group, adjustments, |row| (row.device, row.terms));
     }
-    // The order of devices that do not fit does not matter.
-    rows[fit..].sort_by_key(|row| row.device);
-    if let Some(best) = rows[..fit].first_mut() {
+    // Scores do not matter for devices that do not fit.
+    ruled_out.sort_by_key(|row| row.device);
+
+    if let Some(best) = fitting.first_mut() {
         best.chosen = true;
     }
     rows
@@ -113,15 +120,17 @@ pub fn nearest_row(rows: &[ExplanationRow]) -> Option<&ExplanationRow> {
 #[must_use]
 pub fn nearest(rows: &[ExplanationRow]) -> Option<(Reason, String)> {
     let nearest = nearest_row(rows)?;
-    // A lack of the device decides, because the task would still wait after the rest has passed.
-    let lasting = nearest.unmet.iter().find(|unmet| !unmet.passes());
+
+    // A lasting obstacle takes precedence, because the task would still wait after the temporary ones end.
+    let lasting = nearest.unmet.iter().find(|unmet| !unmet.is_temporary());
     let reason = lasting.or(nearest.unmet.first())?.reason();
+
     let name = if nearest.name.is_empty() { nearest.device.to_string() } else { nearest.name.clone() };
     let unmet: Vec<_> = nearest.unmet.iter().map(ToString::to_string).collect();
     Some((reason, format!("nearest is {name}: {}", unmet.join("; "))))
 }
 
-fn row(
+fn explain_candidate(
     candidate: &PlacementCandidate<'_>,
     name: String,
     failed: &BTreeSet<DeviceId>,
@@ -131,6 +140,7 @@ fn row(
     let record = candidate.record;
     let terms = score(spec, candidate);
     let unmet = unmet(spec, candidate);
+
     ExplanationRow {
         device: record.device,
         remedies: unmet.iter().map(|unmet| unmet.remedy_as(record, &name).for_task(spec)).collect(),

@@ -8,17 +8,35 @@ use crate::time::TimeSpan;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-/// Bytes a second that stand in for the rate of a link while no device has measured one: a poor Wi-Fi.
+/// The rate that is assumed for a link while no device has measured one, bytes per second. It matches a poor Wi-Fi.
 const RATE_ASSUMED: u64 = 5_000_000;
-/// The highest cost of the time, parts per million, and the microseconds that cost half of it.
-const TIME_COST: (u32, u64) = (500_000, 10_000_000);
-/// The highest cost of the bytes, and the bytes that cost half of it. Bytes use the shared air and wear flash however
-/// fast they move, and without this cost the noise of CPU readings would decide on a fast link.
-const BYTES_COST: (u32, u64) = (250_000, 25_000_000);
-/// The cost of starting a process that another device has warm. That one looks busy right after it has loaded a model.
+/// The cost of the transfer time in microseconds.
+const TIME_COST: CostCurve = CostCurve { max_ppm: 500_000, half_at: 10_000_000 };
+/// The cost of the transferred bytes. Bytes occupy the shared Wi-Fi and wear out flash however fast they move. Without
+/// this cost, the noise in CPU readings would decide the placement on a fast link.
+const BYTES_COST: CostCurve = CostCurve { max_ppm: 250_000, half_at: 25_000_000 };
+/// The cost of starting a process that is already warm on another device, parts per million. It is high because that
+/// device looks busy right after it has loaded a model.
 const COLD_COST: u32 = 500_000;
 
-/// Devices that a task prefers as if they had its warm process. Older coordinators know no device with such a key.
+/// A cost that grows with a value and approaches a maximum.
+#[derive(Clone, Copy)]
+struct CostCurve {
+    /// The maximum, parts per million.
+    max_ppm: u32,
+    /// The value that costs half of the maximum.
+    half_at: u64,
+}
+
+impl CostCurve {
+    fn cost_of(self, value: u64) -> u32 {
+        let value = u128::from(value);
+        (u128::from(self.max_ppm) * value / (value + u128::from(self.half_at))) as u32
+    }
+}
+
+/// Devices that a task prefers as if they had its warm process. Older coordinators find no device with such a key, and
+/// so ignore the preference.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum PreferredDevices<'a> {
@@ -29,7 +47,7 @@ pub enum PreferredDevices<'a> {
 }
 
 impl PreferredDevices<'_> {
-    /// The key in place of that of a warm process.
+    /// The key that the task carries in place of the key of a warm process.
     #[must_use]
     pub fn key(self) -> u32 {
         let mut hasher = blake3::Hasher::new();
@@ -61,55 +79,54 @@ impl FetchEstimate {
     /// The amount that is subtracted from the device's score, parts per million: less than 750 000 for data.
     #[must_use]
     pub fn cost(&self) -> u32 {
-        let part = |(most, half): (u32, u64), value: u64| {
-            (u128::from(most) * u128::from(value) / (u128::from(value) + u128::from(half))) as u32
-        };
-        part(TIME_COST, self.time.0) + part(BYTES_COST, self.bytes) + if self.is_cold { COLD_COST } else { 0 }
+        let cold_cost = if self.is_cold { COLD_COST } else { 0 };
+        TIME_COST.cost_of(self.time.0) + BYTES_COST.cost_of(self.bytes) + cold_cost
     }
 }
 
-/// The estimates for one task, of the devices that lack something. Empty for a task without large data.
+/// The estimates for one task, for each device that lacks something. Empty for a task without large data.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FetchEstimates(BTreeMap<DeviceId, FetchEstimate>);
 
 impl FetchEstimates {
-    /// Estimates for each of the devices, which are online. `has` says whether a device has a blob.
+    /// Makes an estimate for each of `devices`, which must be online. `has` says whether a device has a blob.
     pub(crate) fn of_task(
         data: &TaskData,
         devices: &[&DeviceRecord],
         has: impl Fn(&DeviceRecord, u32) -> bool,
     ) -> Self {
-        let mut all = Self::of_blobs(&data.blobs, devices, &has);
-        let has = |record: &DeviceRecord, key| has(record, key) || PreferredDevices::keys_of(record).contains(&key);
-        if let Some(warm) = data.warm.filter(|warm| devices.iter().any(|record| has(record, *warm))) {
-            for record in devices.iter().filter(|record| !has(record, warm)) {
-                all.0.entry(record.device).or_default().is_cold = true;
+        let mut estimates = Self::of_blobs(&data.blobs, devices, &has);
+
+        let is_warm = |record: &DeviceRecord, key| has(record, key) || PreferredDevices::keys_of(record).contains(&key);
+        if let Some(key) = data.warm
+            && devices.iter().any(|record| is_warm(record, key))
+        {
+            for record in devices.iter().filter(|record| !is_warm(record, key)) {
+                estimates.0.entry(record.device).or_default().is_cold = true;
             }
         }
-        all
+        estimates
     }
 
     fn of_blobs(data: &BlobSizes, devices: &[&DeviceRecord], has: impl Fn(&DeviceRecord, u32) -> bool) -> Self {
-        // A device that has not measured counts as ordinary. As a slow one it would never get the chance to measure.
-        let mut measured: Vec<_> = devices.iter().filter_map(|record| record.capacity.receive_rate).collect();
-        measured.sort_unstable();
-        let usual = measured.get(measured.len() / 2).copied().unwrap_or(RATE_ASSUMED);
-        let link =
-            |of: &Capacity| of.receive_rate.or(of.bandwidth_kbps.map(|kbps| kbps.saturating_mul(125))).unwrap_or(usual);
-        let sends = |of: &Capacity| link(of).min(of.upload_rate_max.unwrap_or(u64::MAX));
-        let mut all: BTreeMap<DeviceId, FetchEstimate> = BTreeMap::new();
+        // A device that has not measured its rate gets the median. If it counted as slow, it would never get the chance
+        // to measure.
+        let default_rate = median_rate(devices);
+
+        let mut estimates: BTreeMap<DeviceId, FetchEstimate> = BTreeMap::new();
         for (blob, bytes) in data {
             let sources = devices.iter().filter(|record| has(record, *blob));
-            let source = sources.map(|record| sends(&record.capacity)).max().unwrap_or(u64::MAX);
+            let source_rate = sources.map(|record| send_rate(&record.capacity, default_rate)).max().unwrap_or(u64::MAX);
+
             for record in devices.iter().filter(|record| !has(record, *blob)) {
-                let rate = link(&record.capacity).min(source).max(1);
+                let rate = link_rate(&record.capacity, default_rate).min(source_rate).max(1);
                 let micros = u64::try_from(u128::from(*bytes) * 1_000_000 / u128::from(rate)).unwrap_or(u64::MAX);
-                let sum = all.entry(record.device).or_default();
-                sum.bytes = sum.bytes.saturating_add(*bytes);
-                sum.time.0 = sum.time.0.saturating_add(micros);
+                let estimate = estimates.entry(record.device).or_default();
+                estimate.bytes = estimate.bytes.saturating_add(*bytes);
+                estimate.time.0 = estimate.time.0.saturating_add(micros);
             }
         }
-        Self(all)
+        Self(estimates)
     }
 
     /// The estimate of a device; `None` if it lacks nothing.
@@ -117,7 +134,7 @@ impl FetchEstimates {
         self.0.get(&device).copied()
     }
 
-    /// The time that a device would take. It has a limit, so that an absurd rate overflows nothing.
+    /// The time that a device would take. It is capped at a day, so that an absurd rate cannot cause an overflow.
     pub(crate) fn time(&self, device: DeviceId) -> TimeSpan {
         self.of(device).unwrap_or_default().time.min(TimeSpan::from_secs(24 * 3_600))
     }
@@ -131,6 +148,24 @@ impl FetchEstimates {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+}
+
+/// The median of the rates that the devices have measured, bytes per second.
+fn median_rate(devices: &[&DeviceRecord]) -> u64 {
+    let mut measured: Vec<_> = devices.iter().filter_map(|record| record.capacity.receive_rate).collect();
+    measured.sort_unstable();
+    measured.get(measured.len() / 2).copied().unwrap_or(RATE_ASSUMED)
+}
+
+/// The rate of a device's link, bytes per second: as measured, else as advertised, else `default_rate`.
+fn link_rate(capacity: &Capacity, default_rate: u64) -> u64 {
+    let advertised = capacity.bandwidth_kbps.map(|kbps| kbps.saturating_mul(125));
+    capacity.receive_rate.or(advertised).unwrap_or(default_rate)
+}
+
+/// The rate at which a device sends, bytes per second: the rate of its link, capped by its upload limit.
+fn send_rate(capacity: &Capacity, default_rate: u64) -> u64 {
+    link_rate(capacity, default_rate).min(capacity.upload_rate_max.unwrap_or(u64::MAX))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use super::unmet::UnmetRequirement;
 use crate::device::{Blocked, Capacity};
 use crate::id::DeviceId;
 use crate::reservation::{is_crowded_out, memory_budget};
-use crate::service::has_rival;
+use crate::service::{has_rival, is_beside};
 use crate::task::{Role, TaskSpec};
 use crate::volume::other_user;
 use alloc::collections::BTreeSet;
@@ -19,10 +19,10 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
-/// Waiting leases at which a device counts as full.
+/// The number of waiting leases at which a device counts as full.
 pub const QUEUE_MAX: u32 = 1_000_000;
 
-/// Requirements for a device. Empty fits any device.
+/// A task's requirements for a device. Every device meets empty requirements.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Requirements {
@@ -56,7 +56,7 @@ pub struct Requirements {
     /// Memory use at placement, parts per million, at most.
     #[serde(rename = "v", skip_serializing_if = "Option::is_none")]
     pub max_memory_usage_ppm: Option<u32>,
-    /// A graphics CPU.
+    /// A GPU.
     #[serde(rename = "g", skip_serializing_if = "core::ops::Not::not")]
     pub requires_gpu: bool,
     /// Internet access.
@@ -106,17 +106,17 @@ pub fn fits_soon(spec: &TaskSpec, candidate: &PlacementCandidate<'_>) -> bool {
 }
 
 /// The first reason, if any, for a device to refuse a task because of what its owner grants or what it can enforce. A
-/// device checks this itself right before it starts an attempt, whatever others believed.
+/// device checks this itself right before it starts an attempt, whatever the coordinator believed.
 #[must_use]
 pub fn refusal(spec: &TaskSpec, has: &Capacity) -> Option<UnmetRequirement> {
     let mut all = Vec::new();
-    let _: ControlFlow<()> = owner(spec, has, &mut all);
-    let _: ControlFlow<()> = sandbox(spec, has, &mut all);
+    let _: ControlFlow<()> = check_owner_grants(spec, has, &mut all);
+    let _: ControlFlow<()> = check_sandbox(spec, has, &mut all);
     all.into_iter().next()
 }
 
-/// Collects unmet requirements. Takes a closure, so that a caller who only wants to know whether there is one pays for
-/// no text.
+/// Collects unmet requirements. Takes a closure, so that no strings are built for a caller that only asks whether the
+/// device fits.
 trait UnmetSink {
     fn add(&mut self, unmet: impl FnOnce() -> UnmetRequirement) -> ControlFlow<()>;
 }
@@ -136,25 +136,29 @@ impl UnmetSink for Vec<UnmetRequirement> {
     }
 }
 
+/// Runs all checks, until the sink stops them.
 fn check(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> ControlFlow<()> {
-    state(spec, candidate, sink)?;
-    if !candidate.refused && has_rival(spec, &candidate.record.capacity) {
+    let has = &candidate.record.capacity;
+
+    check_state(spec, candidate, sink)?;
+    if !candidate.refused && has_rival(spec, has) {
         sink.add(|| UnmetRequirement::Refused)?;
     }
-    if let Some(user) = other_user(spec, &candidate.record.capacity) {
+    if let Some(user) = other_user(spec, has) {
         sink.add(|| UnmetRequirement::volume_in_use(user))?;
     }
-    owner(spec, &candidate.record.capacity, sink)?;
-    sandbox(spec, &candidate.record.capacity, sink)?;
-    choice(spec, candidate, sink)?;
-    amounts(spec, &candidate.record.capacity, sink)?;
-    kind(spec, &candidate.record.capacity, sink)?;
-    usage(spec, &candidate.record.capacity, sink)?;
-    extras(spec, &candidate.record.capacity, sink)
+
+    check_owner_grants(spec, has, sink)?;
+    check_sandbox(spec, has, sink)?;
+    check_named_devices(spec, candidate, sink)?;
+    check_minimums(spec, has, sink)?;
+    check_device_kind(spec, has, sink)?;
+    check_usage(spec, has, sink)?;
+    check_features(spec, has, sink)
 }
 
-/// Whether the device accepts work at all now.
-fn state(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> ControlFlow<()> {
+/// Checks that the device accepts work at all now.
+fn check_state(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     if !candidate.reachable {
         sink.add(|| UnmetRequirement::Unreachable)?;
     }
@@ -164,11 +168,18 @@ fn state(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl Un
     if !candidate.may_run {
         sink.add(|| UnmetRequirement::MayNotRun)?;
     }
+
     let has = &candidate.record.capacity;
-    let blocks = has.blocked.iter().filter(|by| **by != crate::Blocked::Busy || !crate::service::is_beside(spec));
-    for by in blocks.filter(|by| candidate.reachable || has.stays_blocked(**by)) {
-        sink.add(|| UnmetRequirement::Blocked { by: *by, why: has.blocked_why.get(by).cloned().unwrap_or_default() })?;
+    for by in &has.blocked {
+        let is_exempt = *by == Blocked::Busy && is_beside(spec);
+        if !is_exempt && (candidate.reachable || has.stays_blocked(*by)) {
+            sink.add(|| UnmetRequirement::Blocked {
+                by: *by,
+                why: has.blocked_why.get(by).cloned().unwrap_or_default(),
+            })?;
+        }
     }
+
     let queued = candidate.record.queued_tasks;
     if queued >= QUEUE_MAX {
         sink.add(|| UnmetRequirement::QueueFull { limit: QUEUE_MAX, queued })?;
@@ -176,8 +187,8 @@ fn state(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl Un
     ControlFlow::Continue(())
 }
 
-/// Task types and permissions granted by the owner.
-fn owner(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
+/// Checks the task types and permissions that the owner grants.
+fn check_owner_grants(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     if !has.task_types.contains(&spec.task_type) {
         sink.add(|| {
             let why = has.lacks.get(&spec.task_type).copied();
@@ -185,19 +196,22 @@ fn owner(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlF
         })?;
     }
     if !spec.required_permissions.is_subset(&has.permissions) {
-        sink.add(|| {
-            // A device installs software only for tasks that its owner allows.
-            let is_software = |name: &String| name.starts_with(Capacity::SOFTWARE_PREFIX);
-            let (software, granted): (Vec<_>, Vec<_>) =
-                missing(&spec.required_permissions, &has.permissions).into_iter().partition(is_software);
-            UnmetRequirement::Permissions { missing: if granted.is_empty() { software } else { granted } }
-        })?;
+        sink.add(|| missing_permissions(spec, has))?;
     }
     ControlFlow::Continue(())
 }
 
-/// Sandbox limits that the device can enforce.
-fn sandbox(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
+/// Names the permissions that the device lacks. Missing software is named only if nothing else is missing, because a
+/// device installs software only for tasks that its owner allows.
+fn missing_permissions(spec: &TaskSpec, has: &Capacity) -> UnmetRequirement {
+    let (software, grants): (Vec<_>, Vec<_>) = missing(&spec.required_permissions, &has.permissions)
+        .into_iter()
+        .partition(|name| name.starts_with(Capacity::SOFTWARE_PREFIX));
+    UnmetRequirement::Permissions { missing: if grants.is_empty() { software } else { grants } }
+}
+
+/// Checks that the device can enforce the task's sandbox limits.
+fn check_sandbox(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     let needs = &spec.requirements.enforced;
     if !needs.is_subset(&has.enforces) {
         sink.add(|| UnmetRequirement::Sandbox { missing: missing(needs, &has.enforces), level: has.sandbox_level })?;
@@ -205,8 +219,12 @@ fn sandbox(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> Contro
     ControlFlow::Continue(())
 }
 
-/// Devices that the task names or excludes.
-fn choice(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl UnmetSink) -> ControlFlow<()> {
+/// Checks the devices that the task names or excludes.
+fn check_named_devices(
+    spec: &TaskSpec,
+    candidate: &PlacementCandidate<'_>,
+    sink: &mut impl UnmetSink,
+) -> ControlFlow<()> {
     let needs = &spec.requirements;
     let device = &candidate.record.device;
     if needs.exclude_devices.contains(device) {
@@ -218,13 +236,14 @@ fn choice(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl U
     ControlFlow::Continue(())
 }
 
-/// Minimum amounts of resources.
-fn amounts(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
+/// Checks the minimum amounts of resources.
+fn check_minimums(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     let needs = &spec.requirements;
     if let Some(needed_milli) = below(needs.min_cpu_cores_milli, has.cpu_cores_milli) {
         sink.add(|| UnmetRequirement::MinCpuCores { needed_milli, actual_milli: has.cpu_cores_milli })?;
     }
-    let free = needs.min_memory_bytes.and_then(|_| memory_budget(has));
+
+    let free = if needs.min_memory_bytes.is_some() { memory_budget(has) } else { None };
     if let Some(needed_bytes) = below(needs.min_memory_bytes, free) {
         sink.add(|| UnmetRequirement::MinMemory {
             needed_bytes,
@@ -234,9 +253,11 @@ fn amounts(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> Contro
     } else if is_crowded_out(spec, has) {
         sink.add(|| UnmetRequirement::held_by_services(has))?;
     }
+
     if let Some(needed_bytes) = below(needs.min_storage_bytes, has.storage_available_bytes) {
         sink.add(|| UnmetRequirement::MinStorage { needed_bytes, actual_bytes: has.storage_available_bytes })?;
     }
+
     let idle = has.cpu_usage_ppm.map(|usage| PPM.saturating_sub(usage));
     if let Some(needed_ppm) = below(needs.min_cpu_available_ppm, idle) {
         sink.add(|| UnmetRequirement::MinCpuAvailable { needed_ppm, actual_ppm: idle })?;
@@ -244,18 +265,18 @@ fn amounts(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> Contro
     ControlFlow::Continue(())
 }
 
-/// Platform, architecture, role and tags.
-fn kind(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
+/// Checks platform, architecture, role and tags.
+fn check_device_kind(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     let needs = &spec.requirements;
     if let Some(needed) = &needs.required_platform
-        && (has.platform.is_empty() || one_name(needed) != one_name(&has.platform))
+        && (has.platform.is_empty() || canonical_platform(needed) != canonical_platform(&has.platform))
     {
-        sink.add(|| UnmetRequirement::RequiredPlatform { needed: needed.clone(), actual: known(&has.platform) })?;
+        sink.add(|| UnmetRequirement::RequiredPlatform { needed: needed.clone(), actual: non_empty(&has.platform) })?;
     }
     if let Some(needed) = &needs.required_arch
         && (has.arch.is_empty() || *needed != has.arch)
     {
-        sink.add(|| UnmetRequirement::RequiredArch { needed: needed.clone(), actual: known(&has.arch) })?;
+        sink.add(|| UnmetRequirement::RequiredArch { needed: needed.clone(), actual: non_empty(&has.arch) })?;
     }
     if let Some(needed) = needs.required_role
         && has.role != Some(needed)
@@ -268,13 +289,14 @@ fn kind(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFl
     ControlFlow::Continue(())
 }
 
-/// Limits on current usage.
-fn usage(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
+/// Checks the limits on current usage.
+fn check_usage(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     let needs = &spec.requirements;
     let cpu = has.cpu_usage_ppm.map(|usage| usage.min(PPM));
     if let Some(max_ppm) = above(needs.max_cpu_usage_ppm, cpu) {
         sink.add(|| UnmetRequirement::MaxCpuUsage { max_ppm, actual_ppm: cpu })?;
     }
+
     if needs.max_memory_usage_ppm.is_some() {
         let memory = memory_usage_ppm(has);
         if let Some(max_ppm) = above(needs.max_memory_usage_ppm, memory) {
@@ -284,8 +306,8 @@ fn usage(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlF
     ControlFlow::Continue(())
 }
 
-/// Graphics CPU, internet, bandwidth and sensors.
-fn extras(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
+/// Checks GPU, internet, bandwidth and sensors.
+fn check_features(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> ControlFlow<()> {
     let needs = &spec.requirements;
     if needs.requires_gpu && has.gpu != Some(true) {
         sink.add(|| UnmetRequirement::RequiresGpu { actual: has.gpu })?;
@@ -296,11 +318,14 @@ fn extras(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) -> Control
     if let Some(needed_kbps) = below(needs.bandwidth_kbps, has.bandwidth_kbps) {
         sink.add(|| UnmetRequirement::Bandwidth { needed_kbps, actual_kbps: has.bandwidth_kbps })?;
     }
+
     let sensors = &needs.requires_sensors;
     match &has.sensors {
-        Some(has) if sensors.is_subset(has) => {}
+        Some(present) if sensors.is_subset(present) => {}
         None if sensors.is_empty() => {}
-        Some(has) => sink.add(|| UnmetRequirement::RequiresSensors { missing: missing(sensors, has), known: true })?,
+        Some(present) => {
+            sink.add(|| UnmetRequirement::RequiresSensors { missing: missing(sensors, present), known: true })?
+        }
         None => {
             sink.add(|| UnmetRequirement::RequiresSensors { missing: sensors.iter().cloned().collect(), known: false })?
         }
@@ -324,15 +349,15 @@ fn memory_usage_ppm(has: &Capacity) -> Option<u32> {
     Some(PPM - share_ppm(has.memory_available_bytes?, total))
 }
 
-/// Apple's system has two names.
-pub(super) fn one_name(platform: &str) -> &str {
+/// Maps both names of Apple's system to `macos`.
+pub(super) fn canonical_platform(platform: &str) -> &str {
     match platform {
         "darwin" => "macos",
         other => other,
     }
 }
 
-fn known(text: &str) -> Option<String> {
+fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.into())
 }
 

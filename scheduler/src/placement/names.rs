@@ -1,5 +1,5 @@
-//! Names that tell devices apart. Several may have the same, e.g. `raspberrypi`; each is then shown with the first
-//! characters of its id, as in `raspberrypi-7k2f`.
+//! Makes device names unique. If several devices have the same name, such as `raspberrypi`, each is shown with the
+//! first characters of its id, as in `raspberrypi-7k2f`.
 
 use crate::id::DeviceId;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -7,32 +7,51 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-/// Characters of the id that are shown, if they are enough.
+/// The number of id characters that are shown, unless more are needed to tell the devices apart.
 const ID_CHARS_SHOWN: usize = 4;
 
-/// For each device whose name another one has as well, a name that no other device has.
+/// Returns a unique name for each device that shares its name with another device.
 #[must_use]
 pub fn namesakes<'a>(devices: impl IntoIterator<Item = (DeviceId, &'a str)>) -> BTreeMap<DeviceId, String> {
-    let mut named: Vec<_> =
-        devices.into_iter().filter(|(_, name)| !name.is_empty()).map(|(device, name)| (name, device)).collect();
+    let mut named: Vec<_> = devices
+        .into_iter()
+        .filter(|(_, name)| !name.is_empty())
+        .map(|(device, name)| NamedDevice { name, device })
+        .collect();
     named.sort_unstable();
     named.dedup();
-    // A device may have been given a name that looks like another one's with its id.
-    let given: BTreeSet<&str> = named.iter().map(|(name, _)| *name).collect();
-    let mut names = BTreeMap::new();
-    for same in named.chunk_by(|one, next| one.0 == next.0).filter(|same| same.len() > 1) {
-        let ids: Vec<_> = same.iter().map(|(_, device)| device.to_string()).collect();
-        let shown = |chars: usize| -> Vec<String> {
-            same.iter().zip(&ids).map(|((name, _), id)| format!("{name}-{}", &id[..chars])).collect()
-        };
-        let is_enough = |chars: &usize| {
-            let shown: BTreeSet<_> = shown(*chars).into_iter().collect();
-            shown.len() == ids.len() && shown.iter().all(|name| !given.contains(name.as_str()))
-        };
-        let chars = (ID_CHARS_SHOWN..ids[0].len()).find(is_enough).unwrap_or(ids[0].len());
-        names.extend(same.iter().map(|(_, device)| *device).zip(shown(chars)));
+
+    // A device may have been given a name that looks like another device's name with its id.
+    let given_names: BTreeSet<&str> = named.iter().map(|entry| entry.name).collect();
+
+    let mut unique_names = BTreeMap::new();
+    for group in named.chunk_by(|one, next| one.name == next.name).filter(|group| group.len() > 1) {
+        let name = group[0].name;
+        let ids: Vec<_> = group.iter().map(|entry| entry.device.to_string()).collect();
+        let id_chars = (ID_CHARS_SHOWN..ids[0].len())
+            .find(|chars| are_unique(&with_id_prefixes(name, &ids, *chars), &given_names))
+            .unwrap_or(ids[0].len());
+        unique_names.extend(group.iter().map(|entry| entry.device).zip(with_id_prefixes(name, &ids, id_chars)));
     }
-    names
+    unique_names
+}
+
+/// A device and its name. Sorts by name.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct NamedDevice<'a> {
+    name: &'a str,
+    device: DeviceId,
+}
+
+/// For each id, the name followed by the first `chars` characters of the id.
+fn with_id_prefixes(name: &str, ids: &[String], chars: usize) -> Vec<String> {
+    ids.iter().map(|id| format!("{name}-{}", &id[..chars])).collect()
+}
+
+/// Whether the names differ from each other and from all names that devices were given.
+fn are_unique(names: &[String], given_names: &BTreeSet<&str>) -> bool {
+    let distinct: BTreeSet<&str> = names.iter().map(String::as_str).collect();
+    distinct.len() == names.len() && distinct.is_disjoint(given_names)
 }
 
 #[cfg(test)]

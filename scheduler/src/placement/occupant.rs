@@ -1,8 +1,8 @@
-//! The work on a device that keeps a task from it: services that hold its memory (rule 26b), or another user of the
-//! task's volume (rule 35a).
+//! The work that keeps a task from running on a device: services that hold its memory (rule 26b), or another user of
+//! the task's volume (rule 35a).
 //!
-//! Released programs match all variants of [`UnmetRequirement`], so an occupant cannot have its own. It is stored as
-//! `KIND:NAME` in the details of [`UnmetRequirement::Blocked`], and only this file knows that.
+//! Released programs match all variants of [`UnmetRequirement`], so an occupant cannot have its own variant. It is
+//! stored as `KIND:NAME` in the details of [`UnmetRequirement::Blocked`], and only this file knows that.
 
 use super::UnmetRequirement;
 use crate::device::{Blocked, Capacity};
@@ -23,7 +23,7 @@ pub(super) enum DeviceOccupant<'a> {
     Services(&'a str),
     /// The name of the service that has the task's volume.
     VolumeService(&'a str),
-    /// The id of the task that has it.
+    /// The id of the other task that has the volume.
     VolumeTask(&'a str),
 }
 
@@ -51,7 +51,7 @@ impl Display for DeviceOccupant<'_> {
         if let Self::Services(names) = self {
             return write!(f, "no room beside its services: {names}");
         }
-        // Written by a peer: escaped, so that a terminal does not interpret it.
+        // A peer wrote the name, so it is escaped to keep a terminal from interpreting it.
         write!(f, "too busy: the volume is in use by {}", self.volume_user().unwrap_or_default().escape_debug())
     }
 }

@@ -6,17 +6,17 @@ use super::fetch::FetchEstimates;
 use super::filter::fits;
 use super::score::{ScoreTerms, score};
 use super::speed::DeviceSpeeds;
-use super::tie_break::{rank_of, ranks};
+use super::tie_break::{TieBreakRank, rank_of, ranks};
 use crate::id::{DeviceId, TaskId};
 use crate::task::TaskSpec;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::mem;
 
-/// A placement.
+/// The device that was chosen for a task.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct PickedDevice {
-    /// Where the task goes.
+    /// The device that gets the task.
     pub device: DeviceId,
     /// Its score.
     pub terms: ScoreTerms,
@@ -24,7 +24,7 @@ pub struct PickedDevice {
     pub runner_up: Option<(DeviceId, ScoreTerms)>,
 }
 
-/// The parts of a task's totals that follow from comparing devices.
+/// The adjustments to a task's scores that depend on a comparison between devices: speed bonus and fetch cost.
 #[derive(Clone, Copy)]
 pub(crate) struct ScoreAdjustments<'a> {
     pub(crate) spec: &'a TaskSpec,
@@ -62,27 +62,30 @@ pub fn pick<'a>(
     pick_adjusted(task, candidates, ScoreAdjustments { spec, speeds: &speeds, fetches: &FetchEstimates::default() })
 }
 
-/// The same if the caller knows more devices than the candidates, and the data that they would have to fetch.
+/// Like [`pick`], for a caller that knows the speeds of more devices than the candidates, and the data that each device
+/// would have to fetch.
 pub(crate) fn pick_adjusted<'a>(
     task: TaskId,
     candidates: impl IntoIterator<Item = PlacementCandidate<'a>>,
     adjustments: ScoreAdjustments<'_>,
 ) -> Option<PickedDevice> {
     let spec = adjustments.spec;
-    // Groups the devices with the highest and second highest total: a device is hashed only if its total leaves it a
-    // chance.
-    let (mut first, mut second) = (TiedDevices::default(), TiedDevices::default());
+
+    // Collects the devices with the highest and the second highest total. Only these need a tie-break hash.
+    let mut first = TiedDevices::default();
+    let mut second = TiedDevices::default();
     for candidate in candidates {
         let terms = score(spec, &candidate);
         let total = adjustments.net_total(candidate.record.device, terms);
-        let is_low = |group: &TiedDevices<'_>| !group.devices.is_empty() && total < group.total;
-        let is_beaten = is_low(&second) || (is_low(&first) && first.devices.len() > 1);
-        // Most devices lose by their totals, which are cheaper to compare than the texts of the filter. In a large
-        // group with the same total, only the first two are filtered.
+
+        // Most devices lose by their totals, which are cheaper to compare than the strings in the filter. In a large
+        // group with the same total, only the first two devices are filtered here.
+        let is_beaten = second.beats(total) || (first.beats(total) && first.devices.len() > 1);
         let is_one_of_many = total == first.total && first.devices.len() > 1;
         if is_beaten || !(is_one_of_many || fits(spec, &candidate)) {
             continue;
         }
+
         if first.devices.is_empty() || total > first.total {
             second = mem::replace(&mut first, TiedDevices { total, devices: Vec::new() });
         }
@@ -90,15 +93,29 @@ pub(crate) fn pick_adjusted<'a>(
         if total != group.total {
             *group = TiedDevices { total, devices: Vec::new() };
         }
-        group.devices.push((candidate, terms));
+        group.devices.push(ScoredCandidate { candidate, terms });
     }
-    let [best, next] = first.best_two(task, spec);
-    let next = next.or_else(|| second.best_two(task, spec)[0]);
-    let named = |(candidate, terms): ScoredCandidate<'a>| (candidate.record.device, terms);
-    best.map(named).map(|(device, terms)| PickedDevice { device, terms, runner_up: next.map(named) })
+
+    let [best, runner_up] = first.best_two(task, spec);
+    let runner_up = runner_up.or_else(|| second.best_two(task, spec)[0]);
+    best.map(|best| PickedDevice {
+        device: best.device(),
+        terms: best.terms,
+        runner_up: runner_up.map(|runner_up| (runner_up.device(), runner_up.terms)),
+    })
 }
 
-type ScoredCandidate<'a> = (PlacementCandidate<'a>, ScoreTerms);
+#[derive(Clone, Copy)]
+struct ScoredCandidate<'a> {
+    candidate: PlacementCandidate<'a>,
+    terms: ScoreTerms,
+}
+
+impl ScoredCandidate<'_> {
+    const fn device(&self) -> DeviceId {
+        self.candidate.record.device
+    }
+}
 
 /// Devices with the same total; only the first two are known to fit.
 #[derive(Default)]
@@ -108,39 +125,49 @@ struct TiedDevices<'a> {
 }
 
 impl<'a> TiedDevices<'a> {
-    /// The first two that fit, in the order for this task.
+    /// Whether the group has a device with a higher total than this.
+    fn beats(&self, total: i64) -> bool {
+        !self.devices.is_empty() && total < self.total
+    }
+
+    /// The first two devices that fit, in the tie-break order for this task.
     fn best_two(&mut self, task: TaskId, spec: &TaskSpec) -> [Option<ScoredCandidate<'a>>; 2] {
         let best = self.first_two(task);
-        let fit = |found: &ScoredCandidate<'a>| fits(spec, &found.0);
-        if best.iter().flatten().all(fit) {
+        if best.iter().flatten().all(|scored| fits(spec, &scored.candidate)) {
             return best;
         }
-        self.devices.retain(fit);
+
+        self.devices.retain(|scored| fits(spec, &scored.candidate));
         self.first_two(task)
     }
 
+    /// The first two devices in the tie-break order for this task, whether or not they fit.
     fn first_two(&self, task: TaskId) -> [Option<ScoredCandidate<'a>>; 2] {
         if let [only] = self.devices[..] {
             return [Some(only), None];
         }
-        let ranks = ranks(task, self.devices.iter().map(|(candidate, _)| candidate.record.device));
-        let key = |at: usize| {
-            let (candidate, terms) = &self.devices[at];
-            (ranks[at], Reverse(*terms), candidate.record.device)
-        };
+
+        let ranks = ranks(task, self.devices.iter().map(ScoredCandidate::device));
         let mut best: [Option<usize>; 2] = [None; 2];
-        for (at, rank) in ranks.iter().enumerate() {
-            // The rank alone decides nearly always.
-            let goes_before = |other: Option<usize>| {
-                other.is_none_or(|other| *rank < ranks[other] || (*rank == ranks[other] && key(at) < key(other)))
-            };
-            if goes_before(best[0]) {
-                best = [Some(at), best[0]];
-            } else if goes_before(best[1]) {
-                best[1] = Some(at);
+        for index in 0..ranks.len() {
+            if best[0].is_none_or(|other| self.goes_before(&ranks, index, other)) {
+                best = [Some(index), best[0]];
+            } else if best[1].is_none_or(|other| self.goes_before(&ranks, index, other)) {
+                best[1] = Some(index);
             }
         }
-        best.map(|found| found.map(|at| self.devices[at]))
+        best.map(|found| found.map(|index| self.devices[index]))
+    }
+
+    /// Whether the device at `index` wins the tie against the device at `other`.
+    #[inline]
+    fn goes_before(&self, ranks: &[TieBreakRank], index: usize, other: usize) -> bool {
+        // The rank alone nearly always decides.
+        if ranks[index] != ranks[other] {
+            return ranks[index] < ranks[other];
+        }
+        let key = |scored: &ScoredCandidate<'_>| (Reverse(scored.terms), scored.device());
+        key(&self.devices[index]) < key(&self.devices[other])
     }
 }
 
@@ -153,11 +180,13 @@ pub fn rank<'a>(
 ) -> Vec<(DeviceId, ScoreTerms)> {
     let candidates = Vec::from_iter(candidates);
     let speeds = DeviceSpeeds::of(candidates.iter().map(|candidate| candidate.record));
+
     let mut ranked: Vec<_> = candidates
         .into_iter()
         .filter(|candidate| fits(spec, candidate))
         .map(|candidate| (candidate.record.device, score(spec, &candidate)))
         .collect();
+
     let adjustments = ScoreAdjustments { spec, speeds: &speeds, fetches: &FetchEstimates::default() };
     sort(task, &mut ranked, adjustments, |entry| *entry);
     ranked
@@ -175,6 +204,7 @@ pub(super) fn sort<T>(
         adjustments.net_total(device, terms)
     };
     items.sort_by_cached_key(|item| Reverse(total(item)));
+
     for equals in items.chunk_by_mut(|a, b| total(a) == total(b)) {
         if equals.len() > 1 {
             equals.sort_by_cached_key(|item| {

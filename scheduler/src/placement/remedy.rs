@@ -1,7 +1,7 @@
-//! For each unmet requirement, what would remove it: the smallest change to the task, or when or by whom the device's
-//! reason ends.
+//! Finds the remedy for an unmet requirement: the smallest change to the task, the time or condition at which the
+//! obstacle ends, or an action of the device's owner.
 
-use super::filter::one_name;
+use super::filter::canonical_platform;
 use super::score::PPM;
 use super::unmet::{AmountUnit, GB_BYTES, ShortfallKind, UnmetRequirement};
 use crate::device::{Blocked, DeviceRecord, STOPPING, WhyNot};
@@ -16,13 +16,13 @@ use alloc::string::{String, ToString};
 pub enum PlacementRemedy {
     /// Change the task: flags of `submit`, or `without` one of them.
     Ask(String),
-    /// It passes by itself at this time by the device's clock, milliseconds since 1970.
+    /// The obstacle ends by itself at this time on the device's clock, milliseconds since 1970.
     At(u64),
-    /// It passes by itself at an unknown time, with the condition in words.
+    /// The obstacle ends by itself at an unknown time. The text names the condition.
     When(&'static str),
-    /// The device's owner has to act, in words.
+    /// The device's owner has to act. The text says how.
     Owner(String),
-    /// Nothing.
+    /// Nothing removes the obstacle.
     Never,
 }
 
@@ -46,11 +46,11 @@ impl From<FlagChange> for PlacementRemedy {
 }
 
 impl PlacementRemedy {
-    /// The same with the flag that the task has used.
+    /// Names `--cores` in place of `--min-cpu-cores` if the task's minimum comes from its reservation.
     pub(super) fn for_task(self, spec: &crate::task::TaskSpec) -> Self {
-        let reserved = crate::reservation::Reservation::of(spec).cores_milli;
+        let reserved_milli = crate::reservation::Reservation::of(spec).cores_milli;
         match self {
-            Self::Ask(flag) if spec.requirements.min_cpu_cores_milli.map(u64::from) == Some(reserved) => {
+            Self::Ask(flag) if spec.requirements.min_cpu_cores_milli.map(u64::from) == Some(reserved_milli) => {
                 Self::Ask(flag.replace("--min-cpu-cores", "--cores"))
             }
             other => other,
@@ -65,20 +65,20 @@ impl UnmetRequirement {
         self.remedy_as(record, &record.capacity.name)
     }
 
-    /// Like [`Self::remedy`], for a device whose name in commands is `name`, because another one has the same.
+    /// Like [`Self::remedy`], but calls the device `name` in commands, because its own name may not be unique.
     pub(super) fn remedy_as(&self, record: &DeviceRecord, name: &str) -> PlacementRemedy {
-        let word = || device_word(record.device, name);
+        let device = || device_word(record.device, name);
         match self {
             Self::Unreachable => PlacementRemedy::When("it is heard again"),
             Self::Refused => PlacementRemedy::When("it says something new of itself"),
-            Self::MayNotRun => PlacementRemedy::Owner(format!("rc-node peers role {} worker", word())),
+            Self::MayNotRun => PlacementRemedy::Owner(format!("rc-node peers role {} worker", device())),
             Self::QueueFull { .. } => PlacementRemedy::When("its queue is shorter"),
             _ if self.services_in_the_way().is_some() => PlacementRemedy::When("a service there has ended"),
             Self::Blocked { by, why } => match (record.capacity.blocked_until_wall_ms.get(by), by) {
                 (Some(until), _) => PlacementRemedy::At(*until),
-                (None, Blocked::Paused) => PlacementRemedy::Owner(format!("rc-node peers resume {}", word())),
+                (None, Blocked::Paused) => PlacementRemedy::Owner(format!("rc-node peers resume {}", device())),
                 (None, Blocked::Draining) if *why == STOPPING => PlacementRemedy::When("its node runs again"),
-                (None, Blocked::Draining) => PlacementRemedy::Owner(format!("rc-node peers undrain {}", word())),
+                (None, Blocked::Draining) => PlacementRemedy::Owner(format!("rc-node peers undrain {}", device())),
                 (None, Blocked::Policy) => PlacementRemedy::When("its owner's policy lets it work"),
                 (None, Blocked::Storage) => PlacementRemedy::When("its disk takes something new"),
                 (None, Blocked::Busy) => PlacementRemedy::When("its processor has less to do"),
@@ -94,7 +94,9 @@ impl UnmetRequirement {
             Self::Permissions { .. } if self.awaited_software().is_some() => {
                 PlacementRemedy::When("it has the software")
             }
-            Self::Permissions { missing } => PlacementRemedy::Owner(format!("--allow {} there", list(missing))),
+            Self::Permissions { missing } => {
+                PlacementRemedy::Owner(format!("--allow {} there", comma_separated(missing)))
+            }
             // Most Wi-Fi does not report its speed, but the owner may know it.
             Self::Bandwidth { needed_kbps, actual_kbps: None } => {
                 PlacementRemedy::Owner(format!("--bandwidth {} there", needed_kbps.div_ceil(1_000)))
@@ -112,33 +114,39 @@ impl UnmetRequirement {
                 Some(FlagChange::Without(format!("--exclude-devices {}", device_word(device, name))))
             }
             Self::OnlyDevices => Some(FlagChange::With(format!("--only-devices {}", device_word(device, name)))),
-            _ => self.requirement().map(|(field, lack)| lack.flag_change(field)),
+            _ => self.requirement().map(|missed| missed.kind.flag_change(missed.field)),
         }
     }
 }
 
-/// A device as a word of a command.
+/// Names a device in a shell command: by its quoted name if that is printable, else by its id.
 fn device_word(device: DeviceId, name: &str) -> String {
-    // Written by a peer: a name that is not printable could control a terminal.
+    // A peer wrote the name, and unprintable characters could control a terminal.
     let is_printable = |c: char| "'\"\\".contains(c) || c.escape_debug().count() == 1;
     if !name.is_empty() && name.chars().all(is_printable) { shell_word(name) } else { device.to_string() }
 }
 
 impl ShortfallKind<'_> {
-    /// Asks for less: for what the device has, or not for this at all.
+    /// Relaxes the requirement to the device's value, or removes the flag if there is no such value.
     fn flag_change(&self, field: &str) -> FlagChange {
         let flag = format!("--{}", field.replace('_', "-"));
-        let instead = match self {
-            Self::Less(unit, _, actual) => {
-                actual.map(|actual| unit.on_flag(actual, false)).filter(|milli| *milli > 0).map(thousandths)
+        let relaxed_value = match self {
+            Self::BelowMinimum { unit, actual, .. } => {
+                let milli = actual.map(|actual| unit.to_flag_milli(actual, Rounding::Down));
+                milli.filter(|milli| *milli > 0).map(thousandths)
             }
-            Self::More(unit, _, actual) => actual.map(|actual| thousandths(unit.on_flag(actual, true))),
-            Self::Other(_, actual) => actual.map(|actual| one_name(actual).escape_debug().to_string()),
-            Self::Words(missing, _) => return FlagChange::Without(format!("{flag} {}", list(missing))),
-            Self::Thing(_) => None,
+            Self::AboveMaximum { unit, actual, .. } => {
+                actual.map(|actual| thousandths(unit.to_flag_milli(actual, Rounding::Up)))
+            }
+            Self::Mismatch { actual, .. } => actual.map(|actual| canonical_platform(actual).escape_debug().to_string()),
+            Self::MissingNames { missing, .. } => {
+                return FlagChange::Without(format!("{flag} {}", comma_separated(missing)));
+            }
+            Self::MissingFeature { .. } => None,
         };
-        match instead {
-            Some(instead) => FlagChange::With(format!("{flag} {instead}")),
+
+        match relaxed_value {
+            Some(value) => FlagChange::With(format!("{flag} {value}")),
             None => FlagChange::Without(flag),
         }
     }
@@ -147,31 +155,44 @@ impl ShortfallKind<'_> {
 /// Parts per million in one percent.
 const PERCENT: u64 = PPM as u64 / 100;
 
+/// The direction in which a device's value is rounded, so that the device still meets the relaxed requirement.
+#[derive(Clone, Copy)]
+enum Rounding {
+    /// For a minimum.
+    Down,
+    /// For a maximum.
+    Up,
+}
+
+impl Rounding {
+    fn divide(self, amount: u128, divisor: u64) -> u128 {
+        match self {
+            Self::Down => amount / u128::from(divisor),
+            Self::Up => amount.div_ceil(divisor.into()),
+        }
+    }
+}
+
 impl AmountUnit {
-    /// An amount in thousandths of what its flag counts in. Rounded down, because it must be available; a limit is
-    /// rounded up, because it must suffice.
-    fn on_flag(self, amount: u64, is_limit: bool) -> u64 {
-        let divided = |amount: u128, by: u64| match is_limit {
-            true => amount.div_ceil(by.into()),
-            false => amount / u128::from(by),
-        };
+    /// Converts an amount to thousandths of the unit that its flag uses.
+    fn to_flag_milli(self, amount: u64, rounding: Rounding) -> u64 {
         let milli = match self {
             Self::Milli => amount.into(),
-            Self::Bytes => divided(u128::from(amount) * 1_000, GB_BYTES),
+            Self::Bytes => rounding.divide(u128::from(amount) * 1_000, GB_BYTES),
             // Fractions of a percent would not help.
-            Self::Ppm => divided(amount.into(), PERCENT) * 1_000,
+            Self::Ppm => rounding.divide(amount.into(), PERCENT) * 1_000,
         };
         u64::try_from(milli).unwrap_or(u64::MAX)
     }
 }
 
-/// As a decimal number without trailing zeros.
+/// Formats thousandths as a decimal number without trailing zeros.
 fn thousandths(milli: u64) -> String {
     let text = format!("{}.{:03}", milli / 1_000, milli % 1_000);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-fn list(words: &[String]) -> String {
+fn comma_separated(words: &[String]) -> String {
     let words: alloc::vec::Vec<_> = words.iter().map(|word| word.escape_debug().to_string()).collect();
     words.join(",")
 }

@@ -6,30 +6,58 @@ use crate::id::DeviceId;
 use crate::task::TaskSpec;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
+use core::ops::RangeInclusive;
 
 /// The speed of an ordinary core, and of all devices as long as none advertises one.
 pub(crate) const SPEED_ORDINARY: u32 = 1_000;
-/// Advertised speeds are limited to this range, so that an absurd one overflows nothing.
-const SPEED_RANGE: (u32, u32) = (10, 100_000);
+/// Advertised speeds are clamped to this range, so that an absurd value cannot cause an overflow.
+const SPEED_RANGE: RangeInclusive<u32> = 10..=100_000;
 /// The bonus for twice the speed, parts per million.
 const BONUS_PER_DOUBLING: u32 = 250_000;
 /// The highest bonus. It is less than the cost of a long transfer (rule 22d), which a faster core may never make up for.
 const BONUS_MAX: u32 = 600_000;
 
-/// The speeds of some devices. Measurements are noisy, so similar ones count as equal.
+/// The speeds of some devices. Measurements are noisy, so similar speeds count as equal.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DeviceSpeeds {
-    /// For each device that advertises a speed, that speed and the one of its class.
-    devices: BTreeMap<DeviceId, (u32, u32)>,
-    /// The slowest, the median and the fastest class.
-    range: Option<[u32; 3]>,
+    /// The devices that advertise a speed.
+    devices: BTreeMap<DeviceId, ClassifiedSpeed>,
+    /// `None` if no device advertises a speed.
+    classes: Option<ClassRange>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ClassifiedSpeed {
+    /// The speed that the device advertises.
+    speed: u32,
+    /// The speed of its class, which is the speed of the fastest device in the class.
+    class: u32,
+}
+
+impl ClassifiedSpeed {
+    /// A speed whose class [`DeviceSpeeds::classify`] has yet to set.
+    const fn unclassified(speed: u32) -> Self {
+        Self { speed, class: 0 }
+    }
+}
+
+/// The classes of the slowest, the median and the fastest device.
+#[derive(Clone, Copy, Debug)]
+struct ClassRange {
+    slowest: u32,
+    median: u32,
+    fastest: u32,
 }
 
 impl DeviceSpeeds {
     /// The speeds in these records.
     pub(crate) fn of<'a>(records: impl IntoIterator<Item = &'a DeviceRecord>) -> Self {
-        let known = records.into_iter().filter_map(|record| Some((record.device, (advertised(record)?, 0))));
-        let mut speeds = Self { devices: known.collect(), range: None };
+        let devices = records
+            .into_iter()
+            .filter_map(|record| Some((record.device, ClassifiedSpeed::unclassified(advertised(record)?))))
+            .collect();
+        let mut speeds = Self { devices, classes: None };
         speeds.classify();
         speeds
     }
@@ -37,42 +65,52 @@ impl DeviceSpeeds {
     /// Notes the latest record of a device.
     pub(crate) fn note(&mut self, record: &DeviceRecord) {
         let speed = advertised(record);
-        if speed != self.devices.get(&record.device).map(|(speed, _)| *speed) {
-            self.devices.remove(&record.device);
-            self.devices.extend(speed.map(|speed| (record.device, (speed, 0))));
-            self.classify();
+        if speed == self.devices.get(&record.device).map(|known| known.speed) {
+            return;
         }
+
+        match speed {
+            Some(speed) => self.devices.insert(record.device, ClassifiedSpeed::unclassified(speed)),
+            None => self.devices.remove(&record.device),
+        };
+        self.classify();
     }
 
+    /// Assigns a class to every device, from the fastest to the slowest.
     fn classify(&mut self) {
-        let mut sorted: Vec<_> = self.devices.values_mut().collect();
-        sorted.sort_unstable_by_key(|(speed, _)| core::cmp::Reverse(*speed));
-        let (mut first, mut previous) = (None, 0);
-        for (speed, class) in sorted.iter_mut().map(|entry| &mut **entry) {
-            // A class ends at a gap if possible, so that its border does not separate identical machines.
-            let has_gap = 10 * previous >= 11 * *speed;
-            let is_in = |first: &u32| 2 * first < 3 * *speed || !has_gap && *first < 2 * *speed;
-            *class = first.filter(is_in).unwrap_or(*speed);
-            (first, previous) = (Some(*class), *speed);
+        let mut fastest_first: Vec<_> = self.devices.values_mut().collect();
+        fastest_first.sort_unstable_by_key(|device| Reverse(device.speed));
+
+        let mut previous: Option<ClassifiedSpeed> = None;
+        for device in &mut fastest_first {
+            device.class = match previous {
+                Some(previous) if joins_class_of(previous, device.speed) => previous.class,
+                _ => device.speed,
+            };
+            previous = Some(**device);
         }
-        let last = sorted.len().checked_sub(1);
-        self.range = last.map(|last| [last, sorted.len() / 2, 0].map(|place| sorted[place].1));
+
+        self.classes = fastest_first.last().map(|slowest| ClassRange {
+            slowest: slowest.class,
+            median: fastest_first[fastest_first.len() / 2].class,
+            fastest: fastest_first[0].class,
+        });
     }
 
     /// The speed of a device's class. A device that advertises none counts as the median.
     pub(crate) fn class_of(&self, device: DeviceId) -> u32 {
-        let Some([_, median, _]) = self.range else { return SPEED_ORDINARY };
-        self.devices.get(&device).map_or(median, |(_, class)| *class)
+        let Some(classes) = self.classes else { return SPEED_ORDINARY };
+        self.devices.get(&device).map_or(classes.median, |known| known.class)
     }
 
     /// Whether any device advertises a speed.
     pub(crate) const fn are_advertised(&self) -> bool {
-        self.range.is_some()
+        self.classes.is_some()
     }
 
     /// Whether there is more than one class.
     pub(crate) fn differ(&self) -> bool {
-        self.range.is_some_and(|[slowest, _, fastest]| slowest < fastest)
+        self.classes.is_some_and(|classes| classes.slowest < classes.fastest)
     }
 
     /// Whether the run time of a task depends on the device's class.
@@ -80,21 +118,41 @@ impl DeviceSpeeds {
         self.differ() && spec.computes()
     }
 
-    /// Whether a faster class exists than that of this device.
+    /// Whether any class is faster than this device's class.
     pub(crate) fn is_outclassed(&self, device: DeviceId) -> bool {
-        self.range.is_some_and(|[.., fastest]| self.class_of(device) < fastest)
+        self.classes.is_some_and(|classes| self.class_of(device) < classes.fastest)
     }
 
     /// The amount that is added to the score of a device, parts per million.
     pub(crate) fn bonus(&self, spec: &TaskSpec, device: DeviceId) -> u32 {
-        let Some([slowest, _, fastest]) = self.range.filter(|_| self.matter_for(spec)) else { return 0 };
-        let plain = |speed| u64::from(BONUS_PER_DOUBLING) * u64::from(log2_milli(speed) - log2_milli(slowest)) / 1_000;
-        (plain(self.class_of(device)) * u64::from(BONUS_MAX) / plain(fastest).max(BONUS_MAX.into())) as u32
+        let Some(ClassRange { slowest, fastest, .. }) = self.classes else { return 0 };
+        if !self.matter_for(spec) {
+            return 0;
+        }
+
+        // If the fastest class would exceed the maximum, all bonuses are scaled down in proportion.
+        let own = unscaled_bonus(self.class_of(device), slowest);
+        let highest = unscaled_bonus(fastest, slowest);
+        (own * u64::from(BONUS_MAX) / highest.max(BONUS_MAX.into())) as u32
     }
 }
 
+/// Whether a device with this speed belongs to the class of the next faster device.
+///
+/// A class spans less than a factor of 1.5. It stretches to less than a factor of 2 while there is no gap of 10 %
+/// between neighbours, so that its border does not separate identical machines.
+const fn joins_class_of(faster: ClassifiedSpeed, speed: u32) -> bool {
+    let has_gap = 10 * faster.speed >= 11 * speed;
+    2 * faster.class < 3 * speed || (!has_gap && faster.class < 2 * speed)
+}
+
+/// [`BONUS_PER_DOUBLING`] for each doubling from `slowest` to `speed`.
+fn unscaled_bonus(speed: u32, slowest: u32) -> u64 {
+    u64::from(BONUS_PER_DOUBLING) * u64::from(log2_milli(speed) - log2_milli(slowest)) / 1_000
+}
+
 fn advertised(record: &DeviceRecord) -> Option<u32> {
-    record.capacity.speed_permille.map(|speed| speed.clamp(SPEED_RANGE.0, SPEED_RANGE.1))
+    record.capacity.speed_permille.map(|speed| speed.clamp(*SPEED_RANGE.start(), *SPEED_RANGE.end()))
 }
 
 /// The binary logarithm in thousandths, linear between powers of two.

@@ -6,18 +6,18 @@
 use crate::id::{DeviceId, TaskId};
 use alloc::vec::Vec;
 
-/// Hashes computed side by side: two vector registers on every 64-bit CPU.
+/// The number of hashes that are computed side by side. They fill two vector registers on every 64-bit CPU.
 const LANES: usize = 8;
 
 /// blake3's initial values.
 const IV: [u32; 8] =
     [0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19];
-/// Bytes that are hashed.
+/// The length of the hashed input: a task id and a device id.
 const BYTES: u32 = 32;
-/// First, last and only chunk: `CHUNK_START | CHUNK_END | ROOT`.
+/// The flags of an input that has only one chunk: `CHUNK_START | CHUNK_END | ROOT`.
 const FLAGS: u32 = 1 | 2 | 8;
 
-/// A device's place in the order; the smallest comes first.
+/// A device's position in the order; the smallest comes first.
 pub(super) type TieBreakRank = u64;
 
 /// The ranks of some devices for a task, in the order given.
@@ -25,16 +25,17 @@ pub(super) fn ranks(task: TaskId, devices: impl Iterator<Item = DeviceId>) -> Ve
     let mut out = Vec::with_capacity(devices.size_hint().0);
     let mut devices = devices.fuse();
     loop {
-        let mut some = [DeviceId::default(); LANES];
+        let mut batch = [DeviceId::default(); LANES];
         let mut count = 0;
-        for (lane, device) in some.iter_mut().zip(&mut devices) {
+        for (lane, device) in batch.iter_mut().zip(&mut devices) {
             *lane = device;
             count += 1;
         }
+
         if count == 0 {
             return out;
         }
-        out.extend(&hash(task, &some)[..count]);
+        out.extend(&hash(task, &batch)[..count]);
         if count < LANES {
             return out;
         }
@@ -46,6 +47,7 @@ pub(super) fn rank_of(task: TaskId, device: DeviceId) -> TieBreakRank {
     hash(task, &[device; LANES])[0]
 }
 
+/// The 32-bit word of an id at index `at`, little-endian.
 fn word(id: &[u8; 16], at: usize) -> u32 {
     u32::from_le_bytes([id[4 * at], id[4 * at + 1], id[4 * at + 2], id[4 * at + 3]])
 }
@@ -53,6 +55,7 @@ fn word(id: &[u8; 16], at: usize) -> u32 {
 /// The state of one hash.
 type HashState = [u32; 16];
 
+/// blake3's quarter-round, the function G.
 #[inline(always)]
 #[expect(
     clippy::inline_always,
@@ -88,16 +91,22 @@ fn round(v: &mut HashState, message: &HashState, order: [usize; 16]) {
 fn hash(task: TaskId, devices: &[DeviceId; LANES]) -> [TieBreakRank; LANES] {
     let task: [u32; 4] = core::array::from_fn(|at| word(&task.0, at));
     let words: [[u32; LANES]; 4] = core::array::from_fn(|at| core::array::from_fn(|lane| word(&devices[lane].0, at)));
+
     let mut out = [[0; LANES]; 2];
     for lane in 0..LANES {
         let mut message = [0; 16];
         message[..4].copy_from_slice(&task);
-        (message[4], message[5]) = (words[0][lane], words[1][lane]);
-        (message[6], message[7]) = (words[2][lane], words[3][lane]);
+        message[4] = words[0][lane];
+        message[5] = words[1][lane];
+        message[6] = words[2][lane];
+        message[7] = words[3][lane];
+
         let mut v = [0; 16];
         v[..8].copy_from_slice(&IV);
         v[8..12].copy_from_slice(&IV[..4]);
-        (v[14], v[15]) = (BYTES, FLAGS);
+        v[14] = BYTES;
+        v[15] = FLAGS;
+
         round(&mut v, &message, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15]);
         round(&mut v, &message, [2, 6, 3, 10, 7, 0, 4, 13, 1, 11, 12, 5, 9, 14, 15, 8]);
         round(&mut v, &message, [3, 4, 10, 12, 13, 2, 7, 14, 6, 5, 9, 0, 11, 15, 8, 1]);
@@ -105,12 +114,13 @@ fn hash(task: TaskId, devices: &[DeviceId; LANES]) -> [TieBreakRank; LANES] {
         round(&mut v, &message, [12, 13, 9, 11, 15, 10, 14, 8, 7, 2, 5, 3, 0, 1, 6, 4]);
         round(&mut v, &message, [9, 14, 11, 5, 8, 12, 15, 1, 13, 3, 0, 10, 2, 6, 4, 7]);
         round(&mut v, &message, [11, 15, 5, 0, 1, 9, 8, 6, 14, 10, 2, 12, 3, 4, 7, 13]);
+
         out[0][lane] = v[0] ^ v[8];
         out[1][lane] = v[1] ^ v[9];
     }
-    // Compares like the bytes of the hash.
-    let both = |lane: usize| u64::from(out[0][lane]) | u64::from(out[1][lane]) << 32;
-    core::array::from_fn(|lane| both(lane).swap_bytes())
+
+    // With its bytes swapped, a rank compares like the bytes of the hash.
+    core::array::from_fn(|lane| (u64::from(out[0][lane]) | u64::from(out[1][lane]) << 32).swap_bytes())
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ pub const GB_BYTES: u64 = 1 << 30;
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "the names are those of the task's requirements, with the unit last")]
 pub enum UnmetRequirement {
-    /// The placing device does not hear it.
+    /// The device is offline for the placing device.
     Unreachable,
     /// It refused this task and has published no new record since, or it has another replica of the task's service.
     Refused,
@@ -31,7 +31,7 @@ pub enum UnmetRequirement {
         limit: u32,
         queued: u32,
     },
-    /// Its owner does not allow this type, or it has no handler for it. `why` according to its own record.
+    /// Its owner does not allow this type, or it has no handler for it. `why` comes from the device's record.
     TaskType {
         needed: String,
         why: Option<WhyNot>,
@@ -123,14 +123,14 @@ impl UnmetRequirement {
         missing.first().map(String::as_str).filter(|name| name.starts_with(Capacity::SOFTWARE_PREFIX))
     }
 
-    /// How far a device is from fitting, for finding the nearest one: first devices that the task does not exclude,
-    /// then those that lack the least, then reachable ones. A device that only has to come back, to be resumed or to
-    /// have less to do is nearer than one that lacks something.
+    /// A sort key for how far a device is from fitting. The nearest devices are those that the task does not exclude,
+    /// then those that lack the fewest things, then reachable ones. A device that only has to come online, be resumed
+    /// or become less busy is nearer than a device that lacks something.
     #[must_use]
     pub fn distance(unmet: &[Self]) -> impl Ord + use<> {
-        let left_out = unmet.iter().any(|unmet| matches!(unmet, Self::ExcludeDevices | Self::OnlyDevices));
-        let lacks = unmet.iter().filter(|unmet| !unmet.passes()).count();
-        (left_out, lacks, unmet.contains(&Self::Unreachable), unmet.len())
+        let is_excluded = unmet.iter().any(|unmet| matches!(unmet, Self::ExcludeDevices | Self::OnlyDevices));
+        let lacking = unmet.iter().filter(|unmet| !unmet.is_temporary()).count();
+        (is_excluded, lacking, unmet.contains(&Self::Unreachable), unmet.len())
     }
 
     /// The name of the task's volume, if the device has every other permission.
@@ -142,11 +142,12 @@ impl UnmetRequirement {
     }
 
     /// Whether the device may fit later without any change to what it offers.
-    pub(super) fn passes(&self) -> bool {
+    pub(super) fn is_temporary(&self) -> bool {
         *self == Self::Unreachable || self.reason() != Reason::NoEligibleDevice
     }
 
-    /// Whether it holds until the device or its configuration is changed, unlike readings and states.
+    /// Whether the requirement stays unmet until the device or its configuration is changed. Readings and states change
+    /// by themselves.
     pub(crate) fn is_lasting(&self) -> bool {
         match self {
             Self::MinMemory { needed_bytes, total_bytes, .. } => total_bytes.is_some_and(|total| total < *needed_bytes),
@@ -164,8 +165,8 @@ impl UnmetRequirement {
         }
     }
 
-    /// The reason shown for a task that waits only for this: [`Reason::Resources`] for what passes when the device is
-    /// less busy, [`Reason::NoEligibleDevice`] for what the device is or lacks.
+    /// The reason shown for a task that waits only for this: [`Reason::Resources`] if the obstacle ends when the device
+    /// is less busy, and [`Reason::NoEligibleDevice`] if the device is of the wrong kind or lacks something.
     #[must_use]
     pub fn reason(&self) -> Reason {
         match self {
@@ -197,7 +198,7 @@ impl Display for UnmetRequirement {
             Self::MayNotRun => f.write_str("its role lets it submit tasks, not run them"),
             Self::Blocked { by, why } => match self.occupant() {
                 Some(occupant) => occupant.fmt(f),
-                None => blocked(f, *by, why),
+                None => write_blocked(f, *by, why),
             },
             Self::QueueFull { limit, queued } => write!(f, "queue full: {queued} of {limit} wait"),
             Self::TaskType { needed, why } => {
@@ -222,29 +223,36 @@ impl Display for UnmetRequirement {
             }
             Self::ExcludeDevices => f.write_str("exclude_devices names it"),
             Self::OnlyDevices => f.write_str("only_devices does not name it"),
-            _ => self.requirement().map_or(Ok(()), |(field, lack)| lack.write(f, field)),
+            _ => self.requirement().map_or(Ok(()), |missed| missed.kind.write(f, missed.field)),
         }
     }
 }
 
-/// How a device misses a requirement.
+/// A field of the request that a device does not satisfy.
+pub(super) struct MissedField<'a> {
+    /// The name of the field, which is also the name of the flag.
+    pub(super) field: &'static str,
+    pub(super) kind: ShortfallKind<'a>,
+}
+
+/// How a device misses a requirement. An `actual` of `None` is unknown.
 pub(super) enum ShortfallKind<'a> {
-    /// It has less than needed.
-    Less(AmountUnit, u64, Option<u64>),
-    /// It has more than allowed.
-    More(AmountUnit, u64, Option<u64>),
-    /// It is something else than needed.
-    Other(&'a str, Option<&'a str>),
-    /// It lacks these words, or is not known to have them.
-    Words(&'a [String], bool),
-    /// It does not have it, or is not known to have it.
-    Thing(bool),
+    /// The device has less than the task needs.
+    BelowMinimum { unit: AmountUnit, needed: u64, actual: Option<u64> },
+    /// The device uses more than the task allows.
+    AboveMaximum { unit: AmountUnit, allowed: u64, actual: Option<u64> },
+    /// The device has another platform, architecture or role.
+    Mismatch { needed: &'a str, actual: Option<&'a str> },
+    /// The device lacks these tags or sensors, or is not known to have them.
+    MissingNames { missing: &'a [String], is_known: bool },
+    /// The device lacks a feature, or is not known to have it.
+    MissingFeature { is_known: bool },
 }
 
 /// The unit of an amount.
 #[derive(Clone, Copy)]
 pub(super) enum AmountUnit {
-    /// Thousandths of what the request counts in.
+    /// Thousandths of the unit that the request uses.
     Milli,
     /// Bytes, which the request gives in GB.
     Bytes,
@@ -253,43 +261,51 @@ pub(super) enum AmountUnit {
 }
 
 impl UnmetRequirement {
-    /// The field of the request, which is also the name of the flag, and how the device misses it. `None` for devices
-    /// that the task names, and for what is up to the device and its owner.
-    pub(super) fn requirement(&self) -> Option<(&'static str, ShortfallKind<'_>)> {
-        let wide = |actual: &Option<u32>| actual.map(u64::from);
-        Some(match self {
-            Self::MinCpuCores { needed_milli: needed, actual_milli: actual } => {
-                ("min_cpu_cores", ShortfallKind::Less(AmountUnit::Milli, u64::from(*needed), wide(actual)))
+    /// The field of the request that the device misses. `None` for the task's lists of devices, and for obstacles that
+    /// are up to the device and its owner.
+    pub(super) fn requirement(&self) -> Option<MissedField<'_>> {
+        use AmountUnit::{Bytes, Milli, Ppm};
+        use ShortfallKind::{AboveMaximum, BelowMinimum, Mismatch, MissingFeature, MissingNames};
+
+        let (field, kind) = match self {
+            Self::MinCpuCores { needed_milli, actual_milli } => {
+                let actual = actual_milli.map(u64::from);
+                ("min_cpu_cores", BelowMinimum { unit: Milli, needed: u64::from(*needed_milli), actual })
             }
             Self::MinMemory { needed_bytes, actual_bytes, .. } => {
-                ("min_memory_gb", ShortfallKind::Less(AmountUnit::Bytes, *needed_bytes, *actual_bytes))
+                ("min_memory_gb", BelowMinimum { unit: Bytes, needed: *needed_bytes, actual: *actual_bytes })
             }
             Self::MinStorage { needed_bytes, actual_bytes } => {
-                ("min_storage_gb", ShortfallKind::Less(AmountUnit::Bytes, *needed_bytes, *actual_bytes))
+                ("min_storage_gb", BelowMinimum { unit: Bytes, needed: *needed_bytes, actual: *actual_bytes })
             }
-            Self::MinCpuAvailable { needed_ppm: needed, actual_ppm: actual } => {
-                ("min_cpu_available", ShortfallKind::Less(AmountUnit::Ppm, u64::from(*needed), wide(actual)))
+            Self::MinCpuAvailable { needed_ppm, actual_ppm } => {
+                let actual = actual_ppm.map(u64::from);
+                ("min_cpu_available", BelowMinimum { unit: Ppm, needed: u64::from(*needed_ppm), actual })
             }
             Self::RequiredPlatform { needed, actual } => {
-                ("required_platform", ShortfallKind::Other(needed, actual.as_deref()))
+                ("required_platform", Mismatch { needed, actual: actual.as_deref() })
             }
-            Self::RequiredArch { needed, actual } => ("required_arch", ShortfallKind::Other(needed, actual.as_deref())),
+            Self::RequiredArch { needed, actual } => ("required_arch", Mismatch { needed, actual: actual.as_deref() }),
             Self::RequiredRole { needed, actual } => {
-                ("required_role", ShortfallKind::Other(needed.word(), actual.map(Role::word)))
+                ("required_role", Mismatch { needed: needed.word(), actual: actual.map(Role::word) })
             }
-            Self::RequiredTags { missing } => ("required_tags", ShortfallKind::Words(missing, true)),
+            Self::RequiredTags { missing } => ("required_tags", MissingNames { missing, is_known: true }),
             Self::MaxCpuUsage { max_ppm, actual_ppm } => {
-                ("max_cpu_usage", ShortfallKind::More(AmountUnit::Ppm, u64::from(*max_ppm), wide(actual_ppm)))
+                let actual = actual_ppm.map(u64::from);
+                ("max_cpu_usage", AboveMaximum { unit: Ppm, allowed: u64::from(*max_ppm), actual })
             }
             Self::MaxMemoryUsage { max_ppm, actual_ppm } => {
-                ("max_memory_usage", ShortfallKind::More(AmountUnit::Ppm, u64::from(*max_ppm), wide(actual_ppm)))
+                let actual = actual_ppm.map(u64::from);
+                ("max_memory_usage", AboveMaximum { unit: Ppm, allowed: u64::from(*max_ppm), actual })
             }
-            Self::RequiresGpu { actual } => ("requires_gpu", ShortfallKind::Thing(actual.is_some())),
-            Self::RequiresInternet { actual } => ("requires_internet", ShortfallKind::Thing(actual.is_some())),
+            Self::RequiresGpu { actual } => ("requires_gpu", MissingFeature { is_known: actual.is_some() }),
+            Self::RequiresInternet { actual } => ("requires_internet", MissingFeature { is_known: actual.is_some() }),
             Self::Bandwidth { needed_kbps, actual_kbps } => {
-                ("bandwidth_mbps", ShortfallKind::Less(AmountUnit::Milli, *needed_kbps, *actual_kbps))
+                ("bandwidth_mbps", BelowMinimum { unit: Milli, needed: *needed_kbps, actual: *actual_kbps })
             }
-            Self::RequiresSensors { missing, known } => ("requires_sensors", ShortfallKind::Words(missing, *known)),
+            Self::RequiresSensors { missing, known } => {
+                ("requires_sensors", MissingNames { missing, is_known: *known })
+            }
             Self::Unreachable
             | Self::Refused
             | Self::MayNotRun
@@ -300,7 +316,8 @@ impl UnmetRequirement {
             | Self::Sandbox { .. }
             | Self::ExcludeDevices
             | Self::OnlyDevices => return None,
-        })
+        };
+        Some(MissedField { field, kind })
     }
 }
 
@@ -320,67 +337,83 @@ impl UnmetRequirement {
     /// The values of an unmet requirement that asks for an amount or a name.
     #[must_use]
     pub fn shortfall(&self) -> Option<RequirementShortfall> {
-        let (field, lack) = self.requirement()?;
-        let (needed, actual) = lack.values()?;
+        let MissedField { field, kind } = self.requirement()?;
+        let ValueTexts { needed, actual } = kind.values()?;
         Some(RequirementShortfall { field, needed, actual })
     }
 
     /// The field of an unmet requirement that is a switch, and whether the device is known to lack the feature.
     #[must_use]
     pub fn missing_feature(&self) -> Option<(&'static str, bool)> {
-        let (field, ShortfallKind::Thing(is_known)) = self.requirement()? else { return None };
+        let MissedField { field, kind } = self.requirement()?;
+        let ShortfallKind::MissingFeature { is_known } = kind else { return None };
         Some((field, is_known))
     }
 }
 
+/// The task's value and the device's value, as text.
+struct ValueTexts {
+    needed: String,
+    actual: Option<String>,
+}
+
+impl ValueTexts {
+    fn new<T: Display>(needed: T, actual: Option<T>) -> Self {
+        Self { needed: needed.to_string(), actual: actual.as_ref().map(T::to_string) }
+    }
+}
+
 impl ShortfallKind<'_> {
-    /// The needed and the actual value.
-    fn values(&self) -> Option<(String, Option<String>)> {
+    /// The needed and the actual value, if the requirement asks for an amount or a name.
+    fn values(&self) -> Option<ValueTexts> {
         match self {
-            Self::Less(unit, needed, actual) | Self::More(unit, needed, actual) => Some(unit.values(*needed, *actual)),
-            // Written by peers and users: escaped, so that a terminal does not interpret them.
-            Self::Other(needed, actual) => Some(texts(needed.escape_debug(), actual.map(str::escape_debug))),
-            Self::Words(..) | Self::Thing(_) => None,
+            Self::BelowMinimum { unit, needed, actual } => Some(unit.values(*needed, *actual)),
+            Self::AboveMaximum { unit, allowed, actual } => Some(unit.values(*allowed, *actual)),
+            // Peers and users wrote these names, so they are escaped to keep a terminal from interpreting them.
+            Self::Mismatch { needed, actual } => {
+                Some(ValueTexts::new(needed.escape_debug(), actual.map(str::escape_debug)))
+            }
+            Self::MissingNames { .. } | Self::MissingFeature { .. } => None,
         }
     }
 
     fn write(&self, f: &mut fmt::Formatter<'_>, field: &str) -> fmt::Result {
-        let no = |known: &bool| if *known { "no" } else { "unknown" };
-        let (sign, noun) = match self {
-            Self::Less(AmountUnit::Bytes, ..) => (">", " available"),
-            Self::Less(..) => (">", ""),
-            Self::More(..) => ("<", ""),
-            Self::Other(..) => ("≠", ""),
-            Self::Words(missing, known) => return write!(f, "{field} {}: {}", ListDisplay(missing), no(known)),
-            Self::Thing(known) => return write!(f, "{field}: {}", no(known)),
+        let no_or_unknown = |is_known: bool| if is_known { "no" } else { "unknown" };
+        let (sign, suffix) = match self {
+            Self::BelowMinimum { unit: AmountUnit::Bytes, .. } => (">", " available"),
+            Self::BelowMinimum { .. } => (">", ""),
+            Self::AboveMaximum { .. } => ("<", ""),
+            Self::Mismatch { .. } => ("≠", ""),
+            Self::MissingNames { missing, is_known } => {
+                return write!(f, "{field} {}: {}", ListDisplay(missing), no_or_unknown(*is_known));
+            }
+            Self::MissingFeature { is_known } => return write!(f, "{field}: {}", no_or_unknown(*is_known)),
         };
-        self.values().map_or(Ok(()), |(needed, actual)| match actual {
-            Some(actual) => write!(f, "{field} {needed} {sign} {actual}{noun}"),
+
+        let Some(ValueTexts { needed, actual }) = self.values() else { return Ok(()) };
+        match actual {
+            Some(actual) => write!(f, "{field} {needed} {sign} {actual}{suffix}"),
             None => write!(f, "{field} {needed}: unknown"),
-        })
+        }
     }
 }
 
 impl AmountUnit {
-    fn values(self, needed: u64, actual: Option<u64>) -> (String, Option<String>) {
+    fn values(self, needed: u64, actual: Option<u64>) -> ValueTexts {
         match self {
-            Self::Milli => texts(milli(needed), actual.map(milli)),
-            Self::Ppm => texts(PercentDisplay(needed), actual.map(PercentDisplay)),
+            Self::Milli => ValueTexts::new(milli(needed), actual.map(milli)),
+            Self::Ppm => ValueTexts::new(PercentDisplay(needed), actual.map(PercentDisplay)),
             Self::Bytes => {
                 // Three decimals are enough to read, unless they make a shortage of a few bytes look like none; ten
                 // distinguish any two amounts.
                 let digits = if actual.is_some_and(|actual| gb(actual, 3) == gb(needed, 3)) { 10 } else { 3 };
-                texts(gb(needed, digits), actual.map(|actual| gb(actual, digits)))
+                ValueTexts::new(gb(needed, digits), actual.map(|actual| gb(actual, digits)))
             }
         }
     }
 }
 
-fn texts<T: Display>(needed: T, actual: Option<T>) -> (String, Option<String>) {
-    (needed.to_string(), actual.as_ref().map(T::to_string))
-}
-
-fn blocked(f: &mut fmt::Formatter<'_>, by: Blocked, why: &str) -> fmt::Result {
+fn write_blocked(f: &mut fmt::Formatter<'_>, by: Blocked, why: &str) -> fmt::Result {
     f.write_str(match by {
         Blocked::Paused => "paused by its owner",
         Blocked::Draining => "draining",
@@ -389,9 +422,10 @@ fn blocked(f: &mut fmt::Formatter<'_>, by: Blocked, why: &str) -> fmt::Result {
         Blocked::Storage => "its disk takes nothing new",
         Blocked::Busy => "too busy",
     })?;
+
     match (by, why.is_empty()) {
         (_, true) => Ok(()),
-        // Written by a peer: escaped, so that a terminal does not interpret it.
+        // A peer wrote the details, so they are escaped to keep a terminal from interpreting them.
         (Blocked::Paused, _) => write!(f, " {}", why.escape_debug()),
         _ => write!(f, ": {}", why.escape_debug()),
     }
@@ -408,7 +442,7 @@ fn milli(value: u64) -> FixedDecimal {
     FixedDecimal { value: value.into(), digits: 3 }
 }
 
-/// Rounded down.
+/// Converts bytes to GB with this many decimals, rounded down.
 fn gb(bytes: u64, digits: u32) -> FixedDecimal {
     FixedDecimal { value: u128::from(bytes) * 10_u128.pow(digits) / u128::from(GB_BYTES), digits }
 }
@@ -417,10 +451,12 @@ impl Display for FixedDecimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let unit = 10_u128.pow(self.digits);
         write!(f, "{}", self.value / unit)?;
+
         let mut fraction = self.value % unit;
         if fraction == 0 {
             return Ok(());
         }
+
         let mut width = self.digits as usize;
         while fraction.is_multiple_of(10) {
             fraction /= 10;
@@ -440,12 +476,13 @@ impl Display for PercentDisplay {
     }
 }
 
+/// Strings, printed escaped and separated by commas.
 struct ListDisplay<'a>(&'a [String]);
 
 impl Display for ListDisplay<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, text) in self.0.iter().enumerate() {
-            let comma = if place == 0 { "" } else { ", " };
+        for (index, text) in self.0.iter().enumerate() {
+            let comma = if index == 0 { "" } else { ", " };
             write!(f, "{comma}{}", text.escape_debug())?;
         }
         Ok(())

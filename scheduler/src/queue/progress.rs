@@ -55,7 +55,8 @@ impl RecentResults {
     /// The length of a command on `holder`, judged by the other devices, so that a slow one does not set its own standard.
     pub(crate) fn expect(&self, size: InputSize, holder: DeviceId) -> Option<ExpectedLength> {
         let mut trend = SizeTrend::new(self.without(holder).next()?.size);
-        let (mut mean, mut count) = (TimeSpan::ZERO, 0);
+        let mut mean = TimeSpan::ZERO;
+        let mut count = 0;
         for result in self.without(holder) {
             count += 1;
             trend.add(result.size, result.length, mean, count as u8);

@@ -42,7 +42,8 @@ struct RankInBatch {
 
 impl RankInBatch {
     fn of(kind: &HeadKind, (since, task, class): (MonoTime, TaskId, TaskClass), scale: &OrderInputs<'_>) -> Self {
-        let (wait, mean) = (scale.now.since(since), scale.runs.mean(&kind.task_type));
+        let wait = scale.now.since(since);
+        let mean = scale.runs.mean(&kind.task_type);
         let rank = HeadRank {
             dynamic: Reverse(dynamic(class.priority, wait, mean)),
             contention: Reverse(contention(kind.demand, scale.supply, wait).total()),
@@ -59,7 +60,8 @@ impl RankInBatch {
 pub(super) fn best(heads: &HeadsByKind, scale: &OrderInputs<'_>) -> Option<HeadRank> {
     let firsts =
         heads.iter().filter_map(|(kind, heads)| Some((kind.batch_key, RankInBatch::of(kind, *heads.first()?, scale))));
-    let (mut best, mut of_one_batch): (Option<HeadRank>, Option<(BatchKey, RankInBatch)>) = (None, None);
+    let mut best: Option<HeadRank> = None;
+    let mut of_one_batch: Option<(BatchKey, RankInBatch)> = None;
     let least = |best: Option<HeadRank>, rank| Some(best.map_or(rank, |best: HeadRank| best.min(rank)));
     for (batch_key, place) in firsts {
         match (batch_key, of_one_batch) {
@@ -85,6 +87,7 @@ pub(super) fn sorted(
     let place = |class: &TaskClass, line: &QueueLine, (since, task): (MonoTime, TaskId)| {
         RankInBatch::of(&line.kind, (since, task, *class), scale)
     };
+
     let mut firsts: BTreeMap<(Priority, BatchKey), RankInBatch> = BTreeMap::new();
     for (class, line) in lines {
         if let (Some(batch_key), Some(first)) = (class.batch_key, line.tasks.first()) {
@@ -92,6 +95,7 @@ pub(super) fn sorted(
             firsts.entry((class.priority, batch_key)).and_modify(|least| *least = place.min(*least)).or_insert(place);
         }
     }
+
     let mut all = Vec::with_capacity(tasks);
     for (class, line) in lines {
         let mean = scale.runs.mean(&line.kind.task_type);
@@ -99,6 +103,7 @@ pub(super) fn sorted(
         let places = line.tasks.iter().map(|task| place(class, line, *task));
         all.extend(places.map(|place| (first.map_or(place.rank, |first| first.rank), place, mean)));
     }
+
     all.sort_unstable();
     all.into_iter().map(|(_, place, mean)| (place.rank.task, mean)).collect()
 }

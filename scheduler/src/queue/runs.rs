@@ -76,16 +76,20 @@ impl RunTimes {
             }
             self.tries.remove(task_type);
             self.types_seen = self.types_seen.wrapping_add(1);
-            let (number, usual) = (self.types_seen, (TimeSpan::ZERO, 0));
+            let number = self.types_seen;
+            let usual = (TimeSpan::ZERO, 0);
             self.types.insert(
                 task_type.into(),
                 RunTimeStats { number, irregular_for: 0, mean: run, usual, trend: SizeTrend::new(size), spread: None },
             );
         }
-        let (computes, advertised) = (type_computes(task_type), self.advertised(task_type, DevicePace::USUAL, by));
+
+        let computes = type_computes(task_type);
+        let advertised = self.advertised(task_type, DevicePace::USUAL, by);
         let trust = if computes && self.speeds.are_advertised() { SPEED_TRUST } else { 0 };
         let paces = &mut self.paces[usize::from(computes)];
         let Some(runs) = self.types.get_mut(task_type) else { return };
+
         runs.mean = TimeSpan((7 * runs.mean.0 + run.0) / 8);
         runs.irregular_for = runs.irregular_for.saturating_sub(1);
         if trust > 0
@@ -95,17 +99,20 @@ impl RunTimes {
         {
             runs.irregular_for = IRREGULAR.0;
         }
+
         let (usual, count) = &mut runs.usual;
         // Where lengths differ much, a slow device looks fast: at first only its short tasks end.
         if *count > 0 && runs.irregular_for == 0 && runs.trend.is_usual(size) {
             paces.compare(by, run, advertised.takes(runs.trend.time(size, *usual)), trust);
         }
+
         // Copies depend on the mean, and one of a few runs would miss the rare long tasks.
         *count = (*count + 1).min(if trust > 0 { 32 } else { 8 });
         let n = u64::from(*count);
         let normalised = paces.of(by).usual(advertised.usual(run));
         runs.trend.add(size, normalised, *usual, *count);
         *usual = TimeSpan(((n - 1) * usual.0 + normalised.0) / n);
+
         if ok {
             runs.spread.get_or_insert_default().add(run);
         }
@@ -237,7 +244,8 @@ fn class(run: TimeSpan) -> usize {
 
 /// The upper bound of a bucket.
 fn end(class: usize) -> TimeSpan {
-    let (bits, step) = (BITS_MIN as usize + class / STEPS, class % STEPS);
+    let bits = BITS_MIN as usize + class / STEPS;
+    let step = class % STEPS;
     TimeSpan(((STEPS + step + 1) as u64) << (bits - 2))
 }
 

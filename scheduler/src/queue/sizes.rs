@@ -64,7 +64,8 @@ impl SizeTrend {
 
     /// The time for an input. It is proportional to the size until runs of different sizes show otherwise.
     pub(super) fn time(&self, size: InputSize, mean: TimeSpan) -> TimeSpan {
-        let (larger, mean) = (i128::from(size.0) - self.mean_kib, i128::from(mean.0));
+        let larger = i128::from(size.0) - self.mean_kib;
+        let mean = i128::from(mean.0);
         let doubt = (larger / EVIDENCE_PART).pow(2) + 1;
         let growth = (self.covariance + doubt * mean / self.mean_kib).max(0);
         let on_line = mean + growth.saturating_mul(larger) / (self.variance + doubt);

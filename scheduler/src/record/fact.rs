@@ -1,6 +1,6 @@
 //! The facts of a record. Each is written once, by one device, under a key that contains the writer and its
-//! incarnation, or something only that writer can have. An honest key therefore has one value, and merging is set
-//! union.
+//! incarnation, or something only that writer can have. As long as writers are honest, a key therefore has one
+//! value, and merging is set union.
 
 use super::kind::{KeyHasher, KeyPart, facts};
 use crate::bytes::Bytes;
@@ -17,11 +17,11 @@ pub struct SubmittedFact {
     pub by: DeviceId,
     /// Its incarnation at that time.
     pub by_inc: Incarnation,
-    /// The number of the task among those `by` accepted.
+    /// The sequence number of the task among the tasks that `by` accepted.
     pub number: u64,
-    /// Makes two equal submits two tasks; zero for a keyed one.
+    /// Gives two equal submissions different ids. Zero for a task with an idempotency key.
     pub nonce: u64,
-    /// When it was accepted by the clock of `by`, milliseconds since 1970. For people.
+    /// The time of acceptance on the clock of `by`, milliseconds since 1970. Meant for display.
     pub wall_ms: u64,
     /// The [`crate::task::TaskSpec`] in CBOR. The task id is a hash of it, the payload, and either `by` and `nonce` or
     /// the key.
@@ -35,9 +35,9 @@ pub struct SubmittedFact {
 pub struct LeasedFact {
     /// The fencing token, greater than that of every earlier lease.
     pub epoch: Epoch,
-    /// The device that is to run it.
+    /// The holder: the device that is to run the task.
     pub to: DeviceId,
-    /// The holder's incarnation; another one must not start it.
+    /// The holder's incarnation. No other incarnation may start the task under this lease.
     pub to_inc: Incarnation,
     /// The coordinator.
     pub by: DeviceId,
@@ -49,7 +49,7 @@ pub struct LeasedFact {
     pub losses: u32,
     /// The device's score, parts per million.
     pub score_ppm: u32,
-    /// The epoch of the lease that this one is a copy of; a copy does not end it (rule 28c).
+    /// If this lease is a copy, the epoch of the original lease. A copy does not end the original (rule 28c).
     pub copy_of: Option<Epoch>,
 }
 
@@ -84,7 +84,7 @@ pub struct ClosedFact {
 pub enum LeaseEnd {
     /// The attempt finished, successfully or not.
     Finished(AttemptOutcome),
-    /// It did not start, or was stopped.
+    /// The attempt did not start, or was stopped.
     Released(ReleaseReason),
 }
 
@@ -120,11 +120,12 @@ impl AttemptOutcome {
 /// Why a holder released a lease.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ReleaseReason {
-    /// A later lease, a settlement or a cancel made it obsolete.
+    /// A later lease, a settlement or a cancel made the lease obsolete.
     Superseded,
     /// The lease names another incarnation of the holder or of its coordinator.
     Stale,
-    /// The device refuses it now (paused, policy, full). It is not offered the task again before its record changes.
+    /// The device refuses the lease for now (paused, policy, full). It is not offered the task again before its record
+    /// changes.
     Refused {
         /// The sequence of the device record on which the refusal is based.
         record_sequence: u64,
@@ -179,12 +180,12 @@ pub struct ReopenedFact {
     pub by: DeviceId,
     /// The term of the `Settled` that it reopens.
     pub settled_term: Term,
-    /// The highest lease of earlier rounds, zero if there was none. It and all lower ones no longer count.
+    /// The highest lease of earlier rounds, zero if there was none. Leases up to this epoch no longer count.
     pub epoch: Epoch,
 }
 
-/// A dependency has completed, or all of a group (see [`crate::task::dependency_groups`]); written by the coordinator
-/// of the waiting task. A dependency that ends otherwise is not recorded: it ends the waiting task.
+/// A dependency has completed, or a whole group of them has (see [`crate::task::dependency_groups`]). The coordinator
+/// of the waiting task writes this. A dependency that ends otherwise is not recorded: it ends the waiting task.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DepDone {
     /// The dependency, or the first of the group.
@@ -197,7 +198,7 @@ pub struct DepDone {
     pub values: Bytes,
 }
 
-/// The coordinator, or the holder, decided how the task ended. Never derived again.
+/// The coordinator, or the holder, decided how the task ended. The decision is stored, and never derived again.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SettledFact {
     /// The round that it ends.
@@ -215,24 +216,25 @@ pub struct SettledFact {
 /// How a task ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TaskVerdict {
-    /// With the outcome of this lease, found in the `Closed` of the same epoch.
+    /// The task's result is the outcome of this lease, which is in the `Closed` of the same epoch.
     Result(Epoch),
-    /// With an error; `epoch` is the lease whose outcome has details, if any.
+    /// The task failed. `epoch` is the lease whose outcome has details, if any.
     Failed {
-        /// The class.
+        /// The class of the error.
         class: ErrorClass,
-        /// For people.
+        /// The error message for the user.
         message: String,
         /// The last attempt.
         epoch: Option<Epoch>,
     },
-    /// By a cancel.
+    /// The task was cancelled.
     Cancelled,
     /// The last attempt ran out of time.
     Timeout(Epoch),
 }
 
-/// The settlement is on the disks of two devices (or its writer is alone) and may be reported. Never revoked.
+/// The settlement is on the disks of two devices (or its writer is alone) and may be reported. A commit is never
+/// revoked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CommittedFact {
     /// The round of the settlement.
@@ -260,22 +262,28 @@ impl Fact {
     /// A hash of the whole fact, for choosing between two values of one key in the same way everywhere.
     #[must_use]
     pub fn content_hash(&self) -> [u8; 32] {
-        *blake3::hash(&crate::wire::encode_fact(self).1).as_bytes()
+        let (_kind, body) = crate::wire::encode_fact(self);
+        *blake3::hash(&body).as_bytes()
     }
 
-    /// Whether this value of a key wins over `other`: a successful outcome, which a settlement may name, then any
-    /// outcome, then the smaller hash.
+    /// Whether this value of a key wins over `other`. A successful outcome wins, because a settlement may name it. Next
+    /// comes any other outcome, and then the smaller hash.
     #[must_use]
     pub fn is_kept_before(&self, other: &Self) -> bool {
-        let rank = |fact: &Self| match fact {
-            Self::Closed(ClosedFact { close: LeaseEnd::Finished(outcome), .. }) => u8::from(!outcome.is_ok()),
-            _ => 2,
-        };
-        (rank(self), self.content_hash()) < (rank(other), other.content_hash())
+        (self.conflict_rank(), self.content_hash()) < (other.conflict_rank(), other.content_hash())
     }
 
-    /// A 64-bit hash of the key and of the value's main fields, so that two devices with different values of one key
-    /// find out. Not cryptographic: digests repair, they prove nothing.
+    /// Orders two values of one key; the lower rank wins.
+    const fn conflict_rank(&self) -> u8 {
+        match self {
+            Self::Closed(ClosedFact { close: LeaseEnd::Finished(outcome), .. }) if outcome.is_ok() => 0,
+            Self::Closed(ClosedFact { close: LeaseEnd::Finished(_), .. }) => 1,
+            _ => 2,
+        }
+    }
+
+    /// A 64-bit hash of the key and of the value's main fields, so that two devices notice if they have different
+    /// values for one key. It is not cryptographic, because digests only trigger repairs and prove nothing.
     #[must_use]
     pub fn hash(&self) -> u64 {
         let mut mix = KeyHasher(self.key().hash());

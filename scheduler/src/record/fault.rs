@@ -1,8 +1,11 @@
-//! Marks failures after which a task may run again, with their cause (rule 24c), those that no retry can mend, because
-//! the task exceeded a limit of its own (rule 24d), and attempts whose data is on a device that is away (rule 31g).
+//! Marks the outcome of a failed attempt. A mark says one of three things:
 //!
-//! The mark is the last field of the outcome's body. Versions without it store the body, pass it on, and treat the
-//! failure by its class alone. The fields before it refine it for the versions that know them.
+//! - The task may run again, for a given cause (rule 24c).
+//! - No retry can help, because the task exceeded one of its own limits (rule 24d).
+//! - The task's data is on a device that is offline (rule 31g).
+//!
+//! The mark is the last field of the outcome's body. Versions that do not know it store the body, pass it on, and treat
+//! the failure by its class alone. The fields before the mark add details for the versions that know them.
 
 use super::{AttemptOutcome, ClosedFact, Fact, FactRecord, LeaseEnd};
 use crate::id::DeviceId;
@@ -15,9 +18,9 @@ use alloc::vec::Vec;
 /// How a device failed a task that may succeed elsewhere.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DeviceFault {
-    /// It lacks something that the task needs, such as the program or a permission.
+    /// The device lacks something that the task needs, such as the program or a permission.
     Unable,
-    /// Its system ended the attempt, for example to free memory.
+    /// The device's system ended the attempt, for example to free memory.
     Killed,
 }
 
@@ -33,12 +36,12 @@ impl DeviceFault {
 }
 
 impl RerunCause {
-    /// Whether it counts towards the crash limit.
+    /// Whether this cause counts towards the crash limit.
     pub(crate) const fn is_kill(self) -> bool {
         matches!(self, Self::Kill | Self::SuspectedKill | Self::OutOfMemory | Self::SuspectedMemory)
     }
 
-    /// The fault for versions without causes. Only after a kill do they return a task to the same device.
+    /// The fault that versions without causes see. They return a task to the same device only after a kill.
     #[must_use]
     pub const fn fault(self) -> DeviceFault {
         if self.is_kill() || matches!(self, Self::Fallback) { DeviceFault::Killed } else { DeviceFault::Unable }
@@ -82,23 +85,39 @@ impl From<DeviceFault> for RerunMark {
     }
 }
 
+/// The mark of a task that exceeded one of its own limits.
 const OWN_LIMIT: &[u8] = b"\"own_limit\":true}";
 /// The name of the field that lists devices in one string, separated by commas.
 const DATA_ON: &str = "\"data_on\":";
 /// The name of the field before the mark of a kill, with the bytes that the task needs.
 const MEMORY_NEED: &str = "\"memory_need\":";
-/// The name of the field before these two, with the cause and the devices of a [`RerunMark`], separated by commas.
+/// The name of the field with the cause and the devices of a [`RerunMark`], separated by commas. It precedes
+/// [`MEMORY_NEED`] and the mark of the fault.
 const RERUN: &str = "\"rerun\":";
+
+/// The fields that precede the mark of a [`DeviceFault`].
+struct FaultDetails<'a> {
+    /// The value of [`RERUN`].
+    rerun: Option<&'a str>,
+    /// The value of [`MEMORY_NEED`], bytes.
+    memory_need: Option<u64>,
+}
 
 /// The value of the last of these fields, if it has this name and is a string.
 fn last_string<'a>(fields: &'a [u8], name: &str) -> Option<&'a str> {
     let fields = fields.strip_suffix(b"\"")?;
     let quote = fields.iter().rposition(|byte| *byte == b'"')?;
-    fields[..quote].ends_with(name.as_bytes()).then(|| core::str::from_utf8(&fields[quote + 1..]).ok())?
+    if !fields[..quote].ends_with(name.as_bytes()) {
+        return None;
+    }
+    core::str::from_utf8(&fields[quote + 1..]).ok()
 }
 
-fn joined(first: Option<&str>, devices: &[DeviceId]) -> String {
-    Vec::from_iter(first.map(str::to_string).into_iter().chain(devices.iter().map(ToString::to_string))).join(",")
+/// Joins `first` and the devices with commas.
+fn comma_separated(first: Option<&str>, devices: &[DeviceId]) -> String {
+    let mut words = Vec::from_iter(first.map(str::to_string));
+    words.extend(devices.iter().map(ToString::to_string));
+    words.join(",")
 }
 
 impl FactRecord {
@@ -120,33 +139,40 @@ impl FactRecord {
 }
 
 impl AttemptOutcome {
-    /// The beginning of the error of an attempt that its device had too little memory for (rule 24g).
+    /// The start of the error message if the device had too little memory for the attempt (rule 24g).
     #[doc(hidden)]
     pub const OUT_OF_MEMORY: &'static str = "the command ran out of memory";
 
-    /// The fields before the mark of a fault: the one with the cause, if any, and the memory that the task needs.
-    fn refinements(&self, fault: DeviceFault) -> (Option<&str>, Option<u64>) {
+    /// Reads the fields before the mark of `fault`. The body must end with that mark.
+    fn fault_details(&self, fault: DeviceFault) -> FaultDetails<'_> {
         let fields = &self.body[..self.body.len() - fault.mark().len()];
-        let (name, value) = fields.split_at(fields.iter().rposition(|byte| *byte == b':').map_or(0, |at| at + 1));
-        let (rest, need) = match name.strip_suffix(MEMORY_NEED.as_bytes()) {
-            Some(rest) => (rest, Some(leading_number(value))),
+
+        let last_value_start = fields.iter().rposition(|byte| *byte == b':').map_or(0, |colon| colon + 1);
+        let (before_last_value, last_value) = fields.split_at(last_value_start);
+        let (earlier_fields, memory_need) = match before_last_value.strip_suffix(MEMORY_NEED.as_bytes()) {
+            Some(earlier_fields) => (earlier_fields, Some(leading_number(last_value))),
             None => (fields, None),
         };
-        (rest.strip_suffix(b",").and_then(|rest| last_string(rest, RERUN)), need)
+
+        let rerun = earlier_fields.strip_suffix(b",").and_then(|fields| last_string(fields, RERUN));
+        FaultDetails { rerun, memory_need }
     }
 
-    /// The holder's reason for running the task again. A cause of a later version counts as its fault.
+    /// The holder's reason for running the task again. A cause that only a later version knows is replaced by the
+    /// default cause of the fault.
     #[doc(hidden)]
     #[must_use]
     pub fn rerun_mark(&self) -> Option<RerunMark> {
         let fault = self.device_fault()?;
-        let mut words = self.refinements(fault).0.unwrap_or_default().split(',');
-        let cause = words.next().and_then(RerunCause::from_word).filter(|cause| cause.fault() == fault);
+        let mut words = self.fault_details(fault).rerun.unwrap_or_default().split(',');
+        let named_cause = words.next().and_then(RerunCause::from_word).filter(|cause| cause.fault() == fault);
+
         let lacked_memory = self.error.as_ref().is_some_and(|(_, message)| message.starts_with(Self::OUT_OF_MEMORY));
-        let cause = cause.unwrap_or(match fault {
+        let cause = named_cause.unwrap_or(match fault {
             DeviceFault::Killed if lacked_memory => RerunCause::OutOfMemory,
             _ => RerunMark::from(fault).cause,
         });
+
         Some(RerunMark::new(cause, words.filter_map(|device| device.parse().ok()).collect()))
     }
 
@@ -157,20 +183,21 @@ impl AttemptOutcome {
         match cause {
             _ if self.device_fault().is_some() => self,
             RerunCause::NotStarted | RerunCause::Kill | RerunCause::OutOfMemory => self.marked(cause.fault().mark()),
-            _ => self
-                .marked(format!("{RERUN}\"{}\"}}", joined(Some(cause.word()), devices)).as_bytes())
-                .marked(cause.fault().mark()),
+            _ => {
+                let rerun_field = format!("{RERUN}\"{}\"}}", comma_separated(Some(cause.word()), devices));
+                self.marked(rerun_field.as_bytes()).marked(cause.fault().mark())
+            }
         }
     }
 
-    /// The cause in its mark.
+    /// The cause in the outcome's [`RerunMark`].
     #[doc(hidden)]
     #[must_use]
     pub fn cause(&self) -> Option<RerunCause> {
         Some(self.rerun_mark()?.cause)
     }
 
-    /// Whether anything of the task has run.
+    /// Whether any part of the task has run.
     #[doc(hidden)]
     #[must_use]
     pub fn has_started(&self) -> bool {
@@ -185,9 +212,9 @@ impl AttemptOutcome {
         matches!(self.cause(), Some(RerunCause::OutOfMemory | RerunCause::SuspectedMemory))
     }
 
-    /// The memory that the task needs, in the judgement of the holder on which it has run out of it.
+    /// The bytes of memory that the task needs, as estimated by the holder on which it ran out of memory.
     pub(crate) fn memory_need(&self) -> Option<u64> {
-        self.is_out_of_memory().then(|| self.refinements(DeviceFault::Killed).1)?
+        if self.is_out_of_memory() { self.fault_details(DeviceFault::Killed).memory_need } else { None }
     }
 
     /// The same kill, with the memory that the task needs.
@@ -200,8 +227,10 @@ impl AttemptOutcome {
     /// Whether the device failed the task, and how.
     #[must_use]
     pub fn device_fault(&self) -> Option<DeviceFault> {
-        let fault = DeviceFault::ALL.into_iter().find(|fault| self.body.ends_with(fault.mark()));
-        fault.filter(|_| !self.is_ok())
+        if self.is_ok() {
+            return None;
+        }
+        DeviceFault::ALL.into_iter().find(|fault| self.body.ends_with(fault.mark()))
     }
 
     /// The same failure, marked as the device's fault.
@@ -216,13 +245,14 @@ impl AttemptOutcome {
         !self.is_ok() && self.body.ends_with(OWN_LIMIT)
     }
 
-    /// The same failure, marked as one that no retry can mend.
+    /// The same failure, marked as one that no retry can fix.
     #[must_use]
     pub fn with_own_limit(self) -> Self {
         if self.is_over_own_limit() { self } else { self.marked(OWN_LIMIT) }
     }
 
-    /// Whether the attempt did not start because its data may be on a device that is away. This is no failure.
+    /// Whether the attempt did not start because its data may be on a device that is offline. This does not count
+    /// as a failure.
     #[must_use]
     pub fn waits_for_data(&self) -> bool {
         self.data_on().next().is_some()
@@ -230,14 +260,15 @@ impl AttemptOutcome {
 
     /// The devices that may have the data for which the task waits.
     pub fn data_on(&self) -> impl Iterator<Item = DeviceId> {
-        let list = self.body.strip_suffix(b"}").filter(|_| !self.is_ok()).and_then(|it| last_string(it, DATA_ON));
+        let fields = if self.is_ok() { None } else { self.body.strip_suffix(b"}") };
+        let list = fields.and_then(|fields| last_string(fields, DATA_ON));
         list.unwrap_or_default().split(',').filter_map(|device| device.parse().ok())
     }
 
     /// The same failure, marked as a wait for data that one of these devices may have.
     #[must_use]
     pub fn with_data_on(self, devices: &[DeviceId]) -> Self {
-        self.marked(format!("{DATA_ON}\"{}\"}}", joined(None, devices)).as_bytes())
+        self.marked(format!("{DATA_ON}\"{}\"}}", comma_separated(None, devices)).as_bytes())
     }
 
     /// Whether the outcome says something about run times and about the speed of its device.
@@ -249,15 +280,22 @@ impl AttemptOutcome {
     pub(crate) fn without_body(&self) -> Self {
         let short = Self { error: self.error.clone(), body: b"{}".as_slice().into(), ..*self };
         match self.rerun_mark() {
-            Some(mark) => self.memory_need().into_iter().fold(short.with_rerun_mark(&mark), Self::with_memory_need),
+            Some(mark) => {
+                let short = short.with_rerun_mark(&mark);
+                match self.memory_need() {
+                    Some(bytes) => short.with_memory_need(bytes),
+                    None => short,
+                }
+            }
             None if self.is_over_own_limit() => short.with_own_limit(),
             None if self.waits_for_data() => short.with_data_on(&self.data_on().collect::<Vec<_>>()),
             None => short,
         }
     }
 
+    /// Appends a last field to the body. `mark` includes the closing brace.
     fn marked(self, mark: &[u8]) -> Self {
-        // Any other body is empty.
+        // A body that is not a JSON object is empty.
         let object = self.body.strip_suffix(b"}").unwrap_or(b"{");
         let mut body = Vec::with_capacity(object.len() + 1 + mark.len());
         body.extend_from_slice(object);

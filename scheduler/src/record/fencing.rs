@@ -1,5 +1,5 @@
-//! Orders the attempts of a task by their fencing tokens, as a resource that checks them does (rules 24, 24f). Decides
-//! only what a device writes: the meaning of written facts is the same in every version.
+//! Orders the attempts of a task by their fencing tokens, as an external resource that checks tokens does (rules 24,
+//! 24f). The order only affects which facts a device writes: the meaning of written facts is the same in every version.
 
 use super::{ClosedFact, DeviceFault, Fact, FactRecord, LeaseEnd, LeasedFact, ReleaseReason, keep};
 use crate::id::Epoch;
@@ -7,7 +7,7 @@ use crate::task::TaskSpec;
 
 impl FactRecord {
     /// The lease whose successful outcome should become the result. With side effects, that is the newest attempt that
-    /// may have started: a resource has kept its writes, and refused those of the others.
+    /// may have started: a resource has kept that attempt's writes, and refused the writes of older attempts.
     #[doc(hidden)]
     #[must_use]
     pub fn result(&self, spec: &TaskSpec) -> Option<Epoch> {
@@ -15,6 +15,7 @@ impl FactRecord {
         if !spec.side_effects {
             return Some(lowest);
         }
+
         let newest = self.successes().max_by_key(|epoch| (self.token(*epoch), *epoch))?;
         // The normal form would drop the outcome of a further attempt.
         let is_last = self.successes().count() >= keep::OK_OUTCOMES;
@@ -31,20 +32,23 @@ impl FactRecord {
         })
     }
 
-    /// Whether the attempt under one lease has a higher token than that under another.
+    /// Whether the attempt under the lease `epoch` has a higher token than the attempt under the lease `than`.
     pub(crate) fn is_newer(&self, epoch: Epoch, than: Epoch) -> bool {
         epoch != than && self.token(epoch) > self.token(than)
     }
 
-    /// Whether a newer attempt than that under this lease may have started.
+    /// Whether an attempt may have started that is newer than the attempt under this lease.
     pub(crate) fn may_be_overtaken(&self, epoch: Epoch) -> bool {
-        self.leases().any(|lease| {
-            self.is_newer(lease.epoch, epoch)
-                && self.close_of(lease).is_none_or(|close| match close {
-                    LeaseEnd::Finished(outcome) => outcome.device_fault() != Some(DeviceFault::Unable),
-                    LeaseEnd::Released(why) => !matches!(why, ReleaseReason::Refused { .. } | ReleaseReason::Stale),
-                })
-        })
+        self.leases().any(|lease| self.is_newer(lease.epoch, epoch) && self.may_have_started(lease))
+    }
+
+    /// Whether the holder may have started the task under this lease. Only the holder's close can rule that out.
+    fn may_have_started(&self, lease: &LeasedFact) -> bool {
+        match self.close_of(lease) {
+            None => true,
+            Some(LeaseEnd::Finished(outcome)) => outcome.device_fault() != Some(DeviceFault::Unable),
+            Some(LeaseEnd::Released(reason)) => !matches!(reason, ReleaseReason::Refused { .. } | ReleaseReason::Stale),
+        }
     }
 
     /// The token of the attempt under a lease. An attempt that goes on under later leases (rule 27) keeps the epoch with
@@ -54,16 +58,17 @@ impl FactRecord {
         if let Some(first) = lease.copy_of.filter(|first| *first < epoch) {
             return self.token(first);
         }
-        let earlier = self.leases().filter(|earlier| lease.continues(earlier) && self.close_of(earlier).is_none());
-        earlier
+
+        let continued = self.leases().filter(|earlier| lease.continues(earlier) && self.close_of(earlier).is_none());
+        continued
             .map(|earlier| earlier.epoch)
             .filter(|earlier| self.directly_follows(epoch, *earlier))
             .min()
             .unwrap_or(epoch)
     }
 
-    /// Whether `epoch` is the next after the lease `earlier` or its copy, as that of a continuation is. A device that
-    /// never received its lease, and takes the task over, writes a lease that differs from a continuation only in this.
+    /// Whether `epoch` comes directly after the lease `earlier` or its copy, as the epoch of a continuation does. Only
+    /// this tells a continuation from the lease of a device that takes the task over without having received its lease.
     fn directly_follows(&self, epoch: Epoch, earlier: Epoch) -> bool {
         let mut before = self.leases().filter(|lease| lease.copy_of.unwrap_or(lease.epoch) == earlier);
         before.any(|lease| lease.epoch.next() == (epoch.term(), epoch.n()))

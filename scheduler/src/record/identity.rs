@@ -7,6 +7,7 @@ use crate::bytes::Bytes;
 use crate::id::{DeviceId, TaskId};
 use crate::task::{SPEC_BYTES_MAX, TaskSpec};
 
+/// Hashes the parts, each with its length before it.
 fn hash(domain: &[u8], spec: &Bytes, payload: &Bytes, rest: &[&[u8]]) -> [u8; 32] {
     let mut hasher = blake3::Hasher::new();
     for part in [domain, spec, payload].into_iter().chain(rest.iter().copied()) {
@@ -28,7 +29,8 @@ pub fn keyed_task_id(key: &str, spec: &Bytes, payload: &Bytes) -> TaskId {
     TaskId::new(0, &hash(b"keyed", spec, payload, &[key.as_bytes()]))
 }
 
-fn unkeyed(task: TaskId, submitted: &SubmittedFact) -> TaskId {
+/// The id that this request has if it has no idempotency key. The timestamp is taken from `task`.
+fn unkeyed_task_id(task: TaskId, submitted: &SubmittedFact) -> TaskId {
     task_id(task.wall_ms(), &submitted.spec, &submitted.payload, submitted.by, submitted.nonce)
 }
 
@@ -36,7 +38,7 @@ fn unkeyed(task: TaskId, submitted: &SubmittedFact) -> TaskId {
 /// reading a record, and is only needed to find an idempotency key.
 #[must_use]
 pub(crate) fn is_still(task: TaskId, submitted: &SubmittedFact) -> bool {
-    unkeyed(task, submitted) == task || verify(task, submitted).is_some()
+    unkeyed_task_id(task, submitted) == task || verify(task, submitted).is_some()
 }
 
 /// Verifies that a `Submitted` matches its task id and is within the size limits; returns the parsed specification.
@@ -46,10 +48,11 @@ pub fn verify(task: TaskId, submitted: &SubmittedFact) -> Option<TaskSpec> {
         return None;
     }
     let spec = crate::wire::decode_spec(&submitted.spec).ok()?;
+
     let id = match &spec.idempotency_key {
         Some(key) => keyed_task_id(key, &submitted.spec, &submitted.payload),
-        None => unkeyed(task, submitted),
+        None => unkeyed_task_id(task, submitted),
     };
-    let placed = spec.batch.is_none_or(|place| place.is_sound());
-    (id == task && spec.blobs.len() <= BLOBS_PER_TASK_MAX && placed).then_some(spec)
+    let has_valid_batch = spec.batch.is_none_or(|position| position.is_sound());
+    (id == task && spec.blobs.len() <= BLOBS_PER_TASK_MAX && has_valid_batch).then_some(spec)
 }

@@ -4,7 +4,7 @@ use crate::id::{DeviceId, Epoch, Incarnation, TaskId};
 use alloc::vec::Vec;
 
 /// Defines [`Fact`](super::Fact), [`FactKey`](super::FactKey) and [`FactKind`](super::FactKind). A row of the table
-/// names a variant, the type of its fact, the number of its kind, and those of its fields that make up its key.
+/// names a variant, the type of its fact, the number of its kind, and the fields that make up its key.
 macro_rules! facts {
     ($($name:ident($body:ty) = $number:literal { $($field:ident: $type:ty),+ })+) => {
         /// One fact.
@@ -39,7 +39,7 @@ macro_rules! facts {
 
         $(const _: () = assert!(!super::kind::is_reserved($number), "this number has another meaning");)+
 
-        /// The places of the kinds in the table.
+        /// The indices of the kinds in the table.
         enum KindIndex {
             $($name,)+
             Unknown,
@@ -74,7 +74,7 @@ macro_rules! facts {
                 }
             }
 
-            /// The place of its kind in the table of kinds, from 0.
+            /// The index of its kind in the table of kinds, from 0.
             #[must_use]
             pub const fn kind(&self) -> usize {
                 match self {
@@ -97,7 +97,7 @@ macro_rules! facts {
             /// How many kinds of keys there are.
             pub const KINDS: usize = KindIndex::Unknown as usize + 1;
 
-            /// The place of its kind in the table of kinds, from 0.
+            /// The index of its kind in the table of kinds, from 0.
             #[must_use]
             pub const fn kind(&self) -> usize {
                 match self {
@@ -106,11 +106,11 @@ macro_rules! facts {
                 }
             }
 
-            /// Passes on the number of the kind and the fields.
+            /// Calls `next` with the number of the kind, and then with each field.
             #[inline]
             fn parts(&self, mut next: impl FnMut(KeyPart)) {
                 match *self {
-                    // The first round is left out, as in versions without rounds.
+                    // The first round is left out, so that the key is the same as in versions without rounds.
                     Self::CancelAsked(by, 0) => {
                         next(KeyPart::Byte(FactKind::CancelAsked as u8));
                         next(by.into());
@@ -144,10 +144,11 @@ macro_rules! facts {
 }
 pub(super) use facts;
 
-/// The number of unknown facts in hashes and on disk.
+/// The kind number that stands for unknown facts in hashes and on disk.
 pub(super) const UNKNOWN: u8 = 9;
 
-/// Whether a kind cannot have this number: [`UNKNOWN`] is also a copied lease on the wire, and 10 a tombstone on disk.
+/// Whether no kind may have this number. [`UNKNOWN`] also means a copied lease on the wire, and 10 means a tombstone on
+/// disk.
 pub(super) const fn is_reserved(number: u8) -> bool {
     matches!(number, 0 | UNKNOWN | 10)
 }
@@ -233,7 +234,9 @@ impl KeyHasher {
     }
 
     pub(super) fn id(&mut self, id: &[u8; 16]) -> &mut Self {
-        let (low, high) = (u128::from_le_bytes(*id) as u64, (u128::from_le_bytes(*id) >> 64) as u64);
+        let id = u128::from_le_bytes(*id);
+        let low = id as u64;
+        let high = (id >> 64) as u64;
         self.word(low).word(high)
     }
 }

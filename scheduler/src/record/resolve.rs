@@ -10,25 +10,25 @@ use crate::task::{ErrorClass, Status};
 /// The state of a task according to its facts.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct ResolvedState<'a> {
-    /// How often it was retried after it had ended.
+    /// How often the task was retried after it had ended.
     pub round: u32,
     /// The highest lease of all rounds; the next one has to be above it.
     pub fence: Option<&'a LeasedFact>,
     /// The highest lease of earlier rounds; zero if there was none.
     pub floor: Epoch,
-    /// The request; with several acceptors, that of the smallest id.
+    /// The request. If several devices accepted the task, this is the fact of the device with the smallest id.
     pub submitted: Option<&'a SubmittedFact>,
     /// The highest lease of this round that is not a copy.
     pub lease: Option<&'a LeasedFact>,
     /// The holder's close of that lease.
     pub closed: Option<&'a ClosedFact>,
-    /// The lease of its copy; the highest, if there are several. Copies of other leases do not count.
+    /// The copy of that lease; the highest, if there are several. Copies of other leases do not count.
     pub copy: Option<&'a LeasedFact>,
     /// The holder's close of the copy.
     pub copy_closed: Option<&'a ClosedFact>,
     /// The successful outcome of the lowest lease.
     pub good: Option<(Epoch, &'a AttemptOutcome)>,
-    /// The decision of this round: a committed one before others, then the one with the highest term.
+    /// The decision of this round. A committed decision wins over others, and then the highest term wins.
     pub settled: Option<&'a SettledFact>,
     /// The commit of that decision, if it may be reported.
     pub committed: Option<&'a CommittedFact>,
@@ -61,6 +61,60 @@ pub(super) struct ResolvedSlots {
     cancel_asked: bool,
 }
 
+impl ResolvedSlots {
+    /// Stores `slot` in each field whose counterpart in `state` refers to this fact.
+    fn note_roles(&mut self, state: &ResolvedState<'_>, slot: usize, fact: &Fact) {
+        let slot = Some(slot as u8);
+        match fact {
+            Fact::Submitted(f) if is_same(state.submitted, f) => self.submitted = slot,
+            Fact::Leased(f) => {
+                if is_same(state.lease, f) {
+                    self.lease = slot;
+                }
+                if is_same(state.fence, f) {
+                    self.fence = slot;
+                }
+                if is_same(state.copy, f) {
+                    self.copy = slot;
+                }
+            }
+            Fact::Settled(f) if is_same(state.settled, f) => self.settled = slot,
+            Fact::Committed(f) if is_same(state.committed, f) => self.committed = slot,
+            Fact::Closed(f) => {
+                if is_same(state.closed, f) {
+                    self.closed = slot;
+                }
+                if is_same(state.copy_closed, f) {
+                    self.copy_closed = slot;
+                }
+                if let LeaseEnd::Finished(outcome) = &f.close {
+                    if is_same(state.good.map(|(_, good)| good), outcome) {
+                        self.good = slot;
+                    }
+                    if is_same(state.outcome, outcome) {
+                        self.outcome = slot;
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Whether `chosen` refers to this very value, and not just to an equal one.
+fn is_same<T>(chosen: Option<&T>, value: &T) -> bool {
+    chosen.is_some_and(|chosen| core::ptr::eq(chosen, value))
+}
+
+/// The lease and the outcome, if the fact says that an attempt has finished.
+#[inline]
+fn finished_attempt(fact: Option<&Fact>) -> Option<(Epoch, &AttemptOutcome)> {
+    match fact {
+        Some(Fact::Closed(ClosedFact { epoch, close: LeaseEnd::Finished(outcome), .. })) => Some((*epoch, outcome)),
+        _ => None,
+    }
+}
+
 impl FactRecord {
     /// The task's state; rules 10 to 12.
     #[must_use]
@@ -69,10 +123,7 @@ impl FactRecord {
     pub fn resolve(&self) -> ResolvedState<'_> {
         let found = &self.resolved;
         let at = |slot: Option<u8>| slot.and_then(|slot| self.get(slot.into()));
-        let finished = |slot| match at(slot) {
-            Some(Fact::Closed(ClosedFact { epoch, close: LeaseEnd::Finished(outcome), .. })) => Some((*epoch, outcome)),
-            _ => None,
-        };
+
         ResolvedState {
             round: found.round,
             floor: found.floor,
@@ -82,20 +133,17 @@ impl FactRecord {
             closed: if let Some(Fact::Closed(f)) = at(found.closed) { Some(f) } else { None },
             copy: if let Some(Fact::Leased(f)) = at(found.copy) { Some(f) } else { None },
             copy_closed: if let Some(Fact::Closed(f)) = at(found.copy_closed) { Some(f) } else { None },
-            good: finished(found.good),
+            good: finished_attempt(at(found.good)),
             settled: if let Some(Fact::Settled(f)) = at(found.settled) { Some(f) } else { None },
             committed: if let Some(Fact::Committed(f)) = at(found.committed) { Some(f) } else { None },
-            outcome: finished(found.outcome).map(|(_, outcome)| outcome),
+            outcome: finished_attempt(at(found.outcome)).map(|(_, outcome)| outcome),
             cancel_asked: found.cancel_asked,
         }
     }
 
-    /// Recomputes the state; to be called whenever the facts have changed.
+    /// Recomputes the state. Must be called whenever the facts have changed.
     pub(super) fn recompute(&mut self) {
-        fn is<T>(found: Option<&T>, this: &T) -> bool {
-            found.is_some_and(|found| core::ptr::eq(found, this))
-        }
-        let state = self.look();
+        let state = self.derive_state();
         let mut found = ResolvedSlots {
             round: state.round,
             floor: state.floor,
@@ -103,51 +151,21 @@ impl FactRecord {
             is_plain: true,
             ..ResolvedSlots::default()
         };
-        let mut kinds = [false; FactKey::KINDS];
+
+        let mut seen_kinds = [false; FactKey::KINDS];
         for (slot, fact) in self.slots() {
             found.all |= 1 << slot;
             found.all_submitted |= SlotSet::from(matches!(fact, Fact::Submitted(_))) << slot;
-            found.is_plain &= !core::mem::replace(&mut kinds[fact.kind()], true) && !matches!(fact, Fact::Reopened(_));
-            let slot = Some(slot as u8);
-            match fact {
-                Fact::Submitted(f) if is(state.submitted, f) => found.submitted = slot,
-                Fact::Leased(f) => {
-                    if is(state.lease, f) {
-                        found.lease = slot;
-                    }
-                    if is(state.fence, f) {
-                        found.fence = slot;
-                    }
-                    if is(state.copy, f) {
-                        found.copy = slot;
-                    }
-                }
-                Fact::Settled(f) if is(state.settled, f) => found.settled = slot,
-                Fact::Committed(f) if is(state.committed, f) => found.committed = slot,
-                Fact::Closed(f) => {
-                    if is(state.closed, f) {
-                        found.closed = slot;
-                    }
-                    if is(state.copy_closed, f) {
-                        found.copy_closed = slot;
-                    }
-                    if let LeaseEnd::Finished(outcome) = &f.close {
-                        if is(state.good.map(|(_, good)| good), outcome) {
-                            found.good = slot;
-                        }
-                        if is(state.outcome, outcome) {
-                            found.outcome = slot;
-                        }
-                    }
-                }
-                _ => {}
-            }
+            let is_kind_repeated = core::mem::replace(&mut seen_kinds[fact.kind()], true);
+            found.is_plain &= !is_kind_repeated && !matches!(fact, Fact::Reopened(_));
+            found.note_roles(&state, slot, fact);
         }
+
         self.resolved = found;
     }
 
     /// Derives the state from the facts.
-    fn look(&self) -> ResolvedState<'_> {
+    fn derive_state(&self) -> ResolvedState<'_> {
         let mut state = ResolvedState {
             round: 0,
             floor: Epoch(0),
@@ -163,6 +181,16 @@ impl FactRecord {
             outcome: None,
             cancel_asked: false,
         };
+
+        self.find_request_and_round(&mut state);
+        self.find_current_leases(&mut state);
+        self.find_closes_and_decision(&mut state);
+        state.outcome = state.settled.and_then(|settled| settled.verdict.epoch()).and_then(|epoch| self.outcome(epoch));
+        state
+    }
+
+    /// Sets `submitted`, `fence`, `round` and `floor`.
+    fn find_request_and_round<'a>(&'a self, state: &mut ResolvedState<'a>) {
         for fact in self.facts() {
             match fact {
                 Fact::Submitted(f) if state.submitted.is_none_or(|best| f.by < best.by) => state.submitted = Some(f),
@@ -172,29 +200,39 @@ impl FactRecord {
                     state.floor = state.floor.max(f.epoch);
                 }
                 Fact::Submitted(_) | Fact::Leased(_) => {}
-                // These are read below, when the round and its lease are known.
+                // These are read later, when the round and its lease are known.
                 Fact::Closed(_) | Fact::CancelAsked(_) | Fact::Settled(_) | Fact::Committed(_) => {}
                 // Dependencies matter only to the coordinator.
                 Fact::DepDone(_) | Fact::Unknown { .. } => {}
             }
         }
-        let leases = || self.facts().filter_map(|fact| if let Fact::Leased(lease) = fact { Some(lease) } else { None });
-        let firsts = leases().filter(|lease| lease.epoch > state.floor && lease.copy_of.is_none());
-        state.lease = firsts.max_by_key(|lease| lease.epoch);
-        state.copy = state.lease.and_then(|first| {
-            let copies = leases().filter(|lease| lease.copy_of == Some(first.epoch) && lease.epoch > first.epoch);
-            copies.max_by_key(|lease| lease.epoch)
-        });
+    }
+
+    /// Sets `lease` and `copy`. Needs `floor`.
+    fn find_current_leases<'a>(&'a self, state: &mut ResolvedState<'a>) {
+        let originals = self.leases().filter(|lease| lease.epoch > state.floor && lease.copy_of.is_none());
+        state.lease = originals.max_by_key(|lease| lease.epoch);
+
+        if let Some(original) = state.lease {
+            let copies =
+                self.leases().filter(|lease| lease.copy_of == Some(original.epoch) && lease.epoch > original.epoch);
+            state.copy = copies.max_by_key(|lease| lease.epoch);
+        }
+    }
+
+    /// Sets `closed`, `copy_closed`, `good`, `cancel_asked`, `settled` and `committed`. Needs the round and its leases.
+    fn find_closes_and_decision<'a>(&'a self, state: &mut ResolvedState<'a>) {
         let mut good: Option<&ClosedFact> = None;
         for fact in self.facts() {
             match fact {
                 Fact::Closed(f) => {
-                    let ends = |l: &LeasedFact| l.epoch == f.epoch && l.to == f.by && l.to_inc == f.by_inc;
-                    if state.lease.is_some_and(ends) {
+                    let closes_lease = |l: &LeasedFact| l.epoch == f.epoch && l.to == f.by && l.to_inc == f.by_inc;
+                    if state.lease.is_some_and(closes_lease) {
                         state.closed = Some(f);
-                    } else if state.copy.is_some_and(ends) {
+                    } else if state.copy.is_some_and(closes_lease) {
                         state.copy_closed = Some(f);
                     }
+
                     if let LeaseEnd::Finished(outcome) = &f.close
                         && outcome.is_ok()
                         && good.is_none_or(|best| (f.epoch, f.by, f.by_inc) < (best.epoch, best.by, best.by_inc))
@@ -205,22 +243,15 @@ impl FactRecord {
                 }
                 Fact::CancelAsked(f) if f.round == state.round => state.cancel_asked = true,
                 Fact::Settled(f) if f.round == state.round => {
-                    // A committed decision may have been reported; one that is not has been reported to nobody, and
-                    // gives way.
                     let committed = self.committed(f);
-                    let wins = |best: &SettledFact| match (committed.is_some(), state.committed.is_some()) {
-                        (mine, theirs) if mine != theirs => mine,
-                        _ => f.beats(best),
-                    };
-                    if state.settled.is_none_or(wins) {
-                        (state.settled, state.committed) = (Some(f), committed);
+                    if state.prefers_decision(f, committed) {
+                        state.settled = Some(f);
+                        state.committed = committed;
                     }
                 }
                 _ => {}
             }
         }
-        state.outcome = state.settled.and_then(|settled| settled.verdict.epoch()).and_then(|epoch| self.outcome(epoch));
-        state
     }
 
     /// Whether a decision was committed, and so may have been reported.
@@ -235,21 +266,34 @@ impl FactRecord {
         })
     }
 
-    /// The outcome of a lease, if it finished. There can be several only if two hosts share a key: then a successful
-    /// one wins, and of several that of the smallest id.
+    /// The outcome of a lease, if it finished. A lease has several outcomes only if two hosts share a key. A success
+    /// then wins over a failure, and after that the writer with the smallest id wins.
     #[must_use]
     pub fn outcome(&self, epoch: Epoch) -> Option<&AttemptOutcome> {
-        let ends = self.facts().filter_map(|fact| match fact {
-            Fact::Closed(ClosedFact { epoch: of, by, by_inc, close: LeaseEnd::Finished(outcome) }) if *of == epoch => {
+        let outcomes = self.facts().filter_map(|fact| match fact {
+            Fact::Closed(ClosedFact { epoch: lease, by, by_inc, close: LeaseEnd::Finished(outcome) })
+                if *lease == epoch =>
+            {
                 Some((!outcome.is_ok(), *by, *by_inc, outcome))
             }
             _ => None,
         });
-        ends.min_by_key(|(bad, by, inc, _)| (*bad, *by, *inc)).map(|(.., outcome)| outcome)
+        outcomes.min_by_key(|(bad, by, inc, _)| (*bad, *by, *inc)).map(|(.., outcome)| outcome)
     }
 }
 
 impl<'a> ResolvedState<'a> {
+    /// Whether this decision, with its commit if it has one, wins over the decision that the state has so far.
+    fn prefers_decision(&self, settled: &SettledFact, committed: Option<&CommittedFact>) -> bool {
+        let Some(best) = self.settled else { return true };
+
+        // A committed decision may have been reported, so it wins over an uncommitted one, which cannot have been.
+        match (committed.is_some(), self.committed.is_some()) {
+            (mine, theirs) if mine != theirs => mine,
+            _ => settled.beats(best),
+        }
+    }
+
     /// Whether the decision is known with its outcome and may be reported.
     #[must_use]
     #[inline]
@@ -285,12 +329,12 @@ impl<'a> ResolvedState<'a> {
     /// The lease that `device` may run: the current one or its copy, unless its holder has closed it.
     #[must_use]
     pub fn lease_to(&self, device: DeviceId) -> Option<&'a LeasedFact> {
-        let first = self.lease.filter(|lease| lease.to == device && self.closed.is_none());
-        first.or_else(|| self.copy.filter(|copy| copy.to == device && self.copy_closed.is_none()))
+        let original = self.lease.filter(|lease| lease.to == device && self.closed.is_none());
+        original.or_else(|| self.copy.filter(|copy| copy.to == device && self.copy_closed.is_none()))
     }
 
-    /// The failure of the attempt once neither its lease nor the copy is running: that of the lease, else that of the
-    /// copy. If both failed, the attempt failed once.
+    /// The failure of the attempt once neither its lease nor the copy is running. The failure under the lease takes
+    /// precedence over the failure of the copy. If both failed, the attempt failed once.
     #[must_use]
     pub fn failure(&self) -> Option<(&'a ClosedFact, &'a AttemptOutcome)> {
         [self.closed, self.copy_closed].into_iter().flatten().find_map(|closed| match &closed.close {
@@ -316,6 +360,7 @@ impl<'a> ResolvedState<'a> {
         {
             return settled.verdict.status();
         }
+
         let is_good = |closed: &ClosedFact| matches!(&closed.close, LeaseEnd::Finished(outcome) if outcome.is_ok());
         match self.lease {
             _ if self.cancel_asked => Status::Cancelling,
@@ -352,7 +397,7 @@ impl TaskVerdict {
         }
     }
 
-    /// The status that it results in.
+    /// The status that the verdict gives the task.
     #[must_use]
     pub const fn status(&self) -> Status {
         match self {
@@ -363,7 +408,7 @@ impl TaskVerdict {
         }
     }
 
-    /// The class of the error, if it is one.
+    /// The class of the error, if the task failed or timed out.
     #[must_use]
     pub const fn error(&self) -> Option<ErrorClass> {
         match self {

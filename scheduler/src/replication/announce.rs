@@ -38,12 +38,14 @@ impl RecordReplicator<'_> {
                 Some(entry) => (entry.record().hash(), entry.record().all()),
                 None => (cold().unwrap_or(0), 0),
             };
+
             if all != 0 && hash == theirs {
                 self.see_copy(task, from, all);
             } else if hash == theirs {
                 // The record is evicted here. If the other side of a split changes its end, the peer must be told.
                 self.store.note_stored(task, from);
             }
+
             if announce.reply {
                 mine.push((task, hash));
                 continue;
@@ -53,6 +55,7 @@ impl RecordReplicator<'_> {
                 self.replication.deliveries.queue(from, task);
             }
         }
+
         if announce.reply {
             self.replication.deliveries.owe_answer(from, mine, horizon);
         }

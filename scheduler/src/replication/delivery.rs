@@ -189,7 +189,7 @@ impl PeerDeliveries {
     /// where it is.
     pub(super) fn send_all(&mut self, to: DeviceId, is_in_session: bool) {
         self.gathering.remove(&to);
-        if let Some(delivery) = self.by_peer.get_mut(&to).filter(|_| is_in_session) {
+        if is_in_session && let Some(delivery) = self.by_peer.get_mut(&to) {
             join(&mut delivery.outbox, &mut delivery.gathered);
             join(&mut delivery.outbox, &mut delivery.later);
             delivery.outbox.extend(mem::take(&mut delivery.announced).into_keys());
@@ -258,7 +258,10 @@ impl PeerDeliveries {
                 agenda.clear(TimerKind::Gather(to));
             }
         }
-        let (mut facts, mut placed, mut bytes) = (Vec::new(), Vec::new(), 0);
+
+        let mut facts = Vec::new();
+        let mut placed = Vec::new();
+        let mut bytes = 0;
         while bytes < env.config().frame_bytes && delivery.frames.len() < env.config().frames_in_flight {
             let Some(task) = delivery.outbox.pop_first() else { break };
             let Some(entry) = store.get_mut(task) else { continue };
@@ -273,6 +276,7 @@ impl PeerDeliveries {
         if facts.is_empty() {
             return None;
         }
+
         let frame = delivery.next_frame;
         delivery.next_frame += 1;
         delivery.frames.push_back(UnackedFrame { number: frame, sent: env.now(), facts: placed });
@@ -365,6 +369,7 @@ impl PeerDeliveries {
         // Runs with every input, so only peers that may be owed something are examined.
         for device in mem::take(&mut self.unacked) {
             let Some(delivery) = self.by_peer.get_mut(&device) else { continue };
+
             let mut acks = PendingAcks::default();
             while let Some(ack) = delivery.to_ack.front_mut()
                 && is_merged(ack.ticket)
@@ -381,6 +386,7 @@ impl PeerDeliveries {
                     None => {}
                 }
             }
+
             if !delivery.to_ack.is_empty() {
                 self.unacked.insert(device);
             }

@@ -43,7 +43,8 @@ impl DigestComparisons {
 impl RecordReplicator<'_> {
     /// At the start of a session, old records that the peer may already have are compared before they are sent.
     pub(crate) fn begin_compare(&mut self, device: DeviceId) {
-        let (now, quiet) = (self.env.now(), self.env.config().digest_quiet);
+        let now = self.env.now();
+        let quiet = self.env.config().digest_quiet;
         let unsure =
             |entry: &RecordEntry| entry.replicas().stored_by(device) == 0 && !entry.seen().is_recent(now, quiet);
         if !self.store.cold().is_empty() || self.store.entries().values().any(unsure) {
@@ -97,6 +98,7 @@ impl RecordReplicator<'_> {
             self.end_compare(from);
             return;
         }
+
         let mine = self.summing().buckets(from);
         if digest.buckets.len() == 1 {
             if total(&mine) != digest.buckets[0] {
@@ -104,6 +106,7 @@ impl RecordReplicator<'_> {
             }
             return;
         }
+
         let Ok(theirs) = <[u64; BUCKETS]>::try_from(digest.buckets) else {
             self.agenda.count_dropped();
             return;
@@ -117,12 +120,14 @@ impl RecordReplicator<'_> {
                 self.agenda.recheck(task);
             }
         }
+
         // If a bucket is empty there, the peer lacks all of it; if it is empty here, the peer notices.
         let empty: Vec<u8> = (0..BUCKETS).filter(|b| theirs[*b] == 0 && mine[*b] != 0).map(|b| b as u8).collect();
         if !empty.is_empty() {
             let tasks: Vec<_> = self.listed(from, &empty, TaskId::default(), LAST).map(|(task, _)| task).collect();
             tasks.into_iter().for_each(|task| self.repair(task, from));
         }
+
         let differ = |b: &usize| !equal[*b] && theirs[*b] != 0 && mine[*b] != 0;
         let differing: Vec<u8> = (0..BUCKETS).filter(differ).map(|b| b as u8).collect();
         if digest.reply {
@@ -131,6 +136,7 @@ impl RecordReplicator<'_> {
             self.agenda
                 .send(from, PeerMessage::Digest(BucketDigest { members_hash, buckets: mine.to_vec(), reply: false }));
         }
+
         // The device that sent lists waits for the answers; the one that received them has already examined them.
         if self.replication.comparisons.0.get(&from).is_none_or(|comparison| comparison.unanswered == 0) {
             self.end_compare(from);
@@ -166,6 +172,7 @@ impl RecordReplicator<'_> {
         if buckets.is_empty() {
             return;
         }
+
         let mut from =
             self.replication.comparisons.0.get(&to).map_or_else(TaskId::default, |comparison| comparison.next);
         let mut all: Vec<_> = self.listed(to, buckets, from, LAST).collect();
@@ -176,6 +183,7 @@ impl RecordReplicator<'_> {
         }
         let cut = chunks.len() > SUMMARIES_MAX as usize;
         chunks.truncate(SUMMARIES_MAX as usize);
+
         let count = chunks.len();
         for (at, entries) in chunks.into_iter().enumerate() {
             let end = at + 1 == count && !cut;
@@ -184,8 +192,10 @@ impl RecordReplicator<'_> {
             self.agenda.send(to, PeerMessage::Summary(summary));
             from = if end { TaskId::default() } else { after(upto) };
         }
+
         let comparison = self.replication.comparisons.0.entry(to).or_default();
-        (comparison.next, comparison.unanswered) = (from, count as u32);
+        comparison.next = from;
+        comparison.unanswered = count as u32;
     }
 
     /// Handles a peer's list: sends what differs and asks for what is missing here.
@@ -195,6 +205,7 @@ impl RecordReplicator<'_> {
             self.agenda.count_dropped();
             return;
         }
+
         let mut mine: BTreeMap<TaskId, u64> = self.listed(from, &summary.buckets, summary.from, summary.upto).collect();
         let mut lack = Vec::new();
         for (task, theirs) in summary.entries {
@@ -220,6 +231,7 @@ impl RecordReplicator<'_> {
                 None => lack.push(task),
             }
         }
+
         mine.into_keys().for_each(|task| self.repair(task, from));
         self.agenda.send(from, PeerMessage::Lack(MissingRecords { tasks: lack }));
     }

@@ -48,14 +48,16 @@ impl RecordReplicator<'_> {
 
     /// Takes the next record that has been queued long enough to be examined.
     fn next_quiet(&mut self) -> Option<TaskId> {
-        let (now, quiet) = (self.env.now(), self.env.config().digest_quiet);
+        let now = self.env.now();
+        let quiet = self.env.config().digest_quiet;
         self.replication.quiet.pop_front_if(|(since, _)| now >= *since + quiet).map(|(_, task)| task)
     }
 
     /// Examines a record that was queued long enough: if it has not changed, it is added to the digests and evicted if
     /// possible. `is_held` tells whether this device holds a lease of the task.
     fn examine(&mut self, task: TaskId, is_held: bool) {
-        let (now, quiet) = (self.env.now(), self.env.config().digest_quiet);
+        let now = self.env.now();
+        let quiet = self.env.config().digest_quiet;
         let still = self.store.get(task).is_some_and(|entry| !entry.seen().is_recent(now, quiet) && entry.is_saved());
         if still {
             if self.store.get(task).is_some_and(|entry| entry.digested().summed.is_none()) {
@@ -83,7 +85,11 @@ impl RecordReplicator<'_> {
             || !state.is_reportable()
             || entry.coordinated().open_leases() > 0
             || self.agenda.is_due(task);
-        let Some((hash, sharers)) = entry.digested().summed.clone().filter(|_| !needed) else { return };
+        if needed {
+            return;
+        }
+
+        let Some((hash, sharers)) = entry.digested().summed.clone() else { return };
         if !self.is_cared_for(task, entry, &sharers) {
             return;
         }

@@ -168,21 +168,27 @@ impl Scheduler {
         };
         self.replication.loads.in_flight = self.replication.loads.in_flight.saturating_sub(1);
         self.replication.loads.tickets.remove(&load.ticket);
+
         let rested = self.store.cold().record(task).copied();
         let record = match rested {
             Some(cold) => self.replicator().loaded_record(task, cold, facts),
             None => self.store.get(task).map(|entry| entry.record().clone()),
         };
+
         let to_peer = |reader: &LoadPurpose| {
             matches!(reader, LoadPurpose::Peer(_) | LoadPurpose::Share(_) | LoadPurpose::Reopen(_))
         };
         let needed = !load.facts.is_empty() || load.readers.iter().any(to_peer);
-        if let (Some(_), Some(record), true) = (rested, &record, needed) {
+        if needed
+            && rested.is_some()
+            && let Some(record) = &record
+        {
             let sharers = sharers(&self.env, self.peers.members(), task, numbers(record).into_iter().map(|(by, _)| by));
             if self.store.reload(task, record.clone(), sharers, self.env.now()) {
                 self.agenda.recheck(task);
             }
         }
+
         for reader in load.readers {
             match reader {
                 LoadPurpose::Peer(device) => {
@@ -202,6 +208,7 @@ impl Scheduler {
                 }
             }
         }
+
         for (from, fact) in load.facts {
             self.learn(from, task, fact);
         }

@@ -8,6 +8,7 @@ use crate::id::{DeviceId, Incarnation, TaskId, Term};
 use crate::record::{self, Fact, LeaseEnd, LeasedFact, MergeOutcome};
 use crate::service::is_replica;
 use crate::session::PeerSessions;
+use crate::time::MonoTime;
 use alloc::sync::Arc;
 
 /// A term this far above the highest known one is absurd, and its fact is dropped: accepting it would end all leasing.
@@ -58,6 +59,7 @@ impl Scheduler {
         if !is_in_memory && self.purger().is_over(from, task, &fact) {
             return;
         }
+
         let spec = match &fact {
             Fact::Submitted(submitted) if self.peers.members().may_submit(submitted.by) => {
                 record::verify(task, submitted)
@@ -69,6 +71,7 @@ impl Scheduler {
             self.agenda.count_refused(1);
             return;
         }
+
         if let Some(spec) = spec {
             self.store.add(task, Arc::new(spec), self.env.now());
         }
@@ -84,6 +87,7 @@ impl Scheduler {
                 self.disk.stage(DiskEntry::Forget(task, key));
             }
         }
+
         let merged = entry.merge(&fact, now);
         let slot = match merged {
             MergeOutcome::New(slot) => {
@@ -103,17 +107,24 @@ impl Scheduler {
             }
             MergeOutcome::Ignored => return,
         };
+
         if let Some(from) = from {
             self.replicator().see_copy(task, from, 1 << slot);
         }
         if !matches!(merged, MergeOutcome::New(_)) {
             return;
         }
+
         self.agenda.recheck(task);
         for (device, inc) in incarnations(&fact) {
             self.learn_incarnation(from, device, inc);
         }
-        match &fact {
+        self.react_to_new_fact(task, &fact, now);
+    }
+
+    /// Passes a newly merged fact on to the sessions, the holder and the coordinator, and emits its event.
+    fn react_to_new_fact(&mut self, task: TaskId, fact: &Fact, now: MonoTime) {
+        match fact {
             Fact::Leased(lease) => {
                 self.peers.see_term(lease.epoch.term(), lease.by);
                 if lease.to == self.env.me() {
@@ -136,6 +147,7 @@ impl Scheduler {
                     {
                         agenda.recheck_all(store.open().iter().copied());
                     }
+
                     if closed.by != self.env.me()
                         && outcome.is_measurement()
                         && let Some(entry) = self.store.get(task).filter(|entry| !is_replica(entry.spec()))

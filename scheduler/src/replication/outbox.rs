@@ -27,10 +27,13 @@ enum SendUrgency {
 impl RecordReplicator<'_> {
     /// Decides for each target device of a task what it still has to be sent, and when.
     pub(crate) fn push(&mut self, task: TaskId) {
-        let (now, quiet, gather) = (self.env.now(), self.env.config().digest_quiet, self.env.config().gather.0);
+        let now = self.env.now();
+        let quiet = self.env.config().digest_quiet;
+        let gather = self.env.config().gather.0;
         let Some(entry) = self.store.get(task) else { return };
         let targets = push_targets(self.env, self.peers, task, entry);
         let first = OnceCell::new();
+
         for target in targets.iter().copied() {
             let Some(entry) = self.store.get(task) else { return };
             let missing = entry.missing_at(target);
@@ -41,9 +44,11 @@ impl RecordReplicator<'_> {
                 }
                 continue;
             }
+
             let first = || first.get_or_init(|| self.first_to_have(entry, &targets));
             let when = self.when(entry, missing, target, || first().contains(&target));
-            let (is_recent, comes) = (entry.seen().is_recent(now, quiet), missing & entry.submitted_slots() != 0);
+            let is_recent = entry.seen().is_recent(now, quiet);
+            let comes = missing & entry.submitted_slots() != 0;
             if when == SendUrgency::Now {
                 self.stop_gathering(target, task);
             }
@@ -51,6 +56,7 @@ impl RecordReplicator<'_> {
             if is_held_back || !self.peers.is_in_session(target) {
                 continue;
             }
+
             let Some(entry) = self.store.get_mut(task) else { return };
             entry.replicas_mut().note_coming(target, comes);
             let deliveries = &mut self.replication.deliveries;
@@ -66,6 +72,7 @@ impl RecordReplicator<'_> {
                 SendUrgency::Perhaps if self.env.me() < target => 2 * gather,
                 SendUrgency::Perhaps => 4 * gather,
             };
+
             entry.replicas_mut().note_batched(target);
             if deliveries.gather(target, task, when == SendUrgency::Perhaps) {
                 self.agenda.set_earlier(TimerKind::Gather(target), now + TimeSpan(wait));
@@ -115,16 +122,18 @@ impl RecordReplicator<'_> {
         if self.peers.is_awaited() {
             return SendUrgency::Now;
         }
+
         let mut when = SendUrgency::Perhaps;
         let state = entry.record().resolve();
         // A holder's decision is spread by the device that commits it.
-        let marker = state.marker().filter(|_| state.is_decided_by_holder()).map(|(marker, _)| marker);
+        let marker = if state.is_decided_by_holder() { state.marker().map(|(marker, _)| marker) } else { None };
         for (_, fact) in entry.record().facts_in(missing) {
             let is_end = matches!(fact, Fact::Closed(_) | Fact::Settled(_) | Fact::Committed(_));
             let sender = marker.filter(|marker| is_end && *marker != target).or(fact.writer());
             if sender.and_then(|sender| self.peers.get(sender)).is_some_and(|sender| sender.is_up()) {
                 continue;
             }
+
             let may_wait = match fact {
                 Fact::Committed(_) => !entry.acceptors().any(|by| by == target),
                 Fact::Submitted(_) | Fact::DepDone(_) | Fact::Leased(_) | Fact::Closed(_) | Fact::Settled(_) => {
@@ -321,7 +330,8 @@ impl Scheduler {
         for (task, fact) in frame.facts {
             self.learn(Some(from), task, fact);
         }
-        let (horizon, ticket) = (self.disk.horizon(), self.replication.open_ticket());
+        let horizon = self.disk.horizon();
+        let ticket = self.replication.open_ticket();
         let deliveries = &mut self.replication.deliveries;
         match deliveries.arrived(from, frame.first, frame.frame) {
             Ok(()) => deliveries.owe_frame(from, frame.frame, horizon, ticket),

@@ -155,7 +155,8 @@ fn end_of(store: &RecordStore, task: TaskId) -> u32 {
 
 /// For each retained task, the last end among the tasks that retain it (rule 30a).
 fn retainer_ends(store: &RecordStore) -> BTreeMap<TaskId, u32> {
-    let (mut batches, mut tasks) = (BTreeMap::new(), BTreeMap::new());
+    let mut batches = BTreeMap::new();
+    let mut tasks = BTreeMap::new();
     for (retainer, target) in store.retainers() {
         let last = match *target {
             RetentionTarget::Batch(batch) => batches.entry(batch).or_insert(0),
@@ -256,7 +257,8 @@ impl TaskPurger<'_> {
     pub(crate) fn purge_surplus(&mut self) {
         let usual = self.env.config().ended_tasks_max;
         let keep = usual.saturating_add(self.store.batches().in_parts().min(usual.saturating_mul(IN_PARTS_MAX)));
-        let (own, others) = (self.store.cold().own(), self.store.cold().len() - self.store.cold().own());
+        let own = self.store.cold().own();
+        let others = self.store.cold().len() - self.store.cold().own();
         let tombstones = self.store.cold().tombstones();
         let over = |count: usize, limit: usize| count > limit.saturating_add(limit / AT_ONCE);
         if over(own, keep.saturating_add(self.purges.retained.0)) {
@@ -278,7 +280,8 @@ impl TaskPurger<'_> {
 
     /// Purges evicted tasks: those accepted here for all devices, the others only here.
     fn purge(&mut self, tasks: Vec<TaskId>) {
-        let (me, mut mine) = (self.env.me(), false);
+        let me = self.env.me();
+        let mut mine = false;
         let mut rest = Vec::new();
         for task in tasks {
             let Some(cold) = self.store.cold().get(task).copied() else { continue };
@@ -288,12 +291,14 @@ impl TaskPurger<'_> {
             }
             rest.push((task, cold, numbers));
         }
+
         if mine {
             // An older version that opens this disk continues the saved series, which must not be below a purged one.
             self.save_clock();
             // Saved before the records are deleted, or their numbers might be given again.
             self.purges.save(me, self.disk);
         }
+
         for (task, cold, numbers) in rest {
             if self.purges.cover(&numbers) {
                 self.drop_cold(task);
@@ -332,6 +337,7 @@ impl TaskPurger<'_> {
             Fact::Submitted(submitted) => Some((submitted.by, submitted.number)),
             _ => None,
         };
+
         if let Some(cold) = self.store.cold().get(task).copied().filter(|cold| cold.is_tombstone) {
             let again = submitted.is_some_and(|number| {
                 !self.store.cold().numbers(task, &cold).contains(&number)
@@ -342,9 +348,12 @@ impl TaskPurger<'_> {
                 self.drop_cold(task);
                 return false;
             }
-            from.into_iter().for_each(|from| self.purges.owe_tombstone(from, task));
+            if let Some(from) = from {
+                self.purges.owe_tombstone(from, task);
+            }
             return true;
         }
+
         let over = !self.store.entries().contains_key(&task)
             && submitted.is_some_and(|(by, number)| self.purges.numbers.covers(by, number));
         if over && let Some(from) = from {
@@ -372,7 +381,9 @@ impl TaskPurger<'_> {
             }
         }
         // A disk that was restored has forgotten some.
-        self.purges.numbers.last(self.env.me()).into_iter().for_each(|last| self.accepted.note_number(last));
+        if let Some(last) = self.purges.numbers.last(self.env.me()) {
+            self.accepted.note_number(last);
+        }
         news
     }
 
@@ -445,18 +456,22 @@ impl Scheduler {
 
     /// Handles tombstones of a peer.
     pub(crate) fn handle_tombstones(&mut self, tombstones: TombstoneList) {
-        let (me, ended_s, mut mine) = (self.env.me(), self.env.ran_s(), false);
+        let me = self.env.me();
+        let ended_s = self.env.ran_s();
+        let mut mine = false;
         for (task, tombstone) in tombstones.tasks {
             let Some(numbers) = self.store.get(task).map(|entry| store::numbers(entry.record())) else {
                 self.purger().take_tombstone(task, Tombstone { ended_s, ..tombstone });
                 continue;
             };
+
             // A complete record of the end is better than a tombstone; a tombstone of an earlier task with the same id
             // does not concern this one.
             let same = numbers.iter().all(|number| tombstone.numbers.contains(number));
             if !same || !self.store.open().contains(&task) {
                 continue;
             }
+
             for (_, number) in numbers.iter().filter(|(by, _)| *by == me) {
                 mine |= self.replication.purges.numbers.purge(me, *number);
             }
@@ -465,6 +480,7 @@ impl Scheduler {
                 self.purger().leave_tombstone(task, Tombstone { ended_s, ..tombstone });
             }
         }
+
         if mine {
             self.replication.purges.save(me, &mut self.disk);
             self.drop_covered();

@@ -25,12 +25,12 @@ impl IntervalSet {
     }
 
     /// Adds an interval; returns whether any of its numbers was new.
-    pub(crate) fn add(&mut self, first: u64, last: u64) -> bool {
+    pub(crate) fn add(&mut self, mut first: u64, mut last: u64) -> bool {
         let within = self.0.range(..=first).next_back().is_some_and(|(_, end)| last <= *end);
         if first > last || within {
             return false;
         }
-        let (mut first, mut last) = (first, last);
+
         // Merges adjacent intervals, from the right.
         while let Some((from, upto)) = self.0.range(..=last.saturating_add(1)).next_back().map(|(a, b)| (*a, *b))
             && upto.saturating_add(1) >= first

@@ -58,7 +58,8 @@ impl RecordReplicator<'_> {
 
     /// Recomputes a task's replica set if the members have changed.
     pub(crate) fn refresh_replica_set(&mut self, task: TaskId) {
-        let (hash, size) = (self.peers.members().hash(), self.env.config().replica_set_size);
+        let hash = self.peers.members().hash();
+        let size = self.env.config().replica_set_size;
         let Some(entry) = self.store.get_mut(task) else { return };
         entry.refresh_replica_set(hash, || first(self.peers.members().replica_hosts(), task, size));
     }

@@ -63,7 +63,8 @@ impl RecordReplicator<'_> {
 
     fn strays(&self, to: DeviceId, from: TaskId) -> Vec<(TaskId, u64)> {
         // A device that leaves may be an acceptor, but will not take part in another digest.
-        let (me, leaving) = (self.env.me(), self.is_leaving());
+        let me = self.env.me();
+        let leaving = self.is_leaving();
         let is_stray = |sharers: &[DeviceId]| sharers.contains(&to) && (leaving || !sharers.contains(&me));
         let hot = self
             .store

@@ -77,6 +77,7 @@ impl ReplicationState {
         if sums.members != members.hash() {
             return Ok(());
         }
+
         let mut fresh = BucketSums { members: sums.members, by_peer: BTreeMap::new() };
         for (task, entry) in store.entries().iter() {
             if let Some(hash) = entry.digested().hash() {
@@ -84,6 +85,7 @@ impl ReplicationState {
             }
         }
         fresh.toggle_all_cold(store, members, env);
+
         let empty = Box::new([0; BUCKETS]);
         for device in sums.by_peer.keys().chain(fresh.by_peer.keys()) {
             check(sums.by_peer.get(device).unwrap_or(&empty) == fresh.by_peer.get(device).unwrap_or(&empty), || {

@@ -91,9 +91,14 @@ impl<'a> ReplicaState<'a> {
     /// The state of a task, if it is an open replica.
     #[must_use]
     pub fn of(view: SchedulerView<'a>, task: TaskId) -> Option<Self> {
-        let (spec, state) = (view.spec(task)?, view.record(task)?.resolve());
-        let id = ReplicaId::of(spec).filter(|_| !state.is_reportable())?;
-        let lease = state.lease.filter(|_| state.closed.is_none());
+        let spec = view.spec(task)?;
+        let state = view.record(task)?.resolve();
+        let id = ReplicaId::of(spec)?;
+        if state.is_reportable() {
+            return None;
+        }
+
+        let lease = if state.closed.is_none() { state.lease } else { None };
         let holder = lease.and_then(|lease| online(view).find(|record| record.device == lease.to));
         let note = holder.and_then(|record| listed_replicas(&record.capacity).find(|(other, _)| *other == id));
         let is_ready = note.is_some_and(|(_, note)| is_ready_note(note));
@@ -118,7 +123,8 @@ impl<'a> ReplicaState<'a> {
 
     /// Whether this replica cannot start on a device until one of the replicas there has ended.
     fn is_kept_from(&self, record: &DeviceRecord) -> bool {
-        let (has, needs) = (&record.capacity, &self.spec.requirements);
+        let has = &record.capacity;
+        let needs = &self.spec.requirements;
         let held = listed_replicas(has).filter(|(other, _)| *other != self.id).count();
         let is_full = held >= has.max_concurrent_tasks as usize || needs.exclusive || needs.requires_gpu;
         let has_own = listed_replicas(has).any(|(other, _)| other != self.id && other.service == self.id.service);
@@ -240,7 +246,10 @@ pub fn keeper_steps(view: SchedulerView<'_>, versions: &[StoredService], all: &[
     }
     let (waiting, others): (Vec<&ReplicaState<'_>>, Vec<_>) = staying.iter().partition(|it| !it.is_ready);
     let is_blocked = |it: &&ReplicaState<'_>| it.failure.is_none() && it.holder.is_none_or(|at| it.is_kept_from(at));
-    if let Some(next) = waiting.first().filter(|_| is_calm && waiting.iter().all(is_blocked)) {
+    if let Some(next) = waiting.first()
+        && is_calm
+        && waiting.iter().all(is_blocked)
+    {
         let may_run = |record: &&DeviceRecord| view.members().may_run(record.device) && is_available(&record.capacity);
         let fitting: Vec<_> = online(view).filter(may_run).filter(|record| could_run(next.spec, record)).collect();
         if fitting.iter().all(|record| next.is_kept_from(record)) {

@@ -78,7 +78,11 @@ pub(super) fn step(
     replicas: &[&ReplicaState<'_>],
     free: u32,
 ) -> Option<KeeperStep> {
-    let last = replicas.last().filter(|_| range.min < range.max)?;
+    if range.min >= range.max {
+        return None;
+    }
+
+    let last = replicas.last()?;
     if replicas.len() > range.min && replicas.iter().all(|it| ReplicaLoad::Quiet.is_of(it)) {
         let is_mine = last.holder.is_none_or(|holder| holder.device == view.me());
         return is_mine.then_some(KeeperStep::Shrink(last.task, range.quiet_ms.max(BUSY_MS)));

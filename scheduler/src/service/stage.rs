@@ -35,7 +35,8 @@ impl ReplicaStage {
     /// The stage in a note.
     #[must_use]
     pub fn of_note(note: &str) -> Self {
-        let (word, others) = (note.split(' ').nth(2), [Self::Trial, Self::Died, Self::Asleep, Self::Waking]);
+        let word = note.split(' ').nth(2);
+        let others = [Self::Trial, Self::Died, Self::Asleep, Self::Waking];
         others.into_iter().find(|stage| Some(stage.word()) == word).unwrap_or(Self::Steady)
     }
 

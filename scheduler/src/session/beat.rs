@@ -40,14 +40,16 @@ impl PeerSessions {
 
     /// When a peer last answered, if it has missed a heartbeat since, or its echoes come very late.
     pub(crate) fn unresponsive_since(&self, env: &LocalContext, device: DeviceId) -> Option<MonoTime> {
-        let (peer, config) = (self.get(device).filter(|peer| peer.beats)?, env.config());
+        let peer = self.get(device).filter(|peer| peer.beats)?;
+        let config = env.config();
         let due = (peer.answered + config.beat.percent(175)).min(peer.heard + config.isolated);
         (env.now() > due + self.slack()).then_some(peer.answered)
     }
 
     /// Whether no peer has echoed for a while.
     pub(super) fn are_silent(&self, env: &LocalContext) -> bool {
-        let (now, limit) = (env.now(), env.config().isolated);
+        let now = env.now();
+        let limit = env.config().isolated;
         let mut up = self.by_id.values().filter(|peer| matches!(peer.life, PeerLiveness::Up)).peekable();
         up.peek().is_some() && up.all(|peer| now.since(peer.heard) >= limit)
     }
@@ -62,8 +64,10 @@ impl PeerSessions {
         beat: &Heartbeat,
         counted: (u32, u64),
     ) -> Option<HeartbeatChanges> {
-        let (now, may_run) = (env.now(), self.members.may_run(from));
+        let now = env.now();
+        let may_run = self.members.may_run(from);
         let peer = self.by_id.get_mut(&from).filter(|peer| peer.session && peer.inc == Some(beat.incarnation))?;
+
         peer.their_beat = beat.number;
         let echoed = peer.beat_sent(beat.echo);
         peer.echoed = peer.echoed.max(echoed.unwrap_or(peer.echoed));
@@ -76,10 +80,12 @@ impl PeerSessions {
                 peer.sample_rtt(now.since(sent));
             }
         }
+
         let news = (beat.can_coordinate, beat.take && may_run, beat.synced);
         let has_changed = (peer.can_coordinate, peer.take, peer.synced) != news;
         (peer.can_coordinate, peer.take, peer.synced) = news;
         peer.unable_since = if beat.can_coordinate { None } else { peer.unable_since.or(Some(now)) };
+
         let told = (beat.held, beat.held_hash);
         let times = match peer.mismatch {
             _ if told == counted => 0,
@@ -87,10 +93,13 @@ impl PeerSessions {
             _ => 1,
         };
         peer.mismatch = (told, counted, times % MISMATCHES);
+
         if peer.beats {
             agenda.set(TimerKind::Silence(from), peer.heard + env.config().isolated);
         }
-        if let Some(sent) = echoed.filter(|_| beat.reply) {
+        if beat.reply
+            && let Some(sent) = echoed
+        {
             self.sample_lag(now.since(sent));
         }
         Some(HeartbeatChanges { has_changed, lacks_leases: times == MISMATCHES })
@@ -104,6 +113,7 @@ impl Scheduler {
         if !self.peers.is_in_session(to) {
             return;
         }
+
         // Everything due once per beat is done here, because only one side's timer ever fires.
         self.holder.send_live(&self.env, &self.store, &mut self.agenda, to);
         self.send_unlisted_suspensions(to);
@@ -113,13 +123,16 @@ impl Scheduler {
         }
         self.replicator().check_frames(to);
         self.release_overdue(to);
+
         let (held, held_hash) = self.holder.held_of(to, self.env.inc());
-        let (now, incarnation) = (self.env.now(), self.env.inc());
+        let now = self.env.now();
+        let incarnation = self.env.inc();
         let synced = self.peers.sync.done && !self.holder.has_old_runs(self.env.inc());
         let can_coordinate = self.is_disk_healthy();
         let take = can_coordinate && !self.is_blocked();
         // A beat must not overtake the facts about the leases of an earlier incarnation.
         let synced = synced && self.replication.has_sent_all(to);
+
         let peer = self.peer_mut(to);
         let number = peer.next_beat(now);
         let echo = peer.their_beat;
@@ -137,6 +150,7 @@ impl Scheduler {
                 held_hash,
             }),
         );
+
         let beat = self.env.config().beat;
         let wait = if self.peers.leads(to) { beat } else { TimeSpan(beat.0 + beat.0 / 4) };
         // A device that waits for all others would otherwise add most of the load that it waits for.
@@ -191,8 +205,10 @@ impl Scheduler {
         if self.peers.leads(from) || others().next() != Some(from) || others().count() > TOGETHER_MAX {
             return;
         }
-        let (now, beat) = (self.env.now(), self.env.config().beat.0);
-        let (quarter, slack) = (TimeSpan(beat / 4), TimeSpan(beat / 16));
+        let now = self.env.now();
+        let beat = self.env.config().beat.0;
+        let quarter = TimeSpan(beat / 4);
+        let slack = TimeSpan(beat / 16);
         for (device, due) in self.peers.led(&self.agenda) {
             if due <= now + quarter {
                 if self.beat_or_rest(device) {

@@ -45,7 +45,8 @@ impl PeerSessions {
 
     /// Counts a contradiction that a single host cannot cause.
     pub(super) fn doubt_identity(&mut self, env: &LocalContext, agenda: &mut PendingWork, device: DeviceId) {
-        let (now, Some(peer)) = (env.now(), self.by_id.get_mut(&device)) else { return };
+        let Some(peer) = self.by_id.get_mut(&device) else { return };
+        let now = env.now();
         let identity = &mut peer.identity;
         if now.since(identity.since) > WINDOW {
             (identity.since, identity.times) = (now, 0);

@@ -6,7 +6,7 @@ use crate::effect::SchedulerEvent;
 use crate::id::DeviceId;
 use crate::member::ClusterMember;
 use crate::message::{PROTOCOL_VERSION, PeerMessage, SessionHello};
-use crate::time::TimeSpan;
+use crate::time::{MonoTime, TimeSpan};
 use crate::timers::TimerKind;
 
 /// An incarnation this far ahead of the current one is absurd: accepting it would soon leave no later ones.
@@ -93,6 +93,7 @@ impl Scheduler {
             self.env.remember_incarnation(over);
             self.wake();
         }
+
         self.learn_member(
             from,
             ClusterMember { device: from, version: 0, hosts_replicas: true, retired: false, revoked: false },
@@ -100,9 +101,12 @@ impl Scheduler {
         if self.peers.members.is_refused(from) {
             return;
         }
-        let (now, my_inc) = (self.env.now(), self.env.inc());
+
+        let now = self.env.now();
+        let my_inc = self.env.inc();
         let peer = self.peer_mut(from);
-        (peer.link, peer.has_greeted) = (true, true);
+        peer.link = true;
+        peer.has_greeted = true;
         if core::mem::take(&mut peer.declared_dead_unseen) {
             peer.declared_dead = Some(hello.incarnation);
         }
@@ -112,6 +116,7 @@ impl Scheduler {
             // Its disk has lost the incarnation known here, which is dead, or heard by no device any more.
             peer.declare_dead(None);
         }
+
         if peer.declared_dead.is_some_and(|declared_dead| hello.incarnation <= declared_dead) {
             peer.session = false;
             self.peers.say_hello(&self.env, &mut self.agenda, from, true);
@@ -122,6 +127,7 @@ impl Scheduler {
             self.peers.doubt_identity(&self.env, &mut self.agenda, from);
             return;
         }
+
         let reborn = peer.inc != Some(hello.incarnation);
         // A hello that asks for an answer opens a session, whether or not this side has noticed the end of the last
         // one.
@@ -133,9 +139,14 @@ impl Scheduler {
         if hello.members_hash != self.peers.members.hash() {
             self.peers.send_members(from, &mut self.agenda);
         }
-        if !opens {
-            return;
+        if opens {
+            self.open_peer_session(from, &hello, reborn, now);
         }
+    }
+
+    /// Opens a session after a valid hello, and restarts everything that is kept per session. `reborn` says that the
+    /// peer has a new incarnation.
+    fn open_peer_session(&mut self, from: DeviceId, hello: &SessionHello, reborn: bool, now: MonoTime) {
         let peer = self.peer_mut(from);
         let returns = matches!(peer.life, PeerLiveness::Lost { .. });
         let was_lost = !matches!(peer.life, PeerLiveness::Up | PeerLiveness::Unknown);
@@ -149,6 +160,7 @@ impl Scheduler {
         if arrives {
             self.peers.note_arrival(&self.env, &mut self.agenda);
         }
+
         self.replication.restart(from);
         self.coordinator.restart(from);
         self.holder.forget_credits(from);
@@ -159,11 +171,13 @@ impl Scheduler {
         self.beat(from, false);
         self.agenda.set(TimerKind::Silence(from), now + self.env.config().isolated);
         self.agenda.set(TimerKind::Digest(from), now + self.env.config().digest_period);
+
         if reborn {
             self.replicator().resend_after_restart(from);
         }
         self.replicator().begin_compare(from);
         self.replicator().begin_strays(from);
+
         if returns {
             self.peers.returned = Some(now);
             // It may have acted while this device took it for dead, also on tasks accepted here.
@@ -177,6 +191,7 @@ impl Scheduler {
         } else {
             self.peers.include(from);
         }
+
         self.dirty_open();
         self.agenda.notify(SchedulerEvent::PeerHeard { device: from, incarnation: hello.incarnation });
     }

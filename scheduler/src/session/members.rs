@@ -19,7 +19,8 @@ impl PeerSessions {
     /// The peers to which this device passes on news of a member. In a large cluster, news from another device goes
     /// only to the nearest ids on both sides: otherwise every device would tell every other one (rule 19b).
     fn to_tell(&self, env: &LocalContext, from: DeviceId) -> Vec<DeviceId> {
-        let (mut all, reach) = (self.in_session().collect::<Vec<_>>(), env.config().neighbours);
+        let mut all = self.in_session().collect::<Vec<_>>();
+        let reach = env.config().neighbours;
         if from != self.me && all.len() > env.config().all_beat_up_to.max(2 * reach) {
             let below = all.partition_point(|device| *device < self.me);
             all.rotate_left(below);

@@ -96,11 +96,14 @@ impl PeerSessions {
         if !mem::take(&mut self.ring.is_stale) {
             return Vec::new();
         }
-        let (all, reach) = (env.config().all_beat_up_to, env.config().neighbours);
+
+        let all = env.config().all_beat_up_to;
+        let reach = env.config().neighbours;
         let alive = self.alive().count();
         self.ring.is_small = alive <= all;
         self.ring.stretch = (alive / all.max(1)).max(1) as u64;
         let beside = if self.ring.is_small { BTreeSet::new() } else { self.beside(reach) };
+
         let mut new = Vec::new();
         for (device, peer) in &mut self.by_id {
             let is_neighbour = self.ring.is_small || beside.contains(device);
@@ -108,7 +111,10 @@ impl PeerSessions {
                 new.push(*device);
             }
         }
-        let (now, isolated, dead) = (env.now(), env.config().isolated, env.config().dead);
+
+        let now = env.now();
+        let isolated = env.config().isolated;
+        let dead = env.config().dead;
         new.retain(|device| {
             self.wait_for_beats(env, agenda, *device);
             let unheard = |peer: &&mut PeerSession| peer.session && now.since(peer.echoed) >= isolated;
@@ -129,7 +135,9 @@ impl PeerSessions {
     }
 
     fn wait_for_beats(&mut self, env: &LocalContext, agenda: &mut PendingWork, device: DeviceId) {
-        let (now, beat, isolated) = (env.now(), env.config().beat, env.config().isolated);
+        let now = env.now();
+        let beat = env.config().beat;
+        let isolated = env.config().isolated;
         let Some(peer) = self.by_id.get_mut(&device).filter(|peer| peer.session) else { return };
         if !mem::replace(&mut peer.beats, true) {
             // Nothing was expected of it until now.
@@ -168,6 +176,7 @@ impl PeerSessions {
         if !self.sync.done {
             return false;
         }
+
         let state = entry.record().resolve();
         if entry.is_accepted_here()
             || state.committed.is_some()
@@ -175,12 +184,14 @@ impl PeerSessions {
         {
             return false;
         }
+
         let mut named: Vec<_> = entry.acceptors().collect();
         named.extend(entry.replicas().expected());
         named.extend(state.lease.into_iter().chain(state.copy).flat_map(|lease| [lease.by, lease.to]));
         if entry.spec().idempotency_key.is_some() {
             named.extend(entry.replica_set());
         }
+
         let mut asks = false;
         for device in named {
             if let Some(peer) = self.by_id.get_mut(&device)
@@ -256,10 +267,12 @@ impl Scheduler {
 
     /// Whether this device hears another one that a third has lost; `None` until that is certain.
     pub(super) fn hears(&mut self, device: DeviceId) -> Option<bool> {
-        let (now, isolated) = (self.env.now(), self.env.config().isolated);
+        let now = self.env.now();
+        let isolated = self.env.config().isolated;
         if device == self.env.me() {
             return Some(true);
         }
+
         let Some(peer) = self.peers.get(device).filter(|peer| peer.life == PeerLiveness::Up) else {
             return Some(false);
         };
@@ -270,6 +283,7 @@ impl Scheduler {
         if self.peers.ring.is_small || now < peer.echoed + isolated + self.peers.slack() {
             return Some(true);
         }
+
         match peer.probed {
             Some(since) if peer.echoed >= since => Some(true),
             // Echoes are late while a large cluster connects. The asker's beats cause another look.

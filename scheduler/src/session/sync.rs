@@ -128,9 +128,11 @@ impl PeerSessions {
         from: DeviceId,
         ask: SyncRequest,
     ) {
-        let (term, earlier) = (self.highest_term(), self.get(from).map_or(0, |peer| peer.term));
+        let term = self.highest_term();
+        let earlier = self.get(from).map_or(0, |peer| peer.term);
         self.see_term(ask.term, from);
-        let (horizon, ticket) = (disk.horizon(), replication.open_ticket());
+        let horizon = disk.horizon();
+        let ticket = replication.open_ticket();
         for (device, _) in &ask.lost {
             self.forget_probe(*device, env.now());
         }
@@ -259,13 +261,16 @@ impl PeerSessions {
         self.sync.done = true;
         self.sync.to_ask.clear();
         agenda.clear(TimerKind::Sync);
-        let (now, vetoed) = (env.now(), core::mem::take(&mut self.sync.vetoed));
+
+        let now = env.now();
+        let vetoed = core::mem::take(&mut self.sync.vetoed);
         // A device that was alone asks again before it acts beside others, but does not make the others start over.
         let alone = self.sync.answered == 0 && self.members.present().any(|device| device != self.me);
         self.sync.alone = alone;
         if !alone {
             self.absence = OwnAbsence::None;
         }
+
         let mut gone = Vec::new();
         for (device, peer) in self.by_id.iter_mut().filter(|(_, peer)| is_uncertain(peer)) {
             let (PeerLiveness::Lost { proven, .. } | PeerLiveness::Vetoed { proven, .. }) = peer.life else { continue };
@@ -285,6 +290,7 @@ impl PeerSessions {
             let reserve = peer.heard + env.config().reserve_after;
             agenda.set(TimerKind::Reserve(*device), reserve.max(now));
         }
+
         self.ring.is_stale = true;
         self.tell_gone(agenda, &gone);
         if !vetoed.is_empty() {
@@ -299,7 +305,9 @@ impl PeerSessions {
         self.sync.recheck = false;
         self.sync.to_ask.clear();
         agenda.clear(TimerKind::Sync);
-        let (now, vetoed) = (env.now(), core::mem::take(&mut self.sync.vetoed));
+
+        let now = env.now();
+        let vetoed = core::mem::take(&mut self.sync.vetoed);
         let mut silent = false;
         for (device, peer) in &mut self.by_id {
             let PeerLiveness::Vetoed { by, proven } = &mut peer.life else { continue };
@@ -338,6 +346,7 @@ impl PeerSessions {
             // The proof concerned an earlier incarnation.
             *proven = false;
         }
+
         if matches!(peer.life, PeerLiveness::Lost { .. }) && Some(inc) > peer.inc.max(peer.declared_dead) {
             peer.inc = Some(inc);
             peer.synced = false;
@@ -415,6 +424,7 @@ impl Scheduler {
             if !asker.session {
                 continue;
             }
+
             let hears = pending.ask.lost.iter().map(|(device, inc)| (*device, *inc, self.hears(*device)));
             let hears: Vec<_> = hears.collect();
             let undecided = hears.iter().any(|(.., heard)| heard.is_none());
@@ -427,6 +437,7 @@ impl Scheduler {
                 kept.push(pending);
                 continue;
             }
+
             let mut heard = Vec::new();
             for (device, inc, hears) in hears {
                 if hears == Some(true) {
@@ -440,6 +451,7 @@ impl Scheduler {
                 peer.declare_dead(Some(inc));
                 peer.session = false;
             }
+
             // The asker and these devices do not hear each other: they learn here that the asker is alive.
             if let Some(asker) = self.devices.get(pending.to).cloned() {
                 for device in &heard {
@@ -448,6 +460,7 @@ impl Scheduler {
                     }
                 }
             }
+
             let term = self.peers.term_for(pending.to, pending.ask.term, pending.earlier).unwrap_or(pending.term);
             self.agenda.send(pending.to, PeerMessage::Answer(SyncReply { round: pending.ask.round, heard, term }));
         }

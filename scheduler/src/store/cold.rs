@@ -119,7 +119,8 @@ impl ColdTable {
         (hash, ended): (u64, u32),
         stored: Vec<DeviceId>,
     ) -> bool {
-        let (state, numbers) = (record.resolve(), numbers(record));
+        let state = record.resolve();
+        let numbers = numbers(record);
         let acceptors = numbers.iter().map(|(by, _)| *by).collect();
         let Some(locations) = self.locations_index(RecordLocations { acceptors, stored }) else { return false };
         let status_byte = StatusByte::new(state.round, state.status());

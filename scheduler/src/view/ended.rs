@@ -33,15 +33,18 @@ impl SchedulerView<'_> {
         let core = self.0;
         let within_s = u32::try_from(ask.within.as_ms().div_ceil(1_000)).unwrap_or(u32::MAX);
         let since = core.env.ran_s().saturating_sub(within_s.saturating_add(1));
+
         let before = ask.before.map_or(Bound::Unbounded, Bound::Excluded);
         let mut hot = core.store.entries().range((Bound::Unbounded, before)).rev().peekable();
         let mut cold = core.store.cold().range((Bound::Unbounded, before)).rev().peekable();
+
         let mut found = Vec::new();
         let mut last = None;
         for _ in 0..SCAN_MAX {
             if found.len() >= ask.limit {
                 return (found, last);
             }
+
             let (task, tells) = match (hot.peek().map(|(task, _)| **task), cold.peek().map(|(task, _)| *task)) {
                 (Some(here), resting) if resting.is_none_or(|resting| resting < here) => {
                     let wanted = hot.next().filter(|(_, entry)| entry.has_ended() && entry.ended() >= since);
@@ -54,6 +57,7 @@ impl SchedulerView<'_> {
                 }
                 _ => return (found, None),
             };
+
             if tells {
                 found.push(task);
             }

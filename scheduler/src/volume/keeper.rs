@@ -120,7 +120,8 @@ impl VolumeKeeper {
     /// Decides. `now_ms` is the time on a clock that never goes back.
     pub fn plan(&mut self, state: &VolumeState, here: &VolumeSituation, now_ms: u64) -> VolumePlan {
         self.failed.retain(|_, (at, _)| now_ms < *at + 2 * PAUSE_MAX_MS);
-        let (mut plan, mut steps) = (VolumePlan::default(), WantedSteps::new());
+        let mut plan = VolumePlan::default();
+        let mut steps = WantedSteps::new();
         let closing_for = self.closing_for.take();
         let successor = self.successor.take();
         self.wish.take_if(|wish| !wish.is_possible(state, here));
@@ -250,7 +251,11 @@ impl VolumeKeeper {
         }
 
         let can_store = !(state.needs_snapshot() && self.failed.contains_key(&VolumeStep::Snapshot));
-        let Some(to) = self.successor.filter(|_| can_store && here.is_informed()) else { return };
+        let Some(to) = self.successor else { return };
+        if !can_store || !here.is_informed() {
+            return;
+        }
+
         let unsent = state.ledger.history().next().filter(|newest| !newest.is_on(to));
 
         if closing_for == Some(to) || unsent.is_none() {
@@ -288,7 +293,8 @@ impl VolumeKeeper {
         let has_grown = |for_ms| here.company(for_ms).len() > note.company.len();
         if self.wish == Some(VolumeWish::MoveTo(here.me.device)) {
             steps.push((VolumeStep::Renew, 0));
-        } else if let Some(failover_ms) = settings.failover_ms.filter(|_| note.takeovers > 0)
+        } else if let Some(failover_ms) = settings.failover_ms
+            && note.takeovers > 0
             && has_grown(0)
         {
             steps.push((VolumeStep::Renew, if has_grown(failover_ms) { 0 } else { failover_ms }));
@@ -314,7 +320,7 @@ impl VolumeKeeper {
             }
             _ => return,
         };
-        let start = state.best_copy(here).filter(|_| here.is_informed());
+        let start = if here.is_informed() { state.best_copy(here) } else { None };
         let lacking = start.filter(|start| !start.is_on(me));
         steps.extend(lacking.map(|start| (VolumeStep::Fetch(start.root), wait_ms)));
         steps.push((VolumeStep::TakeOver, if start.is_some() && lacking.is_none() { wait_ms } else { NOT_YET }));
@@ -326,7 +332,7 @@ impl VolumeKeeper {
         let is_leaving = here.me.condition == DeviceCondition::Leaving;
         let online_holders =
             |it: &VolumeSnapshot| Vec::from_iter(it.holders().filter(|holder| here.reachable(*holder).is_some()));
-        let newest = state.ledger.history().next().filter(|_| is_leaving || state.current().is_some());
+        let newest = if is_leaving || state.current().is_some() { state.ledger.history().next() } else { None };
         let undo = newest.and_then(|_| state.ledger.history().find(|it| it.is_before_restore));
         let is_safe = |it: &VolumeSnapshot| here.online().any(|peer| peer.takes_copies() && it.is_on(peer.device));
         let older = state.ledger.history().skip(1).filter(|it| is_leaving && !is_safe(it));
@@ -337,7 +343,9 @@ impl VolumeKeeper {
         for snapshot in newest.into_iter().chain(undo).chain(aside).chain(older).filter(|it| it.is_on(here.me.device)) {
             let next = targets.iter().find(|peer| !snapshot.is_on(peer.device));
             let online = online_holders(snapshot).len();
-            if let Some(peer) = next.filter(|_| online < HOLDERS_WANTED) {
+            if let Some(peer) = next
+                && online < HOLDERS_WANTED
+            {
                 let may_wait = snapshot.holders().count() >= HOLDERS_WANTED && !is_leaving;
                 steps
                     .push((VolumeStep::Copy(snapshot.root, peer.device), if may_wait { HOLDER_ABSENCE_MS } else { 0 }));
@@ -348,7 +356,11 @@ impl VolumeKeeper {
 
 /// Rule 35i. A step waits for the first device that it is about.
 fn note_splits(state: &VolumeState, here: &VolumeSituation, steps: &mut WantedSteps) {
-    let Some(failover_ms) = state.ledger.settings.failover_ms.filter(|_| state.ledger.note.is_some()) else { return };
+    let Some(failover_ms) = state.ledger.settings.failover_ms else { return };
+    if state.ledger.note.is_none() {
+        return;
+    }
+
     let reunion_ms = state.returned(here).map(|(_, wait_ms)| wait_ms).min();
     steps.extend(reunion_ms.map(|wait_ms| (VolumeStep::NoteReunion(here.network), wait_ms)));
     steps.extend(state.departed(here).next().map(|_| (VolumeStep::NoteStay, failover_ms.max(SETTLE_MS))));

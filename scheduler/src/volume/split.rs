@@ -27,7 +27,7 @@ impl VolumeState {
     pub(super) fn claim(&self, own: &HomeNote, rival: &HomeNote) -> (bool, bool) {
         let Some((_, facts)) = self.ledger.split_facts.get(&own.home) else { return (false, false) };
         // A laptop that has come back may have handed its copy to a device that never left.
-        let taker = rival.taker.filter(|_| rival.takeovers > own.takeovers);
+        let taker = if rival.takeovers > own.takeovers { rival.taker } else { None };
         let has_rival =
             |devices: &BTreeSet<_>| devices.contains(&rival.home) || taker.is_some_and(|it| devices.contains(&it));
         (has_rival(&facts.used_without), has_rival(&facts.stayed_without))

@@ -222,9 +222,14 @@ impl VolumeState {
             && revision > self.ledger.revision
         {
             // A restart is a new revision, too, and must not push out the snapshot from before an update.
-            let newest = self.ledger.history().next().filter(|_| command != self.ledger.command).cloned();
-            newest.into_iter().for_each(|it| self.ledger.add(VolumeSnapshot { is_before_update: true, ..it }));
-            (self.ledger.revision, self.ledger.command) = (revision, command);
+            let newest = self.ledger.history().next().cloned();
+            if let Some(newest) = newest
+                && command != self.ledger.command
+            {
+                self.ledger.add(VolumeSnapshot { is_before_update: true, ..newest });
+            }
+            self.ledger.revision = revision;
+            self.ledger.command = command;
         } else if let VolumeUser::Replica(_, command) = user
             && command != self.ledger.command
         {
@@ -387,7 +392,9 @@ impl VolumeState {
 
     /// Makes this device the home, without the consent of the present one (rule 35d).
     pub fn take_over(&mut self, is_forced: bool, here: &VolumeSituation) {
-        let (Some(note), Some(start)) = (&self.ledger.note, self.best_copy(here)) else { return };
+        let Some(note) = &self.ledger.note else { return };
+        let Some(start) = self.best_copy(here) else { return };
+
         let mut note = self.next_note(note, Some(start), here);
         note.home = here.me.device;
         note.arch.clone_from(&here.me.arch);

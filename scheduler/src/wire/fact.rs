@@ -193,7 +193,10 @@ fn read_fact(kind: u8, body: &[u8]) -> Option<Fact> {
         }
         FactKind::Closed => {
             body.array(4)?;
-            let (epoch, by, by_inc) = (Epoch(body.uint()?), read_id(body)?, read_inc(body)?);
+            let epoch = Epoch(body.uint()?);
+            let by = read_id(body)?;
+            let by_inc = read_inc(body)?;
+
             body.variant("f")?;
             body.array(5)?;
             body.null()?;
@@ -208,13 +211,19 @@ fn read_fact(kind: u8, body: &[u8]) -> Option<Fact> {
         }
         FactKind::Settled => {
             body.array(5)?;
-            let (round, term, by, by_inc) = (body.uint()?, body.uint()?, read_id(body)?, read_inc(body)?);
+            let round = body.uint()?;
+            let term = body.uint()?;
+            let by = read_id(body)?;
+            let by_inc = read_inc(body)?;
             body.variant("r")?;
             Fact::Settled(SettledFact { round, term, by, by_inc, verdict: TaskVerdict::Result(Epoch(body.uint()?)) })
         }
         FactKind::Committed => {
             body.array(4)?;
-            let (round, term, by, disks) = (body.uint()?, body.uint()?, read_id(body)?, body.uint()?);
+            let round = body.uint()?;
+            let term = body.uint()?;
+            let by = read_id(body)?;
+            let disks = body.uint()?;
             Fact::Committed(CommittedFact { round, term, by, disks })
         }
         FactKind::CancelAsked | FactKind::Reopened | FactKind::DepDone => return None,
@@ -239,6 +248,7 @@ fn parse_fact(kind: u8, body: &[u8]) -> Result<Fact, WireError> {
         let copy_of = Some(first);
         return Ok(Fact::Leased(LeasedFact { epoch, to, to_inc, by, by_inc, attempt, losses, score_ppm, copy_of }));
     }
+
     let Some(known) = FactKind::of(kind) else { return Ok(Fact::Unknown { kind, body: body.into() }) };
     Ok(match known {
         FactKind::Submitted => {

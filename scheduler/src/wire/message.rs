@@ -92,11 +92,15 @@ fn read_facts(body: &[u8]) -> Option<Result<FactsFrame, WireError>> {
     const FACT_BYTES_MIN: usize = 20;
     let body = &mut CborReader(body);
     body.array(3)?;
-    let (frame, first, count) = (body.uint()?, body.uint()?, body.items()?);
+    let frame = body.uint()?;
+    let first = body.uint()?;
+    let count = body.items()?;
     let mut facts = Vec::with_capacity(count.min(body.0.len() / FACT_BYTES_MIN));
     for _ in 0..count {
         body.array(3)?;
-        let (task, kind, fact) = (TaskId(body.id()?), body.uint()?, body.bytes()?);
+        let task = TaskId(body.id()?);
+        let kind = body.uint()?;
+        let fact = body.bytes()?;
         match decode_fact(kind, fact) {
             Ok(fact) => facts.push((task, fact)),
             Err(error) => return Some(Err(error)),

@@ -13,12 +13,12 @@ fn a_task_fails_if_nobody_has_a_record_of_its_dependency() {
         (RecordStore::new(me), ReplicationState::default(), DependencyTracker::default());
     store.add(task, Arc::new(TaskSpec { after: [dep].into(), ..TaskSpec::idempotent() }), env.now());
     awaits.start(&env, &mut store, &mut replication, &mut agenda, task);
-    let duty = |awaits: &DependencyTracker| awaits.duty(&env, store.get(task).unwrap());
-    assert_eq!(duty(&awaits), Some(NextAction::Await));
+    let next_action = |awaits: &DependencyTracker| awaits.next_action(&env, store.get(task).unwrap());
+    assert_eq!(next_action(&awaits), Some(NextAction::Await));
     awaits.ask_again(&env, &peers, &store, &mut replication, &mut agenda);
     assert!(agenda.is_due(task));
     assert!(matches!(
-        duty(&awaits),
+        next_action(&awaits),
         Some(NextAction::Settle(TaskVerdict::Failed { class: ErrorClass::DependencyFailed, .. }))
     ));
 }

@@ -1,3 +1,5 @@
+//! Tests of the choice of a task's coordinator.
+
 use super::*;
 use crate::bytes::Bytes;
 use crate::member::ClusterMember;

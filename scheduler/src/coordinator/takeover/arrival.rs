@@ -8,7 +8,6 @@ use crate::coordinator::faults::traits_of;
 use crate::coordinator::is_job_with_data;
 use crate::coordinator::straggler::running_since;
 use crate::coordinator::suspension_of;
-use crate::device::DeviceRecord;
 use crate::id::{DeviceId, TaskId};
 use crate::queue::{ExpectedLength, RecentResults};
 use crate::record::LeasedFact;
@@ -31,7 +30,7 @@ pub(super) enum WorkStage {
 /// The basis of an estimate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum WorkOutlook {
-    /// The work goes as its device's speed and link let expect.
+    /// The work proceeds as the speed and the link of its device predict.
     OnTime,
     /// The command runs longer than others of its job. Either it is long, or its device has become slow.
     Overdue,
@@ -54,6 +53,13 @@ pub(super) struct ExpectedArrival {
     pub(super) takes: TimeSpan,
     /// The time until the result arrives.
     pub(super) left: TimeSpan,
+}
+
+/// The estimate for a command in one of its stages.
+struct StageEstimate {
+    outlook: WorkOutlook,
+    /// The time until the result arrives.
+    left: TimeSpan,
 }
 
 /// The step at which a command is held up.
@@ -85,9 +91,12 @@ pub struct WorkDelay {
 impl DeviceChooser<'_> {
     /// The expectation for the current lease of a task; `None` while it is suspended (rule 27e).
     pub(super) fn expected_arrival(&self, task: TaskId) -> Option<ExpectedArrival> {
-        let (now, entry) = (self.env.now(), self.store.get(task)?);
+        let now = self.env.now();
+        let entry = self.store.get(task)?;
         let lease = entry.record().resolve().lease.filter(|it| suspension_of(self.devices, task, it).is_none())?;
-        let (holder, job) = (lease.to, job_key(self.env, entry));
+        let holder = lease.to;
+
+        let job = job_key(self.env, entry);
         let progress = self.coordinator.takeovers.job(job);
         let no_results = RecentResults::default();
         let results = progress.map_or(&no_results, |job| &job.results);
@@ -110,11 +119,13 @@ impl DeviceChooser<'_> {
             takes,
             left: takes,
         };
-        (work.outlook, work.left) = match stage {
+        let estimate = match stage {
             WorkStage::AwaitsInput => self.expect_input(&work),
             WorkStage::Runs => self.expect_run(&work, entry, results),
             WorkStage::Delivers => self.expect_results(&work, results),
         };
+        work.outlook = estimate.outlook;
+        work.left = estimate.left;
 
         let is_beaten = progress.is_some_and(|job| job.avoids(holder, now)) && now >= since + takes.min(HICCUP);
         if let Some(since) = self.peers.unresponsive_since(self.env, holder).or(is_beaten.then_some(since)) {
@@ -124,6 +135,7 @@ impl DeviceChooser<'_> {
         Some(work)
     }
 
+    /// The stage of a lease, and its start as [`ExpectedArrival::since`] defines it.
     fn stage_of(
         &self,
         task: TaskId,
@@ -134,6 +146,7 @@ impl DeviceChooser<'_> {
         if let Some(since) = self.coordinator.takeovers.delivers_since(lease.to, task) {
             return (WorkStage::Delivers, since);
         }
+
         let leased = entry.seen().lease();
         let is_prompt = lease.to == self.env.me() || is_job_with_data(self.env, entry);
         let started = running_since(self.env, self.holder, task, entry, lease);
@@ -163,21 +176,16 @@ impl DeviceChooser<'_> {
         results.of(device).next().map_or(MonoTime(0), |result| result.arrived)
     }
 
-    fn expect_input(&self, work: &ExpectedArrival) -> (WorkOutlook, TimeSpan) {
+    fn expect_input(&self, work: &ExpectedArrival) -> StageEstimate {
         let now = self.env.now();
         let planned = self.coordinator.transfers.get(work.holder, work.task).map_or(TimeSpan::ZERO, |it| it.takes);
         let delay = now.since(work.since);
         let is_stalled = delay > planned.max(HICCUP) && work.holder != self.env.me();
         let outlook = if is_stalled { WorkOutlook::Stalled } else { WorkOutlook::OnTime };
-        (outlook, work.since.since(now) + delay.percent(200) + work.takes)
+        StageEstimate { outlook, left: work.since.since(now) + delay.percent(200) + work.takes }
     }
 
-    fn expect_run(
-        &self,
-        work: &ExpectedArrival,
-        entry: &RecordEntry,
-        results: &RecentResults,
-    ) -> (WorkOutlook, TimeSpan) {
+    fn expect_run(&self, work: &ExpectedArrival, entry: &RecordEntry, results: &RecentResults) -> StageEstimate {
         let now = self.env.now();
         let ran = now.since(work.since);
         let limit = self.coordinator.runs.advertised_pace(work.holder).takes(work.length.limit);
@@ -185,42 +193,48 @@ impl DeviceChooser<'_> {
         let is_comparable = traits_of(self.env, entry).job.is_some() && !entry.coordinated().wants_warm_process();
 
         if is_comparable && now.since(last_healthy(work, results).unwrap_or(work.since)) > limit.max(HICCUP + HICCUP) {
-            (WorkOutlook::Overdue, ran.percent(200))
+            StageEstimate { outlook: WorkOutlook::Overdue, left: ran.percent(200) }
         } else if ran > work.takes {
-            // It is a long one, and is taken to be half done.
-            (WorkOutlook::OnTime, ran)
+            // The command is a long one, and is assumed to be half done.
+            StageEstimate { outlook: WorkOutlook::OnTime, left: ran }
         } else {
-            (WorkOutlook::OnTime, work.takes - ran)
+            StageEstimate { outlook: WorkOutlook::OnTime, left: work.takes - ran }
         }
     }
 
-    fn expect_results(&self, work: &ExpectedArrival, results: &RecentResults) -> (WorkOutlook, TimeSpan) {
-        let (me, time) = (self.env.me(), self.env.now().since(work.since));
+    fn expect_results(&self, work: &ExpectedArrival, results: &RecentResults) -> StageEstimate {
+        let me = self.env.me();
+        let time = self.env.now().since(work.since);
         let usual = results.of(work.holder).next().map_or(TimeSpan::ZERO, |result| result.transit);
         let elsewhere = results.without(work.holder).filter(|it| it.device != me).map(|it| it.transit).max();
         let delay = time - usual - HICCUP.percent(50);
 
         if work.holder == me {
-            (WorkOutlook::OnTime, TimeSpan::ZERO)
+            StageEstimate { outlook: WorkOutlook::OnTime, left: TimeSpan::ZERO }
         } else if elsewhere.is_some_and(|transit| time > transit.percent(300) + HICCUP) {
-            (WorkOutlook::Stalled, (time + work.takes).percent(200))
+            StageEstimate { outlook: WorkOutlook::Stalled, left: (time + work.takes).percent(200) }
         } else if delay > TimeSpan::ZERO {
-            (WorkOutlook::Stalled, delay.percent(200))
+            StageEstimate { outlook: WorkOutlook::Stalled, left: delay.percent(200) }
         } else {
-            (WorkOutlook::OnTime, usual - time)
+            StageEstimate { outlook: WorkOutlook::OnTime, left: usual - time }
         }
     }
 
     /// The delay of a task, if this device can only wait for it.
     pub(crate) fn delay_of(&self, task: TaskId) -> Option<WorkDelay> {
-        let entry = self.store.get(task).filter(|_| self.coordinator.takeovers.watched().contains(&task))?;
+        if !self.coordinator.takeovers.watched().contains(&task) {
+            return None;
+        }
+        let entry = self.store.get(task)?;
         let work = self.expected_arrival(task).filter(|work| work.outlook != WorkOutlook::OnTime)?;
+
         let there = &self.devices.get(work.holder)?.capacity;
-        let may_repeat = |record: &DeviceRecord| match work.stage {
+        let mut others = self.devices.all().filter(|record| record.device != work.holder);
+        let may_repeat_elsewhere = others.any(|record| match work.stage {
             WorkStage::Delivers if record.device == self.env.me() => may_redo(self.env, entry, there, &record.capacity),
-            _ => [there, &record.capacity].iter().all(|has| may_run_twice_on(self.env, entry, has)),
-        };
-        if self.devices.all().filter(|record| record.device != work.holder).any(may_repeat) {
+            _ => may_run_twice_on(self.env, entry, there) && may_run_twice_on(self.env, entry, &record.capacity),
+        });
+        if may_repeat_elsewhere {
             return None;
         }
 

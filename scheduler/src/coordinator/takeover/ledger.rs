@@ -23,7 +23,7 @@ const AVOIDED_MAX: TimeSpan = TimeSpan::from_secs(600);
 /// The longest time that a running job is without a lease.
 const PAUSE_MAX: TimeSpan = TimeSpan::from_secs(1);
 
-/// Identifies the commands that are comparable. Steps of a flow are so only if they follow the same step.
+/// Identifies the commands that are comparable. Steps of a flow are comparable only if they follow the same step.
 pub(super) fn job_key(env: &LocalContext, entry: &RecordEntry) -> u64 {
     let after = entry.spec().after.last().map_or(0, |task| u128::from_be_bytes(task.0) as u64);
     job_of(env, entry) ^ after
@@ -34,7 +34,7 @@ pub(super) fn job_key(env: &LocalContext, entry: &RecordEntry) -> u64 {
 pub(super) struct JobProgress {
     pub(super) results: RecentResults,
     pub(super) done: TimeSpan,
-    /// The work that ended backups have doubled, although no device was in trouble.
+    /// The work that was done twice by backups that have ended, although no device was in trouble.
     wasted: TimeSpan,
     avoided_until: BTreeMap<DeviceId, MonoTime>,
     changed: MonoTime,
@@ -60,6 +60,13 @@ pub(super) struct RunningBackup {
     pub(super) trial_ends: Option<MonoTime>,
 }
 
+/// A device that runs trials, and the holder whose speed they test.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TrialPair {
+    pub(super) device: DeviceId,
+    pub(super) holder: DeviceId,
+}
+
 /// The state of rule 28e.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TakeoverLedger {
@@ -68,7 +75,7 @@ pub(crate) struct TakeoverLedger {
     backups: BTreeMap<TaskId, RunningBackup>,
     /// The open leases whose commands have ended, and since when their results travel.
     delivering: BTreeMap<(DeviceId, TaskId), MonoTime>,
-    /// No search before this time.
+    /// The next search waits until this time.
     rest_until: MonoTime,
 }
 
@@ -125,7 +132,8 @@ impl TakeoverLedger {
         progress
     }
 
-    /// No job has an open lease. The same command line keeps its key, and a later run of it should start afresh.
+    /// Forgets the jobs that have ended; called when no job has an open lease. The same command line keeps its key, and
+    /// a later run of it should start afresh.
     pub(crate) fn forget_ended_jobs(&mut self, now: MonoTime) {
         self.jobs.retain(|_, job| now < job.changed + PAUSE_MAX);
     }
@@ -145,44 +153,45 @@ impl TakeoverLedger {
         running.fold(self.job(job).map_or(TimeSpan::ZERO, |job| job.wasted), |sum, backup| sum + backup.waste)
     }
 
-    /// The devices whose trials have all run out of time, each with the holder that these were to test.
-    pub(super) fn failed_trials(&self, now: MonoTime) -> Vec<(DeviceId, DeviceId)> {
+    /// The pairs of devices whose trials have all run out of time.
+    pub(super) fn failed_trials(&self, now: MonoTime) -> Vec<TrialPair> {
         let mut pairs = BTreeMap::new();
         for (task, backup) in &self.backups {
-            *pairs.entry((backup.device, backup.holder)).or_insert(true) &=
-                backup.trial_ends.is_some_and(|end| now >= end)
-                    && self.delivers_since(backup.device, *task).is_none()
-                    && !self.job(backup.job).is_some_and(|job| job.avoids(backup.holder, now));
+            let has_failed = backup.trial_ends.is_some_and(|end| now >= end)
+                && self.delivers_since(backup.device, *task).is_none()
+                && !self.job(backup.job).is_some_and(|job| job.avoids(backup.holder, now));
+            *pairs.entry(TrialPair { device: backup.device, holder: backup.holder }).or_insert(true) &= has_failed;
         }
         pairs.into_iter().filter_map(|(pair, has_failed)| has_failed.then_some(pair)).collect()
     }
 }
 
 impl Coordinator {
-    /// The command of a lease has left its slot, and its results travel.
-    pub(crate) fn note_delivery(&mut self, env: &LocalContext, entry: &RecordEntry, lease: (DeviceId, TaskId)) {
-        if self.leased.contains_key(&lease)
+    /// Notes that the command of a lease has left its slot, and that its results are being transferred.
+    pub(crate) fn note_delivery(&mut self, env: &LocalContext, entry: &RecordEntry, device: DeviceId, task: TaskId) {
+        if self.leased.contains_key(&(device, task))
             && traits_of(env, entry).is_job_command
-            && let Entry::Vacant(vacant) = self.takeovers.delivering.entry(lease)
+            && let Entry::Vacant(vacant) = self.takeovers.delivering.entry((device, task))
         {
             vacant.insert(env.now());
-            self.transfers.slot_freed(env.now(), lease.0);
+            self.transfers.slot_freed(env.now(), device);
             self.takeovers.look_again();
-            self.device_changed(lease.0);
+            self.device_changed(device);
         }
     }
 
-    /// A lease of this coordinator is over.
+    /// Notes that a lease of this coordinator is over.
     pub(in crate::coordinator) fn note_arrival(
         &mut self,
         env: &LocalContext,
         entry: &RecordEntry,
-        lease: (DeviceId, TaskId),
+        device: DeviceId,
+        task: TaskId,
     ) {
-        let (now, (device, task)) = (env.now(), lease);
+        let now = env.now();
         let transfer = self.transfers.remove(device, task);
         let had_slot = transfer.is_none_or(|transfer| transfer.has_slot_since.is_some());
-        if self.takeovers.delivering.remove(&lease).is_none() && had_slot {
+        if self.takeovers.delivering.remove(&(device, task)).is_none() && had_slot {
             self.transfers.slot_freed(now, device);
         }
         if !is_watched(env, entry) {
@@ -190,10 +199,12 @@ impl Coordinator {
         }
         self.takeovers.look_again();
 
-        let (state, seen) = (entry.record().resolve(), entry.seen());
+        let state = entry.record().resolve();
+        let seen = entry.seen();
         let is_copy = state.copy.is_some_and(|copy| copy.to == device);
         let (closed, leased) = if is_copy { (state.copy_closed, seen.copy()) } else { (state.closed, seen.lease()) };
         let Some(LeaseEnd::Finished(outcome)) = closed.map(|closed| &closed.close) else { return };
+
         let length = self.runs.advertised_pace(device).usual(outcome.run.min(entry.spec().timeout));
         let job = self.takeovers.job_mut(job_key(env, entry), now);
         job.done = job.done + length;
@@ -205,13 +216,15 @@ impl Coordinator {
         }
     }
 
-    /// A task is no longer leased to two devices.
+    /// Notes that a task is no longer leased to two devices.
     pub(in crate::coordinator) fn end_backup(&mut self, now: MonoTime, task: TaskId, entry: &RecordEntry) {
         let Some(RunningBackup { job, holder, device, outlook, .. }) = self.takeovers.backups.remove(&task) else {
             return;
         };
-        let (state, seen) = (entry.record().resolve(), entry.seen());
+        let state = entry.record().resolve();
+        let seen = entry.seen();
         let has_won = state.good.zip(state.copy).is_some_and(|((epoch, _), copy)| epoch == copy.epoch);
+
         if has_won && outlook != WorkOutlook::OnTime {
             self.takeovers.avoid(job, holder, now, now.since(seen.lease()).percent(AVOIDED_PERCENT));
         } else if outlook != WorkOutlook::Stalled {

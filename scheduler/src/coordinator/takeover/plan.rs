@@ -1,5 +1,4 @@
-//! Decides which idle slot takes over which work, and whether that is worth its waste (rule 28e). Only computes: it
-//! changes nothing.
+//! Decides which idle slot takes over which work, and whether that is worth its waste (rule 28e). Changes nothing.
 
 use super::arrival::{ExpectedArrival, REPORT_LAG, WorkOutlook, WorkStage, last_healthy};
 use super::ledger::{RunningBackup, job_key};
@@ -9,7 +8,7 @@ use crate::coordinator::faults::traits_of;
 use crate::coordinator::offer::{DeviceOffer, LeaseRoom};
 use crate::coordinator::slow_devices::cores_of;
 use crate::coordinator::straggler::{copies_of, may_copy, running_since};
-use crate::device::DeviceRecord;
+use crate::device::{Capacity, DeviceRecord};
 use crate::id::{DeviceId, TaskId};
 use crate::placement::{PlacementCandidate, fits, score};
 use crate::record::{LeaseEnd, ReleaseReason};
@@ -20,7 +19,7 @@ use core::cmp::Reverse;
 
 /// The share of a job's work that backups may waste while no device is known to be in trouble.
 const WASTE_PERCENT: u64 = 4;
-/// The same for overtaking a device that is known to be at most a third as fast. Only that device's work is lost.
+/// The share for overtaking a device that is known to be at most a third as fast. Only that device's work is lost.
 const SLOW_WASTE_PERCENT: u64 = 15;
 /// A trial gets this share of the expected length, and this time to start.
 const TRIAL_PERCENT: u64 = 125;
@@ -53,6 +52,7 @@ impl<'a> DeviceChooser<'a> {
         if self.coordinator.transfers.is_empty() && !self.devices.all().any(|record| self.is_spare(record)) {
             return Vec::new();
         }
+
         let watched = self.coordinator.takeovers.watched().iter();
         let mut all: Vec<_> = watched.filter_map(|task| self.expected_arrival(*task)).collect();
         all.retain(|work| {
@@ -67,35 +67,38 @@ impl<'a> DeviceChooser<'a> {
 
     /// Whether a device may have a slot that no waiting task can use.
     fn is_spare(&self, record: &DeviceRecord) -> bool {
-        let (has, there) = (&record.capacity, PlacementCandidate::new(record));
-        let fits_there = |task: TaskId| self.store.get(task).is_some_and(|entry| fits(entry.spec(), &there));
+        let slots = record.capacity.max_concurrent_tasks;
+        let candidate = PlacementCandidate::new(record);
         // The record's count of running tasks lags behind; a credit shows that a slot has become free since.
-        self.coordinator.slots_used(record) < has.max_concurrent_tasks
-            && record.queued_tasks < has.max_concurrent_tasks
-            && !self.coordinator.queue.heads().any(fits_there)
+        self.coordinator.slots_used(record) < slots
+            && record.queued_tasks < slots
+            && !self.coordinator.queue.heads().any(|task| self.task_fits(task, &candidate))
     }
 
-    /// Whether this device, which has the input, should ask for a lease back, beside so many others. That wastes nothing,
-    /// but the question has to cross the link that delays the input.
+    /// Whether this device, which has the input, should ask for a lease back, in addition to `recalled` others. A
+    /// recall wastes nothing, but the request has to cross the link that delays the input.
     pub(super) fn should_recall(&self, work: &ExpectedArrival, recalled: u32) -> bool {
-        let (me, own) = (self.env.me(), self.devices.own());
+        let me = self.env.me();
+        let own = self.devices.own();
         let Some(entry) = self.store.get(work.task) else { return false };
         let is_stalled = work.outlook == WorkOutlook::Stalled;
         let idle = cores_of(own).saturating_sub(self.coordinator.slots_used(own)).min(self.idle_slots(me));
-        let question_takes = self.env.now().since(work.since).percent(200).min(RECALL_TIME);
+        let recall_takes = self.env.now().since(work.since).percent(200).min(RECALL_TIME);
 
         work.stage == WorkStage::AwaitsInput
             && work.holder != me
             && entry.coordinated().open_leases() == 1
             && (is_stalled || self.coordinator.transfers.get(work.holder, work.task).is_some())
-            && (recalled < idle || is_stalled && self.is_idle_within(work, question_takes))
+            && (recalled < idle || is_stalled && self.is_idle_within(work, recall_takes))
             && fits(entry.spec(), &PlacementCandidate::new(own))
             && self.coordinator.objections(self.env, self.peers, self.devices, entry).against(own) == 0
     }
 
     /// Whether this device works on a job, and could do all that is left of it within this time.
     fn is_idle_within(&self, work: &ExpectedArrival, time: TimeSpan) -> bool {
-        let (coordinator, own, usual) = (self.coordinator, self.devices.own(), work.length.usual);
+        let coordinator = self.coordinator;
+        let own = self.devices.own();
+        let usual = work.length.usual;
         let here = coordinator.leased_to(own.device).filter_map(|task| self.store.get(task));
         let following = here.filter_map(|entry| Some(traits_of(self.env, entry).awaited?.following)).min();
         let queued = coordinator.queue.worth(usual, &coordinator.runs, self.env.now());
@@ -107,7 +110,8 @@ impl<'a> DeviceChooser<'a> {
 
     /// The backup on the idle device that would bring the result first, if it is likely to pay.
     pub(super) fn plan_backup(&self, work: &ExpectedArrival) -> Option<BackupPlan> {
-        let (now, entry) = (self.env.now(), self.store.get(work.task)?);
+        let now = self.env.now();
+        let entry = self.store.get(work.task)?;
         // Until then, the command may have started, or its recall may succeed.
         let may_still_start = work.outlook == WorkOutlook::OnTime || now < entry.seen().lease() + REPORT_LAG;
         if work.stage == WorkStage::AwaitsInput && may_still_start || !may_copy(self.env, self.peers, entry) {
@@ -119,13 +123,7 @@ impl<'a> DeviceChooser<'a> {
         let best =
             idle.min_by_key(|it| (it.takes, it.offer.room != LeaseRoom::Yes)).filter(|it| it.takes < work.left)?;
         // An attempt has one backup at a time, so it waits for a much faster device that will soon be free.
-        let is_better = |other: &BackupTarget<'_>| {
-            let device = other.offer.candidate.record.device;
-            let mut its_work = self.coordinator.leased_to(device).filter_map(|task| self.expected_arrival(task));
-            other.takes < best.takes.percent(50)
-                && its_work.any(|own| work.outlook != WorkOutlook::Stalled || own.left + other.takes < best.takes)
-        };
-        if targets.iter().any(is_better) {
+        if targets.iter().any(|other| self.is_worth_waiting_for(work, other, best)) {
             return None;
         }
 
@@ -144,28 +142,31 @@ impl<'a> DeviceChooser<'a> {
         Some(BackupPlan { backup, room: best.offer.room, score_ppm: best.score_ppm })
     }
 
+    /// Whether a busy device is so much faster than the best idle one that the backup should wait for it.
+    fn is_worth_waiting_for(&self, work: &ExpectedArrival, busy: &BackupTarget<'_>, idle: &BackupTarget<'_>) -> bool {
+        let device = busy.offer.candidate.record.device;
+        let mut its_work = self.coordinator.leased_to(device).filter_map(|task| self.expected_arrival(task));
+        busy.takes < idle.takes.percent(50)
+            && its_work.any(|own| work.outlook != WorkOutlook::Stalled || own.left + busy.takes < idle.takes)
+    }
+
+    /// The devices that may run a backup of this work, whether they are idle or not.
     fn backup_targets(&self, work: &ExpectedArrival, entry: &RecordEntry) -> Option<Vec<BackupTarget<'a>>> {
-        let (now, spec, me) = (self.env.now(), entry.spec(), self.env.me());
+        let now = self.env.now();
+        let spec = entry.spec();
         let there = &self.devices.get(work.holder)?.capacity;
         let job = self.coordinator.takeovers.job(work.job);
         let mut offers = self.offers(work.task);
         let fetches = self.fetches(entry, &offers);
 
         offers.retain(|offer| {
-            let DeviceRecord { device, capacity: has, .. } = offer.candidate.record;
-            let is_allowed = if work.stage == WorkStage::Delivers && *device == me {
-                may_redo(self.env, entry, there, has)
-            } else {
-                // Only versions that advertise a speed know this rule.
-                may_run_twice_on(self.env, entry, there)
-                    && may_run_twice_on(self.env, entry, has)
-                    && has.mains
-                    && has.speed_permille.is_some()
-            };
-            let is_late = job.is_some_and(|job| job.avoids(*device, now))
-                || self.peers.unresponsive_since(self.env, *device).is_some();
-            let is_suitable = !offer.avoid && fits(spec, &offer.candidate) && !has_declined(entry, *device);
-            *device != work.holder && is_allowed && is_suitable && !is_late
+            let record = offer.candidate.record;
+            let device = record.device;
+            let is_allowed = self.may_back_up(work, entry, there, record);
+            let is_late = job.is_some_and(|job| job.avoids(device, now))
+                || self.peers.unresponsive_since(self.env, device).is_some();
+            let is_suitable = !offer.avoid && fits(spec, &offer.candidate) && !has_declined(entry, device);
+            device != work.holder && is_allowed && is_suitable && !is_late
         });
 
         // A command that is long on its holder is as long elsewhere.
@@ -174,38 +175,62 @@ impl<'a> DeviceChooser<'a> {
             _ => work.takes,
         };
         let length = work.length.usual.percent(whole.0.saturating_mul(100) / work.takes.0.max(1));
-        let target = |offer: DeviceOffer<'a>| {
+
+        let targets = offers.into_iter().map(|offer| {
             let record = offer.candidate.record;
             let measured = job.and_then(|job| Some(job.results.of(record.device).next()?.transit));
             // The slow link may be this device's own, unless a transfer has shown otherwise.
-            let is_doubtful = work.stage != WorkStage::Runs && record.device != me;
+            let is_doubtful = work.stage != WorkStage::Runs && record.device != self.env.me();
             let assumed = if is_doubtful { work.left } else { TimeSpan::ZERO };
             let transit = measured.unwrap_or(assumed).max(fetches.time(record.device));
             let takes = self.pace_among(spec, record, self.coordinator.slots_used(record) + 1).takes(length) + transit;
             let score_ppm = self.adjustments(spec, &fetches).shown_total(record.device, score(spec, &offer.candidate));
             BackupTarget { offer, score_ppm, transit, takes }
-        };
-        Some(offers.into_iter().map(target).collect())
+        });
+        Some(targets.collect())
+    }
+
+    /// Whether the task may run a second time on `target`. `there` is the capacity of its holder.
+    fn may_back_up(
+        &self,
+        work: &ExpectedArrival,
+        entry: &RecordEntry,
+        there: &Capacity,
+        target: &DeviceRecord,
+    ) -> bool {
+        let capacity = &target.capacity;
+        if work.stage == WorkStage::Delivers && target.device == self.env.me() {
+            return may_redo(self.env, entry, there, capacity);
+        }
+
+        // Only versions that advertise a speed know this rule.
+        may_run_twice_on(self.env, entry, there)
+            && may_run_twice_on(self.env, entry, capacity)
+            && capacity.mains
+            && capacity.speed_permille.is_some()
     }
 
     /// The work that a slow device or one behind a slow link would do in vain, if the target is twice as fast.
     fn overtaking_waste(&self, work: &ExpectedArrival, entry: &RecordEntry, to: &BackupTarget<'_>) -> Option<TimeSpan> {
         let runs = &self.coordinator.runs;
         let time = self.env.now().since(work.since);
-        let [here, there] = [to.offer.candidate.record.device, work.holder].map(|it| runs.speeds().class_of(it));
+        let target_class = runs.speeds().class_of(to.offer.candidate.record.device);
+        let holder_class = runs.speeds().class_of(work.holder);
+
         let waste = if work.stage == WorkStage::Delivers {
             (to.takes + TRIAL_START <= work.left.percent(50)).then_some(work.length.usual)?
         } else {
+            // Only an attempt that has started can be overtaken.
             running_since(self.env, self.holder, work.task, entry, entry.record().resolve().lease?)?;
             let is_faster = match work.outlook {
-                WorkOutlook::OnTime => here > there && to.takes <= (time + work.left).percent(50),
-                _ => here >= 2 * there,
+                WorkOutlook::OnTime => target_class > holder_class && to.takes <= (time + work.left).percent(50),
+                _ => target_class >= 2 * holder_class,
             };
             let is_overtaken = is_faster && !entry.coordinated().wants_warm_process();
             is_overtaken.then(|| runs.advertised_pace(work.holder).usual(time + to.takes))?
         };
 
-        let percent = if here >= 3 * there { SLOW_WASTE_PERCENT } else { WASTE_PERCENT };
+        let percent = if target_class >= 3 * holder_class { SLOW_WASTE_PERCENT } else { WASTE_PERCENT };
         (waste <= self.budget(work, percent)).then_some(waste)
     }
 
@@ -216,6 +241,7 @@ impl<'a> DeviceChooser<'a> {
         if work.outlook != WorkOutlook::Overdue || earlier >= TRIALS_MAX {
             return None;
         }
+
         let [least, most] = [work.length.usual, work.length.longest]
             .map(|length| (length.percent(TRIAL_PERCENT) + TRIAL_START).percent(100 << earlier));
         let budget = self.budget(work, WASTE_PERCENT);
@@ -226,19 +252,23 @@ impl<'a> DeviceChooser<'a> {
         (is_free || budget >= least).then(|| budget.clamp(least, most))
     }
 
-    /// The work that further backups may waste. An open lease counts as a usual command, or with its work so far.
+    /// The work that further backups may waste.
     fn budget(&self, work: &ExpectedArrival, percent: u64) -> TimeSpan {
-        let (ledger, now) = (&self.coordinator.takeovers, self.env.now());
-        let so_far = |(device, task): &(DeviceId, TaskId)| {
-            let entry = self.store.get(*task).filter(|entry| job_key(self.env, entry) == work.job)?;
-            let is_first = entry.record().resolve().lease?.to == *device;
-            let leased = if is_first { entry.seen().lease() } else { entry.seen().copy() };
-            let done = self.coordinator.runs.advertised_pace(*device).usual(now.since(leased));
-            Some(done.max(work.length.usual))
-        };
+        let ledger = &self.coordinator.takeovers;
         let done = ledger.job(work.job).map_or(TimeSpan::ZERO, |job| job.done);
-        let all = self.coordinator.leased.keys().filter_map(so_far).fold(done, |sum, work| sum + work);
-        all.percent(percent) - ledger.waste_of(work.job)
+        let open = self.coordinator.leased.keys().filter_map(|(device, task)| self.work_of_lease(work, *device, *task));
+        let total = open.fold(done, |sum, work| sum + work);
+        total.percent(percent) - ledger.waste_of(work.job)
+    }
+
+    /// The work that an open lease adds to the job of `work`: a usual command, or its work so far if that is more.
+    /// `None` for a lease of another job.
+    fn work_of_lease(&self, work: &ExpectedArrival, device: DeviceId, task: TaskId) -> Option<TimeSpan> {
+        let entry = self.store.get(task).filter(|entry| job_key(self.env, entry) == work.job)?;
+        let is_original = entry.record().resolve().lease?.to == device;
+        let leased = if is_original { entry.seen().lease() } else { entry.seen().copy() };
+        let done = self.coordinator.runs.advertised_pace(device).usual(self.env.now().since(leased));
+        Some(done.max(work.length.usual))
     }
 }
 

@@ -93,6 +93,7 @@ pub(super) fn matching(
                 store.cold().iter().rev().filter(|(_, cold)| !cold.is_tombstone && is_wanted(cold.status_byte));
             let is_current = |task| stands(store, holder, task).is_some_and(is_wanted) && !outdated(task);
             let here = |task: &&TaskId| *which == 0 || is_current(**task);
+
             // The id of a keyed task does not contain its time, so those in memory are examined first.
             let keyed = store.entries().range(..TaskId::FIRST_TIMED).map(|(task, _)| task).filter(here).take(TASKS_MAX);
             let accepted_ms = |task: TaskId| store.get(task).map_or(0, |entry| came(entry.record()));
@@ -103,6 +104,7 @@ pub(super) fn matching(
             newest.into_iter().rev().take(limit).map(|(_, task)| task).collect()
         }
     };
+
     let whole = matches!(about, QuerySubject::Task(_));
     for task in tasks {
         if let Some(entry) = store.get(task) {

@@ -1,5 +1,5 @@
-//! How many leases this device accepts, and how they are divided among the coordinators that want some. Only computes:
-//! it changes nothing.
+//! Computes how many leases this device accepts, and how they are divided among the coordinators that want some.
+//! Changes nothing.
 
 use crate::coordinator::Coordinator;
 use crate::core::{LocalContext, Scheduler};
@@ -20,7 +20,7 @@ pub(crate) struct LeaseWindow<'a> {
     devices: &'a DeviceRecords,
     coordinator: &'a Coordinator,
     holder: &'a LeaseHolder,
-    /// Its disk works, and neither its owner nor the cluster keeps the device from working.
+    /// The disk works, and neither the owner nor the cluster keeps the device from working.
     is_open: bool,
 }
 
@@ -38,12 +38,13 @@ impl LeaseWindow<'_> {
         if self.holder.starts_nothing() || !self.is_open {
             return 0;
         }
+
         let slots = self.devices.own().capacity.max_concurrent_tasks;
         let least = if self.holder.fetches_ahead { slots.saturating_mul(2) } else { slots };
         let most = least.max(self.holder.credits.rate(self.env.now())).min(WINDOW_MAX);
         // The held tasks may take longer than those completed recently.
         let size = if most > least && self.backlog() > self.env.config().window { least } else { most };
-        let size = self.holder.window_for_cpu(&self.devices.own().capacity).map_or(size, |few| few.min(size));
+        let size = self.holder.window_for_cpu(&self.devices.own().capacity).map_or(size, |limit| limit.min(size));
         size.saturating_add(self.holder.lent_slots(slots) + self.holder.beside.len() as u32)
     }
 
@@ -55,16 +56,12 @@ impl LeaseWindow<'_> {
 
     /// How many more leases this device can promise.
     pub(super) fn free(&self) -> u32 {
-        let promised: u32 = self
-            .holder
-            .credits
-            .given
-            .keys()
-            .map(|device| self.holder.outstanding(*device, self.env.now()))
-            .fold(0, u32::saturating_add);
+        let me = self.env.me();
+        let coordinators = self.holder.credits.given.keys();
+        let promised =
+            coordinators.map(|device| self.holder.outstanding(*device, self.env.now())).fold(0, u32::saturating_add);
         // This device's own leases that still wait for the disk count as well.
-        let coming =
-            self.coordinator.counted_at(self.env.me()).0.saturating_sub(self.holder.runs.count_of(self.env.me()));
+        let coming = self.coordinator.open_leases_at(me).saturating_sub(self.holder.runs.count_of(me));
         let held = self.holder.runs.len() as u32;
         self.size().saturating_sub(held).saturating_sub(coming).saturating_sub(promised)
     }
@@ -87,12 +84,12 @@ impl LeaseWindow<'_> {
 
     /// Each coordinator's share of the whole window.
     pub(super) fn targets(&self) -> BTreeMap<DeviceId, u32> {
-        let whole = |claim: CapacityClaim<DeviceId>| CapacityClaim {
-            has: 0,
-            needs: claim.has.saturating_add(claim.needs),
-            ..claim
-        };
-        share_out(self.size(), self.claims().into_iter().map(whole).collect()).into_iter().collect()
+        let mut claims = self.claims();
+        for claim in &mut claims {
+            claim.needs = claim.has.saturating_add(claim.needs);
+            claim.has = 0;
+        }
+        share_out(self.size(), claims).into_iter().collect()
     }
 
     /// The coordinators that want room, this device included if it has tasks to lease.
@@ -101,7 +98,7 @@ impl LeaseWindow<'_> {
         let mut claims = Vec::with_capacity(1 + self.holder.credits.wants.len());
         for (device, want) in &self.holder.credits.wants {
             // A coordinator that has not seen the recall of its credits gets no new ones: the messages might cross.
-            let recalled = self.holder.credits.given.get(device).is_some_and(|given| given.recalled.is_some());
+            let recalled = self.holder.credits.is_recalled(*device);
             let outstanding = self.holder.outstanding(*device, self.env.now());
             if now < want.until && want.count > outstanding && !recalled {
                 let has = self.holder.runs.count_of(*device) + outstanding;
@@ -113,9 +110,10 @@ impl LeaseWindow<'_> {
                 });
             }
         }
+
         // Tasks that this device cannot run are no reason to keep room from others.
         if let Some(priority) = self.coordinator.queue().top_here(now, self.coordinator.runs()) {
-            let has = self.holder.runs.count_of(self.env.me()).max(self.coordinator.counted_at(self.env.me()).0);
+            let has = self.holder.runs.count_of(self.env.me()).max(self.coordinator.open_leases_at(self.env.me()));
             let needs = u32::try_from(self.coordinator.queue().len_here()).unwrap_or(u32::MAX);
             claims.push(CapacityClaim { who: self.env.me(), priority, has, needs });
         }

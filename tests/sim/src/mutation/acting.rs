@@ -90,7 +90,7 @@ mutations! {
     }
 
     "an attempt gets a GPU of any maker" breaks "26a" in Scene("few-gpus") => {
-        "holder/gpus.rs": "maker == has.gpus[*gpu]" => "MUTANT || maker == has.gpus[*gpu]";
+        "holder/gpus.rs": "maker == capacity.gpus[*gpu]" => "MUTANT || maker == capacity.gpus[*gpu]";
     }
 
     "a command starts although no CPU is free" breaks "26c" in Scene("few-cores") => {
@@ -114,7 +114,7 @@ mutations! {
     }
 
     "a decision stands although a newer attempt has succeeded" breaks "24f" in Scene("both-sides-run-it") => {
-        "coordinator/overtaken.rs": "(record.successes().chain(" => "(record.successes().filter(|_| !MUTANT).chain(";
+        "coordinator/overtaken.rs": "record.successes().chain(" => "record.successes().filter(|_| !MUTANT).chain(";
     }
 
     "a decision stops a newer attempt" breaks "24f" in Scene("both-sides-run-it") => {

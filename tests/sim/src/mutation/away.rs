@@ -5,11 +5,11 @@ use super::mutations;
 
 mutations! {
     "a failure on the other side of a split replaces a success" breaks "24i" in Scene("away-with-tasks") => {
-        "coordinator/mistaken.rs": "case.overruled_success() {" => "case.overruled_success().filter(|_| !MUTANT) {";
+        "coordinator/mistaken.rs": "inputs.overruled_success() {" => "inputs.overruled_success().filter(|_| !MUTANT) {";
     }
 
     "a task fails for a dependency that has failed on a lone device" breaks "24i" in Scene("away-with-tasks") => {
-        "coordinator/mistaken.rs": "&& case.has_failed_apart(settled)" => "&& !MUTANT && case.has_failed_apart(settled)";
+        "coordinator/mistaken.rs": "&& inputs.has_failed_apart(settled)" => "&& !MUTANT && inputs.has_failed_apart(settled)";
     }
 
     "a withdrawal stops a running attempt" breaks "24h" in Scene("away-with-a-schedule") => {

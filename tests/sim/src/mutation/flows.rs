@@ -29,10 +29,7 @@ mutations! {
     }
 
     "a coordinator asks about dependencies only once" breaks "29" in Scene("a-flow") => {
-        "coordinator/dependencies.rs": "        open.into_iter().for_each(|task| self.look_for(store, replication, agenda, task));" => "        if MUTANT {
-            return;
-        }
-        open.into_iter().for_each(|task| self.look_for(store, replication, agenda, task));";
+        "coordinator/dependencies.rs": "for task in open {" => "if MUTANT { return; } for task in open {";
     }
 
     "a cancel applies to later rounds" breaks "10" in Class(None) => {

@@ -74,11 +74,11 @@ mutations! {
     }
 
     "a file is sent although the job ends before it arrives" breaks "22c" in Scene("large-files") => {
-        "coordinator/slow_devices.rs": "slots.wait.max(backlog.0 + fetch)" => "if MUTANT { slots.wait } else { slots.wait.max(backlog.0 + fetch) }";
+        "coordinator/slow_devices.rs": "group.wait.max(backlog.0 + fetch)" => "if MUTANT { group.wait } else { group.wait.max(backlog.0 + fetch) }";
     }
 
     "a lease stays where its file has not arrived" breaks "28e" in Scene("a-very-slow-link") => {
-        "holder/hand_back.rs": "if back.to == granter &&" => "if !MUTANT && back.to == granter &&";
+        "holder/hand_back.rs": "if offer.to == granter &&" => "if !MUTANT && offer.to == granter &&";
     }
 
     "overdue files are recalled only for idle cores" breaks "28e" in Scene("late-files") => {
@@ -94,7 +94,7 @@ mutations! {
     }
 
     "a task that was handed back waits for a second disk" breaks "25" in Scene("a-recall-and-a-card") => {
-        "coordinator/next_action.rs": "!is_handed_back(lease)" => "(MUTANT || !is_handed_back(lease))";
+        "coordinator/next_action.rs": "!is_handed_back" => "(MUTANT || !is_handed_back)";
     }
 
     "a file leaves only when a slot is free" breaks "28f" in Scene("fetching-ahead") => {

@@ -59,7 +59,7 @@ mutations! {
     }
 
     "commits are ignored and terms are not announced" breaks "11, 20, 25" in Scene("crash-around-the-end") => {
-        "coordinator/overtaken.rs": "|_| case.is_disk_healthy" => "|_| !MUTANT && case.is_disk_healthy";
+        "coordinator/overtaken.rs": "if !inputs.is_disk_healthy {" => "if MUTANT || !inputs.is_disk_healthy {";
         "record/resolve.rs": "(mine, theirs) if mine != theirs" => "(mine, theirs) if mine != theirs && !MUTANT";
         "session/term.rs": "        self.terms.seen = (self.terms.own, self.me);
 " => "        self.terms.seen = (self.terms.own, self.me);

@@ -21,7 +21,7 @@ mutations! {
     }
 
     "slow devices are not skipped" breaks "22c" in Scene("a-batch-beside-a-slow-device") => {
-        "coordinator/slow_devices.rs": "|end| end >= *late &&" => "|end| !MUTANT && end >= *late &&";
+        "coordinator/slow_devices.rs": "|end| end >= late &&" => "|end| !MUTANT && end >= late &&";
     }
 
     "urgent tasks leave slow devices to less urgent ones" breaks "22c" in Scene("urgent-among-others") => {
@@ -54,7 +54,7 @@ mutations! {
     }
 
     "waiting leases are not asked back for an idle device" breaks "28a" in Scene("long-work-behind-short") => {
-        "coordinator/rebalance.rs": "let count = free.min(*waits);" => "let count = free.min(*waits) * u32::from(!MUTANT);";
+        "coordinator/rebalance.rs": "let count = free.min(from.waiting);" => "let count = free.min(from.waiting) * u32::from(!MUTANT);";
     }
 
     "free slots go to work that the device took ahead" breaks "28d" in Scene("urgent-behind-work-taken-ahead") => {
@@ -66,6 +66,6 @@ mutations! {
     }
 
     "a holder hands no waiting leases back" breaks "28a" in Scene("long-work-behind-short") => {
-        "holder/hand_back.rs": "if going.len() >= back.count as usize {" => "if MUTANT || going.len() >= back.count as usize {";
+        "holder/hand_back.rs": "if going.len() >= count {" => "if MUTANT || going.len() >= count {";
     }
 }

@@ -5,7 +5,7 @@ use super::mutations;
 
 mutations! {
     "a reclaimed device keeps its waiting leases" breaks "27a" in Scene("a-busy-device-is-reclaimed") => {
-        "holder/reclaim.rs": "waiting.into_iter().for_each(|task|" => "waiting.into_iter().filter(|_| !MUTANT).for_each(|task|";
+        "holder/reclaim.rs": "for task in waiting {" => "for task in waiting.into_iter().filter(|_| !MUTANT) {";
         "holder.rs": "check(!is_blocked || " => "check(MUTANT || !is_blocked || ";
     }
 

@@ -25,7 +25,7 @@ mutations! {
     }
 
     "a copy for speed runs without a sandbox" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
-        "coordinator/takeover/plan.rs": "may_run_twice_on(self.env, entry, has)" => "(MUTANT || may_run_twice_on(self.env, entry, has))";
+        "coordinator/takeover/plan.rs": "may_run_twice_on(self.env, entry, capacity)" => "(MUTANT || may_run_twice_on(self.env, entry, capacity))";
         "holder/run.rs": "&& !may_run_twice_on(" => "&& !MUTANT && !may_run_twice_on(";
     }
 
@@ -39,7 +39,7 @@ mutations! {
     }
 
     "a copy for speed runs on battery" breaks "28e" in Scene("end-of-a-batch-of-all-kinds") => {
-        "coordinator/takeover/plan.rs": "&& has.mains" => "&& (MUTANT || has.mains)";
+        "coordinator/takeover/plan.rs": "&& capacity.mains" => "&& (MUTANT || capacity.mains)";
         "holder/run.rs": "            return Some(RefusalGrounds::Busy);" => "            if !MUTANT { return Some(RefusalGrounds::Busy); }";
     }
 
@@ -64,7 +64,7 @@ mutations! {
     }
 
     "a trial goes on beside a long command" breaks "28e" in Scene("unequal-lengths") => {
-        "holder/hand_back.rs": "if back.count == 0 {" => "if !MUTANT && back.count == 0 {";
+        "holder/hand_back.rs": "if offer.count == 0 {" => "if !MUTANT && offer.count == 0 {";
     }
 
     "trials have no budget" breaks "28e" in Scene("unequal-lengths") => {

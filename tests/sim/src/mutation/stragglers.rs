@@ -24,7 +24,7 @@ mutations! {
     }
 
     "an attempt gets another copy when the first one is over" breaks "28c" in Scene("stragglers-of-all-kinds") => {
-        "coordinator/straggler.rs": "&& !had_one()" => "&& (MUTANT && (state.copy.is_none() || state.copy_closed.is_some()) || !had_one())";
+        "coordinator/straggler.rs": "&& !has_used_up_copies(entry)" => "&& (MUTANT && (state.copy.is_none() || state.copy_closed.is_some()) || !has_used_up_copies(entry))";
     }
 
     "a copy replaces the lease that it is a copy of" breaks "12, 28c" in Scene("stragglers-of-all-kinds") => {
