@@ -26,26 +26,32 @@ use crate::{
     stats::{NetworkCounters, NetworkStats},
 };
 
-/// Requests for streams among the commands that wait for the network task.
+/// Limit on the stream requests in the network task's command queue.
 const OPENING_MAX: usize = 64;
 
-/// Addresses kept of nodes that rejected this one.
+/// Limit on the remembered addresses of nodes that rejected this node.
 const REJECTED_MAX: usize = 8;
 
-/// Paths that are probed on request.
+/// Limit on the paths that one call of [`NetworkClient::probe_paths`] probes.
 const PROBED_MAX: usize = 16;
+
+/// The sending end of a running link.
+struct LinkHandle {
+    queue: SendQueue,
+    address: Multiaddr,
+}
 
 /// State shared by the handles and the network task.
 pub(crate) struct NetworkShared {
-    links: RwLock<BTreeMap<PeerId, (SendQueue, Multiaddr)>>,
+    links: RwLock<BTreeMap<PeerId, LinkHandle>>,
     pub(crate) counters: NetworkCounters,
     pub(crate) paths: Arc<LocalPaths>,
     pub(crate) multicast: RwLock<MulticastStatus>,
-    /// Addresses of nodes that do not let this one in, until a node does.
+    /// The addresses of nodes that rejected this node. Any new link clears them.
     rejected_by: RwLock<BTreeSet<Multiaddr>>,
-    /// The peers with which the proof of membership failed, whichever side dialled, until they are linked.
+    /// The peers with which the membership proof failed, whichever side dialled. A link to a peer removes its entry.
     outsiders: RwLock<BTreeSet<PeerId>>,
-    /// The version that each member named last.
+    /// The version that each member reported most recently.
     versions: RwLock<BTreeMap<PeerId, String>>,
     peers_max: usize,
     frame_bytes_max: usize,
@@ -68,34 +74,34 @@ impl NetworkShared {
         }
     }
 
-    pub(crate) fn rejected(&self, by: Multiaddr) {
-        let mut all = unpoisoned(self.rejected_by.write());
-        if all.len() < REJECTED_MAX {
-            all.insert(by);
+    pub(crate) fn record_rejection(&self, address: Multiaddr) {
+        let mut rejected_by = unpoisoned(self.rejected_by.write());
+        if rejected_by.len() < REJECTED_MAX {
+            rejected_by.insert(address);
         }
     }
 
-    pub(crate) fn met_outsider(&self, peer: PeerId) {
-        let mut all = unpoisoned(self.outsiders.write());
-        if all.len() >= self.peers_max {
-            all.pop_first();
+    pub(crate) fn record_outsider(&self, peer: PeerId) {
+        let mut outsiders = unpoisoned(self.outsiders.write());
+        if outsiders.len() >= self.peers_max {
+            outsiders.pop_first();
         }
-        all.insert(peer);
+        outsiders.insert(peer);
     }
 
-    /// Notes a member's version. Returns whether it is news.
-    pub(crate) fn identified(&self, peer: PeerId, version: String) -> bool {
-        let mut all = unpoisoned(self.versions.write());
-        if all.len() >= self.peers_max && !all.contains_key(&peer) {
-            all.pop_first();
+    /// Records a member's version. Returns whether the version is new or has changed.
+    pub(crate) fn record_version(&self, peer: PeerId, version: String) -> bool {
+        let mut versions = unpoisoned(self.versions.write());
+        if versions.len() >= self.peers_max && !versions.contains_key(&peer) {
+            versions.pop_first();
         }
-        all.insert(peer, version.clone()) != Some(version)
+        versions.insert(peer, version.clone()) != Some(version)
     }
 
     pub(crate) fn link(&self, peer: PeerId, queue: SendQueue, address: Multiaddr) {
         unpoisoned(self.rejected_by.write()).clear();
         unpoisoned(self.outsiders.write()).remove(&peer);
-        unpoisoned(self.links.write()).insert(peer, (queue, address));
+        unpoisoned(self.links.write()).insert(peer, LinkHandle { queue, address });
     }
 
     pub(crate) fn unlink(&self, peer: &PeerId) {
@@ -141,7 +147,7 @@ impl NetworkClient {
         self.queue(to, frame.into(), SendQueue::push)
     }
 
-    /// The same for a frame that the peer answers at once. If it does not, its link may be broken: see
+    /// Like [`Self::send`], for a frame that the peer answers at once. Without an answer, the link may be broken: see
     /// [`NetworkLimits::silence_max`](crate::config::NetworkLimits::silence_max).
     ///
     /// # Errors
@@ -160,7 +166,8 @@ impl NetworkClient {
             return Err(SendError::TooLarge);
         }
         let links = unpoisoned(self.shared.links.read());
-        push(&links.get(&to).ok_or(SendError::NotConnected)?.0, frame)
+        let link = links.get(&to).ok_or(SendError::NotConnected)?;
+        push(&link.queue, frame)
     }
 
     /// Publishes to all members, best effort: the message is lost without notice when nobody is connected or a queue
@@ -187,9 +194,9 @@ impl NetworkClient {
         self.command(NetworkCommand::Dial(address))
     }
 
-    /// Connects to members that this node cannot reach itself through `via`, which is linked to them: those for which
-    /// `wanted` returns true. Direct attempts go on, and a direct connection replaces one through a relay. Nothing
-    /// happens if `via` runs a version that does not relay.
+    /// Uses the member `via` as a relay to members that this node cannot reach directly. Only members that are linked
+    /// to `via`, and for which `wanted` returns true, are dialled. Direct attempts continue, and a direct connection
+    /// replaces a relayed one. Nothing happens if `via` runs a version that does not relay.
     ///
     /// # Errors
     /// See [`CommandError`].
@@ -239,23 +246,23 @@ impl NetworkClient {
         self.membership.changes()
     }
 
-    /// Adds statements that this device has signed, or its user has given it. They act at once.
+    /// Adds statements that this device has signed or that its user has supplied. They take effect at once.
     pub fn add_statements(&self, statements: Vec<SignedStatement>) {
-        self.membership.learn(statements);
+        self.membership.merge_statements(statements);
     }
 
-    /// Hears statements that a member has sent; returns whether that device belongs to the cluster.
-    pub fn hear_statements(&self, from: PeerId, told: &[u8]) -> bool {
-        self.membership.hear(&from, told)
+    /// Merges encoded statements that a member has sent. Returns whether the sender belongs to the cluster.
+    pub fn hear_statements(&self, from: PeerId, encoded: &[u8]) -> bool {
+        self.membership.merge_received(&from, encoded)
     }
 
-    /// All statements, for another device's [`NetworkClient::hear_statements`].
+    /// Encodes all statements for another device's [`NetworkClient::hear_statements`].
     #[must_use]
     pub fn tell_statements(&self) -> Vec<u8> {
-        self.membership.tell_all()
+        self.membership.encode_statements()
     }
 
-    /// Agrees that the cluster is certified with this root key; from then on, this device listens to it.
+    /// Agrees to certify the cluster with this root key. From then on, this device accepts statements under that key.
     pub fn promise(&self, root: VerificationKey) {
         self.membership.promise(root);
     }
@@ -271,13 +278,13 @@ impl NetworkClient {
         self.membership.certify(statements)
     }
 
-    /// Opens an invitation: a device that knows these words can ask this one for a ticket. Ends the invitation before.
+    /// Opens an invitation and ends the previous one. A device that knows the words can ask this device for a ticket.
     #[must_use]
     pub fn invite(&self, words: String) -> JoinRequests {
-        let guests = self.membership.invite(words);
+        let requests = self.membership.invite(words);
         // If the queue is full, another command wakes the network task.
         let _ = self.command(NetworkCommand::Invited);
-        guests
+        requests
     }
 
     /// The peers that are linked now.
@@ -286,7 +293,7 @@ impl NetworkClient {
         unpoisoned(self.shared.links.read()).keys().copied().collect()
     }
 
-    /// The version that a member named last, such as `0.2.0`. A
+    /// The version that a member reported most recently, such as `0.2.0`. A
     /// [`NetworkEvent::Addresses`](crate::NetworkEvent::Addresses) follows when it becomes known or changes.
     #[must_use]
     pub fn version(&self, peer: &PeerId) -> Option<String> {
@@ -297,7 +304,8 @@ impl NetworkClient {
     #[must_use]
     pub fn address(&self, peer: &PeerId) -> Option<Multiaddr> {
         let links = unpoisoned(self.shared.links.read());
-        links.get(peer).map(|(_, address)| address.clone()).filter(|address| !relay::is_relayed(address))
+        let address = &links.get(peer)?.address;
+        if relay::is_relayed(address) { None } else { Some(address.clone()) }
     }
 
     /// Opens a separate stream to a linked peer, for data that is too large for a frame and must not delay any. The
@@ -308,17 +316,17 @@ impl NetworkClient {
     /// See [`OpenStreamError`].
     pub async fn open(&self, peer: PeerId) -> Result<Stream, OpenStreamError> {
         let (answer, answered) = oneshot::channel();
-        let turn = Arc::clone(&self.opening).acquire_owned().await.map_err(|_| OpenStreamError::Closed)?;
-        self.commands.send(NetworkCommand::Open(peer, answer, turn)).await.map_err(|_| OpenStreamError::Closed)?;
+        let permit = Arc::clone(&self.opening).acquire_owned().await.map_err(|_| OpenStreamError::Closed)?;
+        self.commands.send(NetworkCommand::Open(peer, answer, permit)).await.map_err(|_| OpenStreamError::Closed)?;
         answered.await.unwrap_or(Err(OpenStreamError::NotConnected))
     }
 
-    /// Keeps the connection of the peer's link open, should the link move to a better path, until the result is dropped.
-    /// For streams that cannot be resumed.
+    /// Keeps the link's current connection open until the result is dropped, even if the link moves to a better path.
+    /// Streams that cannot be resumed need this.
     #[doc(hidden)]
     #[must_use]
     pub fn hold(&self, peer: &PeerId) -> Option<Arc<()>> {
-        unpoisoned(self.shared.links.read()).get(peer).map(|(queue, _)| queue.holds.clone())
+        unpoisoned(self.shared.links.read()).get(peer).map(|link| link.queue.holds.clone())
     }
 
     /// Whether the path to a linked peer is known to drop large packets.
@@ -334,11 +342,12 @@ impl NetworkClient {
     pub async fn probe_paths(&self) -> BTreeSet<IpAddr> {
         let (answer, answered) = oneshot::channel();
         // A failure drops the sender.
-        let _ = self.command(NetworkCommand::Ports(answer));
-        let ports = answered.await.unwrap_or_default();
+        let _ = self.command(NetworkCommand::ListenAddresses(answer));
+        let sockets = answered.await.unwrap_or_default();
+
         let narrow = &self.shared.paths.narrow;
-        let remote = ports.into_iter().filter(|port| !port.ip().is_loopback());
-        futures::future::join_all(remote.take(PROBED_MAX).map(|port| narrow.check(port))).await;
+        let remote = sockets.into_iter().filter(|socket| !socket.ip().is_loopback());
+        futures::future::join_all(remote.take(PROBED_MAX).map(|socket| narrow.check(socket))).await;
         narrow.hosts()
     }
 
@@ -352,10 +361,11 @@ impl NetworkClient {
     #[must_use]
     pub fn stats(&self) -> NetworkStats {
         let links = unpoisoned(self.shared.links.read());
-        self.shared.counters.snapshot(links.iter().map(|(peer, (queue, _))| (*peer, queue.stats())).collect())
+        let peers = links.iter().map(|(peer, link)| (*peer, link.queue.stats())).collect();
+        self.shared.counters.snapshot(peers)
     }
 
-    /// Whether multicast DNS works, and which peers it names now.
+    /// Whether multicast DNS works, and which peers it currently sees.
     #[must_use]
     pub fn multicast(&self) -> MulticastStatus {
         unpoisoned(self.shared.multicast.read()).clone()
@@ -375,7 +385,7 @@ impl NetworkClient {
         unpoisoned(self.shared.outsiders.read()).clone()
     }
 
-    /// Sends what is queued (for up to half a second), says goodbye and ends the network.
+    /// Sends what is queued (for up to half a second), closes the connections and ends the network.
     pub async fn shutdown(self) {
         let (done, finished) = oneshot::channel();
         if self.commands.send(NetworkCommand::Shutdown(done)).await.is_ok() {

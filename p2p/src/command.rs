@@ -11,12 +11,12 @@ use crate::relay::PeerPredicate;
 #[derive(Debug)]
 pub(crate) enum NetworkCommand {
     Gossip(Bytes),
-    /// The permit lets the next request follow.
+    /// Opens a stream. Dropping the permit lets the next request into the queue.
     Open(PeerId, exchange::StreamReplySender, OwnedSemaphorePermit),
     Dial(Multiaddr),
     Relay(PeerId, PeerPredicate),
-    /// Asks for the ports of the peers with a direct link.
-    Ports(oneshot::Sender<Vec<std::net::SocketAddr>>),
+    /// Asks for the listening addresses of the peers with a direct link.
+    ListenAddresses(oneshot::Sender<Vec<std::net::SocketAddr>>),
     Reset(PeerId),
     Revoke(PeerId),
     Allow(PeerId),

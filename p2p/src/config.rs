@@ -21,14 +21,14 @@ pub struct NetworkConfig {
     /// Addresses to start from (`--peer`), with or without `/p2p/<id>`. A name (`/dns/…`) is looked up for each
     /// attempt.
     pub peers: Vec<Multiaddr>,
-    /// Members known from an earlier run, most useful address first. An entry for this node has its own former
-    /// addresses, where members are looked for, too.
+    /// Members known from an earlier run, most useful address first. An entry for this node holds its own former
+    /// addresses; the node also looks for members there.
     pub known: Vec<(PeerId, Vec<Multiaddr>)>,
     /// Expelled members: refused like outsiders. At most [`NetworkLimits::revoked_max`] are kept.
     pub revoked: Vec<PeerId>,
     /// The statements of a certified cluster; `None` if the secret alone makes a member.
     pub statements: Option<StatementSet>,
-    /// The root key to which this device has agreed, before it has heard that the cluster is certified.
+    /// The root key to which this device has agreed, before it has learned that the cluster is certified.
     pub promised: Option<VerificationKey>,
     /// Look for members by multicast DNS on the local network.
     pub mdns: bool,
@@ -40,11 +40,11 @@ impl NetworkConfig {
     /// Defaults for everything but identity and cluster.
     #[must_use]
     pub fn new(keypair: Keypair, secret: ClusterSecret) -> Self {
-        let any = |address: &str| address.parse::<Multiaddr>().ok();
+        let parse = |address: &str| address.parse::<Multiaddr>().ok();
         Self {
             keypair,
             secret,
-            listen: ["/ip4/0.0.0.0/tcp/0", "/ip6/::/tcp/0"].into_iter().filter_map(any).collect(),
+            listen: ["/ip4/0.0.0.0/tcp/0", "/ip6/::/tcp/0"].into_iter().filter_map(parse).collect(),
             peers: Vec::new(),
             known: Vec::new(),
             revoked: Vec::new(),
@@ -85,14 +85,14 @@ pub struct NetworkLimits {
     /// Revoked peers remembered. Default 1,024.
     pub revoked_max: usize,
     /// Time for an outgoing attempt, from the first packet to a usable connection. Default 3 s. While a large
-    /// cluster gathers, a host that has accepted the connection gets ten times as long.
+    /// cluster forms, a host that has accepted the connection gets ten times as long.
     pub dial_timeout: Duration,
-    /// A peer from which nothing arrives for this long after [`NetworkClient::ask`](crate::NetworkClient::ask) is
-    /// connected to anew, beside its link, which may be waiting to repeat a lost packet. Default `None`: peers need not
-    /// answer.
+    /// If nothing arrives from a peer for this long after [`NetworkClient::ask`](crate::NetworkClient::ask), the node
+    /// opens a second connection to it, because the first may be waiting to retransmit a lost packet. Default `None`:
+    /// peers need not answer.
     pub silence_max: Option<Duration>,
     /// Time for the whole handshake of an incoming connection. Default 5 s; ten times as long while a large cluster
-    /// gathers.
+    /// forms.
     pub handshake_timeout: Duration,
     /// First pause before trying to reach a peer again; doubles up to [`NetworkLimits::redial_max`]. Default 0.2 s.
     pub redial_first: Duration,

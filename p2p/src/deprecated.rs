@@ -1,4 +1,4 @@
-//! The names of earlier releases that have changed since.
+//! Deprecated aliases, so that code written for earlier releases still compiles.
 #![expect(missing_docs, reason = "each note names the item that has the documentation")]
 
 // A type alias would not do for these: it cannot build a tuple struct or import variants.

@@ -1,5 +1,5 @@
-//! Finds members: multicast DNS on the local network, lookups through members (their lists, Kademlia), and the addresses worth
-//! keeping.
+//! Finds members by multicast DNS on the local network and by lookups through other members (their member lists, and
+//! Kademlia), and decides which addresses to keep.
 //!
 //! Discovery never declares a connected peer gone; only the connection itself can show that.
 
@@ -24,8 +24,8 @@ const SETTLE_TIME: Duration = Duration::from_millis(300);
 const SECOND_LOOKUP_PAUSE: Duration = Duration::from_secs(3);
 /// Lookups under way at one time.
 const QUERIES_MAX: usize = 4;
-/// So many members make the pause between two lookups longer by [`SETTLE_TIME`]: every link to a new member is a
-/// reason for the next.
+/// The minimum pause between two lookups grows by [`SETTLE_TIME`] for each group of this many members, because every
+/// link to a new member triggers another lookup.
 const MEMBERS_PER_STEP: usize = 8;
 
 /// Schedules lookups. No I/O and no clock.
@@ -42,9 +42,9 @@ impl LookupSchedule {
         Self { interval, due: None, last: None, second_lookup: false, running: HashSet::new() }
     }
 
-    /// A new member is connected, one of `members`; it may know others.
+    /// Schedules a lookup after a new link, because the new member may know others. `members` includes that member.
     pub(crate) fn linked(&mut self, members: usize, now: Instant) {
-        let soon = self.last.map_or(now, |last| now.max(last + Self::pause(members))) + SETTLE_TIME;
+        let soon = self.last.map_or(now, |last| now.max(last + Self::min_pause(members))) + SETTLE_TIME;
         self.due = Some(self.due.map_or(soon, |due| due.min(soon)));
         self.second_lookup = true;
     }
@@ -54,17 +54,20 @@ impl LookupSchedule {
         if self.due.is_none_or(|due| due > now) {
             return false;
         }
-        let again = SECOND_LOOKUP_PAUSE.max(Self::pause(members));
-        // Newcomers look for the others themselves, and a large cluster has many members that look.
-        let regular = self.interval.saturating_mul((members / MEMBERS_PER_STEP).max(1) as u32);
-        let pause = if std::mem::take(&mut self.second_lookup) { again } else { regular };
+
+        let pause = if std::mem::take(&mut self.second_lookup) {
+            SECOND_LOOKUP_PAUSE.max(Self::min_pause(members))
+        } else {
+            // A large cluster needs fewer lookups per node: many members run them, and newcomers run their own.
+            self.interval.saturating_mul((members / MEMBERS_PER_STEP).max(1) as u32)
+        };
         self.due = Some(now + pause);
         self.last = Some(now);
         self.running.len() < QUERIES_MAX
     }
 
     /// Shortest time between two lookups.
-    fn pause(members: usize) -> Duration {
+    fn min_pause(members: usize) -> Duration {
         SETTLE_TIME * (members / MEMBERS_PER_STEP) as u32
     }
 

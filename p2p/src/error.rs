@@ -52,7 +52,7 @@ pub enum OpenStreamError {
     /// The peer refused: it runs an older version, or has too many streams open.
     #[error("refused: {0}")]
     Refused(String),
-    /// No longer reported: the call waits instead.
+    /// Never returned: the call waits while the network is busy.
     #[error("the network is busy")]
     Busy,
     /// The network task has ended.

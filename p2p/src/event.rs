@@ -10,7 +10,7 @@ use libp2p::{Multiaddr, PeerId};
 pub enum NetworkEvent {
     /// Peers can reach this node at this address.
     Listening(Multiaddr),
-    /// This address does not work, or no longer. A configured one is retried automatically.
+    /// This address does not work, or has stopped working. A configured address is retried automatically.
     NotListening {
         /// The address.
         address: Multiaddr,

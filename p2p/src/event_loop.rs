@@ -1,8 +1,8 @@
 //! The task that owns the swarm: handles commands and events of the swarm and the links, and runs due timers.
 //!
-//! Tables without I/O decide ([`link::LinkTable`], [`ReachabilityTable`], [`BootstrapAddresses`], [`LookupSchedule`],
-//! [`ListenerSet`], [`gossip::HeldGossip`]); the submodules feed them and carry out their decisions. Frames do not pass
-//! through here: links put them into the inbox themselves.
+//! The decisions are made by tables without I/O ([`link::LinkTable`], [`ReachabilityTable`], [`BootstrapAddresses`],
+//! [`LookupSchedule`], [`ListenerSet`], [`gossip::HeldGossip`]). The submodules feed these tables and carry out their
+//! decisions. Frames do not pass through the event loop: each link puts its frames into the inbox itself.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -27,7 +27,11 @@ use crate::listeners::ListenerSet;
 use crate::membership::LocalMembership;
 use crate::{
     config::{NetworkConfig, NetworkLimits},
-    discovery::{LookupSchedule, MdnsSuppression, addresses, protocols},
+    discovery::{
+        LookupSchedule, MdnsSuppression,
+        addresses::{self, Loopback},
+        protocols,
+    },
     exchange, gossip,
     link::{
         self,
@@ -51,7 +55,7 @@ const EVENTS_MAX: usize = 4096;
 /// Finished links waiting to be handled; more of them wait for room.
 const ENDED_MAX: usize = 64;
 /// Reports of silent links waiting to be handled; more of them are dropped.
-const HEARD_MAX: usize = 256;
+const ACTIVITY_MAX: usize = 256;
 
 /// The purpose of an outgoing connection attempt.
 enum DialPurpose {
@@ -75,8 +79,8 @@ pub(crate) struct EventLoop {
     running: BTreeMap<PeerId, oneshot::Sender<LinkStopMode>>,
     ended: mpsc::Receiver<LinkEnded>,
     ended_sender: mpsc::Sender<LinkEnded>,
-    heard: mpsc::Receiver<LinkActivity>,
-    heard_sender: mpsc::Sender<LinkActivity>,
+    activity: mpsc::Receiver<LinkActivity>,
+    activity_sender: mpsc::Sender<LinkActivity>,
     renewals: ConnectionRenewals,
     paths: paths::LinkPaths,
     interfaces_changed: watch::Receiver<Vec<LocalAddress>>,
@@ -87,14 +91,14 @@ pub(crate) struct EventLoop {
     /// The last member that was linked since the last lookup.
     newest_link: Option<PeerId>,
     /// `None` if the caller wants no multicast DNS.
-    stand_ins: Option<MdnsSuppression>,
+    mdns_suppression: Option<MdnsSuppression>,
     listeners: ListenerSet,
     gossip: gossip::HeldGossip,
     openings: exchange::PendingOpens,
     incoming: mpsc::Sender<(PeerId, Stream)>,
     relays: relay::server::RelayServer,
     relay_openings: exchange::PendingOpens,
-    asks: mpsc::Receiver<relay::RelayQuery>,
+    relay_queries: mpsc::Receiver<relay::RelayQuery>,
     members_changed: watch::Receiver<u64>,
 }
 
@@ -103,7 +107,7 @@ enum LoopInput {
     Swarm(Box<libp2p::swarm::SwarmEvent<crate::behaviour::NodeBehaviourEvent>>),
     Command(Option<NetworkCommand>),
     Ended(LinkEnded),
-    Heard(LinkActivity),
+    Activity(LinkActivity),
     Relay(relay::RelayQuery),
     Members,
     Interfaces,
@@ -123,7 +127,7 @@ impl EventLoop {
         shared: Arc<NetworkShared>,
         incoming: mpsc::Sender<(PeerId, Stream)>,
         relays: relay::server::RelayServer,
-        asks: mpsc::Receiver<relay::RelayQuery>,
+        relay_queries: mpsc::Receiver<relay::RelayQuery>,
         config: &NetworkConfig,
         now: Instant,
     ) -> Self {
@@ -133,23 +137,9 @@ impl EventLoop {
         interfaces_changed.mark_changed();
 
         let (ended_sender, ended) = mpsc::channel(ENDED_MAX);
-        let (heard_sender, heard) = mpsc::channel(HEARD_MAX);
-        let mut reachability = ReachabilityTable::new(me, config.limits.clone());
-        for (peer, saved) in &config.known {
-            reachability.expect(*peer, now);
-            // Loopback addresses are accepted here: one that was saved belongs to a peer on this host.
-            let names = saved.iter().filter(|address| addresses::is_name(address)).cloned();
-            for address in saved.iter().filter_map(|address| addresses::usable(address, true)).chain(names) {
-                reachability.learn(*peer, address, AddressSource::Saved, now);
-            }
-        }
-
-        let mut bootstrap = BootstrapAddresses::default();
-        for address in &config.peers {
-            if !bootstrap.add(address, now) {
-                tracing::warn!(%address, "too many --peer addresses: this one is ignored");
-            }
-        }
+        let (activity_sender, activity) = mpsc::channel(ACTIVITY_MAX);
+        let reachability = known_peers(me, config, now);
+        let bootstrap = bootstrap_addresses(config, now);
 
         Self {
             swarm,
@@ -163,8 +153,8 @@ impl EventLoop {
             running: BTreeMap::new(),
             ended,
             ended_sender,
-            heard,
-            heard_sender,
+            activity,
+            activity_sender,
             renewals: ConnectionRenewals::default(),
             paths: paths::LinkPaths::new(config.known.clone()),
             interfaces_changed,
@@ -173,14 +163,14 @@ impl EventLoop {
             dials: HashMap::new(),
             lookups: LookupSchedule::new(config.limits.lookup_interval),
             newest_link: None,
-            stand_ins: config.mdns.then(MdnsSuppression::default),
+            mdns_suppression: config.mdns.then(MdnsSuppression::default),
             listeners,
             gossip: gossip::HeldGossip::default(),
             openings: exchange::PendingOpens::default(),
             incoming,
             relays,
             relay_openings: exchange::PendingOpens::default(),
-            asks,
+            relay_queries,
             members_changed,
         }
     }
@@ -198,15 +188,15 @@ impl EventLoop {
 
     pub(crate) async fn run(mut self) {
         loop {
-            self.act(Instant::now());
+            self.run_due(Instant::now());
             let input = self.next().await;
             let now = Instant::now();
             match input {
                 LoopInput::Swarm(event) => self.on_swarm(*event, now),
                 LoopInput::Ended(ended) => self.on_ended(&ended, now),
-                LoopInput::Heard(heard) => self.on_heard(&heard, now),
-                LoopInput::Relay(ask) => self.on_relay_ask(ask, now),
-                LoopInput::Members => self.judge_members(now),
+                LoopInput::Activity(activity) => self.on_activity(&activity, now),
+                LoopInput::Relay(query) => self.on_relay_query(query, now),
+                LoopInput::Members => self.apply_membership_changes(now),
                 LoopInput::Interfaces => self.on_interfaces(now),
                 LoopInput::EventSent | LoopInput::Time => {}
                 LoopInput::Command(Some(NetworkCommand::Shutdown(done))) => {
@@ -223,7 +213,18 @@ impl EventLoop {
 
     async fn next(&mut self) -> LoopInput {
         let deadline = self.deadline();
-        let Self { swarm, commands, ended, heard, inbox, events, asks, members_changed, interfaces_changed, .. } = self;
+        let Self {
+            swarm,
+            commands,
+            ended,
+            activity,
+            inbox,
+            events,
+            relay_queries,
+            members_changed,
+            interfaces_changed,
+            ..
+        } = self;
         let timer = async {
             match deadline {
                 Some(deadline) => sleep_until(deadline.into()).await,
@@ -234,12 +235,12 @@ impl EventLoop {
         tokio::select! {
             event = swarm.select_next_some() => LoopInput::Swarm(Box::new(event)),
             Some(ended) = ended.recv() => LoopInput::Ended(ended),
-            Some(heard) = heard.recv() => LoopInput::Heard(heard),
+            Some(activity) = activity.recv() => LoopInput::Activity(activity),
             command = commands.recv() => LoopInput::Command(command),
-            Some(ask) = asks.recv() => LoopInput::Relay(ask),
+            Some(query) = relay_queries.recv() => LoopInput::Relay(query),
             Ok(()) = members_changed.changed() => LoopInput::Members,
             Ok(()) = interfaces_changed.changed() => LoopInput::Interfaces,
-            slot = inbox.slot(), if !events.is_empty() => match (slot, events.pop_front()) {
+            slot = inbox.reserve_slot(), if !events.is_empty() => match (slot, events.pop_front()) {
                 (Ok(slot), Some(event)) => {
                     slot.send(event);
                     LoopInput::EventSent
@@ -253,11 +254,11 @@ impl EventLoop {
     }
 
     /// Runs everything that is due.
-    fn act(&mut self, now: Instant) {
+    fn run_due(&mut self, now: Instant) {
         self.shared.paths.is_crowded.store(self.reachability.is_crowded(now), Ordering::Relaxed);
         self.listen(now);
         self.dial(now);
-        self.tend_paths(now);
+        self.maintain_paths(now);
         self.look_up(now);
         protocols::end_bootstrap(&mut self.swarm.behaviour_mut().kademlia);
         self.switch_mdns();
@@ -266,11 +267,39 @@ impl EventLoop {
 
     fn deadline(&self) -> Option<Instant> {
         let dials = if self.may_dial() { [self.reachability.deadline(), self.bootstrap.deadline()] } else { [None; 2] };
-        dials
-            .into_iter()
-            .chain([self.listeners.deadline(), self.lookups.deadline(), self.gossip.deadline()])
-            .chain([self.renewals.deadline(), self.paths.deadline()])
-            .flatten()
-            .min()
+        let others = [
+            self.listeners.deadline(),
+            self.lookups.deadline(),
+            self.gossip.deadline(),
+            self.renewals.deadline(),
+            self.paths.deadline(),
+        ];
+        dials.into_iter().chain(others).flatten().min()
     }
+}
+
+/// Builds the reachability table from the members that an earlier run saved.
+fn known_peers(me: PeerId, config: &NetworkConfig, now: Instant) -> ReachabilityTable {
+    let mut reachability = ReachabilityTable::new(me, config.limits.clone());
+    for (peer, saved) in &config.known {
+        reachability.expect(*peer, now);
+
+        // A loopback address was only saved if its peer runs on this host.
+        let numeric = saved.iter().filter_map(|address| addresses::usable(address, Loopback::Allow));
+        let names = saved.iter().filter(|address| addresses::is_name(address)).cloned();
+        for address in numeric.chain(names) {
+            reachability.learn(*peer, address, AddressSource::Saved, now);
+        }
+    }
+    reachability
+}
+
+fn bootstrap_addresses(config: &NetworkConfig, now: Instant) -> BootstrapAddresses {
+    let mut bootstrap = BootstrapAddresses::default();
+    for address in &config.peers {
+        if !bootstrap.add(address, now) {
+            tracing::warn!(%address, "too many --peer addresses: this one is ignored");
+        }
+    }
+    bootstrap
 }

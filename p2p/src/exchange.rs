@@ -61,7 +61,7 @@ impl PendingOpens {
         self.0.entry((peer, connection)).or_default().push_back(answer);
     }
 
-    /// A stream has opened, or failed to open.
+    /// Passes a new stream, or the failure to open one, to the oldest waiting request.
     pub(crate) fn done(&mut self, peer: PeerId, connection: ConnectionId, mut result: Result<Stream, OpenStreamError>) {
         let Some(waiting) = self.0.get_mut(&(peer, connection)) else { return };
         while let Some(answer) = waiting.pop_front() {

@@ -27,8 +27,8 @@ const QUEUE_MAX: usize = 256;
 const ENVELOPE_BYTES: usize = 1024;
 /// How long a message waits for a new neighbour to subscribe.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_millis(1000);
-/// After so long, the subscription of a neighbour counts as lost. The first release says it only on the first of two
-/// connections, which may be the one that is closed.
+/// After this time, a neighbour's subscription counts as lost. A peer of the first release sends its subscription only
+/// on the first of two connections, which may be the one that is closed.
 const SUBSCRIPTION_LOST: Duration = Duration::from_secs(20);
 /// Messages held back at one time.
 pub(crate) const WAITING_MAX: usize = 64;
@@ -68,11 +68,17 @@ pub(crate) fn build(prefix: &str, gossip_bytes_max: usize) -> Result<GossipBehav
     Ok(behaviour)
 }
 
+struct HeldMessage {
+    bytes: Bytes,
+    /// The message is published at this time even if a neighbour has not subscribed.
+    deadline: Instant,
+}
+
 /// Messages held back until the newest neighbours have subscribed. No I/O and no clock.
 #[derive(Default)]
 pub(crate) struct HeldGossip {
-    messages: VecDeque<(Bytes, Instant)>,
-    /// The neighbours that have not subscribed, each with the time at which that counts as lost.
+    messages: VecDeque<HeldMessage>,
+    /// The neighbours that have not subscribed, each with the time at which its subscription counts as lost.
     awaited: BTreeMap<PeerId, Instant>,
     subscribed: BTreeSet<PeerId>,
 }
@@ -83,24 +89,28 @@ impl HeldGossip {
         if self.messages.len() >= WAITING_MAX {
             return Err(message);
         }
-        self.messages.push_back((message, now + SUBSCRIBE_TIMEOUT));
+        self.messages.push_back(HeldMessage { bytes: message, deadline: now + SUBSCRIBE_TIMEOUT });
         Ok(())
     }
 
     /// The next message that may be published.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Bytes> {
-        let &(_, deadline) = self.messages.front()?;
+        let deadline = self.messages.front()?.deadline;
         // Without neighbours there is nothing to wait for: publishing reports the failure.
-        (self.awaited.is_empty() || deadline <= now).then(|| self.messages.pop_front().map(|(message, _)| message))?
+        if !self.awaited.is_empty() && now < deadline {
+            return None;
+        }
+        self.messages.pop_front().map(|message| message.bytes)
     }
 
-    /// The neighbours whose subscription is lost, each once. They would get no gossip as long as they stay connected.
-    pub(crate) fn take_deaf(&mut self, now: Instant) -> impl Iterator<Item = PeerId> {
+    /// Removes and returns the neighbours whose subscription is lost. They get no gossip until they reconnect.
+    pub(crate) fn take_unsubscribed(&mut self, now: Instant) -> impl Iterator<Item = PeerId> {
         self.awaited.extract_if(.., move |_, lost| *lost <= now).map(|(peer, _)| peer)
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.messages.front().map(|(_, deadline)| deadline).into_iter().chain(self.awaited.values()).min().copied()
+        let next_message = self.messages.front().map(|message| message.deadline);
+        self.awaited.values().copied().chain(next_message).min()
     }
 
     pub(crate) fn linked(&mut self, peer: PeerId, now: Instant) {
@@ -156,8 +166,8 @@ mod tests {
         waiting.subscribed(late);
         waiting.unlinked(&gone);
         let lost = waiting.deadline().unwrap();
-        assert_eq!(waiting.take_deaf(now + SUBSCRIBE_TIMEOUT).count(), 0);
-        assert_eq!(Vec::from_iter(waiting.take_deaf(lost)), [deaf]);
+        assert_eq!(waiting.take_unsubscribed(now + SUBSCRIBE_TIMEOUT).count(), 0);
+        assert_eq!(Vec::from_iter(waiting.take_unsubscribed(lost)), [deaf]);
         assert_eq!(waiting.deadline(), None);
     }
 

@@ -5,7 +5,7 @@
 use libp2p::identity::{DecodingError, Keypair};
 use rc_membership::SecretKey;
 
-// The names of earlier releases.
+// Code written for earlier releases uses this name.
 #[doc(hidden)]
 pub use self::InvalidKeypair as IdentityError;
 

@@ -45,7 +45,7 @@ pub(crate) struct EventSender {
     bytes_max: usize,
 }
 
-/// A reserved place for one event.
+/// A reserved slot for one event.
 pub(crate) struct EventPermit<'a>(mpsc::Permit<'a, InboxItem>);
 
 impl EventPermit<'_> {
@@ -66,21 +66,26 @@ impl EventSender {
     }
 
     /// Waits until `bytes` more fit. A frame larger than the whole budget takes all of it.
-    pub(crate) async fn room(&self, bytes: usize) -> Result<BytePermit, ReceiverDropped> {
+    pub(crate) async fn reserve_bytes(&self, bytes: usize) -> Result<BytePermit, ReceiverDropped> {
         let permits = u32::try_from(bytes.min(self.bytes_max)).unwrap_or(u32::MAX);
         Arc::clone(&self.bytes).acquire_many_owned(permits).await.map(BytePermit).map_err(|_| ReceiverDropped)
     }
 
-    pub(crate) async fn frame(&self, from: PeerId, bytes: Vec<u8>, room: BytePermit) -> Result<(), ReceiverDropped> {
-        let item = InboxItem { event: NetworkEvent::Frame { from, bytes }, _budget: Some(room.0) };
+    pub(crate) async fn send_frame(
+        &self,
+        from: PeerId,
+        bytes: Vec<u8>,
+        permit: BytePermit,
+    ) -> Result<(), ReceiverDropped> {
+        let item = InboxItem { event: NetworkEvent::Frame { from, bytes }, _budget: Some(permit.0) };
         self.items.send(item).await.map_err(|_| ReceiverDropped)
     }
 
-    pub(crate) async fn event(&self, event: NetworkEvent) -> Result<(), ReceiverDropped> {
+    pub(crate) async fn send_event(&self, event: NetworkEvent) -> Result<(), ReceiverDropped> {
         self.items.send(InboxItem { event, _budget: None }).await.map_err(|_| ReceiverDropped)
     }
 
-    pub(crate) async fn slot(&self) -> Result<EventPermit<'_>, ReceiverDropped> {
+    pub(crate) async fn reserve_slot(&self) -> Result<EventPermit<'_>, ReceiverDropped> {
         self.items.reserve().await.map(EventPermit).map_err(|_| ReceiverDropped)
     }
 

@@ -1,6 +1,7 @@
 //! This device's network interfaces: their kinds, and which of their addresses are worth announcing.
 //!
-//! Knows no peers. libp2p's own list has neither names nor states, and names the far end of a point-to-point link.
+//! Knows no peers. libp2p's own list is not used: it has neither interface names nor states, and for a point-to-point
+//! link it reports the address of the far end.
 
 use std::{
     cmp::Reverse,
@@ -15,10 +16,10 @@ use crate::discovery::addresses::{self, is_link_local};
 
 pub(crate) mod changes;
 
-/// Addresses of container bridges that are announced. A peer remembers few addresses, and a host may have dozens.
+/// Limit on the announced addresses of container bridges. A peer remembers few addresses, and a host may have dozens.
 const CONTAINER_ADDRESSES_MAX: usize = 2;
-/// Reserved for documentation, so only a default route leads to them.
-const ELSEWHERE: [IpAddr; 2] =
+/// These addresses are reserved for documentation, so only a default route leads to them.
+const DEFAULT_ROUTE_PROBES: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1))];
 
 const CONTAINER_NAMES: [&str; 14] = [
@@ -35,13 +36,13 @@ pub(crate) enum InterfaceKind {
     /// A VPN, or a mobile network.
     Tunnel,
     Wireless,
-    /// Also any interface of which nothing else is known.
+    /// A cable, or an interface of unknown kind.
     Wired,
 }
 
 impl InterfaceKind {
-    /// Asks Linux's `/sys`, and goes by the name where that says nothing.
-    fn of(name: &str, is_point_to_point: bool) -> Self {
+    /// Classifies an interface by its entry in Linux's `/sys`, or else by its name.
+    fn detect(name: &str, is_point_to_point: bool) -> Self {
         let dir = Path::new("/sys/class/net").join(name);
         let is_named = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
         if let Ok(ports) = dir.join("brif").read_dir() {
@@ -73,6 +74,28 @@ pub(crate) struct LocalAddress {
 }
 
 impl LocalAddress {
+    /// `defaults` are the source addresses of the default routes. An interface with such an address is no container
+    /// bridge, whatever its name.
+    fn from_interface(interface: &if_addrs::Interface, defaults: &[IpAddr]) -> Self {
+        let prefix_bits = match &interface.addr {
+            IfAddr::V4(address) => address.prefixlen,
+            IfAddr::V6(address) => address.prefixlen,
+        };
+        let kind = match InterfaceKind::detect(&interface.name, interface.is_p2p()) {
+            InterfaceKind::Container if defaults.contains(&interface.ip()) => InterfaceKind::Wired,
+            kind => kind,
+        };
+
+        Self {
+            ip: interface.ip(),
+            prefix_bits,
+            interface: interface.name.clone(),
+            index: interface.index.unwrap_or_default(),
+            kind,
+            is_running: interface.is_oper_up(),
+        }
+    }
+
     /// Whether the other address is in the subnet of this one.
     pub(crate) fn is_on_link(&self, other: IpAddr) -> bool {
         let common_bits = match (self.ip, other) {
@@ -84,34 +107,21 @@ impl LocalAddress {
     }
 }
 
-/// All addresses of this device: those of default routes first, then by the kind of their interface.
+/// Lists this device's addresses. The source addresses of the default routes come first, then the best interface kinds.
 ///
-/// Android and some containers refuse to list them. The result then has those of the default routes, and those of the
-/// `known` ones that still exist.
+/// Android and some containers refuse to list interfaces. The result then holds the source addresses of the default
+/// routes, and the `known` addresses that still exist.
 pub(crate) fn list(known: &[IpAddr]) -> Vec<LocalAddress> {
-    let defaults: Vec<_> = ELSEWHERE.into_iter().filter_map(source).collect();
-    let Ok(listed) = if_addrs::get_if_addrs() else { return unlisted(defaults.iter().chain(known).copied()) };
-    let address = |found: &if_addrs::Interface| LocalAddress {
-        ip: found.ip(),
-        prefix_bits: match &found.addr {
-            IfAddr::V4(address) => address.prefixlen,
-            IfAddr::V6(address) => address.prefixlen,
-        },
-        interface: found.name.clone(),
-        index: found.index.unwrap_or_default(),
-        kind: match InterfaceKind::of(&found.name, found.is_p2p()) {
-            InterfaceKind::Container if defaults.contains(&found.ip()) => InterfaceKind::Wired,
-            kind => kind,
-        },
-        is_running: found.is_oper_up(),
-    };
+    let defaults: Vec<_> = DEFAULT_ROUTE_PROBES.into_iter().filter_map(source).collect();
+    let Ok(listed) = if_addrs::get_if_addrs() else { return bindable_addresses(defaults.iter().chain(known).copied()) };
 
-    let mut all: Vec<_> = listed.iter().map(address).collect();
+    let mut all: Vec<_> = listed.iter().map(|interface| LocalAddress::from_interface(interface, &defaults)).collect();
     all.sort_by_key(|own| (!defaults.contains(&own.ip), Reverse(own.kind)));
     all
 }
 
-fn unlisted(guesses: impl Iterator<Item = IpAddr>) -> Vec<LocalAddress> {
+/// Returns the guesses and loopback addresses that belong to this device.
+fn bindable_addresses(guesses: impl Iterator<Item = IpAddr>) -> Vec<LocalAddress> {
     let mut all = Vec::<LocalAddress>::new();
     for ip in guesses.chain([Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()]) {
         // Only an address of this device can be bound.
@@ -132,36 +142,50 @@ pub(crate) fn source(to: IpAddr) -> Option<IpAddr> {
     Some(socket.local_addr().ok()?.ip())
 }
 
-/// The addresses to tell peers. A link-local one counts only on an interface that has no other.
+/// The addresses to announce to peers. An IPv6 link-local address is announced only if its interface has nothing but
+/// link-local addresses.
 pub(crate) fn announced(all: &[LocalAddress]) -> Vec<IpAddr> {
-    let has_other = |own: &LocalAddress| all.iter().any(|other| other.index == own.index && !is_link_local(other.ip));
+    let mut announced = Vec::new();
     let mut containers = 0;
-    let is_useful = |own: &&LocalAddress| {
+    for own in all.iter().filter(|own| own.is_running) {
         let is_container = own.kind == InterfaceKind::Container;
-        if !own.is_running || (own.ip.is_ipv6() && is_link_local(own.ip) && (is_container || has_other(own))) {
-            return false;
+        if own.ip.is_ipv6() && is_link_local(own.ip) && (is_container || has_routable_address(all, own.index)) {
+            continue;
         }
+
         containers += usize::from(is_container);
-        !is_container || containers <= CONTAINER_ADDRESSES_MAX
-    };
-    all.iter().filter(is_useful).map(|own| own.ip).collect()
+        if !is_container || containers <= CONTAINER_ADDRESSES_MAX {
+            announced.push(own.ip);
+        }
+    }
+    announced
 }
 
-/// The IPv4 addresses of this device in local networks, in order: without those of VPNs and containers.
+/// Whether the interface has an address that is not link-local.
+fn has_routable_address(all: &[LocalAddress], interface_index: u32) -> bool {
+    all.iter().any(|own| own.index == interface_index && !is_link_local(own.ip))
+}
+
+/// The IPv4 addresses of this device in local networks, sorted. Addresses of VPNs and containers are left out.
 #[doc(hidden)]
 #[must_use]
 pub fn lan_addresses() -> Vec<Ipv4Addr> {
-    let in_lan = |own: LocalAddress| match own.ip {
-        IpAddr::V4(ip) if own.is_running && own.kind >= InterfaceKind::Wireless && !ip.is_loopback() => Some(ip),
-        _ => None,
-    };
-    let mut all: Vec<_> = list(&[]).into_iter().filter_map(in_lan).collect();
-    all.sort_unstable();
-    all
+    let mut lan = Vec::new();
+    for own in list(&[]) {
+        if let IpAddr::V4(ip) = own.ip
+            && own.is_running
+            && own.kind >= InterfaceKind::Wireless
+            && !ip.is_loopback()
+        {
+            lan.push(ip);
+        }
+    }
+    lan.sort_unstable();
+    lan
 }
 
-/// Orders a node's listen addresses for a ticket, which takes only the first few: one of each interface before a second
-/// of any, and container bridges last. Loopback addresses remain only if there are no others.
+/// Orders a node's listen addresses for a ticket, which takes only the first few. Each interface gets one address
+/// before any gets a second, and container bridges come last. Loopback addresses remain only if there are no others.
 #[doc(hidden)]
 #[must_use]
 pub fn ticket_addresses(listening: &[Multiaddr]) -> Vec<Multiaddr> {
@@ -173,13 +197,16 @@ fn order_for_ticket(listening: &[Multiaddr], all: &[LocalAddress]) -> Vec<Multia
     if chosen.is_empty() {
         return listening.to_vec();
     }
-    let order = |own: &LocalAddress| (is_link_local(own.ip), own.ip.is_ipv6());
-    let mut all: Vec<_> = all.iter().filter(|own| chosen.iter().any(|at| addresses::ip(at) == Some(own.ip))).collect();
-    all.sort_by_key(|own| order(own));
+
+    let mut local: Vec<_> =
+        all.iter().filter(|own| chosen.iter().any(|address| addresses::ip(address) == Some(own.ip))).collect();
+    local.sort_by_key(|own| (is_link_local(own.ip), own.ip.is_ipv6()));
+
     chosen.sort_by_key(|address| {
-        let place = all.iter().position(|own| addresses::ip(address) == Some(own.ip))?;
-        let round = all[..place].iter().filter(|own| own.index == all[place].index).count();
-        Some((all[place].kind == InterfaceKind::Container, round, place))
+        let position = local.iter().position(|own| addresses::ip(address) == Some(own.ip))?;
+        let own = local[position];
+        let rank_on_interface = local[..position].iter().filter(|earlier| earlier.index == own.index).count();
+        Some((own.kind == InterfaceKind::Container, rank_on_interface, position))
     });
     chosen
 }
@@ -199,7 +226,7 @@ pub(crate) mod tests {
                 interface: words[0].to_owned(),
                 index: first as u32 + 1,
                 // With a suffix, so that this machine has no interface of the name.
-                kind: InterfaceKind::of(&format!("{}-test", words[0]), false),
+                kind: InterfaceKind::detect(&format!("{}-test", words[0]), false),
                 is_running: words.len() == 3,
             }
         };
@@ -222,7 +249,7 @@ pub(crate) mod tests {
             "wg0 10.8.0.1/32",
             "usb0 fe80::2/64",
         ]);
-        let listening: Vec<_> = announced(&all).into_iter().map(|ip| addresses::of((ip, 1).into())).collect();
+        let listening: Vec<_> = announced(&all).into_iter().map(|ip| addresses::from_socket((ip, 1).into())).collect();
         let ordered = order_for_ticket(&listening, &all);
         let ips: Vec<_> = ordered.iter().map(|address| addresses::ip(address).unwrap().to_string()).collect();
         assert_eq!(ips.join(" "), "192.168.1.7 10.8.0.1 fe80::2 2001:db8::1 2001:db8::2 172.17.0.1 172.18.0.1");
@@ -231,7 +258,8 @@ pub(crate) mod tests {
 
     #[test]
     fn without_a_list_only_addresses_of_this_device_remain() {
-        let found = unlisted([ELSEWHERE[0], source(Ipv4Addr::LOCALHOST.into()).unwrap()].into_iter());
+        let found =
+            bindable_addresses([DEFAULT_ROUTE_PROBES[0], source(Ipv4Addr::LOCALHOST.into()).unwrap()].into_iter());
         assert_eq!(announced(&found).into_iter().filter(IpAddr::is_ipv4).collect::<Vec<_>>(), [Ipv4Addr::LOCALHOST]);
     }
 }

@@ -1,5 +1,5 @@
-//! Looks for the device that has invited this one, and asks it for a ticket. Used before this device is a member, so
-//! without the network of a cluster.
+//! Finds the device that has invited this one, and asks it for a ticket. This runs before the device is a member, so it
+//! does not use the cluster's network.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -25,18 +25,19 @@ use tokio::time::timeout;
 use crate::config::NetworkLimits;
 use crate::paths::LocalPaths;
 use crate::{
-    discovery,
+    discovery::{self, addresses::Loopback},
     membership::{JoinCredentials, words},
 };
 
-/// Most devices that are asked.
+/// Limit on the devices that one search asks.
 const DEVICES_MAX: usize = 64;
 /// Time for one device to answer.
 const ASK_TIME_MAX: Duration = Duration::from_secs(8);
 
-/// Time after which devices that multicast DNS can find have been found.
+/// Multicast DNS is assumed to have found all devices after this time.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often the search checks whether it can give up.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How to look for the device that has invited this one.
 pub struct InviterSearch {
@@ -54,7 +55,7 @@ pub struct InviterSearch {
     pub time_max: Duration,
 }
 
-/// No device has let this one in.
+/// The search ended without a ticket.
 #[derive(Debug, thiserror::Error)]
 pub enum SearchError {
     /// No device was found, or none answered.
@@ -73,9 +74,9 @@ pub enum SearchError {
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct AskedDevices {
-    /// These have no open invitation with the words.
+    /// The devices that have no open invitation with these words.
     pub refused: BTreeSet<Multiaddr>,
-    /// These gave no answer, so one of them may have it.
+    /// The devices that did not answer. One of them may have the invitation.
     pub unreached: BTreeSet<Multiaddr>,
 }
 
@@ -86,8 +87,16 @@ struct DiscoveryBehaviour {
     ipv6: discovery::protocols::MdnsBehaviour,
 }
 
-/// A device that may have invited this one; the name is known only of those that multicast DNS has found.
+/// A device that may have invited this one. Its id is known only if multicast DNS found it.
 type InviterCandidate = Option<PeerId>;
+
+/// One request to one address of a candidate.
+struct JoinAttempt {
+    device: InviterCandidate,
+    address: Multiaddr,
+    /// The address that stands for the device in [`AskedDevices::unreached`]: the first one that was tried.
+    listed_address: Multiaddr,
+}
 
 /// The devices still to be asked, each at one address at a time.
 #[derive(Default)]
@@ -99,28 +108,43 @@ struct SearchQueue {
 
 impl SearchQueue {
     fn add(&mut self, device: InviterCandidate, address: Multiaddr) {
-        let room = self.addresses.len() < DEVICES_MAX || self.addresses.contains_key(&device);
-        if room && self.seen.insert(address.clone()) {
+        let has_room = self.addresses.len() < DEVICES_MAX || self.addresses.contains_key(&device);
+        if has_room && self.seen.insert(address.clone()) {
             self.addresses.entry(device).or_default().push_back(address);
+        }
+    }
+
+    /// Adds the devices that multicast DNS has found. If the inviter is known, all other devices are ignored.
+    fn add_discovered(&mut self, event: SwarmEvent<DiscoveryBehaviourEvent>, inviter: Option<PeerId>) {
+        let SwarmEvent::Behaviour(event) = event else { return };
+        let (DiscoveryBehaviourEvent::Ipv4(event) | DiscoveryBehaviourEvent::Ipv6(event)) = event;
+        let mdns::Event::Discovered(discovered) = event else { return };
+
+        for (peer, address) in discovered {
+            if inviter.is_none_or(|inviter| inviter == peer)
+                && let Some(address) = discovery::addresses::usable(&address, Loopback::Allow)
+            {
+                self.add(Some(peer), address);
+            }
         }
     }
 
     /// The next address to ask, if one can be asked now.
     fn next(&mut self) -> Option<(InviterCandidate, Multiaddr)> {
-        let free = |device: &InviterCandidate| device.is_none() || !self.asking.contains(device);
-        let (device, waiting) = self.addresses.iter_mut().find(|(device, list)| !list.is_empty() && free(device))?;
+        let is_idle = |device: &InviterCandidate| device.is_none() || !self.asking.contains(device);
+        let (device, waiting) = self.addresses.iter_mut().find(|(device, list)| !list.is_empty() && is_idle(device))?;
         let address = waiting.pop_front()?;
         self.asking.insert(*device);
         Some((*device, address))
     }
 
-    /// The device did not answer at this address.
+    /// Lets the device's next address be tried, because the device did not answer at the last one.
     fn failed(&mut self, device: &InviterCandidate) {
         self.asking.remove(device);
     }
 }
 
-/// Finds the device that has an open invitation with these words, and returns what it gives.
+/// Finds the device that has an open invitation with these words, and returns the credentials that it sends.
 ///
 /// # Errors
 /// See [`SearchError`].
@@ -133,70 +157,66 @@ pub async fn search(search: InviterSearch) -> Result<JoinCredentials, SearchErro
 pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> Result<JoinCredentials, SearchError> {
     let me = search.keypair.public().to_peer_id();
     let noise = noise::Config::new(&search.keypair)?;
-    let found = discovery::protocols::mdns(me, search.mdns, &NetworkLimits::default());
-    let finder = DiscoveryBehaviour { ipv4: found.ipv4, ipv6: found.ipv6 };
-    let mut finder = Swarm::new(DummyTransport::new().boxed(), finder, me, swarm::Config::with_tokio_executor());
-    let mut plan = SearchQueue::default();
-    search.peers.iter().for_each(|address| plan.add(None, crate::reachability::bootstrap::without_peer(address)));
+    let mdns = discovery::protocols::mdns(me, search.mdns, &NetworkLimits::default());
+    let behaviour = DiscoveryBehaviour { ipv4: mdns.ipv4, ipv6: mdns.ipv6 };
+    let mut swarm = Swarm::new(DummyTransport::new().boxed(), behaviour, me, swarm::Config::with_tokio_executor());
 
-    let mut asked = FuturesUnordered::new();
+    let mut queue = SearchQueue::default();
+    for address in &search.peers {
+        queue.add(None, crate::reachability::bootstrap::without_peer(address));
+    }
+
+    let mut attempts = FuturesUnordered::new();
     let mut first_addresses = BTreeMap::new();
     let began = Instant::now();
-    let mut time = std::pin::pin!(tokio::time::sleep(search.time_max));
+    let mut deadline = std::pin::pin!(tokio::time::sleep(search.time_max));
     loop {
-        while let Some((device, address)) = plan.next() {
-            let shown = match device {
+        while let Some((device, address)) = queue.next() {
+            let listed_address = match device {
                 Some(peer) => first_addresses.entry(peer).or_insert_with(|| address.clone()).clone(),
                 None => address.clone(),
             };
-            list.unreached.insert(shown.clone());
-            let ask = ask(noise.clone(), (me, search.inviter), search.words.clone(), address.clone());
-            asked.push(async move { (device, (address, shown), timeout(ASK_TIME_MAX, ask).await) });
+            list.unreached.insert(listed_address.clone());
+
+            let request = ask(noise.clone(), me, search.inviter, search.words.clone(), address.clone());
+            let attempt = JoinAttempt { device, address, listed_address };
+            attempts.push(async move { (attempt, timeout(ASK_TIME_MAX, request).await) });
         }
 
-        // All named devices have answered, or the search has found all that are there.
+        // After a refusal, the search waits for further devices only if no address was given and multicast DNS has
+        // not had its time yet.
         let settled = !list.refused.is_empty() && (!search.peers.is_empty() || began.elapsed() > SETTLE_TIME);
-        if asked.is_empty() && (!search.mdns || settled) {
+        if attempts.is_empty() && (!search.mdns || settled) {
             break;
         }
 
         tokio::select! {
-                   event = finder.select_next_some() => {
-                       let SwarmEvent::Behaviour(event) = event else { continue };
-                       let (DiscoveryBehaviourEvent::Ipv4(event) | DiscoveryBehaviourEvent::Ipv6(event)) = event;
-                       if let mdns::Event::Discovered(seen) = event {
-                           let is_asked = |peer: &PeerId| search.inviter.is_none_or(|inviter| inviter == *peer);
-                           for (peer, address) in seen.into_iter().filter(|(peer, _)| is_asked(peer)) {
-                               if let Some(address) = discovery::addresses::usable(&address, true) {
-                                   plan.add(Some(peer), address);
-                               }
-                           }
-                       }
-                   }
-                   Some((device, (address, shown), answer)) = asked.next() => match answer {
-                       Ok(Ok(Some(welcome))) => return Ok(welcome),
-                       Ok(Ok(None)) => {
-        list.unreached.remove(&shown);
-        list.refused.insert(address);
+            event = swarm.select_next_some() => queue.add_discovered(event, search.inviter),
+            Some((attempt, answer)) = attempts.next() => match answer {
+                Ok(Ok(Some(credentials))) => return Ok(credentials),
+                Ok(Ok(None)) => {
+                    list.unreached.remove(&attempt.listed_address);
+                    list.refused.insert(attempt.address);
+                }
+                Ok(Err(error)) => {
+                    tracing::debug!(address = %attempt.address, %error, "cannot ask this device");
+                    queue.failed(&attempt.device);
+                }
+                Err(_) => queue.failed(&attempt.device),
+            },
+            () = tokio::time::sleep(CHECK_INTERVAL) => {}
+            () = &mut deadline => break,
         }
-                       Ok(Err(error)) => {
-                           tracing::debug!(%address, %error, "cannot ask this device");
-                           plan.failed(&device);
-                       }
-                       Err(_) => plan.failed(&device),
-                   },
-                   () = tokio::time::sleep(LOOK_EVERY) => {}
-                   () = &mut time => break,
-               }
     }
 
     Err(if list.refused.is_empty() { SearchError::Nobody } else { SearchError::WrongWords(list.refused.len()) })
 }
 
-/// Asks the device at this address, unless it is not the inviter.
+/// Asks the device at this address for credentials. Fails if `inviter` is known and another device answers.
 fn ask(
     noise: noise::Config,
-    (me, inviter): (PeerId, Option<PeerId>),
+    me: PeerId,
+    inviter: Option<PeerId>,
     words: String,
     address: Multiaddr,
 ) -> BoxFuture<'static, io::Result<Option<JoinCredentials>>> {
@@ -204,6 +224,7 @@ fn ask(
         let paths = LocalPaths::default();
         paths.refresh(None);
         let stream = tcp::tokio::TcpStream(paths.connect(&address).await?);
+
         let (protocol, stream) = multistream_select::dialer_select_proto(stream, noise.protocol_info(), Version::V1)
             .await
             .map_err(io::Error::other)?;

@@ -19,6 +19,12 @@ struct ConfiguredListener {
     failures: u32,
 }
 
+impl ConfiguredListener {
+    fn is_due(&self, now: Instant) -> bool {
+        matches!(self.state, ListenerState::Waiting { until } if until <= now)
+    }
+}
+
 /// The configured addresses, each with its listener.
 #[derive(Default)]
 pub(crate) struct ListenerSet {
@@ -30,16 +36,17 @@ impl ListenerSet {
         self.set(address, ListenerState::Open(id));
     }
 
-    /// The address does not work now; it is tried again after a pause.
+    /// Schedules a retry, with exponential backoff, for an address that does not work now.
     pub(crate) fn failed(&mut self, address: Multiaddr, now: Instant) {
-        let failures = self.listeners.iter().find(|l| l.address == address).map_or(0, |l| l.failures);
+        let failures =
+            self.listeners.iter().find(|listener| listener.address == address).map_or(0, |listener| listener.failures);
         let pause = RETRY_FIRST.saturating_mul(1 << failures.min(16)).min(RETRY_MAX);
         self.set(address, ListenerState::Waiting { until: now + pause });
     }
 
     fn set(&mut self, address: Multiaddr, state: ListenerState) {
         let failed = matches!(state, ListenerState::Waiting { .. });
-        match self.listeners.iter_mut().find(|l| l.address == address) {
+        match self.listeners.iter_mut().find(|listener| listener.address == address) {
             Some(listener) => {
                 listener.failures = if failed { listener.failures.saturating_add(1) } else { 0 };
                 listener.state = state;
@@ -48,22 +55,22 @@ impl ListenerSet {
         }
     }
 
-    /// A listener ended; its address is tried again after a pause.
+    /// Schedules a retry for the address of a listener that has ended.
     pub(crate) fn closed(&mut self, id: ListenerId, now: Instant) {
-        let open = |l: &&ConfiguredListener| matches!(l.state, ListenerState::Open(open) if open == id);
-        if let Some(address) = self.listeners.iter().find(open).map(|l| l.address.clone()) {
+        let closed =
+            self.listeners.iter().find(|listener| matches!(listener.state, ListenerState::Open(open) if open == id));
+        if let Some(address) = closed.map(|listener| listener.address.clone()) {
             self.failed(address, now);
         }
     }
 
     /// The next address to listen on.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Multiaddr> {
-        let due = |l: &&ConfiguredListener| matches!(l.state, ListenerState::Waiting { until } if until <= now);
-        self.listeners.iter().find(due).map(|l| l.address.clone())
+        self.listeners.iter().find(|listener| listener.is_due(now)).map(|listener| listener.address.clone())
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        let waiting = self.listeners.iter().filter_map(|l| match l.state {
+        let waiting = self.listeners.iter().filter_map(|listener| match listener.state {
             ListenerState::Waiting { until } => Some(until),
             ListenerState::Open(_) => None,
         });

@@ -91,11 +91,11 @@ impl LocalMembership {
         locked(&self.invitation)
     }
 
-    /// Opens an invitation with these words, which ends the one before.
+    /// Opens an invitation with these words, and ends the previous one.
     pub(crate) fn invite(&self, words: String) -> JoinRequests {
-        let (invitation, guests) = words::ActiveInvitation::new(words);
+        let (invitation, requests) = words::ActiveInvitation::new(words);
         *self.invitation() = Some(invitation);
-        guests
+        requests
     }
 
     pub(crate) fn me(&self) -> PeerId {
@@ -111,14 +111,14 @@ impl LocalMembership {
         self.is_revoked(peer) || !self.belongs(peer)
     }
 
-    /// Returns false when the table is full.
+    /// Revokes a peer. Returns false if the list of revoked peers is full.
     pub(crate) fn revoke(&self, peer: PeerId) -> bool {
         let mut revoked = unpoisoned(self.revoked.write());
-        let room = revoked.len() < self.revoked_max;
-        if room {
+        let has_room = revoked.len() < self.revoked_max;
+        if has_room {
             revoked.insert(peer);
         }
-        room
+        has_room
     }
 
     pub(crate) fn allow(&self, peer: &PeerId) {

@@ -6,7 +6,7 @@ use futures::FutureExt;
 use crate::membership::fuzz;
 pub use crate::membership::fuzz::{client, key, peer, statements};
 
-// The names of earlier releases.
+// Code written for earlier releases uses this name.
 pub use self::NetworkFuzzTarget as Parser;
 
 /// Parses any bytes.
@@ -49,11 +49,11 @@ impl futures::AsyncRead for FuzzStream<'_> {
         _: &mut std::task::Context<'_>,
         buf: &mut [u8],
     ) -> std::task::Poll<std::io::Result<usize>> {
-        let n = self.0.len().min(buf.len());
-        let (now, later) = self.0.split_at(n);
-        buf[..n].copy_from_slice(now);
-        self.0 = later;
-        std::task::Poll::Ready(Ok(n))
+        let length = self.0.len().min(buf.len());
+        let (head, rest) = self.0.split_at(length);
+        buf[..length].copy_from_slice(head);
+        self.0 = rest;
+        std::task::Poll::Ready(Ok(length))
     }
 }
 
@@ -82,8 +82,8 @@ impl futures::AsyncWrite for FuzzStream<'_> {
 }
 
 /// Runs a future that must finish without waiting.
-pub(crate) fn finish_now<T>(what: impl Future<Output = T>) -> T {
-    let done = what.now_or_never();
+pub(crate) fn finish_now<T>(future: impl Future<Output = T>) -> T {
+    let done = future.now_or_never();
     assert!(done.is_some(), "the parser waits for input although all of it is there");
     done.unwrap_or_else(|| unreachable!("checked above"))
 }

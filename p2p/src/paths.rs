@@ -30,16 +30,17 @@ pub(crate) mod names;
 pub(crate) mod resolver;
 pub(crate) mod swapped;
 
-/// Connections that one dial tries: a name may have many addresses, and a link-local address may be on any interface.
+/// Limit on the connection attempts of one dial. A name may have many addresses, and a link-local address may be on any
+/// interface.
 const ATTEMPTS_MAX: usize = 8;
-/// Head start of each of them over the next (RFC 8305).
+/// The head start of each attempt over the next (RFC 8305).
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(200);
-/// Sockets whose ends are remembered. They are asked for once, at the end of the handshake.
+/// Limit on the sockets whose ends are remembered. The event loop takes each entry at the end of the handshake.
 const RECENT_MAX: usize = 256;
 
 /// A TCP address that can be dialled.
 pub(crate) struct DialTarget {
-    /// The name or the number of the interface to use. A multiaddr has it as `/ip6zone/…`, here for IPv4, too.
+    /// The name or index of the interface to use. It comes from `/ip6zone/…`, which this crate also uses for IPv4.
     zone: Option<String>,
     host: Protocol<'static>,
     port: u16,
@@ -65,6 +66,13 @@ pub(crate) struct SocketEnds {
     pub(crate) remote: SocketAddr,
 }
 
+/// A new socket whose handshake has not been reported yet.
+struct RecentSocket {
+    /// The address by which the swarm knows the socket.
+    address: Multiaddr,
+    ends: SocketEnds,
+}
+
 #[derive(Default)]
 pub(crate) struct LocalPaths {
     /// Also notifies if only a route has changed.
@@ -73,7 +81,7 @@ pub(crate) struct LocalPaths {
     /// Many devices are connecting to each other, so a slow path is probably not broken.
     pub(crate) is_crowded: AtomicBool,
     names: names::HostResolver,
-    recent: Mutex<VecDeque<(Multiaddr, SocketEnds)>>,
+    recent: Mutex<VecDeque<RecentSocket>>,
 }
 
 pub(crate) fn new_socket(address: SocketAddr) -> io::Result<TcpSocket> {
@@ -96,12 +104,12 @@ impl LocalPaths {
         all
     }
 
-    /// Notes the ends of a new socket under the address by which the swarm knows it.
+    /// Records the ends of a new socket under the address by which the swarm knows it.
     pub(crate) fn connected(&self, address: &Multiaddr, stream: &TcpStream) -> io::Result<()> {
         let ends = SocketEnds { local: stream.local_addr()?.ip(), remote: stream.peer_addr()? };
         let mut recent = locked(&self.recent);
         recent.truncate(RECENT_MAX - 1);
-        recent.push_front((without_peer(address), ends));
+        recent.push_front(RecentSocket { address: without_peer(address), ends });
         Ok(())
     }
 
@@ -109,8 +117,8 @@ impl LocalPaths {
     pub(crate) fn take_ends(&self, address: &Multiaddr) -> Option<SocketEnds> {
         let address = without_peer(address);
         let mut recent = locked(&self.recent);
-        let at = recent.iter().position(|(known, _)| *known == address)?;
-        recent.remove(at).map(|(_, ends)| ends)
+        let index = recent.iter().position(|socket| socket.address == address)?;
+        recent.remove(index).map(|socket| socket.ends)
     }
 
     /// Connects to a [`DialTarget`]. A name is looked up each time.
@@ -118,25 +126,12 @@ impl LocalPaths {
         let unusable = || io::Error::new(io::ErrorKind::AddrNotAvailable, format!("no way to connect to {address}"));
         let DialTarget { zone, host, port } = DialTarget::parse(address).ok_or_else(unusable)?;
         let own = self.interfaces.borrow().clone();
-        let mut ips = match &host {
-            Protocol::Ip4(ip) => vec![IpAddr::V4(*ip)],
-            Protocol::Ip6(ip) => vec![IpAddr::V6(*ip)],
-            Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => self.names.look_up(name, &own).await?,
-            _ => Vec::new(),
-        };
-
-        ips.retain(|ip| match host {
-            // Some resolvers answer so for a name that they block, and the system would connect to this host.
-            _ if ip.is_unspecified() => false,
-            Protocol::Dns4(_) => ip.is_ipv4(),
-            Protocol::Dns6(_) => ip.is_ipv6(),
-            _ => true,
-        });
+        let ips = self.resolve(&host, &own).await?;
 
         let mut attempts = Vec::new();
         for ip in ips {
-            for via in exits(&own, ip, zone.as_deref()).into_iter().take(ATTEMPTS_MAX - attempts.len()) {
-                // A link-local address also gives way to those that the swarm dials beside it.
+            for via in source_addresses(&own, ip, zone.as_deref()).into_iter().take(ATTEMPTS_MAX - attempts.len()) {
+                // A link-local address waits one more pause, so that addresses which the swarm dials in parallel win.
                 let pause = ATTEMPT_PAUSE * (attempts.len() as u32 + u32::from(is_link_local(ip)));
                 let attempt = async move {
                     if !pause.is_zero() {
@@ -147,29 +142,50 @@ impl LocalPaths {
                 attempts.push(attempt.boxed());
             }
         }
-
         if attempts.is_empty() {
             return Err(unusable());
         }
 
-        let stream = select_ok(attempts).await?.0;
+        let stream = select_ok(attempts).await.map(|(stream, _slower_attempts)| stream)?;
         self.connected(address, &stream)?;
         Ok(stream)
+    }
+
+    /// Returns the IP addresses of a [`DialTarget`]'s host.
+    async fn resolve(&self, host: &Protocol<'_>, own: &[LocalAddress]) -> io::Result<Vec<IpAddr>> {
+        let mut ips = match host {
+            Protocol::Ip4(ip) => vec![IpAddr::V4(*ip)],
+            Protocol::Ip6(ip) => vec![IpAddr::V6(*ip)],
+            Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => self.names.look_up(name, own).await?,
+            _ => Vec::new(),
+        };
+
+        ips.retain(|ip| match host {
+            // Some resolvers return the unspecified address for a blocked name. Connecting to it would reach this host.
+            _ if ip.is_unspecified() => false,
+            Protocol::Dns4(_) => ip.is_ipv4(),
+            Protocol::Dns6(_) => ip.is_ipv6(),
+            _ => true,
+        });
+        Ok(ips)
     }
 }
 
 /// The local addresses from which to try `to`; `None` leaves the choice to the system's routes.
-fn exits<'a>(all: &'a [LocalAddress], to: IpAddr, zone: Option<&str>) -> Vec<Option<&'a LocalAddress>> {
+fn source_addresses<'a>(all: &'a [LocalAddress], to: IpAddr, zone: Option<&str>) -> Vec<Option<&'a LocalAddress>> {
     let is_in_zone =
         |own: &LocalAddress| zone.is_none_or(|zone| own.interface == zone || zone.parse() == Ok(own.index));
     let mut on_link = all.iter().filter(|own| own.is_running && own.is_on_link(to) && is_in_zone(own));
     if to.is_ipv6() && is_link_local(to) {
         return on_link.map(Some).collect();
     }
-    // Linux keeps the routes of an interface whose cable was pulled.
-    let is_wrong = |own: &LocalAddress| !own.is_running || !is_in_zone(own);
-    let routed = all.iter().any(is_wrong).then(|| interfaces::source(to)).flatten();
-    vec![on_link.next().filter(|_| all.iter().any(|own| Some(own.ip) == routed && is_wrong(own)))]
+
+    // The system's route may use an interface outside the zone, or one whose cable was pulled: Linux keeps those
+    // routes.
+    let is_unusable = |own: &LocalAddress| !own.is_running || !is_in_zone(own);
+    let routed_source = if all.iter().any(is_unusable) { interfaces::source(to) } else { None };
+    let is_route_unusable = all.iter().any(|own| Some(own.ip) == routed_source && is_unusable(own));
+    if is_route_unusable { vec![on_link.next()] } else { vec![None] }
 }
 
 /// Opens one connection. `segment_bytes` limits the TCP segments of both directions.
@@ -179,7 +195,7 @@ async fn open(mut to: SocketAddr, via: Option<&LocalAddress>, segment_bytes: Opt
     match (&mut to, via) {
         (SocketAddr::V6(to), Some(via)) if to.ip().is_unicast_link_local() => to.set_scope_id(via.index),
         (_, Some(via)) => {
-            // Linux goes by its routes whatever the source address is. Before 5.7 only root may overrule them.
+            // Linux follows its routes whatever the source address is. Before 5.7, only root may bind to a device.
             #[cfg(target_os = "linux")]
             socket.bind_device(Some(via.interface.as_bytes()))?;
             socket.bind((via.ip, 0).into())?;

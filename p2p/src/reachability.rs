@@ -5,8 +5,8 @@
 //! peer's process is gone, which is known within milliseconds. A stale address that merely times out can neither
 //! delay nor distort that verdict.
 //!
-//! A peer that others reach can also be tried through them. While it is connected in this way, its own addresses are
-//! still tried now and then.
+//! A peer can also be dialled through a member that reaches it. While the connection is relayed, the peer's own
+//! addresses are still tried periodically.
 
 use std::{
     collections::BTreeMap,
@@ -28,7 +28,7 @@ mod tests;
 
 pub(crate) use outcome::DialFailure;
 use pace::{DialUrgency, DialWindow};
-use peer::{DialRound, DialState, KnownPeer};
+use peer::{DialRound, DialState, KnownPeer, RelayRoute};
 
 /// When two nodes have just discovered each other, the one with the higher id waits this long before it dials.
 const STAGGER: Duration = Duration::from_millis(250);
@@ -85,7 +85,8 @@ impl ReachabilityTable {
         Self { me, limits, peers: BTreeMap::new(), window: DialWindow::default() }
     }
 
-    /// The caller knows this peer: reports the outcome of attempts, and forgets the peer only when there is no room.
+    /// Marks a peer that the caller knows. The outcome of its attempts is reported, and it is forgotten only when the
+    /// table is full.
     pub(crate) fn expect(&mut self, peer: PeerId, now: Instant) {
         if let Some(peer) = self.entry(peer, now) {
             peer.expected = true;
@@ -99,14 +100,15 @@ impl ReachabilityTable {
         let Some(entry) = self.entry(peer, now + stagger) else {
             return false;
         };
-        let new = entry.add(address, source == AddressSource::Proven, addresses_max);
-        if (new && source != AddressSource::Saved) || source == AddressSource::Sighting {
+
+        let is_new = entry.add(address, source, addresses_max);
+        if (is_new && source != AddressSource::Saved) || source == AddressSource::Sighting {
             entry.bring_forward(now + stagger);
         }
         if source == AddressSource::Sighting {
             self.prefer(&peer);
         }
-        new
+        is_new
     }
 
     pub(crate) fn knows(&self, peer: &PeerId) -> bool {
@@ -123,7 +125,7 @@ impl ReachabilityTable {
         self.peers.get_mut(peer)?.changed_addresses()
     }
 
-    /// A connection is open; `dialled` is the address that led to it, if this node made it.
+    /// Records a direct connection. `dialled` is the address that led to it, if this node dialled.
     pub(crate) fn connected(&mut self, peer: PeerId, dialled: Option<Multiaddr>, now: Instant) {
         let addresses_max = self.limits.addresses_per_peer_max;
         if let Some(known) = self.peers.get(&peer) {
@@ -134,33 +136,35 @@ impl ReachabilityTable {
             entry.relay = None;
             entry.is_relayed = false;
             if let Some(address) = dialled {
-                entry.add(address, true, addresses_max);
+                entry.add(address, AddressSource::Proven, addresses_max);
             }
         }
     }
 
-    /// The peer can be tried through `via`, too.
-    pub(crate) fn through(&mut self, peer: PeerId, via: PeerId, now: Instant) {
+    /// Records that the peer can also be dialled through the relay `via`.
+    pub(crate) fn add_relay(&mut self, peer: PeerId, via: PeerId, now: Instant) {
         let Some(entry) = self.entry(peer, now) else { return };
-        if entry.state != DialState::Connected && !entry.is_relayed && entry.relay.is_none_or(|(known, _)| known != via)
-        {
-            entry.relay = Some((via, false));
+        let is_new_relay = entry.relay.is_none_or(|relay| relay.via != via);
+        if entry.state != DialState::Connected && !entry.is_relayed && is_new_relay {
+            entry.relay = Some(RelayRoute { via, is_tried: false });
             entry.bring_forward(now);
             self.prefer(&peer);
         }
     }
 
-    /// All connections to the peer go through relays; `via` is that of a new one.
+    /// Records that all connections to the peer are relayed. `via` is the relay of a new connection, if there is one.
     pub(crate) fn relayed(&mut self, peer: PeerId, via: Option<PeerId>, now: Instant) {
         let pause = self.limits.redial_max;
         if let Some(entry) = self.entry(peer, now) {
             entry.is_relayed = true;
-            entry.relay = via.map(|via| (via, true)).or(entry.relay);
+            if let Some(via) = via {
+                entry.relay = Some(RelayRoute { via, is_tried: true });
+            }
             entry.state = DialState::Waiting { until: now + pause, round: DialRound::First };
         }
     }
 
-    /// A link is usable: the peer counts as expected from now on, and its failures are reset.
+    /// Records a usable link. The peer counts as expected from now on, and its failures are reset.
     pub(crate) fn linked(&mut self, peer: PeerId) {
         if let Some(entry) = self.peers.get_mut(&peer) {
             entry.expected = true;
@@ -171,15 +175,18 @@ impl ReachabilityTable {
         }
     }
 
-    /// The last connection is gone. After a working link the next attempt is due at once.
+    /// Records the loss of the last connection. After a working link, the next attempt is due at once.
     pub(crate) fn lost(&mut self, peer: PeerId, had_link: bool, now: Instant) {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return;
         };
-        if std::mem::take(&mut entry.is_relayed) {
+
+        let was_relayed = std::mem::take(&mut entry.is_relayed);
+        if was_relayed && let Some(relay) = &mut entry.relay {
             // The relay may still be there, and only the last connection through it is gone.
-            entry.relay = entry.relay.map(|(via, _)| (via, false));
+            relay.is_tried = false;
         }
+
         if had_link {
             entry.urgency = DialUrgency::Lost;
             entry.failures = 0;
@@ -189,7 +196,7 @@ impl ReachabilityTable {
         }
     }
 
-    /// A connection that this peer made failed the membership proof.
+    /// Pauses the dials to a peer that failed the membership proof or was revoked. A connected peer is not affected.
     pub(crate) fn quarantine(&mut self, peer: PeerId, now: Instant) {
         let until = now + self.limits.foreign_pause;
         if let Some(entry) = self.entry(peer, now).filter(|entry| entry.state != DialState::Connected) {
@@ -207,25 +214,32 @@ impl ReachabilityTable {
         }
     }
 
-    /// The network has changed, so all peers are tried now.
+    /// Tries all waiting peers now, because the network has changed.
     pub(crate) fn retry_all(&mut self, now: Instant) {
-        self.peers.values_mut().for_each(|peer| peer.bring_forward(now));
+        for peer in self.peers.values_mut() {
+            peer.bring_forward(now);
+        }
     }
 
     /// The next attempt that is due. It counts as running until [`Self::failed`] or a connection ends it.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<DialAttempt> {
         let gate = self.gate()?;
-        // Begins after this node's own id, or all nodes would begin with the same peers.
+        // The search begins after this node's own id. Otherwise all nodes would begin with the same peers.
         let all = self.peers.range(self.me..).chain(self.peers.range(..self.me));
         let due = all.filter(|(id, peer)| gate.due(id, peer).is_some_and(|due| due <= now));
         let (&id, _) = due.min_by_key(|(id, peer)| (peer.urgency, peer.failures, !pace::has_turn(&self.me, id)))?;
         let peer = self.peers.get_mut(&id)?;
-        let round = if let DialState::Waiting { round, .. } = peer.state { round } else { DialRound::First };
-        let round = if gate.is_large && peer.is_untried() { DialRound::Best } else { round };
-        peer.dialled_at = now;
-        // May be empty if the peer connected and left before it sent its addresses; that attempt then fails.
+
+        let round = match peer.state {
+            _ if gate.is_large && peer.is_untried() => DialRound::Best,
+            DialState::Waiting { round, .. } => round,
+            _ => DialRound::First,
+        };
+        // The list is empty if the peer connected and left before it sent its addresses. The attempt then fails.
         let mut addresses = peer.choose(round);
         addresses.extend(peer.choose_relay().map(relay::address));
+
+        peer.dialled_at = now;
         peer.state = DialState::Dialing(round);
         Some(DialAttempt { peer: id, addresses })
     }
@@ -236,8 +250,7 @@ impl ReachabilityTable {
         self.peers.iter().filter_map(|(id, peer)| gate.due(id, peer)).min()
     }
 
-    /// The attempt from [`Self::poll`] did not lead to a connection. Returns the verdict if it is news for the
-    /// caller.
+    /// Records that an attempt from [`Self::poll`] has failed. Returns the verdict, unless the caller has it already.
     pub(crate) fn failed(&mut self, id: PeerId, outcome: &DialFailure, now: Instant) -> Option<ReconnectVerdict> {
         let is_congested = self.is_congested(now);
         let peer = self.peers.get_mut(&id)?;
@@ -288,8 +301,9 @@ impl ReachabilityTable {
             }
         };
 
-        // A node that has not started yet refuses, too. The caller would ask all others about each of them.
-        if !self.peers.get(&id)?.was_linked && self.is_gathering() {
+        // While a large cluster starts, the nodes that are not up yet refuse connections, too. Reporting them would
+        // make the caller ask all other members about each of them.
+        if !self.peers.get(&id)?.was_linked && self.is_forming() {
             return None;
         }
 
@@ -303,8 +317,8 @@ impl ReachabilityTable {
 
         peer.failures = peer.failures.saturating_add(1);
         peer.hang_ups = 0;
-        if peer.relay.is_some_and(|(_, tried)| !tried) && !peer.is_relayed {
-            // Learned during the attempt that has just failed.
+        if peer.relay.is_some_and(|relay| !relay.is_tried) && !peer.is_relayed {
+            // The relay was learned during the attempt that has just failed.
             peer.state = DialState::Waiting { until: now, round: DialRound::First };
             return;
         }
@@ -330,14 +344,17 @@ impl ReachabilityTable {
             return None;
         }
         if !self.peers.contains_key(&id) && self.peers.len() >= self.limits.peers_max {
-            let worth = |peer: &KnownPeer| (peer.expected, std::cmp::Reverse(peer.failures));
-            let idle = self
-                .peers
-                .iter()
-                .filter(|(_, peer)| !matches!(peer.state, DialState::Connected | DialState::Dialing(_)));
-            let (&least, _) = idle.min_by_key(|(_, peer)| worth(peer))?;
-            self.peers.remove(&least);
+            let least_useful = self.least_useful_idle_peer()?;
+            self.peers.remove(&least_useful);
         }
         Some(self.peers.entry(id).or_insert_with(|| KnownPeer::new(first_try)))
+    }
+
+    /// The peer to evict from a full table: preferably one that is not expected, then the one with the most failures.
+    fn least_useful_idle_peer(&self) -> Option<PeerId> {
+        let idle =
+            self.peers.iter().filter(|(_, peer)| !matches!(peer.state, DialState::Connected | DialState::Dialing(_)));
+        let (id, _) = idle.min_by_key(|(_, peer)| (peer.expected, std::cmp::Reverse(peer.failures)))?;
+        Some(*id)
     }
 }

@@ -6,8 +6,8 @@
 //! the member in the middle cannot read anything.
 //!
 //! [`wire`] is the format of requests, [`server`] the member in the middle, and [`transport`] the part of the
-//! transport that dials and accepts such connections. A version without relays refuses the streams, and everything
-//! stays as it was.
+//! transport that dials and accepts such connections. A version without relays refuses the streams, which has no
+//! other effect.
 
 use std::{io, time::Duration};
 
@@ -23,46 +23,52 @@ pub(crate) mod wire;
 
 /// Streams of one connection that may be waiting for the network task.
 pub(crate) const WAITING_MAX: usize = 16;
-/// Questions waiting for the network task.
-const ASKS_MAX: usize = 64;
+/// Queries waiting for the network task.
+const QUERIES_MAX: usize = 64;
 
-/// How often a member is asked for the others that it reaches, and the pause between.
+/// How often a relay is asked for its neighbours before the node gives up.
 const TRIES: u32 = 3;
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// A question to the network task.
+/// A request or a report from a relay task to the network task.
 #[derive(Debug)]
 pub(crate) enum RelayQuery {
     /// Open a relay stream to a member with a direct connection.
     Open(PeerId, StreamReplySender),
-    /// The members with a direct connection.
+    /// List the members with a direct connection.
     Neighbours(oneshot::Sender<Vec<PeerId>>),
-    /// This member can be reached through that one.
+    /// `peer` can be reached through the relay `via`.
     Reachable { peer: PeerId, via: PeerId },
-    /// The members with a direct connection, and their addresses.
+    /// List the members with a direct connection, and their addresses.
     List(oneshot::Sender<Vec<PeerInfo>>),
-    /// A member has sent its list, or has not.
+    /// A member's answer to a request for its list. `list` is `None` if the request failed.
     Listed { by: PeerId, list: Option<Vec<PeerInfo>> },
-    /// There is this member.
+    /// Another member has listed this peer as its neighbour.
     Member(PeerId),
 }
 
-/// Puts questions to the network task; cheap to clone.
+/// Sends queries to the network task; cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct RelayQuerySender(mpsc::Sender<RelayQuery>);
 
 /// The channel from the relay's tasks to the network task.
 pub(crate) fn channel() -> (RelayQuerySender, mpsc::Receiver<RelayQuery>) {
-    let (asks, receiver) = mpsc::channel(ASKS_MAX);
-    (RelayQuerySender(asks), receiver)
+    let (sender, receiver) = mpsc::channel(QUERIES_MAX);
+    (RelayQuerySender(sender), receiver)
 }
 
 impl RelayQuerySender {
-    async fn ask<T>(&self, ask: impl FnOnce(oneshot::Sender<T>) -> RelayQuery) -> io::Result<T> {
+    async fn ask<T>(&self, query: impl FnOnce(oneshot::Sender<T>) -> RelayQuery) -> io::Result<T> {
         let gone = || io::Error::from(io::ErrorKind::NotConnected);
         let (answer, answered) = oneshot::channel();
-        self.0.send(ask(answer)).await.map_err(|_| gone())?;
+        self.0.send(query(answer)).await.map_err(|_| gone())?;
         answered.await.map_err(|_| gone())
+    }
+
+    /// Sends a report that has no answer.
+    async fn report(&self, report: RelayQuery) {
+        // An error means that the network has ended.
+        drop(self.0.send(report).await);
     }
 
     /// Opens a stream to a member with a direct connection and sends a request.
@@ -74,8 +80,27 @@ impl RelayQuerySender {
     }
 }
 
+/// A connection that has arrived through a relay.
+pub(crate) struct RelayedConnection {
+    pub(crate) remote: Multiaddr,
+    pub(crate) stream: Stream,
+}
+
+/// The parts of an address that leads through a relay.
+#[derive(Debug, PartialEq, Eq)]
+struct RelayedAddress {
+    via: PeerId,
+    peer: PeerId,
+}
+
 /// The members that a caller wants to reach.
 pub(crate) struct PeerPredicate(pub(crate) Box<dyn Fn(&PeerId) -> bool + Send>);
+
+impl PeerPredicate {
+    fn matches(&self, peer: &PeerId) -> bool {
+        (self.0)(peer)
+    }
+}
 
 impl std::fmt::Debug for PeerPredicate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -84,53 +109,52 @@ impl std::fmt::Debug for PeerPredicate {
 }
 
 /// Asks a member which others it is linked to.
-async fn neighbours(asker: &RelayQuerySender, of: PeerId) -> io::Result<Vec<PeerId>> {
+async fn neighbours(queries: &RelayQuerySender, member: PeerId) -> io::Result<Vec<PeerId>> {
     wire::in_time(async {
-        let mut stream = asker.open(of, wire::RelayRequest::Neighbours).await?;
+        let mut stream = queries.open(member, wire::RelayRequest::Neighbours).await?;
         wire::read_peers(&mut stream).await
     })
     .await
 }
 
 /// Asks a member for the others and their addresses, and tells the network task.
-pub(crate) async fn list_members(asker: RelayQuerySender, by: PeerId) {
-    let asked = wire::in_time(async { wire::read_list(&mut asker.open(by, wire::RelayRequest::List).await?).await });
-    let list = asked.await.inspect_err(|error| tracing::debug!(%by, %error, "this member sends no list")).ok();
-    // An error means that the network has ended.
-    drop(asker.0.send(RelayQuery::Listed { by, list }).await);
+pub(crate) async fn list_members(queries: RelayQuerySender, by: PeerId) {
+    let answer = wire::in_time(async {
+        let mut stream = queries.open(by, wire::RelayRequest::List).await?;
+        wire::read_list(&mut stream).await
+    });
+    let list = answer.await.inspect_err(|error| tracing::debug!(%by, %error, "this member sends no list")).ok();
+    queries.report(RelayQuery::Listed { by, list }).await;
 }
 
-/// Tells the network task of all members that another one is linked to.
-pub(crate) async fn compare(asker: RelayQuerySender, with: PeerId) {
-    match neighbours(&asker, with).await {
+/// Tells the network task of all members that `with` is linked to.
+pub(crate) async fn report_neighbours(queries: RelayQuerySender, with: PeerId) {
+    match neighbours(&queries, with).await {
         Ok(peers) => {
             for peer in peers {
-                // An error means that the network has ended.
-                drop(asker.0.send(RelayQuery::Member(peer)).await);
+                queries.report(RelayQuery::Member(peer)).await;
             }
         }
         Err(error) => tracing::debug!(%with, %error, "this member does not name others"),
     }
 }
 
-/// Asks a member which others it is linked to, and notes those that are wanted.
-pub(crate) async fn look_behind(asker: RelayQuerySender, via: PeerId, wanted: PeerPredicate) {
-    let ask = || neighbours(&asker, via);
-    let mut asked = ask().await;
+/// Asks a member which others it is linked to, and reports the wanted ones as reachable through it.
+pub(crate) async fn find_relayed_peers(queries: RelayQuerySender, via: PeerId, wanted: PeerPredicate) {
+    let mut answer = neighbours(&queries, via).await;
     for _ in 1..TRIES {
-        if asked.is_err() {
+        if answer.is_err() {
             // The connection to the relay may have been replaced at this moment.
-            tokio::time::sleep(PAUSE).await;
-            asked = ask().await;
+            tokio::time::sleep(RETRY_PAUSE).await;
+            answer = neighbours(&queries, via).await;
         }
     }
 
-    match asked {
+    match answer {
         Ok(peers) => {
-            let found: Vec<_> = peers.into_iter().filter(|peer| (wanted.0)(peer)).collect();
+            let found: Vec<_> = peers.into_iter().filter(|peer| wanted.matches(peer)).collect();
             for peer in found {
-                // An error means that the network has ended.
-                drop(asker.0.send(RelayQuery::Reachable { peer, via }).await);
+                queries.report(RelayQuery::Reachable { peer, via }).await;
             }
         }
         Err(error) => tracing::debug!(%via, %error, "this member does not relay"),
@@ -149,14 +173,14 @@ pub(crate) fn is_relayed(address: &Multiaddr) -> bool {
 
 /// The relay of a connection with this remote address.
 pub(crate) fn via(remote: &Multiaddr) -> Option<PeerId> {
-    parse(remote).map(|(via, _)| via)
+    parse(remote).map(|address| address.via)
 }
 
-/// The relay and the member behind it.
-fn parse(address: &Multiaddr) -> Option<(PeerId, PeerId)> {
+/// Parses `/p2p/<via>/p2p-circuit/p2p/<peer>`.
+fn parse(address: &Multiaddr) -> Option<RelayedAddress> {
     let mut parts = address.iter();
     match (parts.next()?, parts.next()?, parts.next()?, parts.next()) {
-        (Protocol::P2p(via), Protocol::P2pCircuit, Protocol::P2p(peer), None) => Some((via, peer)),
+        (Protocol::P2p(via), Protocol::P2pCircuit, Protocol::P2p(peer), None) => Some(RelayedAddress { via, peer }),
         _ => None,
     }
 }
@@ -170,7 +194,7 @@ mod tests {
         let via = PeerId::random();
         let peer = PeerId::random();
         let whole = address(via).with(Protocol::P2p(peer));
-        assert_eq!(parse(&whole), Some((via, peer)));
+        assert_eq!(parse(&whole), Some(RelayedAddress { via, peer }));
         assert_eq!(super::via(&whole), Some(via));
         assert!(is_relayed(&whole) && is_relayed(&address(via)));
         let direct: Multiaddr = "/ip4/192.0.2.1/tcp/1".parse().unwrap();

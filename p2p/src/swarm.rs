@@ -15,7 +15,7 @@ use libp2p::{
 use tokio::sync::mpsc;
 
 use crate::behaviour::NodeBehaviour;
-use crate::config::NetworkConfig;
+use crate::config::{NetworkConfig, NetworkLimits};
 use crate::error::StartError;
 use crate::event::NetworkEvent;
 use crate::event_loop::EventLoop;
@@ -59,15 +59,16 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
     let revoked = config.revoked.iter().copied();
     let membership = LocalMembership::new(&config.secret, me, revoked, limits.revoked_max);
     let membership = Arc::new(membership.with_statements(config.statements.clone(), config.promised));
-    let (asker, asks) = relay::channel();
-    let (relay_transport, arrivals) = relay::transport::RelayTransport::new(asker.clone());
-    let relays = relay::server::RelayServer::new(me, asker, arrivals);
+
+    let (queries, relay_queries) = relay::channel();
+    let (relay_transport, arrivals) = relay::transport::RelayTransport::new(queries.clone());
+    let relays = relay::server::RelayServer::new(me, queries, arrivals);
     let paths = Arc::new(LocalPaths::default());
     let (mut swarm, mdns_problem) = build(&config, &membership, relay_transport, Arc::clone(&paths))?;
+
     for address in config.peers.iter().filter(|address| DialTarget::parse(address).is_none()) {
         tracing::warn!(%address, "this --peer address has no effect: only a host with a TCP port can be dialled");
     }
-
     for address in &config.listen {
         wait_for_port(address).await?;
     }
@@ -79,8 +80,8 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
         problem: mdns_problem.as_ref().map(ToString::to_string),
         ..MulticastStatus::default()
     };
-
     first_events.extend(mdns_problem.map(|error| NetworkEvent::NoMdns { reason: error.to_string() }));
+
     let bytes_max = limits.inbox_bytes_max.max(limits.frame_bytes_max);
     let (inbox, events) = EventSender::new(limits.inbox_events_max, bytes_max);
     let (commands, commands_receiver) = mpsc::channel(COMMANDS_MAX);
@@ -97,11 +98,10 @@ pub async fn start(config: NetworkConfig) -> Result<(NetworkClient, EventReceive
         shared,
         incoming,
         relays,
-        asks,
+        relay_queries,
         &config,
         now,
     );
-
     event_loop.report(first_events);
     tokio::spawn(event_loop.run());
     Ok((client, events))
@@ -124,33 +124,35 @@ fn behaviour(config: &NetworkConfig) -> Result<(NodeBehaviour, Option<io::Error>
     let limits = &config.limits;
     let me = config.keypair.public().to_peer_id();
     let prefix = membership::protocol_prefix(&config.secret);
-    let protocol = |name: &str| {
-        StreamProtocol::try_from_owned(format!("{prefix}/{name}/1"))
-            .map_err(|error| StartError::Limits(error.to_string()))
-    };
-    let connections = u32::try_from(limits.connections_max.saturating_mul(3) / 2).unwrap_or(u32::MAX).max(1);
-    let pending = u32::try_from(limits.pending_inbound_max).unwrap_or(u32::MAX);
     let mdns = protocols::mdns(me, config.mdns, limits);
 
     let behaviour = NodeBehaviour {
-        limits: connection_limits::Behaviour::new(
-            ConnectionLimits::default()
-                .with_max_pending_incoming(Some(pending))
-                // Twice the limit, because a peer has two connections while it moves from one to the other.
-                .with_max_established(Some(connections.saturating_mul(2)))
-                .with_max_established_per_peer(Some(CONNECTIONS_PER_PEER_MAX)),
-        ),
-        links: link::streams::StreamBehaviour::new(protocol("link")?, link::streams::WAITING_MAX),
-        exchanges: link::streams::StreamBehaviour::new(protocol("exchange")?, exchange::WAITING_MAX)
+        limits: connection_limits::Behaviour::new(connection_limits(limits)),
+        links: link::streams::StreamBehaviour::new(stream_protocol(&prefix, "link")?, link::streams::WAITING_MAX),
+        exchanges: link::streams::StreamBehaviour::new(stream_protocol(&prefix, "exchange")?, exchange::WAITING_MAX)
             .with_open_time_max(exchange::OPEN_TIME_MAX),
-        relays: link::streams::StreamBehaviour::new(protocol("relay")?, relay::WAITING_MAX),
+        relays: link::streams::StreamBehaviour::new(stream_protocol(&prefix, "relay")?, relay::WAITING_MAX),
         gossip: gossip::build(&prefix, limits.gossip_bytes_max).map_err(StartError::Limits)?,
         identify: protocols::identify(&config.keypair, &prefix),
-        kademlia: protocols::kademlia(me, protocol("kad")?),
+        kademlia: protocols::kademlia(me, stream_protocol(&prefix, "kad")?),
         mdns_ipv4: mdns.ipv4,
         mdns_ipv6: mdns.ipv6,
     };
     Ok((behaviour, mdns.problem))
+}
+
+fn stream_protocol(prefix: &str, name: &str) -> Result<StreamProtocol, StartError> {
+    StreamProtocol::try_from_owned(format!("{prefix}/{name}/1")).map_err(|error| StartError::Limits(error.to_string()))
+}
+
+fn connection_limits(limits: &NetworkLimits) -> ConnectionLimits {
+    let connections = u32::try_from(limits.connections_max.saturating_mul(3) / 2).unwrap_or(u32::MAX).max(1);
+    let pending = u32::try_from(limits.pending_inbound_max).unwrap_or(u32::MAX);
+    ConnectionLimits::default()
+        .with_max_pending_incoming(Some(pending))
+        // Twice the limit, because a peer has two connections while it moves from one to the other.
+        .with_max_established(Some(connections.saturating_mul(2)))
+        .with_max_established_per_peer(Some(CONNECTIONS_PER_PEER_MAX))
 }
 
 /// Opens all listeners. One that works is enough; the others are retried later.
@@ -195,14 +197,15 @@ fn into_io(error: TransportError<io::Error>) -> io::Error {
 
 /// Waits until no other program listens on the port.
 async fn wait_for_port(address: &Multiaddr) -> Result<(), StartError> {
-    let Some((ip, port)) = addresses::tcp(address) else {
+    let Some(socket) = addresses::to_socket(address) else {
         return Ok(());
     };
-    if port == 0 {
+    if socket.port() == 0 {
         return Ok(());
     }
+
     for _ in 0..PORT_TRIES {
-        match probe(SocketAddr::new(ip, port)) {
+        match probe(socket) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => tokio::time::sleep(PORT_PAUSE).await,
             // The real listener reports any other problem (no IPv6, no such interface).
             Ok(()) | Err(_) => return Ok(()),

@@ -39,10 +39,10 @@ pub struct JoinTicket {
 /// Why a text is not a usable ticket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TicketError {
-    /// It does not start like one, or is far too long.
+    /// The text does not start like a ticket, or is far too long.
     #[error("this is not a ticket: tickets start with \"rc1\" or \"rc2\"")]
     NotATicket,
-    /// A version of the program made it that this one cannot read.
+    /// The ticket has a format version that this program cannot read.
     #[error("this ticket has version {0}, which this program cannot read: install the same rc-node on both devices")]
     OtherVersion(char),
     /// A character that no ticket contains.
@@ -66,7 +66,7 @@ impl JoinTicket {
     /// A ticket with the first [`TICKET_ADDRESSES_MAX`] addresses; skips addresses longer than 255 bytes.
     #[must_use]
     pub fn new(secret: ClusterSecret, addresses: impl IntoIterator<Item = Multiaddr>) -> Self {
-        Self { secret, addresses: few(addresses) }
+        Self { secret, addresses: fitting_addresses(addresses) }
     }
 
     /// The cluster's secret.
@@ -83,12 +83,11 @@ impl JoinTicket {
 }
 
 /// The first addresses that fit into a ticket.
-fn few(addresses: impl IntoIterator<Item = Multiaddr>) -> Vec<Multiaddr> {
-    let short = |address: &Multiaddr| u8::try_from(address.len()).is_ok();
-    addresses.into_iter().filter(short).take(TICKET_ADDRESSES_MAX).collect()
+fn fitting_addresses(addresses: impl IntoIterator<Item = Multiaddr>) -> Vec<Multiaddr> {
+    addresses.into_iter().filter(|address| u8::try_from(address.len()).is_ok()).take(TICKET_ADDRESSES_MAX).collect()
 }
 
-/// The text of a ticket.
+/// Encodes a ticket as text.
 fn write(version: char, content: &[u8], addresses: &[Multiaddr]) -> String {
     let mut body = content.to_vec();
     body.push(addresses.len() as u8);
@@ -96,6 +95,7 @@ fn write(version: char, content: &[u8], addresses: &[Multiaddr]) -> String {
         body.push(address.len() as u8);
         body.extend_from_slice(address.as_ref());
     }
+
     let mut bytes = (body.len() as u16).to_be_bytes().to_vec();
     bytes.extend_from_slice(&body);
     let checksum = blake3::hash(&bytes);
@@ -122,18 +122,21 @@ fn read<const N: usize>(version: char, text: &str) -> Result<([u8; N], Vec<Multi
     let decoded = base32::decode(rest.as_str()).map_err(|index| TicketError::Character { position: index + 4 })?;
     let bytes = decoded.bytes;
     let (length, _) = bytes.split_first_chunk::<LENGTH_BYTES>().ok_or(TicketError::Truncated)?;
-    let checked = LENGTH_BYTES + usize::from(u16::from_be_bytes(*length));
-    let expected = checked + CHECKSUM_BYTES;
-    if bytes.len() < expected {
+    let checksum_start = LENGTH_BYTES + usize::from(u16::from_be_bytes(*length));
+    let expected_length = checksum_start + CHECKSUM_BYTES;
+    if bytes.len() < expected_length {
         return Err(TicketError::Truncated);
     }
 
-    let (sealed, checksum) = bytes.split_at(checked);
-    if !decoded.canonical || bytes.len() > expected || blake3::hash(sealed).as_bytes()[..CHECKSUM_BYTES] != *checksum {
+    let (checksummed, checksum) = bytes.split_at(checksum_start);
+    if !decoded.canonical
+        || bytes.len() > expected_length
+        || blake3::hash(checksummed).as_bytes()[..CHECKSUM_BYTES] != *checksum
+    {
         return Err(TicketError::Checksum);
     }
 
-    let (content, rest) = sealed[LENGTH_BYTES..].split_first_chunk::<N>().ok_or(TicketError::Malformed)?;
+    let (content, rest) = checksummed[LENGTH_BYTES..].split_first_chunk::<N>().ok_or(TicketError::Malformed)?;
     Ok((*content, read_addresses(rest).ok_or(TicketError::Malformed)?))
 }
 
@@ -142,6 +145,7 @@ fn read_addresses(bytes: &[u8]) -> Option<Vec<Multiaddr>> {
     if usize::from(count) > TICKET_ADDRESSES_MAX {
         return None;
     }
+
     let mut addresses = Vec::with_capacity(usize::from(count));
     for _ in 0..count {
         let (&length, tail) = rest.split_first()?;

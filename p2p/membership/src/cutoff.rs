@@ -2,11 +2,11 @@
 //! tasks in ascending order, and the revocation names the last number that its signer knew of.
 //!
 //! The number travels in `keeps`, in the shape of an id that no device has. So it is signed, it arrives together with
-//! the revocation, and earlier releases pass it on.
+//! the revocation, and earlier releases pass it on unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{DeviceStanding, MemberId, MembershipStatement, SignedStatement, StatementSet, VerificationKey};
+use crate::{DeviceStanding, MemberId, MembershipStatement, StatementSet, VerificationKey};
 
 /// The first bytes of a mark. Four bytes of the device's id and eight of the number follow.
 const MARK: [u8; 4] = *b"\0cut";
@@ -26,30 +26,27 @@ impl MemberId {
 /// The cutoff that one revocation gives a device: 0 if its signer did not know the device, and none if the revocation
 /// keeps the device or has no marks.
 fn cutoff(keeps: &BTreeSet<MemberId>, device: MemberId) -> Option<u64> {
-    let is_marked = keeps.iter().any(|kept| kept.0.starts_with(&MARK));
-    let own = keeps.range(device.cutoff_mark(0)..=device.cutoff_mark(u64::MAX)).next();
-    let number = own.and_then(|mark| mark.0.last_chunk()).map_or(0, |bytes| u64::from_be_bytes(*bytes));
-    (is_marked && !keeps.contains(&device)).then_some(number)
+    let has_marks = keeps.iter().any(|kept| kept.0.starts_with(&MARK));
+    let own_mark = keeps.range(device.cutoff_mark(0)..=device.cutoff_mark(u64::MAX)).next();
+    let number = own_mark.and_then(|mark| mark.0.last_chunk()).map_or(0, |bytes| u64::from_be_bytes(*bytes));
+    (has_marks && !keeps.contains(&device)).then_some(number)
 }
 
 impl StatementSet {
-    /// The number of the last task that counts, for devices that were revoked or that wait because the device that had
-    /// let them in was. The lowest number of all revocations counts. A device that has left has none.
+    /// The number of the last task that counts, for each device that was revoked, or that waits because the device that
+    /// admitted it was revoked. The lowest number of all revocations counts. A device that has left by itself has no
+    /// cutoff.
     #[must_use]
     pub fn cutoffs(&self) -> BTreeMap<MemberId, u64> {
-        let (view, statements) = (self.view(), || self.iter().map(SignedStatement::statement));
         let mut cutoffs = BTreeMap::new();
-        for statement in statements() {
+        for statement in self.statements() {
             let MembershipStatement::Revocation { device: revoked, by, keeps } = statement else { continue };
-            if by == revoked || view.revoked_by(*revoked).all(|signer| signer != *by) {
+            if by == revoked || self.view().revoked_by(*revoked).all(|signer| signer != *by) {
                 continue;
             }
-            let waits = |of: &&MembershipStatement| {
-                matches!(of, MembershipStatement::Certificate { by, .. } if by == revoked)
-                    && view.standing(of.device()) == DeviceStanding::Waiting
-            };
-            let out: Vec<VerificationKey> = statements().filter(waits).map(MembershipStatement::device).collect();
-            for device in out.iter().chain([revoked]).map(VerificationKey::device) {
+
+            for key in self.waiting_because_of(*revoked).chain([*revoked]) {
+                let device = key.device();
                 if let Some(number) = cutoff(keeps, device) {
                     cutoffs.entry(device).and_modify(|known| *known = number.min(*known)).or_insert(number);
                 }
@@ -57,12 +54,20 @@ impl StatementSet {
         }
         cutoffs
     }
+
+    /// The devices that `revoked` had admitted and that now wait for approval.
+    fn waiting_because_of(&self, revoked: VerificationKey) -> impl Iterator<Item = VerificationKey> {
+        self.statements()
+            .filter(move |statement| matches!(statement, MembershipStatement::Certificate { by, .. } if *by == revoked))
+            .map(MembershipStatement::device)
+            .filter(|device| self.view().standing(*device) == DeviceStanding::Waiting)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{CertifiedRights, SecretKey};
+    use crate::{CertifiedRights, SecretKey, SignedStatement};
 
     #[test]
     fn the_lowest_cutoff_of_the_revocations_that_count_applies_while_a_device_is_out() {

@@ -1,10 +1,10 @@
 //! Decides which devices belong to a cluster, from signed statements alone.
 //!
-//! A device is in because somebody has signed a certificate for it, and out because somebody has signed a revocation.
-//! Statements only add up, and the answer is a pure function of their set ([`MembershipView`]): two devices with the
-//! same statements agree, in whatever order the statements came. So both halves of a split may decide.
+//! A signed certificate admits a device, and a signed revocation removes it. Statements only accumulate, and the
+//! membership is a pure function of their set ([`MembershipView`]). Two devices with the same statements therefore
+//! agree, in whatever order the statements arrived, and both sides of a network partition may make changes.
 //!
-//! Reads no clock, knows no network and no disk, and has no opinion about which devices are online.
+//! The crate uses no clock, network or disk, and does not know which devices are online.
 
 #![forbid(unsafe_code)]
 

@@ -1,32 +1,33 @@
-//! The rules: from a set of statements to the devices that belong to the cluster.
+//! Derives the devices that belong to the cluster from a set of statements.
 //!
-//! 1. The root key's revocation of a device names those (`keeps`) against whom nothing counts that this device has signed.
-//! 2. Only the root key makes members, the devices that may sign. A revocation counts if the root key signed it, the
-//!    device itself, or a device that was ever a member, also if that one is revoked by now.
-//! 3. A certificate counts if the root key signed it. One of a member counts, too, unless the member was revoked by
-//!    somebody who does not name the device in `keeps`.
+//! 1. When the root key revokes a device, `keeps` names the devices to protect: no revocation that the revoked device
+//!    has signed counts against them.
+//! 2. Only the root key makes members, which are the devices that may sign. A revocation counts if it was signed by the
+//!    root key, by the device itself, or by a device that was ever a member, even if that member is now revoked.
+//! 3. A certificate counts if the root key signed it. A certificate that a member signed also counts, unless somebody
+//!    revoked the member without naming the device in `keeps`.
 //! 4. A device belongs to the cluster if a certificate of it counts and no revocation does. Rights add up.
 //!
-//! Each step needs only the ones before it.
+//! Each rule depends only on the rules before it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::statement::{CertifiedRights, MemberId, MembershipStatement, VerificationKey};
 
-/// How a device stands.
+/// The membership status of a device.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DeviceStanding {
     /// It belongs to the cluster.
     In(CertifiedRights),
     /// It was revoked, and its key never counts again.
     Revoked,
-    /// The device that let it in was revoked, and the revocation does not name it. A member may approve it.
+    /// The device that admitted it was revoked, and the revocation does not name it. A member may approve it.
     Waiting,
-    /// Nobody has let it in.
+    /// Nobody has admitted it.
     Unknown,
 }
 
-/// The devices of a cluster, as a set of statements says.
+/// The devices of a cluster according to a set of statements.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct MembershipView {
     devices: BTreeMap<VerificationKey, CertifiedRights>,
@@ -40,13 +41,68 @@ pub(crate) fn ever_members<'a>(
     root: VerificationKey,
     statements: impl Iterator<Item = &'a MembershipStatement>,
 ) -> BTreeSet<VerificationKey> {
-    let member = |statement: &MembershipStatement| match statement {
-        MembershipStatement::Certificate { device, by, rights } if *by == root && rights.has(CertifiedRights::SIGN) => {
-            Some(*device)
+    let mut members = BTreeSet::new();
+    for statement in statements {
+        if let MembershipStatement::Certificate { device, by, rights } = statement
+            && *by == root
+            && rights.has(CertifiedRights::SIGN)
+        {
+            members.insert(*device);
         }
-        _ => None,
-    };
-    statements.filter_map(member).collect()
+    }
+    members
+}
+
+/// For each device that the root key has revoked, the devices that are protected from its revocations (rule 1).
+fn protected_by_root<'a>(
+    root: VerificationKey,
+    statements: impl Iterator<Item = &'a MembershipStatement>,
+) -> BTreeMap<VerificationKey, BTreeSet<MemberId>> {
+    let mut protected: BTreeMap<VerificationKey, BTreeSet<MemberId>> = BTreeMap::new();
+    for statement in statements {
+        if let MembershipStatement::Revocation { device, by, keeps } = statement
+            && *by == root
+        {
+            protected.entry(*device).or_default().extend(keeps);
+        }
+    }
+    protected
+}
+
+/// The revocations that count (rules 1 and 2), by the revoked device.
+#[derive(Default)]
+struct ValidRevocations<'a> {
+    signers: BTreeMap<VerificationKey, BTreeSet<VerificationKey>>,
+    /// The `keeps` of each revocation, unless the device signed it itself.
+    keep_lists: BTreeMap<VerificationKey, Vec<&'a BTreeSet<MemberId>>>,
+}
+
+impl<'a> ValidRevocations<'a> {
+    fn new(
+        root: VerificationKey,
+        members: &BTreeSet<VerificationKey>,
+        statements: impl Iterator<Item = &'a MembershipStatement> + Clone,
+    ) -> Self {
+        let protected = protected_by_root(root, statements.clone());
+
+        let mut revocations = Self::default();
+        for statement in statements {
+            let MembershipStatement::Revocation { device, by, keeps } = statement else { continue };
+            let is_protected = || protected.get(by).is_some_and(|devices| devices.contains(&device.device()));
+            if *by == root || by == device || (members.contains(by) && !is_protected()) {
+                revocations.signers.entry(*device).or_default().insert(*by);
+                if by != device {
+                    revocations.keep_lists.entry(*device).or_default().push(keeps);
+                }
+            }
+        }
+        revocations
+    }
+
+    /// Whether every revocation of `signer` keeps `device` (rule 3). True if nobody else has revoked `signer`.
+    fn all_keep(&self, signer: &VerificationKey, device: &VerificationKey) -> bool {
+        self.keep_lists.get(signer).is_none_or(|lists| lists.iter().all(|keeps| keeps.contains(&device.device())))
+    }
 }
 
 impl MembershipView {
@@ -55,45 +111,27 @@ impl MembershipView {
         root: VerificationKey,
         statements: impl Iterator<Item = &'a MembershipStatement> + Clone,
     ) -> Self {
-        let ever = ever_members(root, statements.clone());
-        let revocations = statements.clone().filter_map(|statement| match statement {
-            MembershipStatement::Revocation { device, by, keeps } => Some((*device, *by, keeps)),
-            MembershipStatement::Certificate { .. } => None,
-        });
-
-        let mut last_word: BTreeMap<VerificationKey, BTreeSet<MemberId>> = BTreeMap::new();
-        for (device, _, keeps) in revocations.clone().filter(|(_, by, _)| *by == root) {
-            last_word.entry(device).or_default().extend(keeps);
-        }
-
-        let mut revoked: BTreeMap<VerificationKey, BTreeSet<VerificationKey>> = BTreeMap::new();
-        let mut lists: BTreeMap<VerificationKey, Vec<&BTreeSet<MemberId>>> = BTreeMap::new();
-        for (device, by, keeps) in revocations {
-            let undone = || last_word.get(&by).is_some_and(|kept| kept.contains(&device.device()));
-            if by == root || by == device || ever.contains(&by) && !undone() {
-                revoked.entry(device).or_default().insert(by);
-                if by != device {
-                    lists.entry(device).or_default().push(keeps);
-                }
-            }
-        }
+        let members = ever_members(root, statements.clone());
+        let revocations = ValidRevocations::new(root, &members, statements.clone());
 
         let mut view = Self::default();
         for statement in statements {
             let MembershipStatement::Certificate { device, by, rights } = statement else { continue };
-            if revoked.contains_key(device) {
+            if revocations.signers.contains_key(device) {
                 continue;
             }
-            let kept = || lists.get(by).is_none_or(|all| all.iter().all(|keeps| keeps.contains(&device.device())));
-            if *by == root || ever.contains(by) && !rights.has(CertifiedRights::SIGN) && kept() {
-                let known = view.devices.entry(*device).or_default();
-                *known = known.and(*rights);
+
+            let member_may_grant = members.contains(by) && !rights.has(CertifiedRights::SIGN);
+            if *by == root || (member_may_grant && revocations.all_keep(by, device)) {
+                let granted = view.devices.entry(*device).or_default();
+                *granted = granted.and(*rights);
             } else {
                 view.waiting.insert(*device);
             }
         }
+
         view.waiting.retain(|device| !view.devices.contains_key(device));
-        view.revoked = revoked;
+        view.revoked = revocations.signers;
         view
     }
 
@@ -102,7 +140,7 @@ impl MembershipView {
         self.devices.iter().map(|(device, rights)| (*device, *rights))
     }
 
-    /// How a device stands.
+    /// The membership status of a device.
     #[must_use]
     pub fn standing(&self, device: VerificationKey) -> DeviceStanding {
         match self.devices.get(&device) {

@@ -5,14 +5,15 @@ use std::fmt;
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 
-/// Most devices that a revocation may name.
+/// The maximum number of devices that a revocation may name.
 const KEEPS_MAX: usize = 1_024;
 const SIGNATURE_BYTES: usize = 64;
-/// Longest signed statement.
+/// The maximum length of a signed statement.
 pub const SIGNED_BYTES_MAX: usize = 80 + 17 * KEEPS_MAX + SIGNATURE_BYTES;
-/// Precedes the signed bytes, with the public root key: no signature counts for anything else, or in another cluster.
+/// The signed bytes start with this prefix and the public root key, so that a signature is valid for no other purpose
+/// and in no other cluster.
 const DOMAIN: &[u8] = b"rcnode membership 1";
-/// The bytes before the key in the peer id of an ed25519 key, from which a device's id is made.
+/// The bytes that precede an ed25519 key in its peer id. A device's id is a hash of the peer id.
 const PEER_ID_HEAD: [u8; 6] = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20];
 
 /// The public ed25519 key of a device, or the root key.
@@ -52,7 +53,7 @@ impl SecretKey {
         Self(SigningKey::from_bytes(secret))
     }
 
-    /// The public half.
+    /// The public key that belongs to this key.
     #[must_use]
     pub fn public(&self) -> VerificationKey {
         VerificationKey(self.0.verifying_key().to_bytes())
@@ -82,13 +83,13 @@ impl CertifiedRights {
     /// A device that works for the cluster and uses it.
     pub const WORKER: Self = Self(3);
 
-    /// Both together.
+    /// The union of both sets of rights.
     #[must_use]
     pub const fn and(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
-    /// Whether it has all of these.
+    /// Whether these rights include all of `other`.
     #[must_use]
     pub const fn has(self, other: Self) -> bool {
         self.0 & other.0 == other.0
@@ -113,15 +114,15 @@ pub enum MembershipStatement {
         device: VerificationKey,
         /// The signer.
         by: VerificationKey,
-        /// The devices that stay, although the revoked one had let them in.
+        /// The devices that stay in the cluster although the revoked device had admitted them.
         keeps: BTreeSet<MemberId>,
     },
 }
 
-/// Bytes that are no signed statement of this cluster.
+/// The reason why some bytes are not a signed statement of this cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum InvalidStatement {
-    /// They are no statement, or are not encoded as they must be.
+    /// The bytes are not a statement in its canonical encoding.
     Malformed,
     /// The signature is wrong, or was made for another cluster.
     Signature,
@@ -138,26 +139,72 @@ impl fmt::Display for InvalidStatement {
 
 impl std::error::Error for InvalidStatement {}
 
-/// Takes the bytes from the front.
+/// Takes `count` bytes from the front of `rest`.
 fn take<'a>(rest: &mut &'a [u8], count: usize) -> Result<&'a [u8], InvalidStatement> {
     let (taken, left) = rest.split_at_checked(count).ok_or(InvalidStatement::Malformed)?;
     *rest = left;
     Ok(taken)
 }
 
-fn byte(rest: &mut &[u8]) -> Result<u8, InvalidStatement> {
+fn take_byte(rest: &mut &[u8]) -> Result<u8, InvalidStatement> {
     Ok(take(rest, 1)?[0])
 }
 
-fn key(rest: &mut &[u8]) -> Result<VerificationKey, InvalidStatement> {
+fn take_key(rest: &mut &[u8]) -> Result<VerificationKey, InvalidStatement> {
     if take(rest, 2)? != [0x58, 32] {
         return Err(InvalidStatement::Malformed);
     }
     take(rest, 32)?.try_into().map(VerificationKey).map_err(|_| InvalidStatement::Malformed)
 }
 
+fn take_rights(rest: &mut &[u8]) -> Result<CertifiedRights, InvalidStatement> {
+    let rights = CertifiedRights(take_byte(rest)?);
+    if rights.0 == 0 || !CertifiedRights::MEMBER.has(rights) {
+        return Err(InvalidStatement::Malformed);
+    }
+    Ok(rights)
+}
+
+/// Reads the array that [`write_keeps`] wrote.
+fn take_keeps(rest: &mut &[u8]) -> Result<BTreeSet<MemberId>, InvalidStatement> {
+    let count = match take_byte(rest)? {
+        small @ 0x80..0x98 => usize::from(small & 0x1f),
+        0x98 => usize::from(take_byte(rest)?),
+        0x99 => usize::from(take_byte(rest)?) << 8 | usize::from(take_byte(rest)?),
+        _ => return Err(InvalidStatement::Malformed),
+    };
+    if count > KEEPS_MAX {
+        return Err(InvalidStatement::Malformed);
+    }
+
+    let mut keeps = BTreeSet::new();
+    for _ in 0..count {
+        let bytes = take(rest, 17)?;
+        let id = bytes[1..].try_into().map_err(|_| InvalidStatement::Malformed)?;
+        keeps.insert(MemberId(id));
+    }
+    Ok(keeps)
+}
+
+/// Appends the ids as a CBOR array of byte strings.
+fn write_keeps(bytes: &mut Vec<u8>, keeps: &BTreeSet<MemberId>) {
+    match u8::try_from(keeps.len()) {
+        Ok(count @ 0..24) => bytes.push(0x80 | count),
+        Ok(count) => bytes.extend_from_slice(&[0x98, count]),
+        Err(_) => {
+            bytes.push(0x99);
+            bytes.extend_from_slice(&(keeps.len() as u16).to_be_bytes());
+        }
+    }
+
+    for device in keeps {
+        bytes.push(0x50);
+        bytes.extend_from_slice(&device.0);
+    }
+}
+
 impl MembershipStatement {
-    /// The device that it is about.
+    /// The device that the statement is about.
     #[must_use]
     pub const fn device(&self) -> VerificationKey {
         match self {
@@ -173,7 +220,8 @@ impl MembershipStatement {
         }
     }
 
-    /// `[1, device, by, rights]`, or `[2, device, by, [id, …]]` with ascending ids.
+    /// Encodes a certificate as `[1, device, by, rights]`, and a revocation as `[2, device, by, [id, …]]` with
+    /// ascending ids.
     fn encode(&self) -> Vec<u8> {
         let kind = if matches!(self, Self::Certificate { .. }) { 1 } else { 2 };
         let mut bytes = vec![0x84, kind];
@@ -181,60 +229,31 @@ impl MembershipStatement {
             bytes.extend_from_slice(&[0x58, 32]);
             bytes.extend_from_slice(&key.0);
         }
+
         match self {
             Self::Certificate { rights, .. } => bytes.push(rights.0),
-            Self::Revocation { keeps, .. } => {
-                match u8::try_from(keeps.len()) {
-                    Ok(count @ 0..24) => bytes.push(0x80 | count),
-                    Ok(count) => bytes.extend_from_slice(&[0x98, count]),
-                    Err(_) => {
-                        bytes.push(0x99);
-                        bytes.extend_from_slice(&(keeps.len() as u16).to_be_bytes());
-                    }
-                }
-                for device in keeps {
-                    bytes.push(0x50);
-                    bytes.extend_from_slice(&device.0);
-                }
-            }
+            Self::Revocation { keeps, .. } => write_keeps(&mut bytes, keeps),
         }
         bytes
     }
 
-    fn decode(mut rest: &[u8]) -> Result<Self, InvalidStatement> {
-        let whole = rest;
-        let rest = &mut rest;
-        let kind = match take(rest, 2)? {
+    fn decode(encoded: &[u8]) -> Result<Self, InvalidStatement> {
+        let mut rest = encoded;
+        let kind = match take(&mut rest, 2)? {
             [0x84, kind @ (1 | 2)] => *kind,
             _ => return Err(InvalidStatement::Malformed),
         };
-        let (device, by) = (key(rest)?, key(rest)?);
+        let device = take_key(&mut rest)?;
+        let by = take_key(&mut rest)?;
+
         let statement = if kind == 1 {
-            let rights = CertifiedRights(byte(rest)?);
-            if rights.0 == 0 || !CertifiedRights::MEMBER.has(rights) {
-                return Err(InvalidStatement::Malformed);
-            }
-            Self::Certificate { device, by, rights }
+            Self::Certificate { device, by, rights: take_rights(&mut rest)? }
         } else {
-            let count = match byte(rest)? {
-                small @ 0x80..0x98 => usize::from(small & 0x1f),
-                0x98 => usize::from(byte(rest)?),
-                0x99 => usize::from(byte(rest)?) << 8 | usize::from(byte(rest)?),
-                _ => return Err(InvalidStatement::Malformed),
-            };
-            if count > KEEPS_MAX {
-                return Err(InvalidStatement::Malformed);
-            }
-            let mut keeps = BTreeSet::new();
-            for _ in 0..count {
-                let bytes = take(rest, 17)?;
-                let id = bytes[1..].try_into().map_err(|_| InvalidStatement::Malformed)?;
-                keeps.insert(MemberId(id));
-            }
-            Self::Revocation { device, by, keeps }
+            Self::Revocation { device, by, keeps: take_keeps(&mut rest)? }
         };
+
         // Any other encoding of the same statement would have another hash.
-        if rest.is_empty() && statement.encode() == whole { Ok(statement) } else { Err(InvalidStatement::Malformed) }
+        if rest.is_empty() && statement.encode() == encoded { Ok(statement) } else { Err(InvalidStatement::Malformed) }
     }
 }
 
@@ -309,6 +328,7 @@ impl SignedStatement {
         }
         let (encoded, signature) = bytes.split_last_chunk::<SIGNATURE_BYTES>().ok_or(InvalidStatement::Malformed)?;
         let statement = MembershipStatement::decode(encoded)?;
+
         let signer = VerifyingKey::from_bytes(&statement.by().0).map_err(|_| InvalidStatement::Signature)?;
         signer
             .verify_strict(&signed_bytes(root, encoded), &Signature::from_bytes(signature))

@@ -1,4 +1,4 @@
-//! The statements that a device keeps and passes on: bounded, whatever others have signed.
+//! The statements that a device keeps and passes on. Their number is bounded, however many other devices sign.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,12 +8,12 @@ use crate::statement::{
     VerificationKey,
 };
 
-/// Certificates of one member that count: those with the smallest hashes.
+/// The maximum number of certificates that count for one member. The certificates with the smallest hashes are kept.
 const CERTIFICATES_MAX: usize = 256;
 
 type StatementHash = [u8; 32];
 
-/// The difference that a merge has made, by hashes.
+/// The hashes of the statements that a merge has added and dropped.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct MergeDelta {
     /// Statements that are new.
@@ -51,7 +51,7 @@ impl StatementSet {
         self.root
     }
 
-    /// The devices, as these statements say.
+    /// The devices of the cluster according to these statements.
     #[must_use]
     pub const fn view(&self) -> &MembershipView {
         &self.view
@@ -73,7 +73,9 @@ impl StatementSet {
     pub fn hash(&self) -> StatementHash {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&self.root.0);
-        self.all.keys().for_each(|hash| _ = hasher.update(hash));
+        for hash in self.all.keys() {
+            hasher.update(hash);
+        }
         *hasher.finalize().as_bytes()
     }
 
@@ -86,96 +88,132 @@ impl StatementSet {
         if self.all.len() == before.len() {
             return MergeDelta::default();
         }
-        let kept = self.kept();
+
+        let kept = self.hashes_to_keep();
         self.all.retain(|hash, _| kept.contains(hash));
         self.view = MembershipView::new(self.root, self.all.values().map(SignedStatement::statement));
+
         MergeDelta {
             added: self.all.keys().filter(|hash| !before.contains(*hash)).copied().collect(),
             dropped: before.into_iter().filter(|hash| !self.all.contains_key(hash)).collect(),
         }
     }
 
-    /// The statements that count, so that no key can fill a disk: those of the root key; of a member 256 certificates and
-    /// one revocation of each device; and a device's own revocation. A revocation is not kept without a certificate of
-    /// its device.
-    fn kept(&self) -> BTreeSet<StatementHash> {
-        let members = ever_members(self.root, self.all.values().map(SignedStatement::statement));
-        let (mut kept, mut devices) = (BTreeSet::new(), BTreeSet::new());
-        let mut counts: BTreeMap<VerificationKey, usize> = BTreeMap::new();
+    /// Selects the statements that count, so that no key can fill a disk:
+    ///
+    /// - all statements of the root key,
+    /// - for each member, 256 certificates and one revocation of each device,
+    /// - a device's revocation of itself.
+    ///
+    /// Unless the root key signed it, a revocation is kept only together with a certificate of its device.
+    fn hashes_to_keep(&self) -> BTreeSet<StatementHash> {
+        let members = ever_members(self.root, self.statements());
+        let mut kept = BTreeSet::new();
+
+        let mut certified_devices = BTreeSet::new();
+        let mut counts_by_signer: BTreeMap<VerificationKey, usize> = BTreeMap::new();
         for (hash, signed) in &self.all {
             let MembershipStatement::Certificate { device, by, rights } = signed.statement() else { continue };
-            let count = counts.entry(*by).or_default();
+            let count = counts_by_signer.entry(*by).or_default();
             let by_member = members.contains(by) && !rights.has(CertifiedRights::SIGN) && *count < CERTIFICATES_MAX;
             if *by == self.root || by_member {
                 *count += 1;
                 kept.insert(*hash);
-                devices.insert(*device);
+                certified_devices.insert(*device);
             }
         }
-        let mut pairs = BTreeSet::new();
+
+        let mut seen_pairs = BTreeSet::new();
         for (hash, signed) in &self.all {
             let MembershipStatement::Revocation { device, by, .. } = signed.statement() else { continue };
-            let may = members.contains(by) || by == device;
-            if *by == self.root || may && devices.contains(device) && pairs.insert((*by, *device)) {
+            let may_revoke = members.contains(by) || by == device;
+            if *by == self.root
+                || (may_revoke && certified_devices.contains(device) && seen_pairs.insert((*by, *device)))
+            {
                 kept.insert(*hash);
             }
         }
         kept
     }
 
-    /// The proof that a device shows of itself: its certificates, those of their signers, and what the root key has
-    /// revoked.
+    /// The statements with which a device proves that it belongs to the cluster: its certificates, the certificates of
+    /// their signers, and the root key's revocations.
     #[must_use]
     pub fn papers(&self, device: VerificationKey) -> Vec<SignedStatement> {
-        let signers: BTreeSet<VerificationKey> = self.certificates(device).map(MembershipStatement::by).collect();
-        let is_part = |statement: &MembershipStatement| match statement {
-            MembershipStatement::Certificate { device: of, by, .. } => {
-                *of == device || *by == self.root && signers.contains(of)
+        let signers = self.certifiers_of(device);
+        self.select(|statement| match statement {
+            MembershipStatement::Certificate { device: subject, by, .. } => {
+                *subject == device || (*by == self.root && signers.contains(subject))
             }
             MembershipStatement::Revocation { by, .. } => *by == self.root,
-        };
-        self.all.values().filter(|signed| is_part(signed.statement())).cloned().collect()
+        })
     }
 
-    /// The reason for a device that is refused: the revocations of it and of whoever let it in, with the certificates
-    /// that make these count.
+    /// The statements that show a refused device why it is refused: the revocations of the device and of the devices
+    /// that admitted it, with the certificates that make these revocations count.
     #[must_use]
     pub fn reasons(&self, device: VerificationKey) -> Vec<SignedStatement> {
-        let mut about: BTreeSet<VerificationKey> = self.certificates(device).map(MembershipStatement::by).collect();
-        let names = |statement: &MembershipStatement| match statement {
-            MembershipStatement::Revocation { by, keeps, .. } if keeps.contains(&device.device()) => Some(*by),
-            _ => None,
-        };
-        about.extend(self.all.values().map(SignedStatement::statement).filter_map(names));
-        about.insert(device);
-        let revokes = |statement: &MembershipStatement| matches!(statement, MembershipStatement::Revocation { device: of, .. } if about.contains(of));
-        let revocations: Vec<_> = self.all.values().filter(|signed| revokes(signed.statement())).collect();
-        let signers: BTreeSet<VerificationKey> = revocations.iter().map(|signed| signed.statement().by()).collect();
-        let proves = |statement: &MembershipStatement| match statement {
-            MembershipStatement::Certificate { device: of, by, .. } => {
-                *by == self.root && (signers.contains(of) || about.contains(of)) || *of == device
+        // Revocations of these devices matter: this device, its certifiers, and the signers of revocations that
+        // keep it.
+        let mut involved = self.certifiers_of(device);
+        for statement in self.statements() {
+            if let MembershipStatement::Revocation { by, keeps, .. } = statement
+                && keeps.contains(&device.device())
+            {
+                involved.insert(*by);
             }
-            MembershipStatement::Revocation { .. } => revokes(statement),
-        };
-        self.all.values().filter(|signed| proves(signed.statement())).cloned().collect()
+        }
+        involved.insert(device);
+
+        let mut revokers = BTreeSet::new();
+        for statement in self.statements() {
+            if let MembershipStatement::Revocation { device: subject, by, .. } = statement
+                && involved.contains(subject)
+            {
+                revokers.insert(*by);
+            }
+        }
+
+        self.select(|statement| match statement {
+            MembershipStatement::Certificate { device: subject, by, .. } => {
+                *subject == device || (*by == self.root && (revokers.contains(subject) || involved.contains(subject)))
+            }
+            MembershipStatement::Revocation { device: subject, .. } => involved.contains(subject),
+        })
     }
 
-    fn certificates(&self, device: VerificationKey) -> impl Iterator<Item = &MembershipStatement> {
-        let all = self.all.values().map(SignedStatement::statement);
-        all.filter(
-            move |statement| matches!(statement, MembershipStatement::Certificate { device: of, .. } if *of == device),
-        )
+    /// All statements, without their signatures.
+    pub(crate) fn statements(&self) -> impl Iterator<Item = &MembershipStatement> {
+        self.all.values().map(SignedStatement::statement)
     }
 
-    /// The devices that belong to the cluster and that this one has let in.
+    /// Clones the statements that match, with their signatures.
+    fn select(&self, is_match: impl Fn(&MembershipStatement) -> bool) -> Vec<SignedStatement> {
+        self.all.values().filter(|signed| is_match(signed.statement())).cloned().collect()
+    }
+
+    /// The signers of a device's certificates.
+    fn certifiers_of(&self, device: VerificationKey) -> BTreeSet<VerificationKey> {
+        self.statements()
+            .filter_map(|statement| match statement {
+                MembershipStatement::Certificate { device: subject, by, .. } if *subject == device => Some(*by),
+                _ => None,
+            })
+            .collect()
+    }
+
+    /// The devices that belong to the cluster and that this device has admitted.
     pub fn let_in_by(&self, device: VerificationKey) -> impl Iterator<Item = VerificationKey> + '_ {
-        let all = self.all.values().map(SignedStatement::statement);
-        let let_in = all.filter_map(move |statement| match statement {
-            MembershipStatement::Certificate { device: of, by, .. } if *by == device && *of != device => Some(*of),
-            _ => None,
-        });
-        let let_in: BTreeSet<VerificationKey> = let_in.collect();
-        let_in.into_iter().filter(|of| matches!(self.view.standing(*of), crate::DeviceStanding::In(_)))
+        let mut admitted = BTreeSet::new();
+        for statement in self.statements() {
+            if let MembershipStatement::Certificate { device: subject, by, .. } = statement
+                && *by == device
+                && *subject != device
+            {
+                admitted.insert(*subject);
+            }
+        }
+        admitted.into_iter().filter(|subject| matches!(self.view.standing(*subject), crate::DeviceStanding::In(_)))
     }
 
     /// The device with this id, if a statement names its key.
@@ -184,7 +222,7 @@ impl StatementSet {
         self.all.values().map(|signed| signed.statement().device()).find(|key| key.device() == device)
     }
 
-    /// Statements as bytes, each with its length before it.
+    /// Encodes statements as bytes, each with its length before it.
     #[must_use]
     pub fn encode<'a>(statements: impl IntoIterator<Item = &'a SignedStatement>) -> Vec<u8> {
         let mut bytes = Vec::new();

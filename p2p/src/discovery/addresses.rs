@@ -4,8 +4,15 @@ use std::net::{IpAddr, SocketAddr};
 
 use libp2p::{Multiaddr, multiaddr::Protocol};
 
+/// Whether a peer's loopback addresses are kept. They are only useful if the peer runs on the same host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loopback {
+    Allow,
+    Reject,
+}
+
 /// The IP address and port of a plain TCP address.
-pub(crate) fn tcp(address: &Multiaddr) -> Option<(IpAddr, u16)> {
+pub(crate) fn to_socket(address: &Multiaddr) -> Option<SocketAddr> {
     let mut parts = address.iter();
     let ip = match parts.next()? {
         Protocol::Ip4(ip) => IpAddr::V4(ip),
@@ -15,11 +22,11 @@ pub(crate) fn tcp(address: &Multiaddr) -> Option<(IpAddr, u16)> {
     let Some(Protocol::Tcp(port)) = parts.next() else {
         return None;
     };
-    Some((ip, port))
+    Some(SocketAddr::new(ip, port))
 }
 
 /// The plain TCP address of a socket.
-pub(crate) fn of(socket: SocketAddr) -> Multiaddr {
+pub(crate) fn from_socket(socket: SocketAddr) -> Multiaddr {
     Multiaddr::from(socket.ip()).with(Protocol::Tcp(socket.port()))
 }
 
@@ -37,19 +44,30 @@ pub(crate) fn is_link_local(ip: IpAddr) -> bool {
 
 /// The host part.
 pub(crate) fn ip(address: &Multiaddr) -> Option<IpAddr> {
-    tcp(address).map(|(ip, _)| ip)
+    to_socket(address).map(|socket| socket.ip())
 }
 
 pub(crate) fn is_loopback(address: &Multiaddr) -> bool {
     ip(address).is_some_and(|ip| ip.is_loopback())
 }
 
-/// The address without the peer's id, if it can be dialled. Loopback addresses are only useful on the same host.
-pub(crate) fn usable(address: &Multiaddr, same_host: bool) -> Option<Multiaddr> {
-    let (ip, port) = tcp(address)?;
-    let useless = port == 0 || ip.is_unspecified() || ip.is_multicast() || (ip.is_loopback() && !same_host);
+/// Sort key for the addresses of one peer. The greatest is the most likely to work: any other address beats a
+/// link-local one, and then IPv4 beats IPv6.
+pub(crate) fn preference(address: &Multiaddr) -> impl Ord + use<> {
+    ip(address).map(|ip| (!is_link_local(ip), ip.is_ipv4()))
+}
+
+/// The address without the peer's id, if it can be dialled.
+pub(crate) fn usable(address: &Multiaddr, loopback: Loopback) -> Option<Multiaddr> {
+    let socket = to_socket(address)?;
+    let ip = socket.ip();
+    let is_rejected_loopback = ip.is_loopback() && loopback == Loopback::Reject;
+    if socket.port() == 0 || ip.is_unspecified() || ip.is_multicast() || is_rejected_loopback {
+        return None;
+    }
+
     let plain = crate::reachability::bootstrap::without_peer(address);
-    (!useless && plain.iter().count() == 2).then_some(plain)
+    (plain.iter().count() == 2).then_some(plain)
 }
 
 #[cfg(test)]
@@ -73,8 +91,8 @@ mod tests {
         ];
         for (text, elsewhere, here) in table {
             let address: Multiaddr = text.parse().unwrap();
-            assert_eq!(usable(&address, false).is_some(), elsewhere, "{text} from elsewhere");
-            assert_eq!(usable(&address, true).is_some(), here, "{text} from the same host");
+            assert_eq!(usable(&address, Loopback::Reject).is_some(), elsewhere, "{text} from elsewhere");
+            assert_eq!(usable(&address, Loopback::Allow).is_some(), here, "{text} from the same host");
         }
     }
 
@@ -82,6 +100,6 @@ mod tests {
     fn drops_the_peer_id() {
         let peer = libp2p::PeerId::random();
         let plain: Multiaddr = "/ip4/10.0.0.1/tcp/1".parse().unwrap();
-        assert_eq!(usable(&plain.clone().with(Protocol::P2p(peer)), false), Some(plain));
+        assert_eq!(usable(&plain.clone().with(Protocol::P2p(peer)), Loopback::Reject), Some(plain));
     }
 }

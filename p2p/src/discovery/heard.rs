@@ -1,5 +1,5 @@
-//! The announcements that arrive by multicast DNS. They show whether a network passes multicast on, and whether the
-//! devices that it names can also be connected.
+//! Records the announcements that arrive by multicast DNS. They show whether the network forwards multicast, and
+//! whether the announced devices also accept connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,8 @@ const ADDRESSES_MAX: usize = 32;
 /// The state of multicast DNS on this node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MulticastStatus {
-    /// Whether the caller wants it, and no other members of a large cluster stand in for this node.
+    /// Whether multicast DNS runs: the caller has enabled it, and other members of a large cluster do not answer in
+    /// place of this node.
     pub is_on: bool,
     /// The system's error, if it does not work.
     pub problem: Option<String>,
@@ -23,26 +24,34 @@ pub struct MulticastStatus {
 impl MulticastStatus {
     pub(crate) fn handle(&mut self, event: &mdns::Event) {
         match event {
-            mdns::Event::Discovered(seen) => {
-                for (peer, address) in seen {
-                    if self.heard.len() < PEERS_MAX || self.heard.contains_key(peer) {
-                        let addresses = self.heard.entry(*peer).or_default();
-                        if addresses.len() < ADDRESSES_MAX {
-                            addresses.insert(address.clone());
-                        }
-                    }
+            mdns::Event::Discovered(discovered) => {
+                for (peer, address) in discovered {
+                    self.insert(peer, address);
                 }
             }
-            mdns::Event::Expired(gone) => {
-                for (peer, address) in gone {
-                    if let Some(addresses) = self.heard.get_mut(peer) {
-                        addresses.remove(address);
-                        if addresses.is_empty() {
-                            self.heard.remove(peer);
-                        }
-                    }
+            mdns::Event::Expired(expired) => {
+                for (peer, address) in expired {
+                    self.remove(peer, address);
                 }
             }
+        }
+    }
+
+    fn insert(&mut self, peer: &PeerId, address: &Multiaddr) {
+        if self.heard.len() >= PEERS_MAX && !self.heard.contains_key(peer) {
+            return;
+        }
+        let addresses = self.heard.entry(*peer).or_default();
+        if addresses.len() < ADDRESSES_MAX {
+            addresses.insert(address.clone());
+        }
+    }
+
+    fn remove(&mut self, peer: &PeerId, address: &Multiaddr) {
+        let Some(addresses) = self.heard.get_mut(peer) else { return };
+        addresses.remove(address);
+        if addresses.is_empty() {
+            self.heard.remove(peer);
         }
     }
 }

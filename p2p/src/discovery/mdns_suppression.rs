@@ -1,33 +1,39 @@
-//! Decides whether this node takes part in multicast DNS. Every participant answers every query and every other one
-//! receives the answer, so in a large cluster a few members stand in for the rest: a newcomer finds these, and the
-//! others through them. No I/O and no clock.
+//! Decides whether this node takes part in multicast DNS. No I/O and no clock.
+//!
+//! Every participant answers every query, and all other participants receive each answer. In a large cluster, only a
+//! few members therefore respond. A newcomer finds these responders, and finds the other members through them.
 
 use libp2p::PeerId;
 
-/// A node rests when it hears this many linked members with smaller ids,
-const ENOUGH: usize = 8;
-/// and until fewer than this many of them are left. A gap, because all resting nodes would return at every loss.
-const TOO_FEW: usize = 3;
+/// A node stops multicast DNS when it sees announcements from this many linked members with smaller ids.
+const RESPONDERS_TO_STOP: usize = 8;
+/// The node resumes when fewer than this many of those members are left. Without the gap between the two thresholds,
+/// all suppressed nodes would resume whenever one responder is lost.
+const RESPONDERS_MIN: usize = 3;
 
-/// The members that answer in place of this node; none while it takes part.
 #[derive(Default)]
-pub(crate) struct MdnsSuppression(Vec<PeerId>);
+pub(crate) struct MdnsSuppression {
+    /// The members that answer in place of this node. Empty while this node takes part.
+    responders: Vec<PeerId>,
+}
 
 impl MdnsSuppression {
-    /// Returns whether the node may rest. `heard` are the peers whose announcements arrive, in ascending order.
+    /// Returns whether the node may stop multicast DNS. `announced` yields the peers whose announcements arrive, in
+    /// ascending order.
     pub(crate) fn update(
         &mut self,
         me: PeerId,
-        heard: impl Iterator<Item = PeerId>,
+        announced: impl Iterator<Item = PeerId>,
         is_linked: impl Fn(&PeerId) -> bool,
     ) -> bool {
-        if self.0.iter().filter(|peer| is_linked(peer)).count() < TOO_FEW {
-            self.0 = heard.take_while(|peer| *peer < me).filter(is_linked).take(ENOUGH).collect();
-            if self.0.len() < ENOUGH {
-                self.0.clear();
+        if self.responders.iter().filter(|peer| is_linked(peer)).count() < RESPONDERS_MIN {
+            self.responders =
+                announced.take_while(|peer| *peer < me).filter(is_linked).take(RESPONDERS_TO_STOP).collect();
+            if self.responders.len() < RESPONDERS_TO_STOP {
+                self.responders.clear();
             }
         }
-        !self.0.is_empty()
+        !self.responders.is_empty()
     }
 }
 

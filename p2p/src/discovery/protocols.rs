@@ -22,14 +22,17 @@ const VERSION_BYTES_MAX: usize = 64;
 /// The version in an Identify message, if it looks like one.
 pub(crate) fn version(agent: &str, protocols: &[StreamProtocol]) -> Option<String> {
     let version = agent.strip_prefix(AGENT).filter(|version| (1..=VERSION_BYTES_MAX).contains(&version.len()))?;
-    let relays = || protocols.iter().any(|protocol| protocol.as_ref().ends_with("/relay/1"));
     let version = match version {
-        // Two releases have this number; their commits tell them apart.
-        "0.1.0" if relays() => "0.1.0+b447ad51",
+        // Two releases have this number, and only one of them relays. The commit hash tells them apart.
+        "0.1.0" if supports_relays(protocols) => "0.1.0+b447ad51",
         "0.1.0" => "0.1.0+fd43b88",
         version => version,
     };
     version.chars().all(|c| c.is_ascii_alphanumeric() || ".+-".contains(c)).then(|| version.to_owned())
+}
+
+fn supports_relays(protocols: &[StreamProtocol]) -> bool {
+    protocols.iter().any(|protocol| protocol.as_ref().ends_with("/relay/1"))
 }
 
 /// Identify: members tell each other their version and the addresses they listen on, and again when those change.
@@ -46,7 +49,7 @@ pub(crate) fn identify(keypair: &Keypair, prefix: &str) -> identify::Behaviour {
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Fits an answer, which names up to 20 members, with many addresses each.
 const PACKET_BYTES_MAX: usize = 64 << 10;
-/// Members in each of the 256 parts of the directory; the first part covers half of the cluster.
+/// Members in each of the routing table's 256 buckets. The first bucket covers half of the cluster.
 const BUCKET_SIZE: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 
 pub(crate) type KademliaBehaviour = kad::Behaviour<MemoryStore>;
@@ -74,7 +77,7 @@ pub(crate) fn kademlia(me: PeerId, protocol: StreamProtocol) -> KademliaBehaviou
 }
 
 /// Ends the lookups that Kademlia starts by itself while it knows fewer than twenty members; no setting prevents them.
-/// They would ask hundreds of questions, and dial without a pace.
+/// These lookups would send hundreds of requests, and dial without a rate limit.
 pub(crate) fn end_bootstrap(kademlia: &mut KademliaBehaviour) {
     for mut query in kademlia.iter_queries_mut() {
         if matches!(query.info(), kad::QueryInfo::Bootstrap { .. }) {
@@ -101,16 +104,22 @@ pub(crate) fn mdns(me: PeerId, enabled: bool, limits: &NetworkLimits) -> MdnsSta
     if !enabled {
         return MdnsStarted { ipv4: None.into(), ipv6: None.into(), problem: None };
     }
-    let start = |enable_ipv6: bool, slower: u32| {
-        let config =
-            mdns::Config { ttl: limits.mdns_ttl * slower, query_interval: limits.mdns_interval * slower, enable_ipv6 };
-        mdns::tokio::Behaviour::new(config, me)
-    };
-    let (ipv4, problem) = match start(false, 1) {
+
+    let ipv4_config = mdns::Config { ttl: limits.mdns_ttl, query_interval: limits.mdns_interval, enable_ipv6: false };
+    let (ipv4, problem) = match mdns::tokio::Behaviour::new(ipv4_config, me) {
         Ok(behaviour) => (Some(behaviour), None),
         Err(error) => (None, Some(error)),
     };
-    let ipv6 = start(true, IPV6_SLOWER).inspect_err(|error| tracing::debug!(%error, "no multicast DNS over IPv6")).ok();
+
+    let ipv6_config = mdns::Config {
+        ttl: limits.mdns_ttl * IPV6_SLOWER,
+        query_interval: limits.mdns_interval * IPV6_SLOWER,
+        enable_ipv6: true,
+    };
+    let ipv6 = mdns::tokio::Behaviour::new(ipv6_config, me)
+        .inspect_err(|error| tracing::debug!(%error, "no multicast DNS over IPv6"))
+        .ok();
+
     MdnsStarted { ipv4: ipv4.into(), ipv6: ipv6.into(), problem }
 }
 

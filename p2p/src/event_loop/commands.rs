@@ -26,8 +26,8 @@ impl EventLoop {
                     count(&self.shared.counters.gossip_dropped);
                 }
             }
-            NetworkCommand::Open(peer, answer, turn) => {
-                drop(turn);
+            NetworkCommand::Open(peer, answer, permit) => {
+                drop(permit);
                 self.open(peer, answer);
             }
             NetworkCommand::Dial(address) => {
@@ -36,28 +36,21 @@ impl EventLoop {
                 }
             }
             NetworkCommand::Relay(via, wanted) => {
-                tokio::spawn(relay::look_behind(self.relays.asker(), via, wanted));
+                tokio::spawn(relay::find_relayed_peers(self.relays.queries(), via, wanted));
             }
             NetworkCommand::Reset(peer) => {
                 self.reset(peer, now);
                 self.reachability.retry(&peer, now);
             }
-            NetworkCommand::Revoke(peer) => {
-                if !self.membership.revoke(peer) {
-                    tracing::warn!(%peer, "too many revoked peers: this one is not revoked");
-                    return;
-                }
-                self.reset(peer, now);
-                self.renewals.end(&peer);
-                self.reachability.quarantine(peer, now);
-            }
+            NetworkCommand::Revoke(peer) => self.revoke(peer, now),
             NetworkCommand::Allow(peer) => {
                 self.membership.allow(&peer);
                 self.reachability.retry(&peer, now);
             }
-            NetworkCommand::Ports(answer) => {
+            NetworkCommand::ListenAddresses(answer) => {
                 let links = self.running.keys().filter_map(|peer| self.links.direct(peer));
-                drop(answer.send(links.filter_map(|link| self.port_behind(link)).collect()));
+                let sockets = links.filter_map(|link| self.listen_address_of(link)).collect();
+                drop(answer.send(sockets));
             }
             NetworkCommand::Invited => self.switch_mdns(),
             // The event loop handles this command itself.
@@ -65,17 +58,29 @@ impl EventLoop {
         }
     }
 
-    /// The statements of the certified cluster have changed: disconnects from devices that do not belong to it any more,
-    /// and looks again for those that do.
-    pub(super) fn judge_members(&mut self, now: Instant) {
-        let out: Vec<PeerId> = self.running.keys().filter(|peer| self.membership.is_refused(peer)).copied().collect();
-        for peer in out {
+    fn revoke(&mut self, peer: PeerId, now: Instant) {
+        if !self.membership.revoke(peer) {
+            tracing::warn!(%peer, "too many revoked peers: this one is not revoked");
+            return;
+        }
+        self.reset(peer, now);
+        self.renewals.end(&peer);
+        self.reachability.quarantine(peer, now);
+    }
+
+    /// Applies changed statements of the certified cluster: disconnects the devices that no longer belong to it, and
+    /// retries the listed devices that have no link.
+    pub(super) fn apply_membership_changes(&mut self, now: Instant) {
+        let refused: Vec<PeerId> =
+            self.running.keys().filter(|peer| self.membership.is_refused(peer)).copied().collect();
+        for peer in refused {
             tracing::info!(%peer, "disconnecting from a device that does not belong to the cluster any more");
             self.reset(peer, now);
             self.reachability.quarantine(peer, now);
         }
-        let all = self.membership.statements();
-        let devices = all.iter().flat_map(|all| all.view().devices());
+
+        let Some(statements) = self.membership.statements() else { return };
+        let devices = statements.view().devices();
         for peer in devices.filter_map(|(key, _)| peer_of(&key)) {
             if !self.running.contains_key(&peer) {
                 self.reachability.retry(&peer, now);
@@ -90,7 +95,7 @@ impl EventLoop {
 
     /// Drains the links, closes the connections and ends all tasks.
     pub(super) async fn shut_down(mut self) {
-        let mut left = self.running.len();
+        let mut draining = self.running.len();
         let peers: Vec<PeerId> = self.running.keys().copied().collect();
         for peer in &peers {
             self.stop_link(peer, LinkStopMode::Drain);
@@ -98,14 +103,13 @@ impl EventLoop {
 
         let Self { swarm, ended, .. } = &mut self;
         let drained = async {
-            while left > 0 {
+            while draining > 0 {
                 tokio::select! {
-                    Some(_) = ended.recv() => left -= 1,
+                    Some(_) = ended.recv() => draining -= 1,
                     _ = swarm.select_next_some() => {}
                 }
             }
         };
-
         if timeout(DRAIN_TIMEOUT, drained).await.is_err() {
             tracing::debug!("shut down before all queued frames were sent");
         }

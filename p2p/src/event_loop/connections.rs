@@ -1,12 +1,17 @@
 //! Handles the swarm's events about connections and listeners.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use libp2p::swarm::{ListenError, SwarmEvent};
+use libp2p::{
+    PeerId,
+    core::ConnectedPoint,
+    swarm::{ConnectionId, ListenError, SwarmEvent},
+};
 
 use super::{DialPurpose, EventLoop};
 use crate::behaviour::NodeBehaviourEvent;
 use crate::event::NetworkEvent;
+use crate::link::table::Direction;
 use crate::stats::count;
 use crate::{
     reachability::{bootstrap::without_peer, outcome},
@@ -25,55 +30,11 @@ impl EventLoop {
                 established_in,
                 ..
             } => {
-                let address = self.path_opened(peer, connection_id, &endpoint, now);
-                let dialled = endpoint.is_dialer().then(|| without_peer(&address));
-                if let Some(DialPurpose::Address(_)) = self.dials.remove(&connection_id) {
-                    self.bootstrap.leads_to(endpoint.get_remote_address(), peer);
-                }
-
-                if self.membership.is_refused(&peer) {
-                    // Revoked during the handshake.
-                    self.swarm.close_connection(connection_id);
-                    return;
-                }
-
-                if num_established.get() > 1 {
-                    self.subscribe_again(peer, connection_id, &endpoint);
-                }
-
-                // Forgets older attempts to reach this peer, so that their failures do not count against later ones.
-                self.dials.retain(|_, dial| !matches!(dial, DialPurpose::Peer(other) if *other == peer));
-                let via = relay::via(&address);
-                match via {
-                    Some(_) => self.reachability.relayed(peer, via, now),
-                    None => self.reachability.connected(peer, dialled, now),
-                }
-
-                let inbound = endpoint.is_listener();
-                if inbound {
-                    self.reachability.accepted(established_in, now);
-                }
-
-                let shown = via.map_or_else(|| without_peer(&address), relay::address);
-                let actions = self.links.established(now, peer, connection_id, inbound, shown);
-                self.carry_out(actions, now);
+                self.on_established(peer, connection_id, &endpoint, num_established.get(), established_in, now);
             }
             SwarmEvent::ConnectionClosed { peer_id: peer, connection_id, endpoint, num_established, cause } => {
                 tracing::debug!(%peer, ?cause, "connection closed");
-                if num_established == 0 {
-                    self.gossip.unsubscribed(&peer);
-                } else {
-                    self.subscribe_again(peer, connection_id, &endpoint);
-                }
-
-                self.paths.closed(&peer, connection_id, num_established == 0);
-                self.openings.closed(peer, connection_id);
-                self.relay_openings.closed(peer, connection_id);
-                let actions = self.links.closed(peer, connection_id);
-                self.carry_out(actions, now);
-                if self.links.is_only_relayed(&peer) {
-                    self.reachability.relayed(peer, None, now);
-                }
+                self.on_closed(peer, connection_id, &endpoint, num_established, now);
             }
             SwarmEvent::OutgoingConnectionError { connection_id, peer_id, error } => {
                 self.on_dial_failed(connection_id, peer_id, &error, now);
@@ -94,14 +55,86 @@ impl EventLoop {
             }
             SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
                 let reason = reason.err().map_or_else(|| "closed".to_owned(), |error| error.to_string());
-                let gone = |address| NetworkEvent::NotListening { address, reason: reason.clone() };
-                self.report(addresses.into_iter().map(gone));
+                for address in addresses {
+                    self.report([NetworkEvent::NotListening { address, reason: reason.clone() }]);
+                }
                 self.listeners.closed(listener_id, now);
             }
             SwarmEvent::ListenerError { error, .. } => {
                 tracing::debug!(%error, "could not accept a connection")
             }
             _ => {}
+        }
+    }
+
+    /// Handles a new connection. `open_connections` counts all connections to the peer, including the new one.
+    fn on_established(
+        &mut self,
+        peer: PeerId,
+        connection: ConnectionId,
+        endpoint: &ConnectedPoint,
+        open_connections: u32,
+        handshake_time: Duration,
+        now: Instant,
+    ) {
+        let address = self.path_opened(peer, connection, endpoint, now);
+        if let Some(DialPurpose::Address(_)) = self.dials.remove(&connection) {
+            self.bootstrap.leads_to(endpoint.get_remote_address(), peer);
+        }
+
+        if self.membership.is_refused(&peer) {
+            // The peer was revoked during the handshake.
+            self.swarm.close_connection(connection);
+            return;
+        }
+
+        if open_connections > 1 {
+            self.subscribe_again(peer, connection, endpoint);
+        }
+
+        // Forgets older attempts to reach this peer, so that their failures do not count against later ones.
+        self.dials.retain(|_, dial| !matches!(dial, DialPurpose::Peer(other) if *other == peer));
+        let via = relay::via(&address);
+        if via.is_some() {
+            self.reachability.relayed(peer, via, now);
+        } else {
+            let dialled = endpoint.is_dialer().then(|| without_peer(&address));
+            self.reachability.connected(peer, dialled, now);
+        }
+        if endpoint.is_listener() {
+            self.reachability.accepted(handshake_time, now);
+        }
+
+        let direction = if endpoint.is_listener() { Direction::Inbound } else { Direction::Outbound };
+        let link_address = via.map_or_else(|| without_peer(&address), relay::address);
+        let actions = self.links.established(now, peer, connection, direction, link_address);
+        self.carry_out(actions, now);
+    }
+
+    /// Handles a closed connection. `open_connections` counts the connections to the peer that remain.
+    fn on_closed(
+        &mut self,
+        peer: PeerId,
+        connection: ConnectionId,
+        endpoint: &ConnectedPoint,
+        open_connections: u32,
+        now: Instant,
+    ) {
+        let was_last = open_connections == 0;
+        if was_last {
+            self.gossip.unsubscribed(&peer);
+        } else {
+            self.subscribe_again(peer, connection, endpoint);
+        }
+
+        self.paths.closed(&peer, connection, was_last);
+        self.openings.closed(peer, connection);
+        self.relay_openings.closed(peer, connection);
+
+        let actions = self.links.closed(peer, connection);
+        self.carry_out(actions, now);
+        if self.links.is_only_relayed(&peer) {
+            self.reachability.relayed(peer, None, now);
         }
     }
 
@@ -114,7 +147,7 @@ impl EventLoop {
         match outsider {
             Some(peer) => {
                 count(&counters.not_members);
-                self.shared.met_outsider(peer);
+                self.shared.record_outsider(peer);
                 tracing::debug!(%peer, %from, "connection refused: the peer is not a member of this cluster");
                 self.reachability.quarantine(peer, now);
             }

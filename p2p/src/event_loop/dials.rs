@@ -28,31 +28,33 @@ impl EventLoop {
         while let Some(peer) = self.renewals.poll(now) {
             // Only the address that is most likely to work: each attempt holds a socket until it fails.
             let best = self.reachability.addresses(&peer).into_iter().take(1).collect();
-            let opts = DialOpts::peer_id(peer).addresses(best).condition(PeerCondition::Always).build();
-            self.start(DialPurpose::Renewal, opts, now);
+            self.dial_peer(DialPurpose::Renewal, peer, best, now);
         }
 
         while self.may_dial()
             && let Some(DialAttempt { peer, addresses }) = self.reachability.poll(now)
         {
-            // The link table decides whether a connection is needed; the swarm still counts connections that are
-            // closing.
-            let opts = DialOpts::peer_id(peer).addresses(addresses).condition(PeerCondition::Always).build();
-            self.start(DialPurpose::Peer(peer), opts, now);
+            self.dial_peer(DialPurpose::Peer(peer), peer, addresses, now);
         }
 
         while self.may_dial()
             && let Some(address) = self.bootstrap.poll(now)
         {
             let opts = DialOpts::unknown_peer_id().address(address.clone()).build();
-            self.start(DialPurpose::Address(address), opts, now);
+            self.start_dial(DialPurpose::Address(address), opts, now);
         }
     }
 
-    pub(super) fn start(&mut self, dial: DialPurpose, opts: DialOpts, now: Instant) {
+    pub(super) fn dial_peer(&mut self, purpose: DialPurpose, peer: PeerId, addresses: Vec<Multiaddr>, now: Instant) {
+        // The link table decides whether a connection is needed; the swarm still counts connections that are closing.
+        let opts = DialOpts::peer_id(peer).addresses(addresses).condition(PeerCondition::Always).build();
+        self.start_dial(purpose, opts, now);
+    }
+
+    fn start_dial(&mut self, purpose: DialPurpose, opts: DialOpts, now: Instant) {
         let id = opts.connection_id();
         let peer = opts.get_peer_id();
-        self.dials.insert(id, dial);
+        self.dials.insert(id, purpose);
         if let Err(error) = self.swarm.dial(opts) {
             self.on_dial_failed(id, peer, &error, now);
         }
@@ -60,32 +62,23 @@ impl EventLoop {
 
     pub(super) fn on_dial_failed(&mut self, id: ConnectionId, peer: Option<PeerId>, error: &DialError, now: Instant) {
         let mut outcome = DialFailure::from(error);
-        peer_behind(error).into_iter().for_each(|peer| self.shared.met_outsider(peer));
+        let outsider = peer_behind(error);
+        if let Some(outsider) = outsider {
+            self.shared.record_outsider(outsider);
+        }
         tracing::debug!(?peer, ?outcome, %error, "could not connect");
-        if outcome == DialFailure::NotAMember
-            && peer_behind(error).is_some_and(|peer| self.membership.is_refused(&peer))
-        {
-            // This node shut that one out, and not the other way round.
+
+        if outcome == DialFailure::NotAMember && outsider.is_some_and(|peer| self.membership.is_refused(&peer)) {
+            // This node refused the peer, so the failure does not mean that the peer rejects this node.
             outcome = DialFailure::Unreachable;
         }
-
         if outcome == DialFailure::NotAMember {
             count(&self.shared.counters.not_members);
         }
 
         self.path_failed(error, &outcome, now);
         match self.dials.remove(&id) {
-            Some(DialPurpose::Peer(peer)) => {
-                if outcome == DialFailure::NotAMember {
-                    self.reachability.addresses(&peer).into_iter().take(1).for_each(|at| self.shared.rejected(at));
-                }
-                if let Some(verdict) = self.reachability.failed(peer, &outcome, now) {
-                    self.report([match verdict {
-                        ReconnectVerdict::Refused => NetworkEvent::Refused { peer },
-                        ReconnectVerdict::Unreachable => NetworkEvent::Unreachable { peer },
-                    }]);
-                }
-            }
+            Some(DialPurpose::Peer(peer)) => self.on_peer_failed(peer, &outcome, now),
             Some(DialPurpose::Address(address)) => self.on_address_failed(address, &outcome, error, now),
             Some(DialPurpose::Renewal | DialPurpose::Move) => {}
             // A Kademlia lookup dialled this peer itself.
@@ -97,16 +90,31 @@ impl EventLoop {
         }
     }
 
+    fn on_peer_failed(&mut self, peer: PeerId, outcome: &DialFailure, now: Instant) {
+        if *outcome == DialFailure::NotAMember
+            && let Some(address) = self.reachability.addresses(&peer).into_iter().next()
+        {
+            self.shared.record_rejection(address);
+        }
+
+        match self.reachability.failed(peer, outcome, now) {
+            Some(ReconnectVerdict::Refused) => self.report([NetworkEvent::Refused { peer }]),
+            Some(ReconnectVerdict::Unreachable) => self.report([NetworkEvent::Unreachable { peer }]),
+            None => {}
+        }
+    }
+
     fn on_address_failed(&mut self, address: Multiaddr, outcome: &DialFailure, error: &DialError, now: Instant) {
-        let no_members = self.links.len() == 0;
-        // A name may lead to another device later.
+        // A host name is never marked as this node's own, because it may resolve to another device later.
         if matches!(error, DialError::LocalPeerId { .. }) && !addresses::is_name(&address) {
-            self.bootstrap.is_ours(&address);
+            self.bootstrap.mark_own(&address);
             return;
         }
+
+        let no_members = self.links.len() == 0;
         self.bootstrap.failed(&address, no_members, now);
         if *outcome == DialFailure::NotAMember {
-            self.shared.rejected(address.clone());
+            self.shared.record_rejection(address.clone());
             self.report([NetworkEvent::Rejected { address, reason: RejectReason::NotAMember }]);
         }
     }

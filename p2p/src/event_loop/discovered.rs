@@ -18,11 +18,15 @@ use crate::behaviour::NodeBehaviourEvent;
 use crate::event::NetworkEvent;
 use crate::reachability::AddressSource;
 use crate::{
-    discovery::{self, MulticastStatus, addresses, protocols},
+    discovery::{
+        self, MulticastStatus,
+        addresses::{self, Loopback},
+        protocols,
+    },
     relay,
 };
 
-/// Members that one answer to a lookup names at most.
+/// The most members that one answer to a Kademlia lookup lists.
 const ANSWER_MEMBERS: usize = 20;
 /// Further addresses in one message are ignored.
 const CLAIMED_MAX: usize = 32;
@@ -39,18 +43,21 @@ impl EventLoop {
                     return;
                 };
                 let version = protocols::version(&info.agent_version, &info.protocols);
-                let is_new = version.is_some_and(|version| self.shared.identified(peer_id, version));
-                self.on_claimed(peer_id, &from, &info.listen_addrs, is_new, now);
+                let has_new_version = version.is_some_and(|version| self.shared.record_version(peer_id, version));
+                self.on_claimed(peer_id, &from, &info.listen_addrs, has_new_version, now);
             }
             NodeBehaviourEvent::Kademlia(kad::Event::OutboundQueryProgressed { id, result, step, .. }) => {
-                let was_ours = step.last && self.lookups.finished(&id);
-                if let QueryResult::GetClosestPeers(
+                let is_finished_lookup = step.last && self.lookups.finished(&id);
+                let QueryResult::GetClosestPeers(
                     Ok(GetClosestPeersOk { peers, .. }) | Err(GetClosestPeersError::Timeout { peers, .. }),
                 ) = result
-                    && self.on_found(&peers, now)
-                    && was_ours
-                {
-                    // An answer names twenty members, so there are probably more.
+                else {
+                    return;
+                };
+
+                let has_new_member = self.on_found(&peers, now);
+                if has_new_member && is_finished_lookup {
+                    // An answer lists at most twenty members, so there are probably more.
                     self.look_up_more();
                 }
             }
@@ -68,13 +75,13 @@ impl EventLoop {
         has_new_version: bool,
         now: Instant,
     ) {
-        let same_host = addresses::is_loopback(from);
-        let mut usable: Vec<_> =
-            claimed.iter().take(CLAIMED_MAX).filter_map(|address| addresses::usable(address, same_host)).collect();
-        // The last ones stay if there are too many, and a device may have a dozen temporary IPv6 addresses.
-        usable.sort_by_key(|address| addresses::ip(address).map(|ip| (!addresses::is_link_local(ip), ip.is_ipv4())));
         self.paths.review(peer, now);
 
+        let loopback = if addresses::is_loopback(from) { Loopback::Allow } else { Loopback::Reject };
+        let mut usable: Vec<_> = usable_addresses(claimed, loopback).collect();
+        // The best addresses go last, because the table keeps the last ones if there are too many. A device may have a
+        // dozen temporary IPv6 addresses.
+        usable.sort_by_key(addresses::preference);
         for address in usable {
             // The peer listens on the host it connected from, so a refused connection to this port later proves that
             // its process is gone.
@@ -87,8 +94,10 @@ impl EventLoop {
             self.swarm.behaviour_mut().kademlia.add_address(&peer, address);
         }
 
-        let changed = self.reachability.changed_addresses(&peer);
-        if let Some(addresses) = changed.or_else(|| has_new_version.then(|| self.reachability.addresses(&peer))) {
+        if let Some(addresses) = self.reachability.changed_addresses(&peer) {
+            self.report([NetworkEvent::Addresses { peer, addresses }]);
+        } else if has_new_version {
+            let addresses = self.reachability.addresses(&peer);
             self.report([NetworkEvent::Addresses { peer, addresses }]);
         }
 
@@ -98,11 +107,11 @@ impl EventLoop {
     /// Handles the members that a lookup found. Returns whether one of them is new.
     fn on_found(&mut self, found: &[kad::PeerInfo], now: Instant) -> bool {
         let same_host = self.links.addresses().any(addresses::is_loopback);
+        let loopback = if same_host { Loopback::Allow } else { Loopback::Reject };
+
         let mut is_new = false;
         for info in found.iter().take(self.limits.peers_max) {
-            for address in
-                info.addrs.iter().take(CLAIMED_MAX).filter_map(|address| addresses::usable(address, same_host))
-            {
+            for address in usable_addresses(&info.addrs, loopback) {
                 let was_known = self.reachability.knows(&info.peer_id);
                 is_new |= self.reachability.learn(info.peer_id, address, AddressSource::Hearsay, now) && !was_known;
             }
@@ -117,28 +126,30 @@ impl EventLoop {
             return;
         };
         for (peer, address) in seen {
-            if let Some(address) = addresses::usable(&address, false) {
+            if let Some(address) = addresses::usable(&address, Loopback::Reject) {
                 self.reachability.learn(peer, address, AddressSource::Sighting, now);
             }
         }
     }
 
-    /// Stops multicast DNS while other members stand in for this node, and starts it again. A node that invites takes
-    /// part in any case, because the guest has to find this very node.
+    /// Stops multicast DNS while other members answer in place of this node, and restarts it when they are gone. A node
+    /// with an open invitation always takes part, because the invited device has to find this particular node.
     pub(super) fn switch_mdns(&mut self) {
-        let Some(stand_ins) = &mut self.stand_ins else { return };
+        let Some(suppression) = &mut self.mdns_suppression else { return };
         let mut multicast = unpoisoned(self.shared.multicast.write());
         let me = self.membership.me();
-        // A crowd cannot wait for the links: its answers alone would keep the handshakes from ending.
-        let answers = |peer: &PeerId| self.running.contains_key(peer) || self.reachability.is_queued(peer);
-        let may_rest = stand_ins.update(me, multicast.heard.keys().copied(), answers);
-        let is_on = !may_rest || self.membership.is_inviting();
+
+        // Peers that still wait for their link count, too. In a large cluster, the multicast traffic alone would keep
+        // the handshakes from finishing.
+        let can_respond = |peer: &PeerId| self.running.contains_key(peer) || self.reachability.is_queued(peer);
+        let may_stop = suppression.update(me, multicast.heard.keys().copied(), can_respond);
+        let is_on = !may_stop || self.membership.is_inviting();
         if is_on == multicast.is_on {
             return;
         }
 
         let mut mdns = protocols::mdns(me, is_on, &self.limits);
-        // The swarm reports each address only once.
+        // The swarm reports each listen address only once, so the new behaviours need a replay.
         for addr in self.swarm.listeners() {
             let event = FromSwarm::NewListenAddr(NewListenAddr { listener_id: ListenerId::next(), addr });
             mdns.ipv4.on_swarm_event(event);
@@ -156,41 +167,48 @@ impl EventLoop {
         behaviour.mdns_ipv6 = mdns.ipv6;
     }
 
-    /// Asks for other members. One member's list shows whether the cluster is large, and is enough if so: a Kademlia
-    /// lookup asks twenty members, and dials them without a pace.
+    /// Looks for other members if a lookup is due. One member's list shows whether the cluster is large. In a large
+    /// cluster that list is enough, and avoids a Kademlia lookup, which dials twenty members without a rate limit.
     pub(super) fn look_up(&mut self, now: Instant) {
         let members = self.links.len();
         if members == 0 || !self.lookups.poll(members, now) {
             return;
         }
-        let others = self.links.neighbours();
-        let random = discovery::random_target();
-        let any = others.iter().find(|other| **other > random).or(others.first()).copied();
+
+        let neighbours = self.links.neighbours();
+        let target = discovery::random_target();
+        let random_neighbour = neighbours.iter().find(|peer| **peer > target).or(neighbours.first()).copied();
         // A new link may lead to another part of the cluster.
-        let newest = self.newest_link.take().filter(|peer| others.contains(peer));
-        match newest.or(any.filter(|_| self.reachability.is_large())) {
-            Some(member) => drop(tokio::spawn(relay::list_members(self.relays.asker(), member))),
+        let newest = self.newest_link.take().filter(|peer| neighbours.contains(peer));
+        let member_to_ask = if self.reachability.is_large() { newest.or(random_neighbour) } else { newest };
+
+        match member_to_ask {
+            Some(member) => drop(tokio::spawn(relay::list_members(self.relays.queries(), member))),
             None => self.ask_kademlia(),
         }
     }
 
     /// Handles a member's list of the others; an older version sends none.
     pub(super) fn on_listed(&mut self, by: PeerId, list: Option<&[kad::PeerInfo]>, now: Instant) {
-        self.on_found(list.unwrap_or_default(), now);
-        list.into_iter().flatten().for_each(|info| self.reachability.prefer(&info.peer_id));
+        let members = list.unwrap_or_default();
+        self.on_found(members, now);
+        for member in members {
+            self.reachability.prefer(&member.peer_id);
+        }
+
         if list.is_none() || !self.reachability.is_large() {
             self.ask_kademlia();
         }
-        // Lookups name the members near to some place of the key space, and may leave out a few of a large cluster.
+        // A lookup returns the members closest to one key, so it may miss a few members of a large cluster.
         if list.is_none() && self.links.len() >= ANSWER_MEMBERS {
-            tokio::spawn(relay::compare(self.relays.asker(), by));
+            tokio::spawn(relay::report_neighbours(self.relays.queries(), by));
         }
     }
 
     /// The members with a direct connection, and their addresses.
     pub(super) fn member_list(&self) -> Vec<kad::PeerInfo> {
-        let info = |peer_id| kad::PeerInfo { peer_id, addrs: self.reachability.addresses(&peer_id) };
-        self.links.neighbours().into_iter().map(info).collect()
+        let neighbours = self.links.neighbours().into_iter();
+        neighbours.map(|peer_id| kad::PeerInfo { peer_id, addrs: self.reachability.addresses(&peer_id) }).collect()
     }
 
     fn ask_kademlia(&mut self) {
@@ -199,7 +217,7 @@ impl EventLoop {
         self.look_up_more();
     }
 
-    /// Looks for the addresses of a member that another one knows.
+    /// Looks for the addresses of a member that another member has listed.
     pub(super) fn look_for(&mut self, peer: PeerId) {
         if peer != self.membership.me() && !self.reachability.knows(&peer) {
             let query = self.swarm.behaviour_mut().kademlia.get_closest_peers(peer);
@@ -212,4 +230,9 @@ impl EventLoop {
         let query = self.swarm.behaviour_mut().kademlia.get_closest_peers(discovery::random_target());
         self.lookups.started(query);
     }
+}
+
+/// The dialable addresses among the first [`CLAIMED_MAX`] of a message.
+fn usable_addresses(claimed: &[Multiaddr], loopback: Loopback) -> impl Iterator<Item = Multiaddr> {
+    claimed.iter().take(CLAIMED_MAX).filter_map(move |address| addresses::usable(address, loopback))
 }

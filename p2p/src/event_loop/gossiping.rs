@@ -37,22 +37,23 @@ impl EventLoop {
         }
     }
 
-    /// Tells the peer again what this node subscribes to. Gossipsub says so on the first connection only, and a peer
-    /// that has restarted does not know it, if the connection to its former process is still open: its gossip would
-    /// never arrive here. One that loses a connection may also lose what was on its way.
+    /// Sends this node's subscription to the peer again. Gossipsub sends it only on the first connection. A restarted
+    /// peer misses it if the connection to its former process is still open, and then never sends gossip to this node.
+    /// The subscription can also be lost in transit when a connection closes.
     pub(super) fn subscribe_again(&mut self, peer_id: PeerId, connection_id: ConnectionId, endpoint: &ConnectedPoint) {
-        // Gossipsub has no call for it, but greets whoever it takes for new.
+        // Gossipsub has no method for this, but it sends its subscriptions to any peer that appears to be new.
         let as_new =
             ConnectionEstablished { peer_id, connection_id, endpoint, failed_addresses: &[], other_established: 0 };
         self.swarm.behaviour_mut().gossip.on_swarm_event(FromSwarm::ConnectionEstablished(as_new));
     }
 
-    /// Publishes the messages that are due, and makes neighbours that cannot get them connect again.
+    /// Disconnects the neighbours that never subscribed, so that they reconnect, and publishes the due messages.
     pub(super) fn publish(&mut self, now: Instant) {
-        for peer in self.gossip.take_deaf(now) {
+        for peer in self.gossip.take_unsubscribed(now) {
             tracing::info!(%peer, "connecting again, because the peer gets no gossip");
             let _ = self.swarm.disconnect_peer_id(peer);
         }
+
         while let Some(message) = self.gossip.poll(now) {
             let counters = &self.shared.counters;
             match self.swarm.behaviour_mut().gossip.publish(gossip::topic(), message) {

@@ -10,16 +10,16 @@ use crate::event::NetworkEvent;
 use crate::link::{
     SendQueue,
     streams::{StreamEvent, StreamEventKind},
-    table::LinkAction,
-    task::{LinkActivity, LinkEnded, LinkStopMode, LinkTask},
+    table::{Direction, LinkAction},
+    task::{LinkActivity, LinkEnded, LinkHealth, LinkStopMode, LinkTask},
 };
 
 impl EventLoop {
     pub(super) fn on_stream(&mut self, event: StreamEvent, now: Instant) {
         let StreamEvent { peer, connection, kind } = event;
         let actions = match kind {
-            StreamEventKind::Accepted(stream) => self.links.stream(now, peer, connection, true, stream),
-            StreamEventKind::Opened(stream) => self.links.stream(now, peer, connection, false, stream),
+            StreamEventKind::Accepted(stream) => self.links.stream(now, peer, connection, Direction::Inbound, stream),
+            StreamEventKind::Opened(stream) => self.links.stream(now, peer, connection, Direction::Outbound, stream),
             StreamEventKind::Failed(reason) => {
                 tracing::debug!(%peer, %reason, "could not open a link stream");
                 self.links.failed(peer, connection)
@@ -36,14 +36,16 @@ impl EventLoop {
         self.carry_out(actions, now);
     }
 
-    pub(super) fn on_heard(&mut self, heard: &LinkActivity, now: Instant) {
-        self.links.heard(&heard.peer, heard.again);
-        self.path_heard(heard.peer, heard.again, now);
-        if heard.again {
-            self.renewals.end(&heard.peer);
-        } else if self.links.direct(&heard.peer).is_some() && !self.reachability.is_congested(now) {
-            tracing::debug!(peer = %heard.peer, "the link is silent; connecting anew");
-            self.renewals.begin(heard.peer, now);
+    pub(super) fn on_activity(&mut self, activity: &LinkActivity, now: Instant) {
+        let LinkActivity { peer, health } = *activity;
+        self.links.set_health(&peer, health);
+        self.path_health_changed(peer, health, now);
+
+        if health == LinkHealth::Responsive {
+            self.renewals.end(&peer);
+        } else if self.links.direct(&peer).is_some() && !self.reachability.is_congested(now) {
+            tracing::debug!(%peer, "the link is silent; connecting anew");
+            self.renewals.begin(peer, now);
         }
     }
 
@@ -56,19 +58,23 @@ impl EventLoop {
                     self.start_link(peer, connection, address, stream, now)
                 }
                 LinkAction::Stop { peer } => self.stop_link(&peer, LinkStopMode::Now),
-                LinkAction::Lost { peer, had_link } => {
-                    self.reachability.lost(peer, had_link, now);
-                    if self.membership.is_refused(&peer) {
-                        self.reachability.quarantine(peer, now);
-                    }
-                    self.swarm.behaviour_mut().kademlia.remove_peer(&peer);
-                    let no_members = self.links.len() == 0;
-                    self.bootstrap.lost(peer, no_members, now);
-                    if no_members {
-                        self.lookups.no_members();
-                    }
-                }
+                LinkAction::Lost { peer, had_link } => self.on_peer_lost(peer, had_link, now),
             }
+        }
+    }
+
+    /// Handles the loss of the last connection to a peer.
+    fn on_peer_lost(&mut self, peer: PeerId, had_link: bool, now: Instant) {
+        self.reachability.lost(peer, had_link, now);
+        if self.membership.is_refused(&peer) {
+            self.reachability.quarantine(peer, now);
+        }
+        self.swarm.behaviour_mut().kademlia.remove_peer(&peer);
+
+        let no_members = self.links.len() == 0;
+        self.bootstrap.lost(peer, no_members, now);
+        if no_members {
+            self.lookups.no_members();
         }
     }
 
@@ -92,32 +98,35 @@ impl EventLoop {
             inbox: self.inbox.clone(),
             frame_bytes_max: self.limits.frame_bytes_max,
             silence_max: self.limits.silence_max,
-            heard: self.heard_sender.clone(),
+            activity: self.activity_sender.clone(),
             stop,
             ended: self.ended_sender.clone(),
         };
 
         self.paths.linked(connection, queue.holds.clone(), now);
-        // Registered before the task announces the link, so that a caller can send as soon as it sees `Up`.
+        // The queue is registered before the task announces the link, so that a caller can send as soon as it sees
+        // `Up`.
         self.shared.link(peer, queue, address);
         self.running.insert(peer, stop_sender);
         tokio::spawn(link.run());
+
         self.reachability.linked(peer);
         self.renewals.end(&peer);
         self.lookups.linked(self.links.len(), now);
         self.newest_link = Some(peer);
         self.gossip.linked(peer, now);
+
         if self.membership.is_refused(&peer) {
-            // Revoked while the stream was opened.
-            self.judge_members(now);
+            // The peer was revoked while the stream was opened.
+            self.apply_membership_changes(now);
         }
     }
 
-    pub(super) fn stop_link(&mut self, peer: &PeerId, how: LinkStopMode) {
-        // The stop order is sent before the queue closes, because the link reads from the order how to end.
+    pub(super) fn stop_link(&mut self, peer: &PeerId, mode: LinkStopMode) {
+        // The stop order is sent before the queue closes, because the order tells the link how to end.
         if let Some(stop) = self.running.remove(peer) {
             // An error means that the link has just ended by itself.
-            let _ = stop.send(how);
+            let _ = stop.send(mode);
         }
         self.shared.unlink(peer);
     }

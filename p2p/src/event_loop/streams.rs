@@ -1,5 +1,5 @@
-//! Streams besides the links: exchanges, which the program opens and accepts, and those of relays. Also notes which
-//! members can be reached through others.
+//! Handles the streams other than links: exchanges, which the caller opens and accepts, and relay streams. Also answers
+//! the queries of the relay's tasks.
 
 use std::time::Instant;
 
@@ -38,10 +38,10 @@ impl EventLoop {
         }
     }
 
-    pub(super) fn on_relay_ask(&mut self, ask: RelayQuery, now: Instant) {
-        // An error of `send` means that whoever asked no longer waits.
-        match ask {
-            // Only direct connections carry relayed ones: a chain of relays could be a circle.
+    pub(super) fn on_relay_query(&mut self, query: RelayQuery, now: Instant) {
+        // An error of `send` means that the requester no longer waits.
+        match query {
+            // Only direct connections carry relayed ones: a chain of relays could form a cycle.
             RelayQuery::Open(peer, answer) => match self.links.direct(&peer) {
                 Some(connection) => {
                     self.relay_openings.wait(peer, connection, answer);
@@ -50,7 +50,7 @@ impl EventLoop {
                 None => drop(answer.send(Err(OpenStreamError::NotConnected))),
             },
             RelayQuery::Neighbours(answer) => drop(answer.send(self.links.neighbours())),
-            RelayQuery::Reachable { peer, via } => self.reachability.through(peer, via, now),
+            RelayQuery::Reachable { peer, via } => self.reachability.add_relay(peer, via, now),
             RelayQuery::List(answer) => drop(answer.send(self.member_list())),
             RelayQuery::Listed { by, list } => self.on_listed(by, list.as_deref(), now),
             RelayQuery::Member(peer) => self.look_for(peer),
@@ -61,8 +61,8 @@ impl EventLoop {
         let StreamEvent { peer, connection, kind } = event;
         match kind {
             StreamEventKind::Opened(stream) => self.relay_openings.done(peer, connection, Ok(stream)),
-            StreamEventKind::Failed(why) => {
-                self.relay_openings.done(peer, connection, Err(OpenStreamError::Refused(why)))
+            StreamEventKind::Failed(reason) => {
+                self.relay_openings.done(peer, connection, Err(OpenStreamError::Refused(reason)))
             }
             StreamEventKind::Accepted(stream) => {
                 tokio::spawn(self.relays.clone().serve(peer, stream));

@@ -1,4 +1,4 @@
-//! Tells when interfaces, addresses or routes may have changed. Does not know what has changed.
+//! Reports when interfaces, addresses or routes may have changed. Does not know what has changed.
 
 use std::{io, time::Duration};
 
@@ -7,16 +7,16 @@ use futures::{
     stream::{self, BoxStream},
 };
 
-/// How often to look where the system reports no changes, as Android does not to apps.
-const LOOK_PAUSE: Duration = Duration::from_secs(30);
+/// The polling interval where the system does not report changes. Android does not report them to apps.
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A stream without an end.
+/// Yields an item after each possible change. The stream never ends.
 pub(crate) fn watch() -> BoxStream<'static, ()> {
     let reported = reported().unwrap_or_else(|error| {
         tracing::info!(%error, "the system does not report changes of its network; looking for them now and then");
         stream::empty().boxed()
     });
-    reported.chain(stream::repeat(()).then(|()| tokio::time::sleep(LOOK_PAUSE))).boxed()
+    reported.chain(stream::repeat(()).then(|()| tokio::time::sleep(POLL_INTERVAL))).boxed()
 }
 
 /// Listens to netlink, because `if-watch` reports neither a pulled cable nor a new route.
@@ -32,9 +32,11 @@ fn reported() -> io::Result<BoxStream<'static, ()>> {
     // Only its `recv` is used, which works on any datagram socket.
     let socket = tokio::net::UdpSocket::from_std(socket.into())?;
     let changes = stream::unfold(socket, |socket| async {
-        // Each read discards one message. `NOBUFS` says that some were lost, which is a change, too.
-        let is_lost = |error: &io::Error| rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::NOBUFS);
-        let is_open = socket.recv(&mut [0; 1]).await.err().is_none_or(|error| is_lost(&error));
+        // Each read discards one message. `NOBUFS` means that messages were lost, which also signals a change.
+        let is_open = match socket.recv(&mut [0; 1]).await {
+            Ok(_) => true,
+            Err(error) => rustix::io::Errno::from_io_error(&error) == Some(rustix::io::Errno::NOBUFS),
+        };
         while socket.try_recv(&mut [0; 1]).is_ok() {}
         is_open.then_some(((), socket))
     });

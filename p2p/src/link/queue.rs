@@ -38,13 +38,13 @@ pub(crate) struct ReplyExpectation {
 }
 
 impl ReplyExpectation {
-    /// A frame was sent that the peer answers at once.
+    /// Records that a frame was sent which the peer answers at once.
     fn expect(&self) {
         self.is_due.store(true, Relaxed);
         self.becomes_due.notify_one();
     }
 
-    /// A frame has arrived.
+    /// Records that a frame has arrived. Any frame counts as the answer.
     pub(crate) fn arrived(&self) {
         self.is_due.store(false, Relaxed);
     }
@@ -67,6 +67,7 @@ impl SendQueue {
     pub(crate) fn push(&self, frame: Bytes) -> Result<(), SendError> {
         let length = frame.len();
         let counters = &self.counters;
+
         // Reserves the bytes first and returns them on failure, so that two senders cannot both take the last free
         // bytes.
         let before = counters.queued.fetch_add(length, Relaxed);
@@ -79,7 +80,6 @@ impl SendQueue {
                 Err(mpsc::error::TrySendError::Closed(_)) => Some(SendError::NotConnected),
             }
         };
-
         if let Some(error) = refused {
             counters.queued.fetch_sub(length, Relaxed);
             if error == SendError::Full {
@@ -93,7 +93,7 @@ impl SendQueue {
         Ok(())
     }
 
-    /// The same for a frame that the peer answers at once.
+    /// Like [`Self::push`], for a frame that the peer answers at once.
     pub(crate) fn ask(&self, frame: Bytes) -> Result<(), SendError> {
         self.push(frame)?;
         self.counters.answer.expect();

@@ -76,7 +76,7 @@ impl StreamBehaviour {
     fn handler(&self) -> StreamHandler {
         let protocol = SubstreamProtocol::new(ReadyUpgrade::new(self.protocol.clone()), ());
         let protocol = protocol.with_timeout(self.open_time_max);
-        StreamHandler { protocol, waiting_max: self.waiting_max, wanted: 0, events: VecDeque::new() }
+        StreamHandler { protocol, waiting_max: self.waiting_max, pending_requests: 0, events: VecDeque::new() }
     }
 }
 
@@ -119,7 +119,8 @@ impl NetworkBehaviour for StreamBehaviour {
 pub(crate) struct StreamHandler {
     protocol: SubstreamProtocol<ReadyUpgrade<StreamProtocol>>,
     waiting_max: usize,
-    wanted: usize,
+    /// The number of requested streams that have not been passed to the connection yet.
+    pending_requests: usize,
     events: VecDeque<StreamEventKind>,
 }
 
@@ -150,8 +151,8 @@ impl ConnectionHandler for StreamHandler {
         if let Some(kind) = self.events.pop_front() {
             return Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(kind));
         }
-        if self.wanted > 0 {
-            self.wanted -= 1;
+        if self.pending_requests > 0 {
+            self.pending_requests -= 1;
             let protocol = self.protocol.clone();
             return Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest { protocol });
         }
@@ -159,7 +160,7 @@ impl ConnectionHandler for StreamHandler {
     }
 
     fn on_behaviour_event(&mut self, SubstreamRequest: SubstreamRequest) {
-        self.wanted += 1;
+        self.pending_requests += 1;
     }
 
     fn on_connection_event(&mut self, event: ConnectionEvent<Self::InboundProtocol, Self::OutboundProtocol>) {

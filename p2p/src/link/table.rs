@@ -2,7 +2,7 @@
 //!
 //! The member with the lower id is the *opener*: only it opens link streams, on the connection it picks, and it
 //! closes the others. The other side uses the newest stream it is offered. A link ends before its successor starts.
-//! A direct connection replaces one through a relay, and any new one a link that has gone silent.
+//! A direct connection replaces a relayed one, and any new connection replaces a link that has gone silent.
 
 use std::{
     collections::BTreeMap,
@@ -11,6 +11,7 @@ use std::{
 
 use libp2p::{Multiaddr, PeerId, swarm::ConnectionId};
 
+use super::task::LinkHealth;
 use crate::relay::is_relayed;
 
 #[cfg(test)]
@@ -36,9 +37,18 @@ pub(crate) enum LinkAction<S> {
     Lost { peer: PeerId, had_link: bool },
 }
 
+/// The side that opened a connection or a stream. Outbound sorts first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Direction {
+    /// This node opened it.
+    Outbound,
+    /// The peer opened it.
+    Inbound,
+}
+
 struct ConnectionInfo {
     id: ConnectionId,
-    inbound: bool,
+    direction: Direction,
     address: Multiaddr,
 }
 
@@ -47,12 +57,19 @@ struct RunningLink {
     since: Instant,
 }
 
+/// An open stream that does not carry the link yet.
+struct NextLink<S> {
+    connection: ConnectionId,
+    stream: S,
+}
+
 struct LinkTableEntry<S> {
     connections: Vec<ConnectionInfo>,
+    /// The connection on which this node has requested a link stream.
     opening: Option<ConnectionId>,
     link: Option<RunningLink>,
     /// Becomes the link when the running one has ended.
-    next: Option<(ConnectionId, S)>,
+    next: Option<NextLink<S>>,
     had_link: bool,
     /// No frames arrive over the link: a new connection replaces it.
     is_silent: bool,
@@ -75,7 +92,7 @@ impl<S> LinkTable<S> {
         Self { me, peers: BTreeMap::new() }
     }
 
-    fn opens(&self, peer: &PeerId) -> bool {
+    fn is_opener(&self, peer: &PeerId) -> bool {
         self.me < *peer
     }
 
@@ -87,11 +104,11 @@ impl<S> LinkTable<S> {
     /// The remote address of this connection.
     pub(crate) fn address(&self, peer: &PeerId, connection: ConnectionId) -> Option<&Multiaddr> {
         let connections = &self.peers.get(peer)?.connections;
-        connections.iter().find(|c| c.id == connection).map(|c| &c.address)
+        connections.iter().find(|info| info.id == connection).map(|info| &info.address)
     }
 
-    /// The connection that carries the running link. `None` if it is closed already, which a link notices later: whoever
-    /// asked for a stream on it would wait for ever.
+    /// The connection that carries the running link. Returns `None` if that connection has closed and the link has not
+    /// noticed yet, because a request for a stream on it would wait for ever.
     pub(crate) fn connection(&self, peer: &PeerId) -> Option<ConnectionId> {
         let connection = self.peers.get(peer)?.link.as_ref()?.connection;
         self.address(peer, connection).map(|_| connection)
@@ -100,7 +117,8 @@ impl<S> LinkTable<S> {
     /// The connection that carries the running link, unless it goes through a relay.
     pub(crate) fn direct(&self, peer: &PeerId) -> Option<ConnectionId> {
         let connection = self.connection(peer)?;
-        self.address(peer, connection).filter(|address| !is_relayed(address)).map(|_| connection)
+        let address = self.address(peer, connection)?;
+        if is_relayed(address) { None } else { Some(connection) }
     }
 
     /// The peers with a link that does not go through a relay.
@@ -110,13 +128,13 @@ impl<S> LinkTable<S> {
 
     /// Whether there are connections to the peer, all through relays.
     pub(crate) fn is_only_relayed(&self, peer: &PeerId) -> bool {
-        let connections = self.peers.get(peer).map_or(&[][..], |entry| &entry.connections[..]);
+        let Some(LinkTableEntry { connections, .. }) = self.peers.get(peer) else { return false };
         !connections.is_empty() && connections.iter().all(|connection| is_relayed(&connection.address))
     }
 
     /// The remote addresses of all connections.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = &Multiaddr> {
-        self.peers.values().flat_map(|entry| entry.connections.iter().map(|c| &c.address))
+        self.peers.values().flat_map(|entry| entry.connections.iter().map(|info| &info.address))
     }
 
     pub(crate) fn established(
@@ -124,14 +142,14 @@ impl<S> LinkTable<S> {
         now: Instant,
         peer: PeerId,
         id: ConnectionId,
-        inbound: bool,
+        direction: Direction,
         address: Multiaddr,
     ) -> Vec<LinkAction<S>> {
-        let opens = self.opens(&peer);
+        let is_opener = self.is_opener(&peer);
         let entry = self.peers.entry(peer).or_default();
         let is_better = !is_relayed(&address) && entry.is_link_relayed();
-        entry.connections.push(ConnectionInfo { id, inbound, address });
-        if !opens {
+        entry.connections.push(ConnectionInfo { id, direction, address });
+        if !is_opener {
             return Vec::new();
         }
 
@@ -139,21 +157,23 @@ impl<S> LinkTable<S> {
             _ if entry.opening.is_some() => Vec::new(),
             None => entry.open(peer, id),
             Some(_) if is_better || entry.is_silent => entry.open(peer, id),
-            Some(link) if inbound && now.duration_since(link.since) > SIMULTANEOUS => entry.open(peer, id),
+            Some(link) if direction == Direction::Inbound && now.duration_since(link.since) > SIMULTANEOUS => {
+                entry.open(peer, id)
+            }
             Some(_) => entry.close(id),
         }
     }
 
-    /// The link to this peer has gone silent, or frames arrive again.
-    pub(crate) fn heard(&mut self, peer: &PeerId, again: bool) {
+    /// Records that the link to this peer has gone silent, or that frames arrive again.
+    pub(crate) fn set_health(&mut self, peer: &PeerId, health: LinkHealth) {
         if let Some(entry) = self.peers.get_mut(peer) {
-            entry.is_silent = !again && entry.link.is_some();
+            entry.is_silent = health == LinkHealth::Silent && entry.link.is_some();
         }
     }
 
-    /// The connection that is established next is on a better path, and replaces the link.
+    /// Lets the next new connection replace the link, because that connection is on a better path.
     pub(crate) fn replace_next(&mut self, peer: &PeerId) {
-        self.heard(peer, false);
+        self.set_health(peer, LinkHealth::Silent);
     }
 
     pub(crate) fn is_connected(&self, peer: &PeerId) -> bool {
@@ -161,69 +181,66 @@ impl<S> LinkTable<S> {
     }
 
     pub(crate) fn closed(&mut self, peer: PeerId, id: ConnectionId) -> Vec<LinkAction<S>> {
-        let opens = self.opens(&peer);
+        let is_opener = self.is_opener(&peer);
         let Some(entry) = self.peers.get_mut(&peer) else {
             return Vec::new();
         };
-        entry.connections.retain(|c| c.id != id);
-        entry.next.take_if(|next| next.0 == id);
+        entry.connections.retain(|info| info.id != id);
+        entry.next.take_if(|next| next.connection == id);
         if entry.opening == Some(id) {
             entry.opening = None;
         }
+
         // A running link detects the loss itself, after it has delivered the frames that arrived.
-        let mut actions = if opens { entry.reopen(peer) } else { Vec::new() };
+        let mut actions = if is_opener { entry.reopen(peer) } else { Vec::new() };
         actions.extend(self.forget_if_empty(peer));
         actions
     }
 
-    /// A link stream has opened, either requested here or accepted from the peer.
+    /// Handles a link stream that has opened, in either direction.
     pub(crate) fn stream(
         &mut self,
         now: Instant,
         peer: PeerId,
         id: ConnectionId,
-        accepted: bool,
+        direction: Direction,
         stream: S,
     ) -> Vec<LinkAction<S>> {
         // Only the opener may open: a stream from the other side violates the protocol and is dropped.
-        if accepted == self.opens(&peer) {
+        let expected = if self.is_opener(&peer) { Direction::Outbound } else { Direction::Inbound };
+        if direction != expected {
             return Vec::new();
         }
 
         let Some(entry) = self.peers.get_mut(&peer) else {
             return Vec::new();
         };
-
         if entry.opening == Some(id) {
             entry.opening = None;
         }
-
-        if !entry.connections.iter().any(|c| c.id == id) {
+        if !entry.connections.iter().any(|info| info.id == id) {
             return Vec::new();
         }
 
-        entry.next = Some((id, stream));
+        entry.next = Some(NextLink { connection: id, stream });
         let mut actions = Vec::new();
-        if !accepted {
-            let surplus: Vec<_> = entry.connections.iter().map(|c| c.id).filter(|&other| other != id).collect();
-            // Stopped first, so that closing its connection does not look like an error.
-            if entry.link.is_some() {
-                actions.push(LinkAction::Stop { peer });
-            }
+        // The old link is stopped first, so that closing its connection does not look like an error.
+        if entry.link.is_some() {
+            actions.push(LinkAction::Stop { peer });
+        }
+        if direction == Direction::Outbound {
+            let surplus: Vec<_> = entry.connections.iter().map(|info| info.id).filter(|&other| other != id).collect();
             for other in surplus {
                 actions.extend(entry.close(other));
             }
-        } else if entry.link.is_some() {
-            actions.push(LinkAction::Stop { peer });
         }
-
         if entry.link.is_none() {
             actions.extend(entry.start(now, peer));
         }
         actions
     }
 
-    /// A link stream could not be opened on this connection.
+    /// Handles the failure to open a link stream on this connection.
     pub(crate) fn failed(&mut self, peer: PeerId, id: ConnectionId) -> Vec<LinkAction<S>> {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return Vec::new();
@@ -231,24 +248,26 @@ impl<S> LinkTable<S> {
         if entry.opening == Some(id) {
             entry.opening = None;
         }
+
         let mut actions = entry.close(id);
         actions.extend(entry.reopen(peer));
         actions.extend(self.forget_if_empty(peer));
         actions
     }
 
-    /// The running link has ended and reported its `Down`.
+    /// Handles the end of the running link, which has already reported its `Down`.
     pub(crate) fn ended(&mut self, now: Instant, peer: PeerId, id: ConnectionId) -> Vec<LinkAction<S>> {
-        let opens = self.opens(&peer);
+        let is_opener = self.is_opener(&peer);
         let Some(entry) = self.peers.get_mut(&peer) else {
             return Vec::new();
         };
         entry.link = None;
+
         let mut actions = entry.start(now, peer);
         if entry.link.as_ref().is_none_or(|link| link.connection != id) {
             actions.extend(entry.close(id));
         }
-        if entry.link.is_none() && opens {
+        if entry.link.is_none() && is_opener {
             actions.extend(entry.reopen(peer));
         }
         actions.extend(self.forget_if_empty(peer));
@@ -260,13 +279,14 @@ impl<S> LinkTable<S> {
         let Some(entry) = self.peers.get_mut(&peer) else {
             return Vec::new();
         };
-        let mut actions = Vec::new();
         entry.opening = None;
         entry.next = None;
+
+        let mut actions = Vec::new();
         if entry.link.is_some() {
             actions.push(LinkAction::Stop { peer });
         }
-        let all: Vec<_> = entry.connections.iter().map(|c| c.id).collect();
+        let all: Vec<_> = entry.connections.iter().map(|info| info.id).collect();
         for id in all {
             actions.extend(entry.close(id));
         }
@@ -287,8 +307,9 @@ impl<S> LinkTable<S> {
 impl<S> LinkTableEntry<S> {
     /// Whether the link runs through a relay.
     fn is_link_relayed(&self) -> bool {
-        let on = |link: &RunningLink| self.connections.iter().find(|connection| connection.id == link.connection);
-        self.link.as_ref().and_then(on).is_some_and(|connection| is_relayed(&connection.address))
+        let Some(link) = &self.link else { return false };
+        let connection = self.connections.iter().find(|connection| connection.id == link.connection);
+        connection.is_some_and(|connection| is_relayed(&connection.address))
     }
 
     fn open(&mut self, peer: PeerId, connection: ConnectionId) -> Vec<LinkAction<S>> {
@@ -302,24 +323,30 @@ impl<S> LinkTableEntry<S> {
             return Vec::new();
         }
         // Prefers a direct connection, and one that this node dialled: its address is known to work.
-        let newest = self.connections.iter().rev().min_by_key(|c| (is_relayed(&c.address), c.inbound)).map(|c| c.id);
-        newest.map_or_else(Vec::new, |id| self.open(peer, id))
+        let newest_first = self.connections.iter().rev();
+        let best = newest_first.min_by_key(|info| (is_relayed(&info.address), info.direction));
+        match best {
+            Some(&ConnectionInfo { id, .. }) => self.open(peer, id),
+            None => Vec::new(),
+        }
     }
 
     /// Removes the connection and closes it; does nothing if it is already gone.
     fn close(&mut self, id: ConnectionId) -> Vec<LinkAction<S>> {
         let before = self.connections.len();
-        self.connections.retain(|c| c.id != id);
+        self.connections.retain(|info| info.id != id);
         if self.connections.len() == before { Vec::new() } else { vec![LinkAction::Close { connection: id }] }
     }
 
     fn start(&mut self, now: Instant, peer: PeerId) -> Vec<LinkAction<S>> {
-        let Some((connection, stream)) = self.next.take() else {
+        let Some(NextLink { connection, stream }) = self.next.take() else {
             return Vec::new();
         };
-        let Some(address) = self.connections.iter().find(|c| c.id == connection).map(|c| c.address.clone()) else {
+        let Some(info) = self.connections.iter().find(|info| info.id == connection) else {
             return Vec::new();
         };
+        let address = info.address.clone();
+
         self.link = Some(RunningLink { connection, since: now });
         self.had_link = true;
         self.is_silent = false;

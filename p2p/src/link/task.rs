@@ -45,7 +45,7 @@ pub(crate) struct LinkTask {
     pub(crate) inbox: EventSender,
     pub(crate) frame_bytes_max: usize,
     pub(crate) silence_max: Option<Duration>,
-    pub(crate) heard: mpsc::Sender<LinkActivity>,
+    pub(crate) activity: mpsc::Sender<LinkActivity>,
     pub(crate) stop: oneshot::Receiver<LinkStopMode>,
     pub(crate) ended: mpsc::Sender<LinkEnded>,
 }
@@ -59,11 +59,20 @@ pub(crate) enum LinkStopMode {
     Drain,
 }
 
+/// Whether frames arrive over a link.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LinkHealth {
+    /// An answer of the peer is overdue.
+    Silent,
+    /// Frames arrive again.
+    Responsive,
+}
+
 /// Reports that a link has gone silent, or that frames arrive again.
 #[derive(Debug)]
 pub(crate) struct LinkActivity {
     pub(crate) peer: PeerId,
-    pub(crate) again: bool,
+    pub(crate) health: LinkHealth,
 }
 
 /// Reports the end of a link, after its `Down`.
@@ -75,20 +84,22 @@ pub(crate) struct LinkEnded {
 
 enum LinkEndCause {
     Closed,
-    TooLarge,
-    Gone,
+    FrameTooLarge,
+    /// The caller has dropped its end of the inbox.
+    CallerGone,
 }
 
 impl LinkTask {
     pub(crate) async fn run(self) {
         let Self { peer, address, connection, stream, mut frames, counters, inbox, .. } = self;
-        let Self { frame_bytes_max, silence_max, heard, mut stop, ended, .. } = self;
+        let Self { frame_bytes_max, silence_max, activity, mut stop, ended, .. } = self;
+
         let up = NetworkEvent::Up { peer, address: address.clone() };
-        if inbox.event(up).await.is_ok() {
+        if inbox.send_event(up).await.is_ok() {
             let (reader, mut writer) = stream.split();
             let reader = BufReader::with_capacity(READ_BUFFER_BYTES, reader);
             let end = {
-                let silence = SilenceDetector { peer, max: silence_max, heard, answer: &counters.answer };
+                let silence = SilenceDetector { peer, max: silence_max, activity, answer: &counters.answer };
                 let read = read(reader, peer, frame_bytes_max, &counters, &inbox, &silence);
                 let write = write(&mut writer, &mut frames, &counters);
                 tokio::pin!(read, write);
@@ -115,15 +126,15 @@ impl LinkTask {
                 }
             };
 
-            // Closed so that senders fail at once instead of filling a queue that nobody reads.
+            // Closing the queue makes senders fail at once, instead of queueing frames that nobody writes.
             frames.close();
             drop(writer);
-            if matches!(end, LinkEndCause::TooLarge) {
-                let _ = inbox.event(NetworkEvent::Rejected { address, reason: RejectReason::FrameTooLarge }).await;
-            }
 
-            if !matches!(end, LinkEndCause::Gone) {
-                let _ = inbox.event(NetworkEvent::Down { peer }).await;
+            if matches!(end, LinkEndCause::FrameTooLarge) {
+                let _ = inbox.send_event(NetworkEvent::Rejected { address, reason: RejectReason::FrameTooLarge }).await;
+            }
+            if !matches!(end, LinkEndCause::CallerGone) {
+                let _ = inbox.send_event(NetworkEvent::Down { peer }).await;
             }
         }
 
@@ -135,7 +146,7 @@ impl LinkTask {
 struct SilenceDetector<'a> {
     peer: PeerId,
     max: Option<Duration>,
-    heard: mpsc::Sender<LinkActivity>,
+    activity: mpsc::Sender<LinkActivity>,
     answer: &'a ReplyExpectation,
 }
 
@@ -155,10 +166,10 @@ impl SilenceDetector<'_> {
             () = overdue => {}
         }
 
-        // Without room for the report, many peers are silent, and a new connection to this one can wait.
-        let _ = self.heard.try_send(LinkActivity { peer: self.peer, again: false });
+        // A full channel means that many peers are silent, so a new connection to this peer can wait.
+        let _ = self.activity.try_send(LinkActivity { peer: self.peer, health: LinkHealth::Silent });
         let next = next.await;
-        let _ = self.heard.try_send(LinkActivity { peer: self.peer, again: true });
+        let _ = self.activity.try_send(LinkActivity { peer: self.peer, health: LinkHealth::Responsive });
         next
     }
 }
@@ -183,17 +194,16 @@ where
                 return LinkEndCause::Closed;
             }
         };
-
         silence.answer.arrived();
+
         if length > frame_bytes_max {
             tracing::warn!(%peer, length, frame_bytes_max, "link closed: the peer announced a frame above the limit");
-            return LinkEndCause::TooLarge;
+            return LinkEndCause::FrameTooLarge;
         }
 
-        let Ok(room) = inbox.room(length).await else {
-            return LinkEndCause::Gone;
+        let Ok(permit) = inbox.reserve_bytes(length).await else {
+            return LinkEndCause::CallerGone;
         };
-
         let body = match frame::read_body(&mut reader, length).await {
             Ok(body) => body,
             Err(error) => {
@@ -204,8 +214,8 @@ where
 
         count(&counters.frames_in);
         counters.bytes_in.fetch_add(length as u64, Relaxed);
-        if inbox.frame(peer, body, room).await.is_err() {
-            return LinkEndCause::Gone;
+        if inbox.send_frame(peer, body, permit).await.is_err() {
+            return LinkEndCause::CallerGone;
         }
     }
 }

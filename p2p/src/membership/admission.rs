@@ -25,7 +25,7 @@ pub(crate) enum AdmissionError {
     Io(#[from] io::Error),
     #[error("unknown membership proof version {0}")]
     Version(u8),
-    /// It was let in with the words of an invitation, or tried to, and has to connect again as a member.
+    /// The peer ran the invitation handshake. If that succeeded, the peer has to connect again as a member.
     #[error("the connection served an invitation")]
     Guest,
     #[error("{0} is not a member of this cluster")]

@@ -1,13 +1,13 @@
-//! The second half of the handshake in a certified cluster: both ends show why they belong to it, and then tell each other
-//! all statements, so that news arrive before anything else.
+//! The second half of the handshake in a certified cluster. Both ends prove that they belong to the cluster and
+//! exchange all statements, so that membership changes arrive before any other data.
 //!
 //! ```text
-//! initiator                                   responder
-//!   hash of its statements, papers ─────────▶
-//!                                  ◀─────────  in, all statements     or: refused, and why
-//!   in, all statements             ─────────▶                         or: refused, and why
+//! initiator                                         responder
+//!   hash of its statements, certificates ─────────▶
+//!                                        ◀─────────  admitted, all statements     or: refused, and why
+//!   admitted, all statements             ─────────▶                               or: refused, and why
 //! ```
-//! Equal hashes spare the statements.
+//! The statements are left out if the hashes are equal.
 
 use std::io;
 
@@ -17,19 +17,19 @@ use libp2p::PeerId;
 use super::proof::send;
 use super::{AdmissionError, LocalMembership};
 
-/// Longest part in bytes: thousands of devices.
+/// Limit on the bytes of one message. It fits the statements of thousands of devices.
 pub(super) const PART_BYTES_MAX: usize = 4 << 20;
 const HASH_BYTES: usize = 32;
 
 const REFUSED: u8 = 0;
-const IN: u8 = 1;
+const ADMITTED: u8 = 1;
 
 async fn send_part<S: AsyncWrite + Unpin>(stream: &mut S, head: &[u8], rest: &[u8]) -> Result<(), AdmissionError> {
     let length = u32::try_from(head.len() + rest.len()).map_err(io::Error::other)?;
     send(stream, &[&length.to_be_bytes(), head, rest].concat()).await
 }
 
-/// Receives bytes with their length before them.
+/// Receives a length-prefixed message.
 pub(super) async fn receive_part<S>(stream: &mut S, bytes_max: usize) -> Result<Vec<u8>, AdmissionError>
 where
     S: AsyncRead + Unpin,
@@ -40,42 +40,47 @@ where
     if length > bytes_max {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "the message is too long").into());
     }
+
     let mut part = Vec::new();
-    // Grows with what arrives, so that a length alone takes no memory.
+    // The buffer grows as bytes arrive, so that a length alone takes no memory.
     stream.take(length as u64).read_to_end(&mut part).await?;
     if part.len() < length { Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()) } else { Ok(part) }
 }
 
-/// Answers whether the peer belongs to the cluster, and with what it needs to know.
-async fn judge<S>(
+/// Tells the peer whether it belongs to the cluster. A member gets all statements, unless it has them already. A
+/// refused peer gets the reasons, and the function fails.
+async fn send_verdict<S>(
     stream: &mut S,
     membership: &LocalMembership,
     peer: &PeerId,
-    is_in: bool,
-    knows_all: bool,
+    is_member: bool,
+    is_up_to_date: bool,
 ) -> Result<(), AdmissionError>
 where
     S: AsyncWrite + Unpin,
 {
-    if !is_in {
-        send_part(stream, &[REFUSED], &membership.reasons(peer)).await?;
+    if !is_member {
+        send_part(stream, &[REFUSED], &membership.encode_refusal(peer)).await?;
         stream.close().await?;
         return Err(AdmissionError::NotAMember(*peer));
     }
-    send_part(stream, &[IN], &if knows_all { Vec::new() } else { membership.tell_all() }).await
+
+    let statements = if is_up_to_date { Vec::new() } else { membership.encode_statements() };
+    send_part(stream, &[ADMITTED], &statements).await
 }
 
-/// Reads the peer's verdict; `true` if it sent no statements.
+/// Reads the peer's verdict and merges the statements in it. Returns whether the peer sent none, which means that both
+/// ends have the same statements.
 async fn read_verdict<S>(stream: &mut S, membership: &LocalMembership, peer: &PeerId) -> Result<bool, AdmissionError>
 where
     S: AsyncRead + Unpin,
 {
     let part = receive_part(stream, PART_BYTES_MAX).await?;
-    let Some((verdict, told)) = part.split_first() else {
+    let Some((verdict, statements)) = part.split_first() else {
         return Err(io::Error::from(io::ErrorKind::InvalidData).into());
     };
-    membership.hear(peer, told);
-    if *verdict == IN { Ok(told.is_empty()) } else { Err(AdmissionError::NotAMember(*peer)) }
+    membership.merge_received(peer, statements);
+    if *verdict == ADMITTED { Ok(statements.is_empty()) } else { Err(AdmissionError::NotAMember(*peer)) }
 }
 
 /// Runs on the side that dialled.
@@ -87,9 +92,9 @@ pub(super) async fn initiate<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    send_part(stream, &membership.statements_hash(), &membership.papers()).await?;
-    let knows_all = read_verdict(stream, membership, peer).await?;
-    judge(stream, membership, peer, membership.belongs(peer), knows_all).await
+    send_part(stream, &membership.statements_hash(), &membership.encode_certificates()).await?;
+    let is_up_to_date = read_verdict(stream, membership, peer).await?;
+    send_verdict(stream, membership, peer, membership.belongs(peer), is_up_to_date).await
 }
 
 /// Runs on the side that was dialled.
@@ -102,10 +107,11 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let part = receive_part(stream, PART_BYTES_MAX).await?;
-    let (hash, papers) = part.split_at_checked(HASH_BYTES).ok_or(io::Error::from(io::ErrorKind::InvalidData))?;
-    let is_in = membership.hear(peer, papers);
-    let knows_all = hash == membership.statements_hash();
-    judge(stream, membership, peer, is_in, knows_all).await?;
+    let (hash, certificates) = part.split_at_checked(HASH_BYTES).ok_or(io::Error::from(io::ErrorKind::InvalidData))?;
+    let is_member = membership.merge_received(peer, certificates);
+    let is_up_to_date = hash == membership.statements_hash();
+
+    send_verdict(stream, membership, peer, is_member, is_up_to_date).await?;
     read_verdict(stream, membership, peer).await?;
     if membership.belongs(peer) { Ok(()) } else { Err(AdmissionError::NotAMember(*peer)) }
 }
@@ -206,7 +212,7 @@ mod tests {
         let all = [certificate(1, 0, CertifiedRights::MEMBER), certificate(2, 1, CertifiedRights::WORKER)];
         let one = node(1, all.clone());
         let two = node(2, all.iter().cloned().chain([revocation(2, 2)]));
-        assert!(!one.hear(&two.me(), &two.tell_all()));
+        assert!(!one.merge_received(&two.me(), &two.encode_statements()));
         assert_eq!(standing(&one, 2), Some(DeviceStanding::Revoked));
     }
 

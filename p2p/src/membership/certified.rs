@@ -1,5 +1,5 @@
-//! The statements of a certified cluster, from which follows who may connect. Shared by the handshakes and the network
-//! task; `rc_membership` has the rules.
+//! Holds the statements of a certified cluster, which determine the devices that may connect. The handshakes and the
+//! network task share them. The rules are in `rc_membership`.
 
 use crate::locks::unpoisoned;
 use std::sync::RwLock;
@@ -30,13 +30,13 @@ pub fn peer_of(key: &VerificationKey) -> Option<PeerId> {
 #[derive(Default)]
 pub(super) struct CertifiedState {
     statements: RwLock<Option<StatementSet>>,
-    /// The root key to which this device has agreed, before it has heard that the cluster is certified.
+    /// The root key to which this device has agreed, before it has learned that the cluster is certified.
     promised: RwLock<Option<VerificationKey>>,
     changes: watch::Sender<u64>,
 }
 
 impl LocalMembership {
-    /// Starts with what is on disk.
+    /// Sets the statements and the promised root key that the caller has saved.
     pub(crate) fn with_statements(self, statements: Option<StatementSet>, promised: Option<VerificationKey>) -> Self {
         let certified = CertifiedState {
             statements: RwLock::new(statements),
@@ -56,8 +56,12 @@ impl LocalMembership {
         self.read(Clone::clone)
     }
 
-    fn read<T>(&self, look: impl FnOnce(&StatementSet) -> T) -> Option<T> {
-        unpoisoned(self.certified.statements.read()).as_ref().map(look)
+    fn read<T>(&self, inspect: impl FnOnce(&StatementSet) -> T) -> Option<T> {
+        unpoisoned(self.certified.statements.read()).as_ref().map(inspect)
+    }
+
+    fn notify_change(&self) {
+        self.certified.changes.send_modify(|count| *count += 1);
     }
 
     pub(super) fn is_certified(&self) -> bool {
@@ -66,103 +70,119 @@ impl LocalMembership {
 
     /// Whether a device belongs to the certified cluster; always, if it is not certified.
     pub(super) fn belongs(&self, peer: &PeerId) -> bool {
-        let is_in = |all: &StatementSet| {
-            key_of(peer).is_some_and(|key| matches!(all.view().standing(key), DeviceStanding::In(_)))
-        };
-        self.read(is_in).unwrap_or(true)
+        self.read(|statements| key_of(peer).is_some_and(|key| is_member(statements, key))).unwrap_or(true)
     }
 
     /// Remembers that this device agrees to a cluster with this root key.
     pub(crate) fn promise(&self, root: VerificationKey) {
         *unpoisoned(self.certified.promised.write()) = Some(root);
-        self.certified.changes.send_modify(|count| *count += 1);
+        self.notify_change();
     }
 
     pub(crate) fn promised(&self) -> Option<VerificationKey> {
         *unpoisoned(self.certified.promised.read())
     }
 
-    /// Certifies the cluster, unless it is.
+    /// Certifies the cluster. Returns false, and changes nothing, if it is certified already.
     pub(crate) fn certify(&self, statements: StatementSet) -> bool {
-        let mut mine = unpoisoned(self.certified.statements.write());
-        let is_new = mine.is_none();
+        let mut current = unpoisoned(self.certified.statements.write());
+        let is_new = current.is_none();
         if is_new {
-            *mine = Some(statements);
-            drop(mine);
-            self.certified.changes.send_modify(|count| *count += 1);
+            *current = Some(statements);
+            drop(current);
+            self.notify_change();
         }
         is_new
     }
 
-    /// Adds statements of this device's user.
-    pub(crate) fn learn(&self, statements: Vec<SignedStatement>) {
-        let mut mine = unpoisoned(self.certified.statements.write());
-        let changed = mine.as_mut().is_some_and(|mine| !mine.merge(statements).is_empty());
-        drop(mine);
+    /// Merges statements without checking who sent them. Does nothing if the cluster is not certified.
+    pub(crate) fn merge_statements(&self, statements: Vec<SignedStatement>) {
+        let mut current = unpoisoned(self.certified.statements.write());
+        let changed = current.as_mut().is_some_and(|current| !current.merge(statements).is_empty());
+        drop(current);
         if changed {
-            self.certified.changes.send_modify(|count| *count += 1);
+            self.notify_change();
         }
     }
 
-    /// Hears statements from a device, and returns whether it belongs to the cluster, judged with these statements. From a
-    /// device that does not, only statements of the root key are taken, and that it leaves. Before this device has heard
-    /// that the cluster is certified, it listens only to the root key that it has agreed to.
-    pub(crate) fn hear(&self, peer: &PeerId, told: &[u8]) -> bool {
-        let Some((root, told)) = told.split_first_chunk::<32>() else { return self.belongs(peer) };
+    /// Merges encoded statements from a device. Returns whether that device belongs to the cluster, given both the
+    /// known and the received statements.
+    ///
+    /// A device that does not belong can only pass on statements signed by the root key, and its own revocation. Until
+    /// this device has learned that the cluster is certified, it accepts only the root key that it has promised.
+    pub(crate) fn merge_received(&self, peer: &PeerId, encoded: &[u8]) -> bool {
+        let Some((root, encoded)) = encoded.split_first_chunk::<32>() else { return self.belongs(peer) };
         let root = VerificationKey(*root);
-        let Some(key) = key_of(peer) else { return false };
-        let Ok(told) = StatementSet::decode(root, told) else { return false };
-        let Some(mut all) = self.statements().or_else(|| {
-            let promised = self.promised() == Some(root);
-            promised.then(|| StatementSet::new(root))
-        }) else {
-            return false;
+        let Some(sender) = key_of(peer) else { return false };
+        let Ok(received) = StatementSet::decode(root, encoded) else { return false };
+
+        let mut merged = match self.statements() {
+            Some(statements) => statements,
+            None if self.promised() == Some(root) => StatementSet::new(root),
+            None => return false,
         };
-        if all.root() != root {
+        if merged.root() != root {
+            return false;
+        }
+        merged.merge(received.iter().cloned());
+
+        if !is_member(&merged, sender) {
+            let trusted = received.iter().filter(|signed| is_trusted_from_outsider(signed.statement(), root, sender));
+            self.merge_statements(trusted.cloned().collect());
             return false;
         }
 
-        let leaves = |of: &MembershipStatement| matches!(of, MembershipStatement::Revocation { device, by, .. } if device == by && *by == key);
-        let counts = |of: &MembershipStatement| of.by() == root || leaves(of);
-        let certain = told.iter().filter(|signed| counts(signed.statement())).cloned().collect();
-        all.merge(told.iter().cloned());
-
-        let is_in = matches!(all.view().standing(key), DeviceStanding::In(_));
-        if is_in && self.certify(all) {
-            return true;
+        if !self.certify(merged) {
+            self.merge_statements(received);
         }
-
-        self.learn(if is_in { told } else { certain });
-        is_in
+        true
     }
 
-    /// The root key and the given statements, as [`Self::hear`] reads them; nothing if the cluster is not certified.
-    fn tell(&self, choose: impl FnOnce(&StatementSet) -> Vec<SignedStatement>) -> Vec<u8> {
-        let told = |all: &StatementSet| [&all.root().0[..], &StatementSet::encode(&choose(all))].concat();
-        self.read(told).unwrap_or_default()
+    /// Encodes the root key and the selected statements for [`Self::merge_received`]. Empty if the cluster is not
+    /// certified.
+    fn encode(&self, select: impl FnOnce(&StatementSet) -> Vec<SignedStatement>) -> Vec<u8> {
+        let encoded =
+            self.read(|statements| [&statements.root().0[..], &StatementSet::encode(&select(statements))].concat());
+        encoded.unwrap_or_default()
     }
 
-    /// All statements.
-    pub(crate) fn tell_all(&self) -> Vec<u8> {
-        self.tell(|all| all.iter().cloned().collect())
+    /// Encodes all statements.
+    pub(crate) fn encode_statements(&self) -> Vec<u8> {
+        self.encode(|statements| statements.iter().cloned().collect())
     }
 
-    /// The proof that this device belongs to the cluster.
-    pub(super) fn papers(&self) -> Vec<u8> {
-        self.tell(|all| key_of(&self.me).map(|me| all.papers(me)).unwrap_or_default())
+    /// Encodes the certificates which prove that this device belongs to the cluster.
+    pub(super) fn encode_certificates(&self) -> Vec<u8> {
+        self.encode(|statements| self.own_certificates(statements))
     }
 
-    /// The reasons why a device is refused, with the proof that this one belongs to the cluster.
-    pub(super) fn reasons(&self, peer: &PeerId) -> Vec<u8> {
-        self.tell(|all| {
-            let papers = key_of(&self.me).map(|me| all.papers(me)).unwrap_or_default();
-            let reasons = key_of(peer).map(|peer| all.reasons(peer)).unwrap_or_default();
-            papers.into_iter().chain(reasons).collect()
+    /// Encodes the reasons why a device is refused, after the proof that this device belongs to the cluster.
+    pub(super) fn encode_refusal(&self, peer: &PeerId) -> Vec<u8> {
+        self.encode(|statements| {
+            let certificates = self.own_certificates(statements);
+            let reasons = key_of(peer).map(|peer| statements.reasons(peer)).unwrap_or_default();
+            certificates.into_iter().chain(reasons).collect()
         })
+    }
+
+    fn own_certificates(&self, statements: &StatementSet) -> Vec<SignedStatement> {
+        key_of(&self.me).map(|me| statements.papers(me)).unwrap_or_default()
     }
 
     /// A hash of the statements; zero if the cluster is not certified.
     pub(super) fn statements_hash(&self) -> [u8; 32] {
         self.read(StatementSet::hash).unwrap_or_default()
     }
+}
+
+fn is_member(statements: &StatementSet, device: VerificationKey) -> bool {
+    matches!(statements.view().standing(device), DeviceStanding::In(_))
+}
+
+/// Whether a statement is accepted from a sender that is no member: the root key signed it, or the sender revokes
+/// itself.
+fn is_trusted_from_outsider(statement: &MembershipStatement, root: VerificationKey, sender: VerificationKey) -> bool {
+    let revokes_itself =
+        matches!(statement, MembershipStatement::Revocation { device, by, .. } if device == by && *by == sender);
+    statement.by() == root || revokes_itself
 }

@@ -1,4 +1,4 @@
-//! Fuzz targets for the handshakes, and the certified cluster that they and those of the node use.
+//! Fuzz targets for the handshakes, and a certified cluster that the node's fuzz targets use, too.
 
 use std::sync::Arc;
 
@@ -16,19 +16,19 @@ use crate::{
     parsers::{FuzzStream, finish_now},
 };
 
-/// The key of a device, which is called by a number; 0 is the recovery phrase.
+/// The key of the device with this number. Number 0 is the root key, which the recovery phrase yields.
 #[must_use]
 pub fn key(device: u8) -> SecretKey {
     SecretKey::new(&[device; 32])
 }
 
-/// The peer id of such a device.
+/// The peer id of the device with this number.
 #[must_use]
 pub fn peer(device: u8) -> PeerId {
     peer_of(&key(device).public()).unwrap_or_else(PeerId::random)
 }
 
-/// A cluster of a member, 1, that has let in a worker, 2.
+/// A cluster in which device 1 is a member and has certified device 2 as a worker.
 #[must_use]
 pub fn statements() -> StatementSet {
     let root = key(0).public();
@@ -40,9 +40,9 @@ pub fn statements() -> StatementSet {
     all
 }
 
-fn member(certified: bool) -> LocalMembership {
-    LocalMembership::new(&ClusterSecret::from([7; 32]), peer(1), [], 1)
-        .with_statements(certified.then(statements), None)
+/// The membership of device 1. The cluster is certified if there are statements.
+fn member(statements: Option<StatementSet>) -> LocalMembership {
+    LocalMembership::new(&ClusterSecret::from([7; 32]), peer(1), [], 1).with_statements(statements, None)
 }
 
 /// The handle of device 1 in that cluster, without any network.
@@ -50,12 +50,13 @@ fn member(certified: bool) -> LocalMembership {
 pub fn client() -> NetworkClient {
     let shared = NetworkShared::new(&NetworkLimits::default(), MulticastStatus::default(), Arc::default());
     let (_, incoming) = exchange::channel();
-    NetworkClient::new(peer(1), mpsc::channel(1).0, Arc::new(shared), incoming, Arc::new(member(true)))
+    NetworkClient::new(peer(1), mpsc::channel(1).0, Arc::new(shared), incoming, Arc::new(member(Some(statements()))))
 }
 
-/// The proof against a peer that sends these bytes, in both roles. A peer without the secret must be refused.
+/// Fuzz target: runs the proof against a peer that sends these bytes, in both roles. A peer without the secret must be
+/// refused.
 pub(crate) fn secret_proof(bytes: &[u8]) {
-    for membership in [member(false), member(true)] {
+    for membership in [member(None), member(Some(statements()))] {
         let peer = PeerId::random();
         assert!(
             finish_now(proof::respond(&mut FuzzStream(bytes), &membership, &peer)).is_err(),
@@ -68,12 +69,12 @@ pub(crate) fn secret_proof(bytes: &[u8]) {
     }
 }
 
-/// Fuzz target: the part of the handshake that follows the proof in a certified cluster. A device that nobody has let in
-/// must be refused.
+/// Fuzz target: the part of the handshake that follows the proof in a certified cluster. A device without a
+/// certificate must be refused.
 pub(crate) fn certified(bytes: &[u8]) {
     let peer = peer(9);
     for initiates in [false, true] {
-        let membership = member(true);
+        let membership = member(Some(statements()));
         let mut stream = FuzzStream(bytes);
         let admitted = if initiates {
             finish_now(certificate_exchange::initiate(&mut stream, &membership, &peer))
@@ -84,34 +85,36 @@ pub(crate) fn certified(bytes: &[u8]) {
     }
 }
 
-/// The handshake of an invitation, in both roles. Only the words must let a device in.
+/// Fuzz target: the invitation handshake, in both roles. A device without the words must be refused.
 pub(crate) fn invitation(bytes: &[u8]) {
     const WORDS: &str = "canal ozone lizard";
-    let membership = member(true);
+    let membership = member(Some(statements()));
     let peer = peer(9);
-    let mut guests = membership.invite(WORDS.to_owned());
+    let mut requests = membership.invite(WORDS.to_owned());
     // An error means that the bytes were too few.
     let _ = finish_now(words::answer(&mut FuzzStream(bytes), &membership, &peer));
     drop(membership);
-    assert!(finish_now(guests.next()).is_none(), "a device without the words was let in");
-    let given = finish_now(words::ask(&mut FuzzStream(bytes), &peer, &self::peer(1), WORDS));
-    assert!(!matches!(given, Ok(Some(_))), "a device without the words has let this one in");
+    assert!(finish_now(requests.next()).is_none(), "a device without the words was let in");
+
+    let credentials = finish_now(words::ask(&mut FuzzStream(bytes), &peer, &self::peer(1), WORDS));
+    assert!(!matches!(credentials, Ok(Some(_))), "a device without the words has let this one in");
 }
 
-/// Statements from another device or from the disk.
+/// Fuzz target: statements from another device or from the disk.
 pub(crate) fn signed_statements(bytes: &[u8]) {
     let root = key(0).public();
-    let Ok(told) = StatementSet::decode(root, bytes) else { return };
-    assert_eq!(StatementSet::encode(&told), bytes, "statements must survive encoding");
+    let Ok(decoded) = StatementSet::decode(root, bytes) else { return };
+    assert_eq!(StatementSet::encode(&decoded), bytes, "statements must survive encoding");
+
     let mut all = statements();
-    all.merge(told);
+    all.merge(decoded);
     assert!(all.view().devices().count() <= all.iter().count());
     for device in [1, 2, 9].map(|device| key(device).public()) {
         let _ = (all.papers(device), all.reasons(device));
     }
 }
 
-/// The words of an invitation, or of the recovery phrase, as somebody types them.
+/// Fuzz target: the words of an invitation or of the recovery phrase, as a user types them.
 pub(crate) fn typed_words(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     if let Some(words) = read_words(&text) {

@@ -1,4 +1,5 @@
-//! The recovery phrase: twelve words on paper, from which the root key of a certified cluster is made. It is on no disk.
+//! The recovery phrase: twelve words on paper, from which a certified cluster's root key is derived. It is never
+//! stored.
 
 use std::{fmt, io, str::FromStr};
 
@@ -9,11 +10,11 @@ use super::words::find_word;
 
 const ENTROPY_BYTES: usize = 16;
 
-/// The recovery phrase of a cluster. Whoever has it can do everything.
+/// The recovery phrase of a cluster. It gives full control over the cluster.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RecoveryPhrase([u8; ENTROPY_BYTES]);
 
-/// The text is no recovery phrase.
+/// Why a text is not a recovery phrase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PhraseError {
     /// A word that no phrase contains.
@@ -22,7 +23,7 @@ pub enum PhraseError {
     /// Too many or too few words.
     #[error("a recovery phrase has 12 words, not {0}")]
     Length(usize),
-    /// The last word contains a checksum.
+    /// The checksum in the last word does not match.
     #[error("a word is wrong, or two are in the wrong order")]
     Checksum,
 }
@@ -70,6 +71,7 @@ impl FromStr for RecoveryPhrase {
         if words.len() != 12 {
             return Err(PhraseError::Length(words.len()));
         }
+
         let phrase =
             Mnemonic::parse_in_normalized(Language::English, &words.join(" ")).map_err(|_| PhraseError::Checksum)?;
         let (entropy, _) = phrase.to_entropy_array();

@@ -19,9 +19,9 @@ use libp2p::PeerId;
 
 use super::{AdmissionError, LocalMembership, certificate_exchange, words};
 
-/// Where the secret alone makes a member.
+/// The handshake version of a cluster in which the secret alone makes a member.
 const PLAIN: u8 = 1;
-/// In a certified cluster: the proof shows only that the peer may know more, and `papers` follow.
+/// The handshake version of a certified cluster. The proof only admits the peer to the [`certificate_exchange`].
 const CERTIFIED: u8 = 2;
 const NONCE_BYTES: usize = 32;
 const HELLO_BYTES: usize = 1 + NONCE_BYTES;
@@ -42,24 +42,29 @@ pub(super) fn random() -> Result<HandshakeNonce, AdmissionError> {
     Ok(nonce)
 }
 
-/// The version and both nonces.
-type HandshakeTranscript<'a> = (u8, &'a HandshakeNonce, &'a HandshakeNonce);
+/// The values from the two hello messages that a proof covers.
+#[derive(Clone, Copy)]
+struct HandshakeTranscript<'a> {
+    version: u8,
+    initiator_nonce: &'a HandshakeNonce,
+    responder_nonce: &'a HandshakeNonce,
+}
 
 fn proof(
     key: &[u8; 32],
     role: HandshakeRole,
     prover: &PeerId,
     verifier: &PeerId,
-    hellos: HandshakeTranscript<'_>,
+    transcript: HandshakeTranscript<'_>,
 ) -> blake3::Hash {
     let mut hasher = blake3::Hasher::new_keyed(key);
-    hasher.update(DOMAIN).update(&[hellos.0, role as u8]);
+    hasher.update(DOMAIN).update(&[transcript.version, role as u8]);
     for id in [prover, verifier] {
         let id = id.to_bytes();
         // The lengths keep two different pairs of ids from producing the same bytes.
         hasher.update(&(id.len() as u64).to_be_bytes()).update(&id);
     }
-    hasher.update(hellos.1).update(hellos.2);
+    hasher.update(transcript.initiator_nonce).update(transcript.responder_nonce);
     hasher.finalize()
 }
 
@@ -113,26 +118,26 @@ where
     }
 
     let certified = membership.is_certified();
-    let mine = random()?;
-    send_hello(stream, if certified { CERTIFIED } else { PLAIN }, &mine).await?;
+    let own_nonce = random()?;
+    send_hello(stream, if certified { CERTIFIED } else { PLAIN }, &own_nonce).await?;
+
     let version = receive_version(stream).await?;
-    let expected = match version {
+    let is_supported = match version {
         PLAIN => !certified,
-        // A device that has agreed to certify the cluster may have missed that it was done.
+        // A device that has agreed to certify the cluster may not know yet that the cluster is certified.
         CERTIFIED => certified || membership.promised().is_some(),
         _ => false,
     };
-
-    let theirs = receive_nonce(stream).await?;
-    if !expected {
-        // An outsider is answered in this way, too.
+    let peer_nonce = receive_nonce(stream).await?;
+    if !is_supported {
+        // A certified responder also answers `PLAIN` to a device that does not belong to its cluster.
         return Err(if certified { AdmissionError::NotAMember(*peer) } else { AdmissionError::Version(version) });
     }
 
-    let hellos = (version, &mine, &theirs);
-    send(stream, proof(key, HandshakeRole::Initiator, me, peer, hellos).as_bytes()).await?;
+    let transcript = HandshakeTranscript { version, initiator_nonce: &own_nonce, responder_nonce: &peer_nonce };
+    send(stream, proof(key, HandshakeRole::Initiator, me, peer, transcript).as_bytes()).await?;
     // Comparing two `blake3::Hash` values takes constant time.
-    if receive_proof(stream).await? != proof(key, HandshakeRole::Responder, peer, me, hellos) {
+    if receive_proof(stream).await? != proof(key, HandshakeRole::Responder, peer, me, transcript) {
         return Err(AdmissionError::NotAMember(*peer));
     }
 
@@ -163,18 +168,19 @@ where
         other => return Err(AdmissionError::Version(other)),
     };
 
-    let theirs = receive_nonce(stream).await?;
-    let mine = random()?;
-    send_hello(stream, version, &mine).await?;
-    let hellos = (version, &theirs, &mine);
-    let proven = receive_proof(stream).await? == proof(key, HandshakeRole::Initiator, peer, me, hellos);
-    if !proven || membership.is_revoked(peer) || certified && version == PLAIN {
+    let peer_nonce = receive_nonce(stream).await?;
+    let own_nonce = random()?;
+    send_hello(stream, version, &own_nonce).await?;
+
+    let transcript = HandshakeTranscript { version, initiator_nonce: &peer_nonce, responder_nonce: &own_nonce };
+    let proven = receive_proof(stream).await? == proof(key, HandshakeRole::Initiator, peer, me, transcript);
+    if !proven || membership.is_revoked(peer) || (certified && version == PLAIN) {
         send(stream, &random()?).await?;
         stream.close().await?;
         return Err(AdmissionError::NotAMember(*peer));
     }
 
-    send(stream, proof(key, HandshakeRole::Responder, me, peer, hellos).as_bytes()).await?;
+    send(stream, proof(key, HandshakeRole::Responder, me, peer, transcript).as_bytes()).await?;
     if version == CERTIFIED { certificate_exchange::respond(stream, membership, peer).await } else { Ok(()) }
 }
 
@@ -220,6 +226,14 @@ mod tests {
         assert!(matches!((a, b), (Err(AdmissionError::NotAMember(_)), Err(AdmissionError::NotAMember(_)))));
     }
 
+    fn transcript<'a>(
+        version: u8,
+        initiator_nonce: &'a HandshakeNonce,
+        responder_nonce: &'a HandshakeNonce,
+    ) -> HandshakeTranscript<'a> {
+        HandshakeTranscript { version, initiator_nonce, responder_nonce }
+    }
+
     #[test]
     fn a_proof_is_bound_to_role_ids_and_nonces() {
         let key = [7; 32];
@@ -227,14 +241,14 @@ mod tests {
         let b = PeerId::random();
         let m = [1; 32];
         let n = [2; 32];
-        let base = proof(&key, HandshakeRole::Initiator, &a, &b, (PLAIN, &m, &n));
+        let base = proof(&key, HandshakeRole::Initiator, &a, &b, transcript(PLAIN, &m, &n));
         for other in [
-            proof(&[8; 32], HandshakeRole::Initiator, &a, &b, (PLAIN, &m, &n)),
-            proof(&key, HandshakeRole::Responder, &a, &b, (PLAIN, &m, &n)),
-            proof(&key, HandshakeRole::Initiator, &b, &a, (PLAIN, &m, &n)),
-            proof(&key, HandshakeRole::Initiator, &a, &b, (PLAIN, &n, &m)),
-            proof(&key, HandshakeRole::Initiator, &a, &b, (CERTIFIED, &m, &n)),
-            proof(&key, HandshakeRole::Initiator, &a, &b, (PLAIN, &m, &m)),
+            proof(&[8; 32], HandshakeRole::Initiator, &a, &b, transcript(PLAIN, &m, &n)),
+            proof(&key, HandshakeRole::Responder, &a, &b, transcript(PLAIN, &m, &n)),
+            proof(&key, HandshakeRole::Initiator, &b, &a, transcript(PLAIN, &m, &n)),
+            proof(&key, HandshakeRole::Initiator, &a, &b, transcript(PLAIN, &n, &m)),
+            proof(&key, HandshakeRole::Initiator, &a, &b, transcript(CERTIFIED, &m, &n)),
+            proof(&key, HandshakeRole::Initiator, &a, &b, transcript(PLAIN, &m, &m)),
         ] {
             assert_ne!(base, other);
         }

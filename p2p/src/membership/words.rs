@@ -9,9 +9,9 @@
 //!                           ◀───  ticket, statements      each with its length
 //! ```
 //! SPAKE2 turns the words into a key that both ends share only if they use the same words; a recorded handshake does not
-//! allow guessing them afterwards. Both peer ids, proven by Noise, are part of it, so nobody can pass the messages on. Each
-//! handshake is one guess, and an invitation ends after [`TRIES_MAX`] wrong ones. An outsider cannot tell whether an
-//! invitation is open.
+//! allow guessing them afterwards. Both peer ids, proven by Noise, are part of it, so nobody can relay the messages.
+//! Each handshake is one guess, and an invitation ends after [`TRIES_MAX`] wrong ones. An outsider cannot tell whether
+//! an invitation is open.
 
 use std::io;
 
@@ -35,9 +35,9 @@ const MESSAGE_BYTES: usize = 33;
 const TICKET_BYTES_MAX: usize = 2048;
 const DOMAIN: &[u8] = b"rcnode invitation";
 const WORDS: usize = 3;
-/// The words of an invitation in a ticket.
+/// The size of an invitation's words in a ticket.
 pub(crate) const WORDS_BYTES: usize = 2 * WORDS;
-/// No two words of the list begin with the same letters of this number.
+/// This many leading letters identify a word of the list.
 const DISTINCT_LETTERS: usize = 4;
 
 /// Three random words for an invitation, separated by spaces.
@@ -48,9 +48,15 @@ pub fn random_words() -> Result<String, io::Error> {
     let list = bip39::Language::English.word_list();
     let mut bytes = [0; WORDS_BYTES];
     getrandom::fill(&mut bytes).map_err(io::Error::other)?;
+
     // The list has 2,048 words, which divides 65,536.
-    let word = |pair: &[u8]| list[usize::from(u16::from_be_bytes([pair[0], pair[1]])) % list.len()];
-    Ok(bytes.chunks_exact(2).map(word).collect::<Vec<_>>().join(" "))
+    let words: Vec<_> = bytes.chunks_exact(2).map(|pair| list[word_index(pair) % list.len()]).collect();
+    Ok(words.join(" "))
+}
+
+/// Reads two big-endian bytes as an index into the word list.
+fn word_index(pair: &[u8]) -> usize {
+    usize::from(u16::from_be_bytes([pair[0], pair[1]]))
 }
 
 /// Reads the words of an invitation as people type them: in any case, and the first four letters of each are enough.
@@ -68,26 +74,29 @@ pub fn is_word(typed: &str) -> bool {
     find_word(typed).is_some()
 }
 
-/// The word of the list that was typed, be it only its first four letters.
+/// Finds a typed word in the list. Its first four letters are enough.
 pub(super) fn find_word(typed: &str) -> Option<&'static str> {
     let typed = typed.to_ascii_lowercase();
-    let is_meant = |word: &&&str| **word == typed || typed.len() >= DISTINCT_LETTERS && word.starts_with(&typed);
-    bip39::Language::English.word_list().iter().find(is_meant).copied()
+    let may_be_prefix = typed.len() >= DISTINCT_LETTERS;
+    let list = bip39::Language::English.word_list();
+    list.iter().copied().find(|word| *word == typed || (may_be_prefix && word.starts_with(&typed)))
 }
 
-/// The places of an invitation's words in the list, as a ticket has them.
+/// Encodes an invitation's words for a ticket, each as its index in the list.
 pub(crate) fn to_bytes(words: &str) -> Option<[u8; WORDS_BYTES]> {
     let list = bip39::Language::English.word_list();
-    let place = |word: &str| list.iter().position(|known| *known == word).map(|place| (place as u16).to_be_bytes());
-    let places: Option<Vec<_>> = words.split(' ').map(place).collect();
-    places?.concat().try_into().ok()
+    let mut bytes = Vec::new();
+    for word in words.split(' ') {
+        let index = list.iter().position(|known| *known == word)?;
+        bytes.extend((index as u16).to_be_bytes());
+    }
+    bytes.try_into().ok()
 }
 
 /// Reads what [`to_bytes`] wrote.
 pub(crate) fn from_bytes(bytes: &[u8; WORDS_BYTES]) -> Option<String> {
     let list = bip39::Language::English.word_list();
-    let word = |pair: &[u8]| list.get(usize::from(u16::from_be_bytes([pair[0], pair[1]]))).copied();
-    let words: Option<Vec<_>> = bytes.chunks_exact(2).map(word).collect();
+    let words: Option<Vec<_>> = bytes.chunks_exact(2).map(|pair| list.get(word_index(pair)).copied()).collect();
     Some(words?.join(" "))
 }
 
@@ -114,10 +123,10 @@ impl JoinRequest {
         self.peer
     }
 
-    /// Lets the device in. Dropping the guest turns it away.
-    pub fn welcome(self, welcome: JoinCredentials) {
-        // An error means that the device has hung up; it may ask again.
-        let _ = self.answer.send(welcome);
+    /// Admits the device by sending it the credentials. Dropping the request refuses the device.
+    pub fn welcome(self, credentials: JoinCredentials) {
+        // An error means that the device has disconnected; it may ask again.
+        let _ = self.answer.send(credentials);
     }
 }
 
@@ -137,38 +146,48 @@ impl JoinRequests {
 pub(super) struct ActiveInvitation {
     words: String,
     tries: u32,
-    guests: mpsc::Sender<JoinRequest>,
+    requests: mpsc::Sender<JoinRequest>,
 }
 
 impl ActiveInvitation {
     pub(super) fn new(words: String) -> (Self, JoinRequests) {
-        let (guests, receiver) = mpsc::channel(1);
-        (Self { words, tries: 0, guests }, JoinRequests(receiver))
+        let (requests, receiver) = mpsc::channel(1);
+        (Self { words, tries: 0, requests }, JoinRequests(receiver))
     }
+}
+
+/// The password for one handshake.
+struct HandshakePassword {
+    bytes: Vec<u8>,
+    /// The channel for a device that knows the password. `None` if no invitation is open.
+    requests: Option<mpsc::Sender<JoinRequest>>,
 }
 
 impl LocalMembership {
     /// Whether an invitation is open.
     pub(crate) fn is_inviting(&self) -> bool {
-        self.invitation().as_ref().is_some_and(|invitation| !invitation.guests.is_closed())
+        self.invitation().as_ref().is_some_and(|invitation| !invitation.requests.is_closed())
     }
 
-    /// The words that count now, and where their guests go. Random bytes, which nobody can guess, if there are none.
-    fn password(&self) -> Result<(Vec<u8>, Option<mpsc::Sender<JoinRequest>>), AdmissionError> {
+    /// Returns the words of the open invitation. Without an invitation, returns random bytes that nobody can guess.
+    fn password(&self) -> Result<HandshakePassword, AdmissionError> {
         let mut open = self.invitation();
-        if open.as_ref().is_some_and(|invitation| invitation.guests.is_closed()) {
+        if open.as_ref().is_some_and(|invitation| invitation.requests.is_closed()) {
             *open = None;
         }
         match &*open {
-            Some(invitation) => Ok((invitation.words.clone().into_bytes(), Some(invitation.guests.clone()))),
-            None => Ok((random()?.to_vec(), None)),
+            Some(invitation) => Ok(HandshakePassword {
+                bytes: invitation.words.clone().into_bytes(),
+                requests: Some(invitation.requests.clone()),
+            }),
+            None => Ok(HandshakePassword { bytes: random()?.to_vec(), requests: None }),
         }
     }
 
     /// Counts a wrong guess against the invitation that it was made for.
-    fn guessed_wrong(&self, guests: &mpsc::Sender<JoinRequest>) {
+    fn count_wrong_guess(&self, requests: &mpsc::Sender<JoinRequest>) {
         let mut open = self.invitation();
-        if let Some(invitation) = open.as_mut().filter(|invitation| invitation.guests.same_channel(guests)) {
+        if let Some(invitation) = open.as_mut().filter(|invitation| invitation.requests.same_channel(requests)) {
             invitation.tries += 1;
             if invitation.tries >= TRIES_MAX {
                 tracing::warn!("the invitation has ended: too many devices tried wrong words");
@@ -178,9 +197,9 @@ impl LocalMembership {
     }
 }
 
-fn confirmation(key: &[u8], role: HandshakeRole, messages: (&[u8], &[u8])) -> blake3::Hash {
+fn confirmation(key: &[u8], role: HandshakeRole, joiner_message: &[u8], inviter_message: &[u8]) -> blake3::Hash {
     let mut hasher = blake3::Hasher::new_keyed(blake3::hash(key).as_bytes());
-    hasher.update(DOMAIN).update(&[VERSION, role as u8]).update(messages.0).update(messages.1);
+    hasher.update(DOMAIN).update(&[VERSION, role as u8]).update(joiner_message).update(inviter_message);
     hasher.finalize()
 }
 
@@ -190,36 +209,37 @@ async fn receive<const N: usize, S: AsyncRead + Unpin>(stream: &mut S) -> Result
     Ok(bytes)
 }
 
-/// Runs the handshake on the side of the invitation; the version has already been read.
+/// Runs the handshake on the inviter's side; the version has already been read.
 pub(super) async fn answer<S>(stream: &mut S, membership: &LocalMembership, peer: &PeerId) -> Result<(), AdmissionError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let theirs: [u8; MESSAGE_BYTES] = receive(stream).await?;
-    let (password, guests) = membership.password()?;
+    let peer_message: [u8; MESSAGE_BYTES] = receive(stream).await?;
+    let HandshakePassword { bytes: password, requests } = membership.password()?;
     let joiner = peer.to_bytes();
     let inviter = membership.me().to_bytes();
-    let (state, mine) =
+    let (state, own_message) =
         Spake2::<Ed25519Group>::start_b(&Password::new(&password), &Identity::new(&joiner), &Identity::new(&inviter));
-    send(stream, &mine).await?;
+    send(stream, &own_message).await?;
 
-    let proven = blake3::Hash::from_bytes(receive(stream).await?);
+    let peer_confirmation = blake3::Hash::from_bytes(receive(stream).await?);
     // An invalid message is a wrong guess.
-    let key = state.finish(&theirs).ok();
-    let key = key.filter(|key| proven == confirmation(key, HandshakeRole::Initiator, (&theirs, &mine)));
-    let (Some(key), Some(guests)) = (key, &guests) else {
-        if let Some(guests) = guests {
-            membership.guessed_wrong(&guests);
+    let key = state.finish(&peer_message).ok();
+    let key =
+        key.filter(|key| peer_confirmation == confirmation(key, HandshakeRole::Initiator, &peer_message, &own_message));
+    let (Some(key), Some(requests)) = (key, &requests) else {
+        if let Some(requests) = requests {
+            membership.count_wrong_guess(&requests);
         }
         send(stream, &random()?).await?;
         stream.close().await?;
         return Ok(());
     };
 
-    send(stream, confirmation(&key, HandshakeRole::Responder, (&theirs, &mine)).as_bytes()).await?;
+    send(stream, confirmation(&key, HandshakeRole::Responder, &peer_message, &own_message).as_bytes()).await?;
     let (answer, answered) = oneshot::channel();
     // An error means that the invitation has just ended; the joiner then sees the connection close.
-    if guests.send(JoinRequest { peer: *peer, answer }).await.is_ok()
+    if requests.send(JoinRequest { peer: *peer, answer }).await.is_ok()
         && let Ok(JoinCredentials { ticket, statements }) = answered.await
     {
         for part in [ticket.to_string().as_bytes(), &statements] {
@@ -232,8 +252,7 @@ where
     Ok(())
 }
 
-/// Runs the handshake on the side of the device that was invited. `None` if the other side has no invitation with these
-/// words.
+/// Runs the handshake on the joiner's side. Returns `None` if the peer has no invitation with these words.
 pub(crate) async fn ask<S>(
     stream: &mut S,
     me: &PeerId,
@@ -246,24 +265,26 @@ where
     let joiner = me.to_bytes();
     let inviter = peer.to_bytes();
     let password = Password::new(words.as_bytes());
-    let (state, mine) = Spake2::<Ed25519Group>::start_a(&password, &Identity::new(&joiner), &Identity::new(&inviter));
-    send(stream, &[&[VERSION], mine.as_slice()].concat()).await?;
+    let (state, own_message) =
+        Spake2::<Ed25519Group>::start_a(&password, &Identity::new(&joiner), &Identity::new(&inviter));
+    send(stream, &[&[VERSION], own_message.as_slice()].concat()).await?;
 
-    let theirs: [u8; MESSAGE_BYTES] = receive(stream).await?;
-    let key = state.finish(&theirs).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
-    send(stream, confirmation(&key, HandshakeRole::Initiator, (&mine, &theirs)).as_bytes()).await?;
-    let proven = blake3::Hash::from_bytes(receive(stream).await?);
-    if proven != confirmation(&key, HandshakeRole::Responder, (&mine, &theirs)) {
+    let peer_message: [u8; MESSAGE_BYTES] = receive(stream).await?;
+    let key =
+        state.finish(&peer_message).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
+    send(stream, confirmation(&key, HandshakeRole::Initiator, &own_message, &peer_message).as_bytes()).await?;
+    let peer_confirmation = blake3::Hash::from_bytes(receive(stream).await?);
+    if peer_confirmation != confirmation(&key, HandshakeRole::Responder, &own_message, &peer_message) {
         return Ok(None);
     }
 
     let ticket = match receive_part(stream, TICKET_BYTES_MAX).await {
-        // The words are right, but the invitation was for others.
+        // The words are right, but the inviter refused this device.
         Err(AdmissionError::Io(error)) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
         ticket => ticket?,
     };
-
     let statements = receive_part(stream, PART_BYTES_MAX).await?;
+
     let ticket = String::from_utf8_lossy(&ticket).parse::<JoinTicket>();
     let ticket = ticket.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error.to_string()))?;
     Ok(Some(JoinCredentials { ticket, statements }))
@@ -296,13 +317,13 @@ mod tests {
     async fn only_the_words_of_the_open_invitation_let_a_device_in() {
         let inviter = inviter();
         assert!(attempt(&inviter, "canal ozone lizard").await.is_none(), "no invitation is open");
-        let mut guests = inviter.invite("canal ozone lizard".to_owned());
+        let mut requests = inviter.invite("canal ozone lizard".to_owned());
         assert!(attempt(&inviter, "canal ozone wagon").await.is_none());
         let given =
             JoinCredentials { ticket: JoinTicket::new(ClusterSecret::from([1; 32]), []), statements: vec![7; 300] };
-        let welcome = async { guests.next().await.expect("it knows the words").welcome(given.clone()) };
+        let welcome = async { requests.next().await.expect("it knows the words").welcome(given.clone()) };
         assert_eq!(tokio::join!(attempt(&inviter, "canal ozone lizard"), welcome).0, Some(given));
-        drop(guests);
+        drop(requests);
         assert!(attempt(&inviter, "canal ozone lizard").await.is_none(), "the invitation has ended");
     }
 
@@ -315,9 +336,9 @@ mod tests {
             let mut stream = MemoryPipe(left);
             let joiner = me.to_bytes();
             let host = host.to_bytes();
-            let (_, mine) =
+            let (_, own_message) =
                 Spake2::<Ed25519Group>::start_a(&Password::new(b"zoo"), &Identity::new(&joiner), &Identity::new(&host));
-            send(&mut stream, &[&[VERSION], mine.as_slice()].concat()).await.expect("it listens");
+            send(&mut stream, &[&[VERSION], own_message.as_slice()].concat()).await.expect("it listens");
             let first: [u8; MESSAGE_BYTES] = receive(&mut stream).await.expect("an answer");
             send(&mut stream, &[7; blake3::OUT_LEN]).await.expect("it listens");
             let mut rest = Vec::new();
@@ -331,18 +352,18 @@ mod tests {
     async fn a_stranger_cannot_tell_whether_an_invitation_is_open() {
         let inviter = inviter();
         let closed = overheard(&inviter).await;
-        let _guests = inviter.invite("canal ozone lizard".to_owned());
+        let _requests = inviter.invite("canal ozone lizard".to_owned());
         assert_eq!(overheard(&inviter).await, closed);
     }
 
     #[tokio::test]
     async fn an_invitation_ends_after_too_many_wrong_guesses() {
         let inviter = inviter();
-        let mut guests = inviter.invite("canal ozone lizard".to_owned());
+        let mut requests = inviter.invite("canal ozone lizard".to_owned());
         for _ in 0..TRIES_MAX {
             assert!(attempt(&inviter, "wagon wagon wagon").await.is_none());
         }
-        assert!(guests.next().await.is_none(), "it is closed");
+        assert!(requests.next().await.is_none(), "it is closed");
         assert!(attempt(&inviter, "canal ozone lizard").await.is_none());
     }
 

@@ -1,7 +1,7 @@
 //! Decides whether there is a better path to a peer than the one that its link uses. No I/O and no clock.
 //!
-//! A cable is better than Wi-Fi, and Wi-Fi than a tunnel. Between two of a kind, the system's routes decide. Each device
-//! judges only its own interfaces.
+//! A cable is better than Wi-Fi, and Wi-Fi is better than a tunnel. Between two interfaces of the same kind, the
+//! system's routes decide. Each device judges only its own interfaces.
 
 use std::{
     cmp::Reverse,
@@ -12,46 +12,79 @@ use libp2p::{Multiaddr, multiaddr::Protocol};
 
 use super::SocketEnds;
 use crate::discovery::addresses::{self, is_link_local};
-use crate::interfaces::LocalAddress;
+use crate::interfaces::{InterfaceKind, LocalAddress};
 
 /// Paths that are tried at one time.
 const CANDIDATES_MAX: usize = 4;
 
-/// The better paths, best first, as addresses that name their interface. If the link is silent, any other interface is
-/// better. `source` tells from which address the routes would send to another.
+/// The path that a link uses now.
+#[derive(Clone, Copy)]
+pub(crate) struct CurrentLink {
+    pub(crate) ends: SocketEnds,
+    pub(crate) is_silent: bool,
+}
+
+/// The quality of a path. Greater is better, and the fields are compared in order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct PathRank {
+    kind: InterfaceKind,
+    /// The system's route uses this interface, or the destination is link-local and needs no route.
+    follows_route: bool,
+    /// The destination is not link-local.
+    is_routable: bool,
+}
+
+impl PathRank {
+    /// Ranks the path from `own` to `to`. `routed_interface` is the index of the interface that the routes choose.
+    fn new(own: &LocalAddress, to: IpAddr, routed_interface: Option<u32>) -> Self {
+        Self {
+            kind: own.kind,
+            follows_route: is_link_local(to) || routed_interface == Some(own.index),
+            is_routable: !is_link_local(to),
+        }
+    }
+}
+
+/// Returns the paths that are better than the link's, best first, as addresses that name their interface. If the link
+/// is silent, any other interface is better. `source` returns the source address that the routes choose for a
+/// destination.
 pub(crate) fn better_paths(
     all: &[LocalAddress],
-    (link, is_silent): (SocketEnds, bool),
+    link: CurrentLink,
     peer: &[SocketAddr],
     source: impl Fn(IpAddr) -> Option<IpAddr>,
 ) -> Vec<Multiaddr> {
-    let find = |ip: IpAddr| all.iter().find(|own| own.ip == ip);
-    let is_here = |ip: IpAddr| ip.is_loopback() || find(ip).is_some();
-    if is_here(link.remote.ip()) {
+    let find_local = |ip: IpAddr| all.iter().find(|own| own.ip == ip);
+    let is_this_host = |ip: IpAddr| ip.is_loopback() || find_local(ip).is_some();
+    let routed_interface = |to: IpAddr| source(to).and_then(find_local).map(|own| own.index);
+
+    let remote = link.ends.remote.ip();
+    if is_this_host(remote) {
         return Vec::new();
     }
 
-    let routed = |to: IpAddr| source(to).and_then(find).map(|own| own.index);
-    let rank = |own: &LocalAddress, to: IpAddr, routed: Option<u32>| {
-        (own.kind, is_link_local(to) || routed == Some(own.index), !is_link_local(to))
+    let used = find_local(link.ends.local);
+    let current_rank = match used {
+        Some(own) if own.is_running && !link.is_silent => Some(PathRank::new(own, remote, routed_interface(remote))),
+        _ => None,
     };
-    let used = find(link.local);
-    let current = used.filter(|own| own.is_running && !is_silent);
-    let current = current.map(|own| rank(own, link.remote.ip(), routed(link.remote.ip())));
-    let mut found = Vec::new();
 
-    for to in peer.iter().filter(|to| !is_here(to.ip())) {
+    let mut found = Vec::new();
+    for to in peer.iter().filter(|to| !is_this_host(to.ip())) {
         let ip = to.ip();
-        let routed = routed(to.ip());
-        // Behind a router, only the address in use is known to be the peer's, unless there is nothing to lose.
-        let may_route = current.is_none() || ip == link.remote.ip();
+        let routed = routed_interface(ip);
+        // Behind a router, only the address in use is known to belong to the peer. Other addresses are tried there
+        // only if the current path does not work.
+        let may_route = current_rank.is_none() || ip == remote;
+
         for own in all.iter().filter(|own| own.is_running && own.index != 0) {
-            let leads_there = own.is_on_link(ip) || (may_route && routed == Some(own.index));
-            let is_excluded = is_silent && used.is_some_and(|used| used.index == own.index);
-            let rank = rank(own, ip, routed);
-            if leads_there && !is_excluded && Some(rank) > current {
+            let reaches_peer = own.is_on_link(ip) || (may_route && routed == Some(own.index));
+            let is_silent_interface = link.is_silent && used.is_some_and(|used| used.index == own.index);
+            let rank = PathRank::new(own, ip, routed);
+            if reaches_peer && !is_silent_interface && Some(rank) > current_rank {
                 let zone = Protocol::Ip6zone(own.interface.as_str().into());
-                found.push((Reverse(rank), [zone].into_iter().chain(&addresses::of(*to)).collect::<Multiaddr>()));
+                let address: Multiaddr = [zone].into_iter().chain(&addresses::from_socket(*to)).collect();
+                found.push((Reverse(rank), address));
             }
         }
     }
@@ -93,7 +126,8 @@ mod tests {
             let socket = |ip: &str| SocketAddr::new(ip.parse().unwrap(), 1);
             let used = SocketEnds { local: socket(ends[0]).ip(), remote: socket(ends[1]) };
             let peer: Vec<_> = peer.split(' ').map(socket).collect();
-            let found = better_paths(&all, (used, ends.len() == 3), &peer, |_| Some(all[0].ip));
+            let found =
+                better_paths(&all, CurrentLink { ends: used, is_silent: ends.len() == 3 }, &peer, |_| Some(all[0].ip));
             let text: String = found.iter().map(ToString::to_string).collect();
             let words: Vec<_> = text.split('/').skip(2).step_by(2).filter(|word| *word != "1").collect();
             assert_eq!(words.join(" "), expected, "{interfaces:?}, {link}");

@@ -1,8 +1,8 @@
 //! Recognises a path that drops large packets without a report (an MTU black hole: a tunnel or `PPPoE` behind a router
 //! that blocks ICMP, or jumbo frames on a switch without them). Connections open there, and then hang.
 //!
-//! A probe is a TCP connection of its own to the peer's port, which sends [`MARKER`] and filling. The peer echoes it; an
-//! older version closes the connection, which proves as well that the first packet has arrived. A path is narrow if
+//! A probe is a TCP connection of its own to the peer's port, which sends [`MARKER`] and padding. The peer echoes it;
+//! an older version closes the connection, which also proves that the first packet has arrived. A path is narrow if
 //! probes hang while one with small segments is answered. Later connections to that host use such segments.
 
 use crate::locks::locked;
@@ -24,17 +24,27 @@ use tokio::{
 use super::{LocalPaths, open};
 
 const MARKER: &[u8; 8] = b"\x07rcpath\n";
-/// More than a jumbo frame.
+/// A probe is larger than a jumbo frame.
 const PROBE_BYTES: usize = 10_000;
-/// Segments to try: those that fit the least MTU of IPv6, and those that every IPv4 host must accept.
+/// The segment sizes to try: one that fits IPv6's minimum MTU, and one that every IPv4 host must accept.
 const SEGMENT_BYTES: [u32; 2] = [1200, 536];
-/// Time for each of the connection and the first byte of the answer. TCP repeats a lost packet twice within it.
+/// The timeout for connecting, and again for the answer's first byte. TCP retransmits a lost packet twice within it.
 const PROBE_TIME: Duration = Duration::from_millis(1500);
-/// Hosts that are probed at one time because of a suspicion, and the pause after each.
+/// Limit on the hosts that are probed at one time after a connection has hung.
 const SUSPECTS_MAX: usize = 4;
+/// A host keeps its slot for this long after its probe.
 const SUSPECT_PAUSE: Duration = Duration::from_secs(2);
 /// Further narrow paths are not remembered.
 const NARROW_MAX: usize = 1024;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ProbeOutcome {
+    /// The peer echoed the probe or closed the connection.
+    Answered,
+    /// The connection opened, and then nothing arrived.
+    Hung,
+    NotConnected,
+}
 
 /// The hosts to which large packets are lost.
 #[derive(Default)]
@@ -56,22 +66,24 @@ impl NarrowPaths {
     /// Probes the path to a peer's port.
     pub(crate) async fn check(&self, to: SocketAddr) {
         let host = to.ip();
-        match is_answered(to, None).await {
-            Some(false) => {}
-            Some(true) if locked(&self.segments).remove(&host).is_some() => {
-                return tracing::info!(%host, "the path to this device carries large packets again");
+        match probe(to, None).await {
+            ProbeOutcome::Hung => {}
+            ProbeOutcome::NotConnected => return,
+            ProbeOutcome::Answered => {
+                if locked(&self.segments).remove(&host).is_some() {
+                    tracing::info!(%host, "the path to this device carries large packets again");
+                }
+                return;
             }
-            Some(true) | None => return,
         }
 
-        // Side by side, so that an outage or a busy peer affects all alike. Twice in full size, because packets are
-        // also lost by chance.
+        // The probes run in parallel, so that an outage or a busy peer affects all of them alike. Two have the full
+        // size, because packets are also lost by chance.
         let sizes = [None, None].into_iter().chain(SEGMENT_BYTES.map(Some));
-        let answers = join_all(sizes.map(|size| is_answered(to, size))).await;
-        let [Some(false), Some(false), small @ ..] = &answers[..] else { return };
-        let Some(bytes) = small.iter().position(|answer| *answer == Some(true)).map(|at| SEGMENT_BYTES[at]) else {
-            return;
-        };
+        let outcomes = join_all(sizes.map(|size| probe(to, size))).await;
+        let [ProbeOutcome::Hung, ProbeOutcome::Hung, small @ ..] = &outcomes[..] else { return };
+        let Some(index) = small.iter().position(|outcome| *outcome == ProbeOutcome::Answered) else { return };
+        let bytes = SEGMENT_BYTES[index];
 
         let mut segments = locked(&self.segments);
         if segments.len() < NARROW_MAX && segments.insert(host, bytes).is_none() {
@@ -86,7 +98,7 @@ impl NarrowPaths {
 }
 
 impl LocalPaths {
-    /// A connection to this port has hung: probes the path in the background, unless too many probes run.
+    /// Probes a path in the background after a connection on it has hung. Does nothing if too many probes run.
     pub(crate) fn suspect(self: &Arc<Self>, to: SocketAddr) {
         let mut suspects = locked(&self.narrow.suspects);
         if !to.ip().is_loopback() && suspects.len() < SUSPECTS_MAX && suspects.insert(to.ip()) {
@@ -100,16 +112,19 @@ impl LocalPaths {
     }
 }
 
-/// Sends one probe; `None` if it cannot connect.
-async fn is_answered(to: SocketAddr, segment_bytes: Option<u32>) -> Option<bool> {
-    let mut stream = timeout(PROBE_TIME, open(to, None, segment_bytes)).await.ok()?.ok()?;
-    let mut probe = MARKER.to_vec();
-    probe.resize(PROBE_BYTES, 0);
+/// Sends one probe on a connection of its own.
+async fn probe(to: SocketAddr, segment_bytes: Option<u32>) -> ProbeOutcome {
+    let Ok(Ok(mut stream)) = timeout(PROBE_TIME, open(to, None, segment_bytes)).await else {
+        return ProbeOutcome::NotConnected;
+    };
+
+    let mut payload = MARKER.to_vec();
+    payload.resize(PROBE_BYTES, 0);
     let exchange = async {
-        stream.write_all(&probe).await?;
+        stream.write_all(&payload).await?;
         stream.read_u8().await
     };
-    Some(timeout(PROBE_TIME, exchange).await.is_ok())
+    if timeout(PROBE_TIME, exchange).await.is_ok() { ProbeOutcome::Answered } else { ProbeOutcome::Hung }
 }
 
 /// Echoes a probe, and then fails. Any other incoming connection is returned untouched.
@@ -119,6 +134,7 @@ pub(crate) async fn answer(mut stream: TcpStream) -> io::Result<TcpStream> {
     if first != *MARKER {
         return Ok(stream);
     }
+
     let (reader, mut writer) = stream.split();
     tokio::io::copy(&mut reader.take(PROBE_BYTES as u64), &mut writer).await?;
     Err(io::Error::other("it was a probe of the path"))

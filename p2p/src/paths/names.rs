@@ -1,12 +1,12 @@
-//! Looks up host names with the system's resolver. A name in `.local` is also asked for by multicast DNS, which many
-//! systems cannot do by themselves. Keeps no answers, so a name may move.
+//! Looks up host names with the system's resolver. A name in `.local` is also queried by multicast DNS, which many
+//! systems cannot do by themselves. Answers are not cached, so a name may move to another address.
 
 use crate::locks::locked;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6},
-    sync::Mutex,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -26,18 +26,34 @@ use crate::discovery::addresses::is_link_local;
 use crate::interfaces::LocalAddress;
 
 const MDNS_PORT: u16 = 5353;
-/// How often a multicast question is sent, and the time for each answer. Together less than the time for a dial.
-const QUESTIONS: usize = 3;
+/// How often a multicast query is sent. All queries together take less time than the dial timeout.
+const QUERIES: usize = 3;
 const ANSWER_TIME: Duration = Duration::from_millis(500);
 /// Names whose failure is remembered, so that it is logged once.
 const FAILED_MAX: usize = 64;
 
-type LookupResult = Result<Vec<IpAddr>, String>;
+/// Why a lookup failed. It can be cloned, because several dials may wait for one lookup.
+#[derive(Debug, Clone, thiserror::Error)]
+enum LookupError {
+    #[error("{0}")]
+    Io(Arc<io::Error>),
+    #[error("no thread for the lookup")]
+    NoThread,
+}
+
+impl From<io::Error> for LookupError {
+    fn from(error: io::Error) -> Self {
+        Self::Io(Arc::new(error))
+    }
+}
+
+type LookupResult = Result<Vec<IpAddr>, LookupError>;
+type PendingLookup = Shared<oneshot::Receiver<LookupResult>>;
 
 #[derive(Default)]
 pub(super) struct HostResolver {
-    /// A slow lookup outlasts its dial, and the next dial takes the answer.
-    pending: Mutex<BTreeMap<String, Shared<oneshot::Receiver<LookupResult>>>>,
+    /// The running lookups by name. A slow lookup outlasts its dial, and the next dial takes the answer.
+    pending: Mutex<BTreeMap<String, PendingLookup>>,
     failed: Mutex<BTreeSet<String>>,
 }
 
@@ -46,19 +62,21 @@ impl HostResolver {
         let mut lookups = vec![self.ask_system(name).boxed()];
         let plain = name.trim_end_matches('.');
         if plain.rsplit_once('.').is_some_and(|(_, domain)| domain.eq_ignore_ascii_case("local")) {
-            let is_used = |own: &&LocalAddress| {
-                own.is_running && !own.ip.is_loopback() && (own.ip.is_ipv4() || is_link_local(own.ip))
-            };
-            let ask = |own| ask_neighbours(plain, own).map(|found| found.map_err(|error| error.to_string())).boxed();
-            lookups.extend(own.iter().filter(is_used).map(ask));
+            for local in own.iter().filter(|local| can_send_multicast(local)) {
+                lookups.push(ask_neighbours(plain, local).map(|found| found.map_err(LookupError::from)).boxed());
+            }
         }
-
         let found = select_ok(lookups).await.map(|(found, _)| found);
+
         let mut failed = locked(&self.failed);
         match &found {
             Ok(_) => drop(failed.remove(name)),
             Err(error) if failed.len() < FAILED_MAX && failed.insert(name.to_owned()) => {
-                tracing::warn!(name, error, "cannot look up the name of a device; trying again later");
+                tracing::warn!(
+                    name,
+                    error = error.to_string(),
+                    "cannot look up the name of a device; trying again later"
+                );
             }
             Err(_) => {}
         }
@@ -67,30 +85,38 @@ impl HostResolver {
     }
 
     async fn ask_system(&self, name: &str) -> LookupResult {
-        let start = || {
-            let (answer, answered) = oneshot::channel();
-            let name = name.to_owned();
-            let look_up = move || {
-                let found = look_up_host(&name, 0).map(|found| found.iter().map(SocketAddr::ip).collect());
-                drop(answer.send(found.map_err(|error| error.to_string())));
-            };
-            // Not one of tokio's threads, for which the program's end would wait. A failure drops the sender.
-            drop(std::thread::Builder::new().spawn(look_up));
-            answered.shared()
-        };
-        let lookup = locked(&self.pending).entry(name.to_owned()).or_insert_with(start).clone();
+        let lookup = locked(&self.pending).entry(name.to_owned()).or_insert_with(|| spawn_system_lookup(name)).clone();
         let found = lookup.await;
         locked(&self.pending).remove(name);
-        found.unwrap_or_else(|_| Err("no thread for the lookup".to_owned()))
+        found.unwrap_or(Err(LookupError::NoThread))
     }
+}
+
+/// Starts a lookup on a thread of its own. Tokio's blocking pool is not used, because the program's exit would wait for
+/// it.
+fn spawn_system_lookup(name: &str) -> PendingLookup {
+    let (sender, receiver) = oneshot::channel();
+    let name = name.to_owned();
+    // If the thread cannot start, the sender is dropped.
+    drop(std::thread::Builder::new().spawn(move || {
+        let found = look_up_host(&name, 0).map(|found| found.iter().map(SocketAddr::ip).collect());
+        drop(sender.send(found.map_err(LookupError::from)));
+    }));
+    receiver.shared()
+}
+
+/// Whether multicast queries are sent from this address. For IPv6, only link-local addresses are used.
+fn can_send_multicast(own: &LocalAddress) -> bool {
+    own.is_running && !own.ip.is_loopback() && (own.ip.is_ipv4() || is_link_local(own.ip))
 }
 
 /// A one-shot query on one interface (RFC 6762, section 5.1). The answer comes by unicast.
 async fn ask_neighbours(name: &str, own: &LocalAddress) -> io::Result<Vec<IpAddr>> {
     let name = Name::from_ascii(format!("{name}.")).map_err(io::Error::other)?;
-    let mut question = Message::new(0, MessageType::Query, OpCode::Query);
-    question.add_queries([RecordType::A, RecordType::AAAA].map(|kind| Query::query(name.clone(), kind)));
-    let question = question.to_vec().map_err(io::Error::other)?;
+    let mut query = Message::new(0, MessageType::Query, OpCode::Query);
+    query.add_queries([RecordType::A, RecordType::AAAA].map(|kind| Query::query(name.clone(), kind)));
+    let query = query.to_vec().map_err(io::Error::other)?;
+
     let (socket, group): (_, SocketAddr) = match own.ip {
         IpAddr::V4(ip) => {
             let socket = UdpSocket::bind((ip, 0)).await?;
@@ -104,8 +130,8 @@ async fn ask_neighbours(name: &str, own: &LocalAddress) -> io::Result<Vec<IpAddr
     };
 
     let mut packet = vec![0; 1500];
-    for _ in 0..QUESTIONS {
-        socket.send_to(&question, group).await?;
+    for _ in 0..QUERIES {
+        socket.send_to(&query, group).await?;
         if let Ok(length) = timeout(ANSWER_TIME, socket.recv(&mut packet)).await {
             let found = read_answer(&packet[..length?], &name);
             if !found.is_empty() {

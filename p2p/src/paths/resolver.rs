@@ -9,6 +9,8 @@ use std::{
 
 /// The longest answer that is read; an address takes about 50 bytes.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
+/// The status with which an answer that lists addresses begins.
+const STATUS_OK: [u8; 4] = *b"222\0";
 
 /// The addresses of a host name, or of an IP address as text. Blocks.
 ///
@@ -24,6 +26,7 @@ pub fn look_up_host(name: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_graphic() && !b"^'\"\\".contains(&byte)) {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, "this is not a host name"));
         }
+
         socket.set_read_timeout(Some(std::time::Duration::from_mins(1)))?;
         // No service, no flags, any family, a stream, any protocol, the default network.
         io::Write::write_all(&mut &socket, format!("getaddrinfo {name} ^ 0 0 1 0 0\0").as_bytes())?;
@@ -36,26 +39,29 @@ pub fn look_up_host(name: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 fn read_answer(answer: impl Read, port: u16) -> io::Result<Vec<SocketAddr>> {
     let answer = &mut answer.take(ANSWER_BYTES_MAX);
     let mut found = Vec::new();
-    if word(answer)? == *b"222\0" {
-        while word(answer)? != [0; 4] {
+    if read_word(answer)? == STATUS_OK {
+        while read_word(answer)? != [0; 4] {
             // Flags, family, type and protocol.
             answer.read_exact(&mut [0; 16])?;
-            found.extend(socket_address(&counted_bytes(answer)?, port));
+            found.extend(socket_address(&read_length_prefixed(answer)?, port));
             // The canonical name.
-            counted_bytes(answer)?;
+            read_length_prefixed(answer)?;
         }
     }
-    let unknown = || io::Error::other("failed to lookup address information: Android's resolver has no address");
-    if found.is_empty() { Err(unknown()) } else { Ok(found) }
+
+    if found.is_empty() {
+        return Err(io::Error::other("failed to lookup address information: Android's resolver has no address"));
+    }
+    Ok(found)
 }
 
-fn word(answer: &mut impl Read) -> io::Result<[u8; 4]> {
+fn read_word(answer: &mut impl Read) -> io::Result<[u8; 4]> {
     let mut word = [0; 4];
     answer.read_exact(&mut word).map(|()| word)
 }
 
-fn counted_bytes(answer: &mut impl Read) -> io::Result<Vec<u8>> {
-    let count = u32::from_be_bytes(word(answer)?);
+fn read_length_prefixed(answer: &mut impl Read) -> io::Result<Vec<u8>> {
+    let count = u32::from_be_bytes(read_word(answer)?);
     let mut bytes = Vec::new();
     answer.take(count.into()).read_to_end(&mut bytes).map(|_| bytes)
 }
@@ -63,7 +69,9 @@ fn counted_bytes(answer: &mut impl Read) -> io::Result<Vec<u8>> {
 /// Reads a `sockaddr_in` or a `sockaddr_in6` of Linux.
 fn socket_address(bytes: &[u8], port: u16) -> Option<SocketAddr> {
     match u16::from_ne_bytes(*bytes.first_chunk()?) {
+        // `AF_INET`
         2 => Some((Ipv4Addr::from(*bytes.get(4..)?.first_chunk::<4>()?), port).into()),
+        // `AF_INET6`
         10 => {
             let (ip, zone) = bytes.get(8..)?.split_first_chunk::<16>()?;
             Some(SocketAddrV6::new((*ip).into(), port, 0, u32::from_ne_bytes(*zone.first_chunk()?)).into())

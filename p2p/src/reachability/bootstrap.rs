@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use libp2p::{Multiaddr, PeerId, multiaddr::Protocol};
 
-const FIRST: Duration = Duration::from_millis(500);
+/// Pause after the first failure; doubles.
+const FIRST_PAUSE: Duration = Duration::from_millis(500);
 /// Longest pause while no member is connected.
-const ALONE_MAX: Duration = Duration::from_secs(10);
+const ALONE_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// Pause while other members are connected.
 const CONNECTED_PAUSE: Duration = Duration::from_secs(60);
 /// Further addresses are rejected.
@@ -21,13 +22,19 @@ enum BootstrapState {
     /// Leads to this member; not dialled while the member is connected.
     Leads(PeerId),
     /// An address of this node itself.
-    Ours,
+    Own,
 }
 
 struct BootstrapEntry {
     address: Multiaddr,
     state: BootstrapState,
     failures: u32,
+}
+
+impl BootstrapEntry {
+    fn is_due(&self, now: Instant) -> bool {
+        matches!(self.state, BootstrapState::Waiting { until } if until <= now)
+    }
 }
 
 /// The user's addresses, each with its state.
@@ -52,18 +59,17 @@ impl BootstrapAddresses {
             }
             return true;
         }
-        let room = self.entries.len() < ADDRESSES_MAX;
-        if room {
+
+        let has_room = self.entries.len() < ADDRESSES_MAX;
+        if has_room {
             self.entries.push(BootstrapEntry { address, state, failures: 0 });
         }
-        room
+        has_room
     }
 
     /// The next address to dial.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Multiaddr> {
-        let due =
-            |entry: &&mut BootstrapEntry| matches!(entry.state, BootstrapState::Waiting { until } if until <= now);
-        let entry = self.entries.iter_mut().find(due)?;
+        let entry = self.entries.iter_mut().find(|entry| entry.is_due(now))?;
         entry.state = BootstrapState::Dialing;
         Some(entry.address.clone())
     }
@@ -71,12 +77,12 @@ impl BootstrapAddresses {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let waiting = self.entries.iter().filter_map(|entry| match entry.state {
             BootstrapState::Waiting { until } => Some(until),
-            BootstrapState::Dialing | BootstrapState::Leads(_) | BootstrapState::Ours => None,
+            BootstrapState::Dialing | BootstrapState::Leads(_) | BootstrapState::Own => None,
         });
         waiting.min()
     }
 
-    /// A connection through this address has reached this member.
+    /// Records that a connection to this address has reached this member.
     pub(crate) fn leads_to(&mut self, address: &Multiaddr, peer: PeerId) {
         let address = without_peer(address);
         for entry in self.entries.iter_mut().filter(|entry| entry.address == address) {
@@ -85,15 +91,15 @@ impl BootstrapAddresses {
         }
     }
 
-    pub(crate) fn is_ours(&mut self, address: &Multiaddr) {
+    /// Records that the address leads to this node itself, so that it is not dialled again.
+    pub(crate) fn mark_own(&mut self, address: &Multiaddr) {
         let address = without_peer(address);
-        self.entries
-            .iter_mut()
-            .filter(|entry| entry.address == address)
-            .for_each(|entry| entry.state = BootstrapState::Ours);
+        for entry in self.entries.iter_mut().filter(|entry| entry.address == address) {
+            entry.state = BootstrapState::Own;
+        }
     }
 
-    /// The attempt failed.
+    /// Schedules a retry after a failed attempt. `alone` means that no member is connected.
     pub(crate) fn failed(&mut self, address: &Multiaddr, alone: bool, now: Instant) {
         let address = without_peer(address);
         for entry in self.entries.iter_mut().filter(|entry| entry.address == address) {
@@ -101,21 +107,22 @@ impl BootstrapAddresses {
                 continue;
             }
             entry.failures = entry.failures.saturating_add(1);
-            let doubled = FIRST.saturating_mul(1 << (entry.failures - 1).min(16));
-            let pause = if alone { doubled.min(ALONE_MAX) } else { CONNECTED_PAUSE };
+            let doubled = FIRST_PAUSE.saturating_mul(1 << (entry.failures - 1).min(16));
+            let pause = if alone { doubled.min(ALONE_PAUSE_MAX) } else { CONNECTED_PAUSE };
             entry.state = BootstrapState::Waiting { until: now + pause };
         }
     }
 
-    /// The member is gone, and another may answer at its address. If no member is left, all addresses are retried
-    /// soon.
+    /// Schedules the addresses of a lost member again, because another member may answer there. If no member is left,
+    /// all addresses are retried soon.
     pub(crate) fn lost(&mut self, peer: PeerId, alone: bool, now: Instant) {
         for entry in &mut self.entries {
             match &mut entry.state {
                 BootstrapState::Leads(leads_to) if *leads_to == peer => {
-                    entry.state = BootstrapState::Waiting { until: now + if alone { FIRST } else { CONNECTED_PAUSE } };
+                    let pause = if alone { FIRST_PAUSE } else { CONNECTED_PAUSE };
+                    entry.state = BootstrapState::Waiting { until: now + pause };
                 }
-                BootstrapState::Waiting { until } if alone => *until = (*until).min(now + FIRST),
+                BootstrapState::Waiting { until } if alone => *until = (*until).min(now + FIRST_PAUSE),
                 _ => {}
             }
         }

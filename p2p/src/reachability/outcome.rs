@@ -35,27 +35,32 @@ impl From<&DialError> for DialFailure {
             DialError::LocalPeerId { address } | DialError::WrongPeerId { address, .. } => {
                 Self::OtherPeer(super::bootstrap::without_peer(address))
             }
-            DialError::Transport(attempts) => {
-                // A relay that is gone, or has lost the peer, says nothing about the peer's host.
-                let attempts: Vec<_> = attempts.iter().filter(|(address, _)| !relay::is_relayed(address)).collect();
-                let causes = || attempts.iter().map(|(_, error)| cause(error));
-                if causes().flatten().any(|error| outsider(error).is_some()) {
-                    Self::NotAMember
-                } else if attempts.is_empty()
-                    || !causes().all(|error| error.is_some_and(|e| is_refused(e) || is_hung_up(e)))
-                {
-                    Self::Unreachable
-                } else if causes().flatten().all(is_refused) {
-                    Self::Refused
-                } else {
-                    Self::HungUp
-                }
-            }
+            DialError::Transport(attempts) => classify_attempts(attempts),
             DialError::NoAddresses
             | DialError::DialPeerConditionFalse(_)
             | DialError::Aborted
             | DialError::Denied { .. } => Self::Unreachable,
         }
+    }
+}
+
+/// Combines the errors of all addresses of one dial.
+fn classify_attempts(attempts: &[(Multiaddr, TransportError<io::Error>)]) -> DialFailure {
+    // A relay that is gone, or has lost the peer, says nothing about the peer's host.
+    let direct = attempts.iter().filter(|(address, _)| !relay::is_relayed(address));
+    let causes: Vec<_> = direct.map(|(_, error)| cause(error)).collect();
+    if causes.iter().flatten().any(|error| outsider(error).is_some()) {
+        return DialFailure::NotAMember;
+    }
+
+    let all_hosts_answered =
+        causes.iter().all(|cause| cause.is_some_and(|error| is_refused(error) || is_hung_up(error)));
+    if causes.is_empty() || !all_hosts_answered {
+        DialFailure::Unreachable
+    } else if causes.into_iter().flatten().all(is_refused) {
+        DialFailure::Refused
+    } else {
+        DialFailure::HungUp
     }
 }
 
@@ -91,27 +96,30 @@ fn is_refused(error: &io::Error) -> bool {
 
 fn is_hung_up(error: &io::Error) -> bool {
     use ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, NotConnected, UnexpectedEof};
-    let negotiation_cut_short = |cause: &(dyn Error + 'static)| {
-        // The first negotiation on a connection reports this when the other side has closed it.
-        matches!(cause.downcast_ref(), Some(NegotiationError::Failed)).then_some(())
-    };
     has_kind(error, |kind| {
         matches!(kind, BrokenPipe | ConnectionAborted | ConnectionReset | NotConnected | UnexpectedEof)
-    }) || find_cause(error, negotiation_cut_short).is_some()
+    }) || is_negotiation_failure(error)
+}
+
+/// The first protocol negotiation on a connection fails in this way when the other side has closed the connection.
+fn is_negotiation_failure(error: &io::Error) -> bool {
+    has_cause(error, |cause| matches!(cause.downcast_ref(), Some(NegotiationError::Failed)))
 }
 
 fn has_kind(error: &io::Error, wanted: impl Fn(ErrorKind) -> bool) -> bool {
-    let matching = |cause: &(dyn Error + 'static)| {
-        cause.downcast_ref::<io::Error>().is_some_and(|error| wanted(error.kind())).then_some(())
-    };
-    find_cause(error, matching).is_some()
+    has_cause(error, |cause| cause.downcast_ref::<io::Error>().is_some_and(|error| wanted(error.kind())))
 }
 
-fn find_cause<T>(error: &(dyn Error + 'static), found: impl Fn(&(dyn Error + 'static)) -> Option<T>) -> Option<T> {
+fn has_cause(error: &io::Error, matches: impl Fn(&(dyn Error + 'static)) -> bool) -> bool {
+    find_cause(error, |cause| matches(cause).then_some(())).is_some()
+}
+
+/// Walks the chain of errors, and returns the first value that `extract` finds.
+fn find_cause<T>(error: &(dyn Error + 'static), extract: impl Fn(&(dyn Error + 'static)) -> Option<T>) -> Option<T> {
     let mut next = Some(error);
     for _ in 0..DEPTH_MAX {
         let error = next?;
-        if let Some(found) = found(error) {
+        if let Some(found) = extract(error) {
             return Some(found);
         }
         // The source of an `io::Error` is the source of its content, so the content itself must be read separately.

@@ -1,8 +1,8 @@
-//! Paces the dials in a large cluster. No I/O and no clock.
+//! Rate-limits the dials in a large cluster. No I/O and no clock.
 //!
-//! Devices that all start at once share the air, and sometimes a CPU. If each dialled all others, the handshakes would
-//! time out and be repeated for ever. So the time of a handshake controls how many are under way, as in TCP's
-//! congestion control: a device that joins a calm cluster soon dials at full speed.
+//! Devices that all start at once share the Wi-Fi, and sometimes a CPU. If each dialled all others, the handshakes
+//! would time out and be retried for ever. So the duration of a handshake controls how many run at once, as in TCP's
+//! congestion control. A device that joins an idle cluster soon dials at full speed.
 
 use std::time::{Duration, Instant};
 
@@ -12,11 +12,12 @@ use super::{
     DIALS_MAX, ReachabilityTable,
     peer::{DialState, KnownPeer},
 };
-use crate::transport::deadline::CROWD_PATIENCE;
+use crate::transport::deadline::CROWDED_TIMEOUT_FACTOR;
 
 /// A handshake below this time widens the window by one.
 const FAST: Duration = Duration::from_millis(200);
-/// An attempt above this time halves the window. Without congestion it also leaves the window: its host may be off.
+/// An attempt above this time halves the window. Without congestion, it also stops counting against the window, because
+/// its host may be off.
 const SLOW: Duration = Duration::from_millis(750);
 const WINDOW_FIRST: usize = 2;
 /// After a slow handshake, the network counts as congested for this long.
@@ -27,9 +28,9 @@ const ARRIVAL_TIME: Duration = Duration::from_secs(2);
 /// The order in which peers that are due are dialled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum DialUrgency {
-    /// Its link has just ended. Failover waits for the verdict, so this dial is not paced.
+    /// The peer's link has just ended. Failover waits for the verdict, so this dial is not paced.
     Lost,
-    /// It has just announced itself, or another member reaches it.
+    /// The peer has just announced itself, or another member reaches it.
     Wanted,
     Usual,
 }
@@ -39,7 +40,7 @@ pub(super) struct DialWindow {
     size: usize,
     /// The end of the last slow handshake.
     last_slow: Option<Instant>,
-    /// A window of one cannot be halved, and stays closed until then instead.
+    /// A window of one cannot be halved. Instead, it stays closed until this time.
     closed_until: Option<Instant>,
     /// When a peer last connected to this node for the first time.
     last_arrival: Option<Instant>,
@@ -52,7 +53,7 @@ impl Default for DialWindow {
 }
 
 impl DialWindow {
-    /// A connection to this peer is open; `is_dialled` if this node made it.
+    /// Adapts the window to a new connection. `is_dialled` means that this node opened it.
     pub(super) fn connected(&mut self, peer: &KnownPeer, is_dialled: bool, now: Instant) {
         let took = now.saturating_duration_since(peer.dialled_at);
         match peer.state {
@@ -67,7 +68,7 @@ impl DialWindow {
         }
     }
 
-    /// The attempt to reach this peer is over.
+    /// Halves the window if the attempt that has just ended was slow.
     pub(super) fn ended(&mut self, peer: &KnownPeer, now: Instant) {
         if now > peer.dialled_at + SLOW {
             self.size = (self.size / 2).max(1);
@@ -79,10 +80,10 @@ impl DialWindow {
 pub(super) struct DialGate {
     me: PeerId,
     pub(super) is_large: bool,
-    /// The window has room.
-    room: Option<Instant>,
-    /// The peers whose turn it is have stopped coming.
-    calm: Option<Instant>,
+    /// The time from which the window has room. `None` if it has room now.
+    room_at: Option<Instant>,
+    /// Until this time, the node leaves it to a peer to dial if it is that peer's turn.
+    arrivals_end: Option<Instant>,
 }
 
 impl DialGate {
@@ -92,11 +93,13 @@ impl DialGate {
         if !is_paced(peer, self.is_large) {
             return Some(until);
         }
-        Some(until).max(self.room).max(self.calm.filter(|_| !has_turn(&self.me, id)))
+        let turn_at = if has_turn(&self.me, id) { None } else { self.arrivals_end };
+        Some(until).max(self.room_at).max(turn_at)
     }
 }
 
-/// A new peer is paced in any case: it may be the first of many.
+/// Whether a dial counts against the window. Dials to new peers count even in a small cluster, because a new peer may
+/// be the first of many.
 fn is_paced(peer: &KnownPeer, is_large: bool) -> bool {
     peer.urgency != DialUrgency::Lost && (is_large || !peer.expected)
 }
@@ -110,27 +113,36 @@ pub(super) fn has_turn(me: &PeerId, other: &PeerId) -> bool {
 impl ReachabilityTable {
     /// Whether there are more peers than can be dialled at once. Devices of other clusters do not count.
     pub(crate) fn is_large(&self) -> bool {
-        self.peers.values().filter(|peer| !matches!(peer.state, DialState::Quarantined { .. })).nth(DIALS_MAX).is_some()
+        let mut candidates = self.peers.values().filter(|peer| !peer.is_quarantined());
+        candidates.nth(DIALS_MAX).is_some()
     }
 
     /// Whether a silent link is more likely to be slow than broken, so that a new connection would only add load.
     pub(crate) fn is_congested(&self, now: Instant) -> bool {
-        // An attempt outlasts its timeout only if the host has accepted it. A single one may have met a frozen node.
-        let is_overdue = |peer: &&KnownPeer| {
-            matches!(peer.state, DialState::Dialing(_)) && now > peer.dialled_at + self.limits.dial_timeout + FAST
-        };
-        self.is_large()
-            && (self.window.last_slow.is_some_and(|at| now < at + CONGESTION_TIME)
-                || self.peers.values().filter(is_overdue).nth(1).is_some())
+        if !self.is_large() {
+            return false;
+        }
+        if self.window.last_slow.is_some_and(|at| now < at + CONGESTION_TIME) {
+            return true;
+        }
+
+        // A single overdue attempt proves nothing, because its peer may be frozen.
+        let mut overdue = self.peers.values().filter(|peer| self.is_overdue(peer, now));
+        overdue.nth(1).is_some()
     }
 
-    /// Whether handshakes need patience: the network is congested, or most peers of a large cluster are not connected yet.
+    /// Whether an attempt has outlasted its timeout, which happens only if the host has accepted the connection.
+    fn is_overdue(&self, peer: &KnownPeer, now: Instant) -> bool {
+        matches!(peer.state, DialState::Dialing(_)) && now > peer.dialled_at + self.limits.dial_timeout + FAST
+    }
+
+    /// Whether handshakes get extra time: the network is congested, or most peers of a large cluster are not connected.
     pub(crate) fn is_crowded(&self, now: Instant) -> bool {
         let connected = self.peers.values().filter(|peer| peer.state == DialState::Connected);
-        self.is_congested(now) || self.is_large() && 2 * connected.count() < self.peers.len()
+        self.is_congested(now) || (self.is_large() && 2 * connected.count() < self.peers.len())
     }
 
-    /// The handshake of an incoming connection has taken this long.
+    /// Records the duration of an incoming connection's handshake.
     pub(crate) fn accepted(&mut self, took: Duration, now: Instant) {
         if took > SLOW {
             self.window.last_slow = Some(now);
@@ -139,13 +151,11 @@ impl ReachabilityTable {
 
     /// Whether a peer of a large cluster only waits for its turn to be connected.
     pub(crate) fn is_queued(&self, peer: &PeerId) -> bool {
-        let is_promising = |peer: &KnownPeer| {
-            !peer.was_linked && peer.failures <= 1 && !matches!(peer.state, DialState::Quarantined { .. })
-        };
-        self.peers.get(peer).is_some_and(is_promising) && self.is_large()
+        let Some(peer) = self.peers.get(peer) else { return false };
+        !peer.was_linked && peer.failures <= 1 && !peer.is_quarantined() && self.is_large()
     }
 
-    /// The peer is known to run, so it is dialled before those that may be off.
+    /// Marks a peer that is known to be online, so that it is dialled before peers that may be off.
     pub(crate) fn prefer(&mut self, peer: &PeerId) {
         if let Some(peer) = self.peers.get_mut(peer) {
             peer.urgency = peer.urgency.min(DialUrgency::Wanted);
@@ -153,13 +163,13 @@ impl ReachabilityTable {
     }
 
     /// Whether a large cluster may still be starting: most of its members are not connected.
-    pub(super) fn is_gathering(&self) -> bool {
+    pub(super) fn is_forming(&self) -> bool {
         let members = || self.peers.values().filter(|peer| peer.expected);
         let connected = members().filter(|peer| peer.state == DialState::Connected).count();
         members().count() > DIALS_MAX.max(2 * connected)
     }
 
-    /// `None` while no attempt at all may begin.
+    /// Computes when attempts may begin. Returns `None` while [`DIALS_MAX`] attempts are running.
     pub(super) fn gate(&self) -> Option<DialGate> {
         let mut dialing: Vec<_> =
             self.peers.values().filter(|peer| matches!(peer.state, DialState::Dialing(_))).collect();
@@ -172,13 +182,20 @@ impl ReachabilityTable {
         dialing.retain(|peer| is_paced(peer, is_large));
         dialing.sort_unstable_by_key(|peer| peer.dialled_at);
 
-        let leaves = |peer: &KnownPeer| {
-            let is_congested = self.is_congested(peer.dialled_at + SLOW);
-            peer.dialled_at + if is_congested { self.limits.dial_timeout * CROWD_PATIENCE } else { SLOW }
-        };
-        let room = dialing.into_iter().nth_back(window.size - 1).map(leaves);
-        let calm = window.last_arrival.filter(|_| is_large).map(|at| at + ARRIVAL_TIME);
-        Some(DialGate { me: self.me, is_large, room: room.max(window.closed_until.filter(|_| is_large)), calm })
+        let room_at = dialing.into_iter().nth_back(window.size - 1).map(|peer| self.leaves_window_at(peer));
+        if !is_large {
+            return Some(DialGate { me: self.me, is_large, room_at, arrivals_end: None });
+        }
+
+        let arrivals_end = window.last_arrival.map(|at| at + ARRIVAL_TIME);
+        Some(DialGate { me: self.me, is_large, room_at: room_at.max(window.closed_until), arrivals_end })
+    }
+
+    /// The time at which a running attempt stops counting against the window.
+    fn leaves_window_at(&self, peer: &KnownPeer) -> Instant {
+        let is_congested = self.is_congested(peer.dialled_at + SLOW);
+        let counted_for = if is_congested { self.limits.dial_timeout * CROWDED_TIMEOUT_FACTOR } else { SLOW };
+        peer.dialled_at + counted_for
     }
 }
 

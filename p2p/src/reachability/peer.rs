@@ -4,8 +4,8 @@ use std::time::Instant;
 
 use libp2p::{Multiaddr, PeerId};
 
-use super::ReconnectVerdict;
 use super::pace::DialUrgency;
+use super::{AddressSource, ReconnectVerdict};
 use crate::discovery::addresses;
 
 /// The addresses that an attempt tries.
@@ -30,7 +30,7 @@ pub(super) enum DialState {
         until: Instant,
         round: DialRound,
     },
-    /// Not in this cluster: not dialled until then, even if others announce it.
+    /// The peer is not in this cluster. It is not dialled before `until`, even if others announce it.
     Quarantined {
         until: Instant,
     },
@@ -41,11 +41,19 @@ struct KnownAddress {
     proven: bool,
 }
 
+/// A member through which a peer can be dialled.
+#[derive(Clone, Copy)]
+pub(super) struct RelayRoute {
+    pub(super) via: PeerId,
+    pub(super) is_tried: bool,
+}
+
 pub(super) struct KnownPeer {
     /// Proven addresses first, the latest of them at the front.
     addresses: Vec<KnownAddress>,
+    /// The caller knows the peer, from an earlier run or from a link, and is told the verdicts about it.
     pub(super) expected: bool,
-    /// It has had a link since this node started.
+    /// The peer has had a link since this node started.
     pub(super) was_linked: bool,
     pub(super) state: DialState,
     pub(super) urgency: DialUrgency,
@@ -57,9 +65,8 @@ pub(super) struct KnownPeer {
     pub(super) hang_ups: u32,
     /// The verdict last reported to the caller.
     pub(super) reported: Option<ReconnectVerdict>,
-    /// A peer that reaches this one, and whether it has been tried.
-    pub(super) relay: Option<(PeerId, bool)>,
-    /// It is connected, but only through a relay.
+    pub(super) relay: Option<RelayRoute>,
+    /// The peer is connected, but only through a relay.
     pub(super) is_relayed: bool,
     /// The addresses last reported to the caller.
     reported_addresses: Vec<Multiaddr>,
@@ -84,13 +91,18 @@ impl KnownPeer {
         }
     }
 
-    /// Returns true if the address is new.
-    pub(super) fn add(&mut self, address: Multiaddr, proven: bool, max: usize) -> bool {
-        let known = self.addresses.iter().position(|a| a.address == address);
-        match known {
-            Some(at) if !proven || self.addresses[at].proven => return false,
-            Some(at) => {
-                self.addresses.remove(at);
+    pub(super) fn is_quarantined(&self) -> bool {
+        matches!(self.state, DialState::Quarantined { .. })
+    }
+
+    /// Adds an address, keeping at most `max`. Returns true if the address is new.
+    pub(super) fn add(&mut self, address: Multiaddr, source: AddressSource, max: usize) -> bool {
+        let proven = source == AddressSource::Proven;
+        let existing = self.addresses.iter().position(|known| known.address == address);
+        match existing {
+            Some(index) if !proven || self.addresses[index].proven => return false,
+            Some(index) => {
+                self.addresses.remove(index);
             }
             None if self.addresses.len() >= max => {
                 // Replaces the last address, which is the least useful. A proven address is only replaced by a proven
@@ -103,21 +115,23 @@ impl KnownPeer {
             None => {}
         }
 
-        let at = if proven { 0 } else { self.addresses.iter().take_while(|a| a.proven).count() };
-        self.addresses.insert(at, KnownAddress { address, proven });
-        known.is_none()
+        let index = if proven { 0 } else { self.addresses.iter().take_while(|known| known.proven).count() };
+        self.addresses.insert(index, KnownAddress { address, proven });
+        existing.is_none()
     }
 
     pub(super) fn remove(&mut self, address: &Multiaddr) {
-        self.addresses.retain(|a| a.address != *address);
+        self.addresses.retain(|known| known.address != *address);
     }
 
     pub(super) fn clear_proven(&mut self) {
-        self.addresses.iter_mut().for_each(|a| a.proven = false);
+        for known in &mut self.addresses {
+            known.proven = false;
+        }
     }
 
     pub(super) fn addresses(&self) -> Vec<Multiaddr> {
-        self.addresses.iter().map(|a| a.address.clone()).collect()
+        self.addresses.iter().map(|known| known.address.clone()).collect()
     }
 
     /// The addresses, if they differ from those last reported.
@@ -130,20 +144,22 @@ impl KnownPeer {
         Some(addresses)
     }
 
+    /// The addresses to dial in this round.
     pub(super) fn choose(&self, round: DialRound) -> Vec<Multiaddr> {
-        let any_proven = self.addresses.iter().any(|a| a.proven);
-        let wanted = |a: &&KnownAddress| match round {
+        let any_proven = self.addresses.iter().any(|known| known.proven);
+        let in_round = self.addresses.iter().filter(|known| match round {
             DialRound::Best => true,
-            DialRound::First => a.proven || !any_proven,
-            DialRound::Rest { .. } => !a.proven,
-        };
-        let chosen = self.addresses.iter().filter(wanted).map(|a| a.address.clone());
+            DialRound::First => known.proven || !any_proven,
+            DialRound::Rest { .. } => !known.proven,
+        });
+        let chosen = in_round.map(|known| known.address.clone());
         if round != DialRound::Best {
             return chosen.collect();
         }
-        // The last one of a kind was learned first, and lists begin with the most useful address.
-        let kind = |address: &Multiaddr| addresses::ip(address).map(|ip| (!addresses::is_link_local(ip), ip.is_ipv4()));
-        chosen.max_by_key(kind).into_iter().collect()
+
+        // Among equals, `max_by_key` returns the last address. That address was learned first, and peers list their
+        // most useful address first.
+        chosen.max_by_key(addresses::preference).into_iter().collect()
     }
 
     /// Whether the peer has several addresses, and none has been tried.
@@ -153,17 +169,17 @@ impl KnownPeer {
 
     /// The relay to try beside the addresses.
     pub(super) fn choose_relay(&mut self) -> Option<PeerId> {
-        let (via, tried) = self.relay.as_mut()?;
+        let relay = self.relay.as_mut()?;
         if self.is_relayed {
             return None;
         }
-        *tried = true;
-        Some(*via)
+        relay.is_tried = true;
+        Some(relay.via)
     }
 
     /// Returns whether the first round left addresses to try.
     pub(super) fn has_rest(&self) -> bool {
-        let proven = self.addresses.iter().filter(|a| a.proven).count();
+        let proven = self.addresses.iter().filter(|known| known.proven).count();
         proven > 0 && proven < self.addresses.len()
     }
 
@@ -178,8 +194,8 @@ impl KnownPeer {
 
     /// Returns the verdict if the caller has not been told of it yet.
     pub(super) fn report(&mut self, verdict: ReconnectVerdict) -> Option<ReconnectVerdict> {
-        let new = self.expected && self.reported != Some(verdict);
+        let is_new = self.expected && self.reported != Some(verdict);
         self.reported = Some(verdict);
-        new.then_some(verdict)
+        is_new.then_some(verdict)
     }
 }

@@ -1,8 +1,8 @@
-//! Decides when to connect anew to peers whose link has gone silent, beside that link. No I/O and no clock.
+//! Decides when to open a second connection to a peer whose link has gone silent. No I/O and no clock.
 //!
-//! TCP repeats a lost packet after ever longer pauses, so a link that was interrupted for four seconds may stay silent for
-//! two more. It also waits a second or more before it repeats the first packet of a new connection. Work waits for the
-//! peer meanwhile, so another connection is begun every 0.6 s until one succeeds.
+//! TCP retransmits a lost packet with exponential backoff, so a link that was interrupted for four seconds may stay
+//! silent for two more. TCP also waits a second or more before it retransmits the first packet of a new connection.
+//! Work is waiting for the peer meanwhile, so the node starts another connection every 0.6 s until one succeeds.
 
 use std::{
     collections::BTreeMap,
@@ -23,19 +23,19 @@ struct ConnectionRenewal {
     until: Instant,
 }
 
-/// The peers to connect to anew.
+/// The peers whose silent links are being replaced.
 #[derive(Default)]
 pub(crate) struct ConnectionRenewals(BTreeMap<PeerId, ConnectionRenewal>);
 
 impl ConnectionRenewals {
-    /// The link to this peer is silent.
+    /// Starts the attempts for a peer whose link is silent.
     pub(crate) fn begin(&mut self, peer: PeerId, now: Instant) {
         if self.0.len() < PEERS_MAX {
             self.0.entry(peer).or_insert(ConnectionRenewal { next: now, until: now + TIME_MAX });
         }
     }
 
-    /// The peer has been heard again, on whatever link.
+    /// Stops the attempts, for example because the peer responds again on any link.
     pub(crate) fn end(&mut self, peer: &PeerId) {
         self.0.remove(peer);
     }

@@ -171,7 +171,7 @@ fn a_peer_is_tried_through_others_until_it_can_be_reached_directly() {
     let (mut reach, peer, now) = lost_peer();
     let via = PeerId::random();
     assert_eq!(tried(&mut reach, now), Some(vec![address(1)]));
-    reach.through(peer, via, now);
+    reach.add_relay(peer, via, now);
     reach.failed(peer, &DialFailure::Unreachable, now);
     assert_eq!(tried(&mut reach, now), Some(vec![address(2), relay::address(via)]), "beside its addresses");
     reach.relayed(peer, Some(via), now);
@@ -189,7 +189,7 @@ fn a_peer_is_tried_through_others_until_it_can_be_reached_directly() {
 fn a_peer_without_an_address_is_tried_through_others_at_once() {
     let (mut reach, peer, now) = table();
     let via = PeerId::random();
-    reach.through(peer, via, now);
+    reach.add_relay(peer, via, now);
     assert_eq!(tried(&mut reach, now), Some(vec![relay::address(via)]));
     reach.relayed(peer, Some(via), now);
     reach.lost(peer, true, now);

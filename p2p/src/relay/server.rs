@@ -9,25 +9,25 @@ use std::{
 };
 
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, future::try_join};
-use libp2p::{Multiaddr, PeerId, Stream, multiaddr::Protocol};
+use libp2p::{PeerId, Stream, multiaddr::Protocol};
 use tokio::sync::mpsc;
 
 use super::{
-    RelayQuery, RelayQuerySender, address,
-    wire::{self, RelayRequest},
+    RelayQuery, RelayQuerySender, RelayedConnection, address,
+    wire::{self, Readiness, RelayRequest},
 };
 
 /// Connections that this node relays at one time.
 const CIRCUITS_MAX: usize = 512;
-/// The same for one member: each needs one of the streams that the connection to it may have.
+/// Connections that this node relays for one member. Each takes one of the limited streams of that member's connection.
 const CIRCUITS_PER_PEER_MAX: usize = 24;
-/// Bytes passed on at once.
+/// Bytes forwarded at once.
 const BUFFER_BYTES: usize = 8 << 10;
 
 /// The number of relayed connections of each member.
 type CircuitCounts = Arc<Mutex<BTreeMap<PeerId, usize>>>;
 
-/// One relayed connection: a place for both of its ends, returned when it is dropped.
+/// Counts one relayed connection against the limits of both of its ends, until it is dropped.
 struct CircuitPermit {
     ends: [PeerId; 2],
     all: CircuitCounts,
@@ -40,7 +40,10 @@ impl CircuitPermit {
         if counts.values().sum::<usize>() >= 2 * CIRCUITS_MAX || ends.iter().any(is_full) {
             return None;
         }
-        ends.iter().for_each(|peer| *counts.entry(*peer).or_default() += 1);
+
+        for peer in ends {
+            *counts.entry(peer).or_default() += 1;
+        }
         drop(counts);
         Some(Self { ends, all: Arc::clone(all) })
     }
@@ -64,18 +67,18 @@ impl Drop for CircuitPermit {
 #[derive(Clone)]
 pub(crate) struct RelayServer {
     me: PeerId,
-    asker: RelayQuerySender,
-    arrivals: mpsc::Sender<(Multiaddr, Stream)>,
+    queries: RelayQuerySender,
+    arrivals: mpsc::Sender<RelayedConnection>,
     circuits: CircuitCounts,
 }
 
 impl RelayServer {
-    pub(crate) fn new(me: PeerId, asker: RelayQuerySender, arrivals: mpsc::Sender<(Multiaddr, Stream)>) -> Self {
-        Self { me, asker, arrivals, circuits: CircuitCounts::default() }
+    pub(crate) fn new(me: PeerId, queries: RelayQuerySender, arrivals: mpsc::Sender<RelayedConnection>) -> Self {
+        Self { me, queries, arrivals, circuits: CircuitCounts::default() }
     }
 
-    pub(crate) fn asker(&self) -> RelayQuerySender {
-        self.asker.clone()
+    pub(crate) fn queries(&self) -> RelayQuerySender {
+        self.queries.clone()
     }
 
     /// Serves one stream to its end.
@@ -88,27 +91,29 @@ impl RelayServer {
     async fn answer(&self, peer: PeerId, mut stream: Stream) -> io::Result<()> {
         match wire::in_time(RelayRequest::read(&mut stream)).await? {
             RelayRequest::Neighbours => {
-                let mut peers = self.asker.ask(RelayQuery::Neighbours).await?;
+                let mut peers = self.queries.ask(RelayQuery::Neighbours).await?;
                 peers.retain(|other| *other != peer);
                 wire::in_time(wire::write_peers(&mut stream, &peers)).await
             }
             RelayRequest::List => {
-                let list = self.asker.ask(RelayQuery::List).await?;
+                let list = self.queries.ask(RelayQuery::List).await?;
                 wire::in_time(wire::write_list(&mut stream, &list)).await
             }
             RelayRequest::To(target) => {
                 let joined = wire::in_time(self.join(peer, target)).await;
-                wire::in_time(wire::write_ready(&mut stream, joined.is_ok())).await?;
+                let readiness = if joined.is_ok() { Readiness::Ready } else { Readiness::Refused };
+                wire::in_time(wire::write_ready(&mut stream, readiness)).await?;
                 let (_circuit, far) = joined?;
+
                 tracing::debug!(%peer, %target, "relaying a connection");
                 let (near_in, near_out) = stream.split();
                 let (far_in, far_out) = far.split();
                 try_join(pump(near_in, far_out), pump(far_in, near_out)).await.map(drop)
             }
             RelayRequest::From(origin) => {
-                let room = self.arrivals.reserve().await.map_err(|_| io::ErrorKind::NotConnected)?;
-                wire::in_time(wire::write_ready(&mut stream, true)).await?;
-                room.send((address(peer).with(Protocol::P2p(origin)), stream));
+                let slot = self.arrivals.reserve().await.map_err(|_| io::ErrorKind::NotConnected)?;
+                wire::in_time(wire::write_ready(&mut stream, Readiness::Ready)).await?;
+                slot.send(RelayedConnection { remote: address(peer).with(Protocol::P2p(origin)), stream });
                 Ok(())
             }
         }
@@ -119,15 +124,17 @@ impl RelayServer {
         if target == self.me || target == peer {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        let full = || io::Error::other("too many relayed connections");
-        let circuit = CircuitPermit::new(&self.circuits, [peer, target]).ok_or_else(full)?;
-        let mut far = self.asker.open(target, RelayRequest::From(peer)).await?;
+        let Some(circuit) = CircuitPermit::new(&self.circuits, [peer, target]) else {
+            return Err(io::Error::other("too many relayed connections"));
+        };
+
+        let mut far = self.queries.open(target, RelayRequest::From(peer)).await?;
         wire::read_ready(&mut far).await?;
         Ok((circuit, far))
     }
 }
 
-/// Passes bytes on until the reader ends. Each part is flushed, because the other end may wait for it.
+/// Forwards bytes until the reader ends. Each chunk is flushed, because the other end may wait for it.
 async fn pump(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
     let mut buffer = vec![0; BUFFER_BYTES];
     loop {

@@ -10,34 +10,34 @@ use libp2p::{Multiaddr, Stream, core::transport::ListenerId};
 use tokio::sync::mpsc;
 
 use super::{
-    RelayQuerySender, parse,
+    RelayQuerySender, RelayedAddress, RelayedConnection, parse,
     wire::{self, RelayRequest},
 };
 
 /// Connections that have arrived and that the transport has not accepted; further ones wait.
 const ARRIVALS_MAX: usize = 8;
 
-/// Where relayed connections begin and arrive.
+/// Dials and accepts relayed connections.
 pub(crate) struct RelayTransport {
-    asker: RelayQuerySender,
-    arrivals: mpsc::Receiver<(Multiaddr, Stream)>,
+    queries: RelayQuerySender,
+    arrivals: mpsc::Receiver<RelayedConnection>,
     /// The transport's interface demands a listener for each connection that arrives.
     pub(crate) listener: ListenerId,
 }
 
 impl RelayTransport {
-    /// Also returns the end for connections that arrive.
-    pub(crate) fn new(asker: RelayQuerySender) -> (Self, mpsc::Sender<(Multiaddr, Stream)>) {
+    /// Also returns the sender through which the relay server hands over incoming connections.
+    pub(crate) fn new(queries: RelayQuerySender) -> (Self, mpsc::Sender<RelayedConnection>) {
         let (sender, arrivals) = mpsc::channel(ARRIVALS_MAX);
-        (Self { asker, arrivals, listener: ListenerId::next() }, sender)
+        (Self { queries, arrivals, listener: ListenerId::next() }, sender)
     }
 
     /// Connects through a relay; `None` if the address names none.
     pub(crate) fn dial(&self, address: &Multiaddr) -> Option<BoxFuture<'static, io::Result<Stream>>> {
-        let (via, peer) = parse(address)?;
-        let asker = self.asker.clone();
+        let RelayedAddress { via, peer } = parse(address)?;
+        let queries = self.queries.clone();
         let dial = async move {
-            let mut stream = asker.open(via, RelayRequest::To(peer)).await?;
+            let mut stream = queries.open(via, RelayRequest::To(peer)).await?;
             wire::read_ready(&mut stream).await?;
             Ok(stream)
         };
@@ -45,7 +45,7 @@ impl RelayTransport {
     }
 
     /// The next connection that arrives, with its remote address. Pending for ever once the network ends.
-    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<(Multiaddr, Stream)> {
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<RelayedConnection> {
         match self.arrivals.poll_recv(cx) {
             Poll::Ready(Some(arrived)) => Poll::Ready(arrived),
             Poll::Ready(None) | Poll::Pending => Poll::Pending,

@@ -24,12 +24,19 @@ const LIST: u8 = 4;
 pub(crate) enum RelayRequest {
     /// Send the list of members with a direct connection, and close the stream.
     Neighbours,
-    /// The same with their addresses. Older versions close the stream instead.
+    /// Like `Neighbours`, with each member's addresses. Older versions close the stream instead.
     List,
     /// Connect this stream with that member.
     To(PeerId),
     /// A connection from that member begins.
     From(PeerId),
+}
+
+/// The answer to a request for a connection. The discriminant is the byte on the wire.
+#[derive(Clone, Copy)]
+pub(crate) enum Readiness {
+    Refused = 0,
+    Ready = 1,
 }
 
 impl RelayRequest {
@@ -57,13 +64,13 @@ impl RelayRequest {
 }
 
 /// Limits the time of a request.
-pub(crate) async fn in_time<T>(what: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    tokio::time::timeout(ANSWER_TIME_MAX, what).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+pub(crate) async fn in_time<T>(request: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    tokio::time::timeout(ANSWER_TIME_MAX, request).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
 /// Answers a request for a connection.
-pub(crate) async fn write_ready<W: AsyncWrite + Unpin>(stream: &mut W, ready: bool) -> io::Result<()> {
-    stream.write_all(&[u8::from(ready)]).await?;
+pub(crate) async fn write_ready<W: AsyncWrite + Unpin>(stream: &mut W, readiness: Readiness) -> io::Result<()> {
+    stream.write_all(&[readiness as u8]).await?;
     stream.flush().await
 }
 
@@ -163,8 +170,8 @@ async fn read_byte<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<u8> {
     Ok(byte[0])
 }
 
-fn invalid(what: &'static str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what)
+fn invalid(reason: &'static str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
 /// Fuzz target: reads a request, and the same bytes as a list.

@@ -15,7 +15,7 @@ pub(super) fn encode(bytes: &[u8]) -> String {
 
 /// Returns the bytes, or the index of the first character outside the alphabet.
 pub(super) fn decode(text: &str) -> Result<DecodedBase32, usize> {
-    // With zeros up to a whole block, a text of any length can be read, so that a ticket that was cut off is recognised.
+    // Padding with zeros to a whole block makes a text of any length decodable, so a truncated ticket is recognised.
     let mut blocks = text.to_ascii_uppercase().into_bytes();
     blocks.resize(text.len().next_multiple_of(8), b'A');
     let mut bytes = BASE32_NOPAD.decode(&blocks).map_err(|error| error.position)?;

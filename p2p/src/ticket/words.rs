@@ -1,14 +1,14 @@
-//! Version 2 of a ticket: the words of an invitation, and the device that gives it. It is worth as much as the words, and
-//! ends with them.
+//! Version 2 of a ticket: the words of an invitation, and the inviting device. The ticket grants the same access as the
+//! words, and expires with the invitation.
 //!
-//! The content is the place of each word in the list, 2 bytes each, and the device's public key, 32 bytes.
+//! The content is the index of each word in the list, 2 bytes each, and the device's public key, 32 bytes.
 
 use std::{fmt, str::FromStr};
 
 use libp2p::{Multiaddr, PeerId};
 use rc_membership::VerificationKey;
 
-use super::{TicketError, few, read, write};
+use super::{TicketError, fitting_addresses, read, write};
 use crate::membership::{
     key_of, peer_of,
     words::{WORDS_BYTES, from_bytes, to_bytes},
@@ -26,12 +26,12 @@ pub struct WordsTicket {
 }
 
 impl WordsTicket {
-    /// A ticket with the first [`super::TICKET_ADDRESSES_MAX`] addresses. `None` if these are no words of an invitation, or
+    /// A ticket with the first [`super::TICKET_ADDRESSES_MAX`] addresses. `None` if the words are not valid, or
     /// the device has no ed25519 key.
     #[must_use]
     pub fn new(words: &str, inviter: PeerId, addresses: impl IntoIterator<Item = Multiaddr>) -> Option<Self> {
         let is_valid = to_bytes(words).is_some() && key_of(&inviter).is_some();
-        is_valid.then(|| Self { words: words.to_owned(), inviter, addresses: few(addresses) })
+        is_valid.then(|| Self { words: words.to_owned(), inviter, addresses: fitting_addresses(addresses) })
     }
 
     /// The words, as [`crate::read_words`] returns them.
@@ -76,11 +76,10 @@ impl FromStr for WordsTicket {
 
     fn from_str(text: &str) -> Result<Self, TicketError> {
         let (content, addresses) = read::<{ WORDS_BYTES + KEY_BYTES }>(VERSION, text)?;
-        let parts = content.split_first_chunk::<WORDS_BYTES>().and_then(|(words, key)| {
-            let inviter = peer_of(&VerificationKey(key.try_into().ok()?))?;
-            Some((from_bytes(words)?, inviter))
-        });
-        let (words, inviter) = parts.ok_or(TicketError::Malformed)?;
+        let (words, key) = content.split_first_chunk::<WORDS_BYTES>().ok_or(TicketError::Malformed)?;
+        let key = VerificationKey(key.try_into().map_err(|_| TicketError::Malformed)?);
+        let inviter = peer_of(&key).ok_or(TicketError::Malformed)?;
+        let words = from_bytes(words).ok_or(TicketError::Malformed)?;
         Ok(Self { words, inviter, addresses })
     }
 }

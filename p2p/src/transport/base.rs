@@ -1,7 +1,7 @@
-//! TCP, and streams through relays.
+//! The lowest layer of the transport: TCP sockets, and streams through relays.
 //!
-//! The generic error wrappers above hide the innermost error from `source()` unless it is one layer deeper, hence
-//! [`ConnectError`].
+//! libp2p's error wrappers in the layers above skip one level in `source()`. [`ConnectError`] adds a level, so that the
+//! system's error stays reachable.
 
 use std::{
     future::ready,
@@ -19,7 +19,7 @@ use libp2p::{
     core::transport::{DialOpts, ListenerId, TransportError, TransportEvent},
 };
 
-use crate::relay::transport::RelayTransport;
+use crate::relay::{RelayedConnection, transport::RelayTransport};
 
 /// The system's error for a connect or accept.
 #[derive(Debug, thiserror::Error)]
@@ -72,15 +72,16 @@ where
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<TransportEvent<Self::ListenerUpgrade, ConnectError>> {
-        if let Poll::Ready((address, stream)) = self.relays.poll(cx) {
+        if let Poll::Ready(RelayedConnection { remote, stream }) = self.relays.poll(cx) {
             return Poll::Ready(TransportEvent::Incoming {
                 listener_id: self.relays.listener,
                 upgrade: ready(Ok(Either::Right(stream))).boxed(),
                 local_addr: Multiaddr::empty(),
-                send_back_addr: address,
+                send_back_addr: remote,
             });
         }
-        let socket = |upgrade: T::ListenerUpgrade| upgrade.map_ok(Either::Left).map_err(ConnectError).boxed();
-        Pin::new(&mut self.inner).poll(cx).map(|event| event.map_upgrade(socket).map_err(ConnectError))
+
+        let wrap_socket = |upgrade: T::ListenerUpgrade| upgrade.map_ok(Either::Left).map_err(ConnectError).boxed();
+        Pin::new(&mut self.inner).poll(cx).map(|event| event.map_upgrade(wrap_socket).map_err(ConnectError))
     }
 }

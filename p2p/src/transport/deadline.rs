@@ -1,7 +1,7 @@
 //! Limits the time of a handshake.
 //!
-//! In a crowd, a late handshake is most likely waiting for a CPU or for the air. Giving it up would waste its work and
-//! begin the same work again, until no handshake ends at all. So it gets more time there.
+//! While many devices connect at once, a late handshake is most likely waiting for a CPU or for the Wi-Fi. Aborting it
+//! would waste its work and start the same work again, until no handshake finishes at all. So it gets more time then.
 
 use std::{
     io,
@@ -21,8 +21,8 @@ use tokio::time::timeout;
 use crate::config::NetworkLimits;
 use crate::paths::LocalPaths;
 
-/// In a crowd, a handshake may take this many times its usual limit.
-pub(crate) const CROWD_PATIENCE: u32 = 10;
+/// While many devices connect at once, a handshake may take this many times its usual limit.
+pub(crate) const CROWDED_TIMEOUT_FACTOR: u32 = 10;
 
 type Handshake<T> = BoxFuture<'static, io::Result<T>>;
 
@@ -32,13 +32,14 @@ pub(super) struct HandshakeDeadline<T> {
     pub(super) paths: Arc<LocalPaths>,
 }
 
+/// Runs a handshake with a timeout, which is extended while many devices connect at once.
 async fn within<T>(
     limit: Duration,
     paths: Arc<LocalPaths>,
     handshake: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
     let mut handshake = pin!(handshake);
-    for _ in 0..CROWD_PATIENCE {
+    for _ in 0..CROWDED_TIMEOUT_FACTOR {
         match timeout(limit, &mut handshake).await {
             Ok(outcome) => return outcome,
             Err(_) if paths.is_crowded.load(Ordering::Relaxed) => {}
@@ -68,8 +69,8 @@ impl<T: Send + 'static> Transport for HandshakeDeadline<T> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<TransportEvent<Handshake<T>, io::Error>> {
         let Self { inner, limits, paths } = self.get_mut();
-        let limited = |handshake| within(limits.handshake_timeout, Arc::clone(paths), handshake).boxed();
-        Pin::new(inner).poll(cx).map(|event| event.map_upgrade(limited))
+        let with_deadline = |handshake| within(limits.handshake_timeout, Arc::clone(paths), handshake).boxed();
+        Pin::new(inner).poll(cx).map(|event| event.map_upgrade(with_deadline))
     }
 }
 

@@ -2,10 +2,10 @@
 //!
 //! Yamux closes the whole connection when a stream exceeds the limit of either side. Therefore each node opens fewer
 //! streams than its peer accepts; a request for one more waits until another has ended. Older versions accept few
-//! streams, so both sides agree on the larger number by a protocol name of its own.
+//! streams, so both sides agree on the larger number through a separate protocol name.
 //!
 //! Yamux does not tell its streams when this node closes the connection, so their readers and writers would wait for
-//! ever. Here they get an error.
+//! ever. This module gives them an error instead.
 
 use std::{
     io::{self, IoSlice, IoSliceMut},
@@ -20,7 +20,7 @@ use std::{
 use futures::{
     AsyncRead, AsyncWrite, FutureExt,
     channel::oneshot,
-    future::{FusedFuture, Ready, Shared, ready as at_once},
+    future::{self, FusedFuture, Ready, Shared},
     task::AtomicWaker,
 };
 use libp2p::{
@@ -33,11 +33,12 @@ use libp2p::{
 };
 
 use super::send_queue::{FrameLimit, UnbufferedConnection};
+use crate::link::table::Direction;
 
 /// Yamux between two nodes that accept [`ACCEPTED_MAX`] streams.
-const MANY: &str = "/rcnode/yamux/2048";
+const CURRENT_PROTOCOL: &str = "/rcnode/yamux/2048";
 /// Yamux with an older node, which accepts 64 streams.
-const FEW: &str = "/yamux/1.0.0";
+const LEGACY_PROTOCOL: &str = "/yamux/1.0.0";
 
 /// Streams of one connection that yamux allows, opened by either side. Far more than both sides open, because a stream
 /// counts until both have dropped it, and a busy peer does that late.
@@ -49,6 +50,19 @@ const OPEN_MAX_OLD: usize = 44;
 /// Streams that this node may always open to an older peer: a peer that has sent many requests may need answers that
 /// open streams themselves.
 const OPEN_MIN_OLD: usize = 8;
+
+/// The peer's version of the multiplexer, which determines how many streams it accepts.
+#[derive(Clone, Copy)]
+enum MuxerVersion {
+    Current,
+    Legacy,
+}
+
+impl MuxerVersion {
+    fn from_protocol(protocol: &str) -> Self {
+        if protocol == CURRENT_PROTOCOL { Self::Current } else { Self::Legacy }
+    }
+}
 
 /// The negotiation of the multiplexer.
 #[derive(Clone)]
@@ -67,7 +81,7 @@ impl UpgradeInfo for MuxerUpgrade {
     type InfoIter = std::array::IntoIter<Self::Info, 2>;
 
     fn protocol_info(&self) -> Self::InfoIter {
-        [MANY, FEW].into_iter()
+        [CURRENT_PROTOCOL, LEGACY_PROTOCOL].into_iter()
     }
 }
 
@@ -81,7 +95,7 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrad
     fn upgrade_inbound(self, connection: C, agreed: &'static str) -> Self::Future {
         let limit = FrameLimit::default();
         let muxer = self.0.upgrade_inbound(UnbufferedConnection::new(connection, limit.clone()), agreed).into_inner();
-        at_once(muxer.map(|muxer| BoundedMuxer::new(muxer, agreed == MANY, limit)))
+        future::ready(muxer.map(|muxer| BoundedMuxer::new(muxer, MuxerVersion::from_protocol(agreed), limit)))
     }
 }
 
@@ -93,35 +107,41 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgra
     fn upgrade_outbound(self, connection: C, agreed: &'static str) -> Self::Future {
         let limit = FrameLimit::default();
         let muxer = self.0.upgrade_outbound(UnbufferedConnection::new(connection, limit.clone()), agreed).into_inner();
-        at_once(muxer.map(|muxer| BoundedMuxer::new(muxer, agreed == MANY, limit)))
+        future::ready(muxer.map(|muxer| BoundedMuxer::new(muxer, MuxerVersion::from_protocol(agreed), limit)))
     }
 }
 
 /// The open streams of one connection.
 #[derive(Default)]
 struct OpenStreams {
-    ours: AtomicUsize,
-    theirs: AtomicUsize,
+    outbound: AtomicUsize,
+    inbound: AtomicUsize,
     /// The task that waits to open a stream.
     waiting: AtomicWaker,
 }
 
 impl OpenStreams {
-    const fn of(&self, is_ours: bool) -> &AtomicUsize {
-        if is_ours { &self.ours } else { &self.theirs }
+    const fn counter(&self, direction: Direction) -> &AtomicUsize {
+        match direction {
+            Direction::Outbound => &self.outbound,
+            Direction::Inbound => &self.inbound,
+        }
     }
 
     /// Whether this node has to wait before it opens another stream.
-    fn is_full(&self, many: bool) -> bool {
-        let max = if many { OPEN_MAX } else { OPEN_MAX_OLD.saturating_sub(self.theirs.load(SeqCst)).max(OPEN_MIN_OLD) };
-        self.ours.load(SeqCst) >= max
+    fn is_full(&self, version: MuxerVersion) -> bool {
+        let max = match version {
+            MuxerVersion::Current => OPEN_MAX,
+            MuxerVersion::Legacy => OPEN_MAX_OLD.saturating_sub(self.inbound.load(SeqCst)).max(OPEN_MIN_OLD),
+        };
+        self.outbound.load(SeqCst) >= max
     }
 }
 
 /// Opens a limited number of streams; a request for one more stays pending.
 pub(super) struct BoundedMuxer<M> {
     inner: M,
-    many: bool,
+    version: MuxerVersion,
     limit: FrameLimit,
     open: Arc<OpenStreams>,
     gone: ConnectionClosed,
@@ -130,20 +150,20 @@ pub(super) struct BoundedMuxer<M> {
 }
 
 impl<M> BoundedMuxer<M> {
-    fn new(inner: M, many: bool, limit: FrameLimit) -> Self {
+    fn new(inner: M, version: MuxerVersion, limit: FrameLimit) -> Self {
         let (alive, gone) = oneshot::channel();
-        Self { inner, many, limit, open: Arc::default(), gone: ConnectionClosed(gone.shared()), _alive: alive }
+        Self { inner, version, limit, open: Arc::default(), gone: ConnectionClosed(gone.shared()), _alive: alive }
     }
 
-    fn count<S>(&self, stream: S, is_ours: bool) -> CountedStream<S> {
+    fn count<S>(&self, stream: S, direction: Direction) -> CountedStream<S> {
         let open = Arc::clone(&self.open);
-        open.of(is_ours).fetch_add(1, SeqCst);
+        open.counter(direction).fetch_add(1, SeqCst);
         CountedStream {
             stream,
             limit: self.limit.clone(),
             reader: self.gone.clone(),
             writer: self.gone.clone(),
-            _place: StreamPermit { open, is_ours },
+            _permit: StreamPermit { open, direction },
         }
     }
 }
@@ -157,19 +177,19 @@ where
 
     fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Self::Substream, M::Error>> {
         let stream = ready!(Pin::new(&mut self.inner).poll_inbound(cx))?;
-        Poll::Ready(Ok(self.count(stream, false)))
+        Poll::Ready(Ok(self.count(stream, Direction::Inbound)))
     }
 
     fn poll_outbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Self::Substream, M::Error>> {
-        if self.open.is_full(self.many) {
+        if self.open.is_full(self.version) {
             self.open.waiting.register(cx.waker());
-            // Checked again, because a stream may have ended before the waker was registered.
-            if self.open.is_full(self.many) {
+            // The limit is checked again, because a stream may have ended before the waker was registered.
+            if self.open.is_full(self.version) {
                 return Poll::Pending;
             }
         }
         let stream = ready!(Pin::new(&mut self.inner).poll_outbound(cx))?;
-        Poll::Ready(Ok(self.count(stream, true)))
+        Poll::Ready(Ok(self.count(stream, Direction::Outbound)))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), M::Error>> {
@@ -201,18 +221,18 @@ pub(super) struct CountedStream<S> {
     limit: FrameLimit,
     reader: ConnectionClosed,
     writer: ConnectionClosed,
-    // Declared last, so that the stream is dropped before its place is free.
-    _place: StreamPermit,
+    // Declared last, so that the stream is dropped before its permit is released.
+    _permit: StreamPermit,
 }
 
 struct StreamPermit {
     open: Arc<OpenStreams>,
-    is_ours: bool,
+    direction: Direction,
 }
 
 impl Drop for StreamPermit {
     fn drop(&mut self) {
-        self.open.of(self.is_ours).fetch_sub(1, SeqCst);
+        self.open.counter(self.direction).fetch_sub(1, SeqCst);
         self.open.waiting.wake();
     }
 }
@@ -302,7 +322,7 @@ mod tests {
 
     #[test]
     fn both_sides_together_stay_below_the_limit_of_each() {
-        let mut muxer = BoundedMuxer::new(Endless, true, FrameLimit::default());
+        let mut muxer = BoundedMuxer::new(Endless, MuxerVersion::Current, FrameLimit::default());
         let mut streams = open_all(&mut muxer);
         assert!(streams.len() * 2 < ACCEPTED_MAX);
         streams.truncate(streams.len() - 3);
@@ -311,8 +331,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_reader_is_woken_when_the_connection_is_gone() {
-        let muxer = BoundedMuxer::new(Endless, true, FrameLimit::default());
-        let mut stream = muxer.count(futures::stream::pending::<io::Result<Vec<u8>>>().into_async_read(), true);
+        let muxer = BoundedMuxer::new(Endless, MuxerVersion::Current, FrameLimit::default());
+        let mut stream =
+            muxer.count(futures::stream::pending::<io::Result<Vec<u8>>>().into_async_read(), Direction::Outbound);
         let reader = tokio::spawn(async move { [stream.read(&mut [0]).await, stream.read(&mut [0]).await] });
         tokio::task::yield_now().await;
         assert!(!reader.is_finished());
@@ -326,7 +347,7 @@ mod tests {
     fn an_older_peer_gets_fewer_streams_and_never_none() {
         let waker = noop_waker();
         let mut cx = Context::from_waker(&waker);
-        let mut muxer = BoundedMuxer::new(Endless, false, FrameLimit::default());
+        let mut muxer = BoundedMuxer::new(Endless, MuxerVersion::Legacy, FrameLimit::default());
         let mut theirs = Vec::new();
         for _ in 0..OLD_ACCEPTED_MAX - 16 {
             let ours = open_all(&mut muxer);

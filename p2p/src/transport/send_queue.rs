@@ -1,7 +1,7 @@
-//! Keeps the queues of a connection short, so that facts and heartbeats pass large files on a slow link.
+//! Keeps the queues of a connection short, so that facts and heartbeats overtake large files on a slow link.
 //!
-//! Three layers queue bytes, together many seconds' worth at 1 Mbit/s. Yamux takes eleven frames of each stream, which
-//! then get a turn each, also after the stream was given up. Noise takes 192 KiB, and the kernel half a megabyte.
+//! Three layers queue bytes, together many seconds' worth at 1 Mbit/s. Yamux queues eleven frames of each stream, and
+//! sends each in its turn, even after the stream was dropped. Noise queues 192 KiB, and the kernel half a megabyte.
 
 use std::{
     io,
@@ -22,10 +22,10 @@ use tokio::time::Instant;
 const PACKET_BYTES: usize = 1398;
 /// The time that a frame may take on the link, unless it is a single packet.
 const FRAME_TIME: Duration = Duration::from_millis(2);
-/// The time over which the rate of a link is averaged. Only the time in which the socket takes nothing counts, so a pause
-/// makes no link look slow.
+/// The time over which the rate of a link is averaged. Only the time in which the socket blocks counts, so an idle
+/// period does not make a link look slow.
 const RATE_TIME: Duration = Duration::from_millis(100);
-/// Yamux writes no longer frames.
+/// An upper bound on the size of the frames that yamux writes.
 const FRAME_BYTES_MAX: f64 = 17_000.0;
 
 /// The longest frame that the streams of one connection write now.
@@ -41,12 +41,13 @@ impl FrameLimit {
     }
 }
 
-/// The connection below yamux. Takes no frame until the socket has the last one, and sets the [`FrameLimit`] by its rate.
+/// The connection below yamux. It accepts a frame only after the socket has taken the previous one, and derives the
+/// [`FrameLimit`] from the socket's rate.
 pub(super) struct UnbufferedConnection<C> {
     inner: C,
     limit: FrameLimit,
     is_flushing: bool,
-    /// The bytes that were written, each weighted down by the time for which the socket has pushed back since.
+    /// The bytes written so far. The count decays exponentially with the time for which the socket blocks.
     recent_bytes: f64,
     blocked_since: Option<Instant>,
 }
@@ -56,14 +57,15 @@ impl<C> UnbufferedConnection<C> {
         Self { inner, limit, is_flushing: false, recent_bytes: 0.0, blocked_since: None }
     }
 
-    /// Passes on the answer of the socket, and notes for how long it has pushed back.
-    fn timed<T>(&mut self, answer: Poll<T>) -> Poll<T> {
-        if answer.is_pending() {
+    /// Returns the socket's poll result unchanged, and records how long the socket has blocked.
+    fn track_blocking<T>(&mut self, polled: Poll<T>) -> Poll<T> {
+        if polled.is_pending() {
             self.blocked_since.get_or_insert_with(Instant::now);
         } else if let Some(since) = self.blocked_since.take() {
-            self.set_recent_bytes(self.recent_bytes * (-since.elapsed().div_duration_f64(RATE_TIME)).exp());
+            let decay = (-since.elapsed().div_duration_f64(RATE_TIME)).exp();
+            self.set_recent_bytes(self.recent_bytes * decay);
         }
-        answer
+        polled
     }
 
     fn set_recent_bytes(&mut self, bytes: f64) {
@@ -86,7 +88,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for UnbufferedConnection<C> {
             ready!(self.as_mut().poll_flush(cx))?;
         }
         let written = Pin::new(&mut self.inner).poll_write(cx, bytes);
-        let written = ready!(self.timed(written))?;
+        let written = ready!(self.track_blocking(written))?;
 
         // Heartbeats and facts never fill a link, so they say nothing about it.
         if written >= PACKET_BYTES {
@@ -99,7 +101,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for UnbufferedConnection<C> {
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = Pin::new(&mut self.inner).poll_flush(cx);
         self.is_flushing = flushed.is_pending();
-        self.timed(flushed)
+        self.track_blocking(flushed)
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -107,7 +109,7 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for UnbufferedConnection<C> {
     }
 }
 
-/// A socket that, on Linux and Android, takes little more than the bytes on the wire.
+/// A socket that, on Linux and Android, buffers little more than the bytes in flight.
 pub(super) struct ShortQueueSocket(TcpStream);
 
 impl ShortQueueSocket {

@@ -1,6 +1,6 @@
 //! TCP: listens, announces the addresses of the interfaces as they come and go, and dials through [`LocalPaths`].
 //!
-//! Takes the place of libp2p's transport, which announces wrong addresses (see [`interfaces`]), does not listen where
+//! This replaces libp2p's transport, which announces wrong addresses (see [`interfaces`]), does not listen where
 //! netlink is refused, and can dial neither a name nor through a chosen interface.
 
 use std::{
@@ -40,7 +40,7 @@ type TcpEvent = TransportEvent<PendingSocket, io::Error>;
 
 pub(super) struct TcpTransport {
     paths: Arc<LocalPaths>,
-    /// A host that is off gets no more time than this, even in a crowd.
+    /// The timeout for the TCP connect. Unlike the handshake's, it is not extended while many devices connect at once.
     connect_timeout: Duration,
     changes: BoxStream<'static, ()>,
     listeners: Vec<OpenListener>,
@@ -72,21 +72,18 @@ impl TcpTransport {
         for listener in &mut self.listeners {
             let listener_id = listener.id;
             let bound = listener.address;
-            let mut now = if bound.ip().is_unspecified() { interfaces::announced(&all) } else { vec![bound.ip()] };
-            now.retain(|ip| ip.is_ipv4() == bound.is_ipv4());
+            let mut current = if bound.ip().is_unspecified() { interfaces::announced(&all) } else { vec![bound.ip()] };
+            current.retain(|ip| ip.is_ipv4() == bound.is_ipv4());
 
-            let missing = |from: &[IpAddr], to: &[IpAddr]| -> Vec<Multiaddr> {
-                from.iter().filter(|ip| !to.contains(ip)).map(|ip| addresses::of((*ip, bound.port()).into())).collect()
-            };
-            for listen_addr in missing(&listener.announced, &now) {
+            for ip in listener.announced.iter().filter(|ip| !current.contains(ip)) {
+                let listen_addr = addresses::from_socket(SocketAddr::new(*ip, bound.port()));
                 self.events.push_back(TransportEvent::AddressExpired { listener_id, listen_addr });
             }
-
-            for listen_addr in missing(&now, &listener.announced) {
+            for ip in current.iter().filter(|ip| !listener.announced.contains(ip)) {
+                let listen_addr = addresses::from_socket(SocketAddr::new(*ip, bound.port()));
                 self.events.push_back(TransportEvent::NewAddress { listener_id, listen_addr });
             }
-
-            listener.announced = now;
+            listener.announced = current;
         }
     }
 
@@ -99,16 +96,16 @@ impl TcpTransport {
         }
 
         let paths = Arc::clone(&self.paths);
-        let send_back_addr = addresses::of(from);
+        let send_back_addr = addresses::from_socket(from);
         let upgrade = async move {
             stream.set_nodelay(true)?;
             let stream = large_packets::answer(stream).await?;
-            paths.connected(&addresses::of(from), &stream)?;
+            paths.connected(&addresses::from_socket(from), &stream)?;
             Ok(ShortQueueSocket::new(stream))
         };
 
         let upgrade = upgrade.boxed();
-        let local_addr = addresses::of(to);
+        let local_addr = addresses::from_socket(to);
         Ok(TransportEvent::Incoming { listener_id, upgrade, local_addr, send_back_addr })
     }
 }
@@ -138,16 +135,20 @@ impl Transport for TcpTransport {
     type Dial = PendingSocket;
 
     fn listen_on(&mut self, id: ListenerId, address: Multiaddr) -> Result<(), TransportError<io::Error>> {
-        let plain = addresses::tcp(&address).filter(|_| DialTarget::parse(&address).is_some());
-        let plain = plain.ok_or(TransportError::MultiaddrNotSupported(address))?;
-        self.listeners.push(OpenListener::open(id, plain.into()).map_err(TransportError::Other)?);
+        let socket = match addresses::to_socket(&address) {
+            Some(socket) if DialTarget::parse(&address).is_some() => socket,
+            _ => return Err(TransportError::MultiaddrNotSupported(address)),
+        };
+        self.listeners.push(OpenListener::open(id, socket).map_err(TransportError::Other)?);
         self.refresh(None);
         Ok(())
     }
 
     fn remove_listener(&mut self, id: ListenerId) -> bool {
         let found = self.listeners.extract_if(.., |listener| listener.id == id).count() > 0;
-        self.events.extend(found.then_some(TransportEvent::ListenerClosed { listener_id: id, reason: Ok(()) }));
+        if found {
+            self.events.push_back(TransportEvent::ListenerClosed { listener_id: id, reason: Ok(()) });
+        }
         found
     }
 
@@ -167,6 +168,7 @@ impl Transport for TcpTransport {
         if let Some(event) = self.events.pop_front() {
             return Poll::Ready(event);
         }
+
         for index in 0..self.listeners.len() {
             let listener_id = self.listeners[index].id;
             if let Poll::Ready(accepted) = self.listeners[index].poll(cx) {

@@ -132,7 +132,7 @@ fn needed_peers_come_first_and_hosts_that_are_off_do_not_block_the_others() {
     link(&mut table, ids[1], now);
     table.failed(ids[2], &DialFailure::Refused, now);
     table.learn(ids[70], address(), AddressSource::Sighting, now);
-    table.through(ids[80], ids[1], now);
+    table.add_relay(ids[80], ids[1], now);
     assert_eq!(dials(&mut table, now), [ids[70], ids[80], ids[3]]);
     assert_eq!(table.deadline(), Some(now + SLOW));
 
