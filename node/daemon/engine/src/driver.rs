@@ -1,10 +1,14 @@
 //! The driver connects the scheduler with the outside world: one task owns the scheduler, feeds it inputs and carries
 //! out its effects. It makes no decisions about tasks.
 //!
-//! `state` lists its parts. Four files connect them, each using only those after it: `run` is the loop, `requests`
-//! handles what a [`NodeHandle`] sends, `inputs` the events of network, disk and executor, and `effects` the
-//! scheduler's output. `queries` has the questions of a [`NodeHandle`]; `report` prepares tasks and the cluster for
-//! display.
+//! `state` lists the parts of the driver. Four modules connect the parts, and each uses only the modules below it:
+//!
+//! - `run` is the event loop.
+//! - `requests` handles the requests of a [`NodeHandle`].
+//! - `inputs` handles the events of the network, the disk and the executor.
+//! - `effects` carries out the scheduler's effects.
+//!
+//! `queries` has the queries of a [`NodeHandle`], and `report` prepares tasks and the cluster for display.
 
 mod alarm;
 pub(crate) mod answer;

@@ -24,7 +24,7 @@ use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use crate::schedules::driver::ScheduleSignals;
 use known_devices::DeviceCache;
-use rc_node_store::blobs::{BlobRepository, StoreLimits};
+use rc_node_store::blobs::StoreLimits;
 use registered::ModuleLookup;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -46,8 +46,12 @@ impl<N: NodeApi> ClusterOperations<N> {
     #[must_use]
     pub fn new(node: N) -> Self {
         let schedule_signals = node.driver_handle().map(NodeHandle::schedule_signals).cloned().unwrap_or_default();
-        let (devices, modules) = Default::default();
-        Self(Arc::new(OperationsState { node, devices, modules, schedule_signals }))
+        Self(Arc::new(OperationsState {
+            node,
+            devices: DeviceCache::default(),
+            modules: ModuleLookup::default(),
+            schedule_signals,
+        }))
     }
 
     /// The node on which the operations act.
@@ -63,20 +67,24 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// Longest payload that the node accepts, in bytes.
     #[doc(hidden)]
     pub fn payload_bytes_max(&self) -> u64 {
-        let default = || StoreLimits::default().payload_bytes_max;
-        self.0.node.blobs().map_or_else(default, BlobRepository::payload_bytes_max)
+        match self.0.node.blobs() {
+            Some(blobs) => blobs.payload_bytes_max(),
+            None => StoreLimits::default().payload_bytes_max,
+        }
     }
 }
 
-/// Starts running schedules, services with their ports, large batches, notifications, volumes and the work on software,
-/// until the result is dropped. The runners do not keep the node alive.
+/// Starts the background tasks for schedules, services with their ports, large batches, notifications, secrets,
+/// software and volumes. They run until the result is dropped, and do not keep the node alive.
 pub(crate) fn spawn_runners(handle: &NodeHandle, ports: Vec<rc_node_model::serve::ForwardRule>) -> JoinSet<()> {
     let cluster = ClusterOperations::new(handle.detached());
     let mut runners = JoinSet::new();
+
     runners.spawn(cluster.clone().run_schedules());
     runners.spawn(cluster.clone().watch_jobs());
     runners.spawn(cluster.clone().watch_devices());
     runners.spawn(handle.notifier().clone().deliver(handle.detached()));
+
     runners.spawn(crate::services::keep_services(cluster.clone()));
     runners.spawn(crate::services::publish_replicas(handle.detached()));
     runners.spawn(crate::services::connect_commands(handle.detached()));

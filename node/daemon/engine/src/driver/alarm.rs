@@ -2,8 +2,8 @@
 //!
 //! The timers of the async runtime sort deadlines into slots and wake up to move them from a coarse slot to a finer
 //! one, which costs two or three wake-ups for each deadline. They also stop while the device is suspended. Linux has
-//! timers without these problems; elsewhere, or if the system refuses one, the runtime's timer is used. Does not know
-//! what is due.
+//! timers without these problems; elsewhere, or if the system refuses one, the runtime's timer is used. This module
+//! does not know what is due.
 
 use rc_node_base::clock;
 use rc_scheduler::MonoTime;
@@ -19,7 +19,7 @@ pub(super) struct DeadlineTimer {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     kernel: Option<kernel::KernelTimer>,
     sleep: std::pin::Pin<Box<Sleep>>,
-    /// The current deadline; `None` if the timer has fired or was never set.
+    /// The argument of the last [`Self::set`]; `None` if the timer has fired since then, or was never set.
     armed: Option<Option<MonoTime>>,
 }
 
@@ -54,8 +54,8 @@ impl DeadlineTimer {
             }
         }
 
-        let left = wake.map_or(SLEEP_MAX, |wake| Duration::from_micros(wake.since(clock::now().mono).0));
-        self.sleep.as_mut().reset(Instant::now() + left.min(SLEEP_MAX));
+        let remaining = wake.map_or(SLEEP_MAX, |wake| Duration::from_micros(wake.since(clock::now().mono).0));
+        self.sleep.as_mut().reset(Instant::now() + remaining.min(SLEEP_MAX));
     }
 
     /// Returns when the deadline is reached, and sometimes earlier. The timer must be set again after that. Cancel
@@ -99,17 +99,12 @@ mod kernel {
 
         pub(super) fn set(&self, at: Option<MonoTime>) -> io::Result<()> {
             // Zero would switch the timer off.
-            let us = at.map_or(0, |at| at.0.max(1));
-            let time = |us: u64| Timespec {
-                tv_sec: i64::try_from(us / 1_000_000).unwrap_or(i64::MAX),
-                tv_nsec: (us % 1_000_000 * 1_000) as _,
-            };
-            let it_interval = time(0);
-            let it_value = time(us);
+            let micros = at.map_or(0, |at| at.0.max(1));
+            let spec = Itimerspec { it_interval: timespec(0), it_value: timespec(micros) };
+
             // Setting the timer also resets its count of expirations, which is never read.
-            let spec = Itimerspec { it_interval, it_value };
-            let set = timerfd_settime(self.0.get_ref(), TimerfdTimerFlags::ABSTIME, &spec);
-            set.map(drop).map_err(io::Error::from)
+            timerfd_settime(self.0.get_ref(), TimerfdTimerFlags::ABSTIME, &spec)?;
+            Ok(())
         }
 
         pub(super) async fn ring(&self) {
@@ -118,6 +113,13 @@ mod kernel {
                 // The runtime is shutting down.
                 Err(_) => std::future::pending().await,
             }
+        }
+    }
+
+    fn timespec(micros: u64) -> Timespec {
+        Timespec {
+            tv_sec: i64::try_from(micros / 1_000_000).unwrap_or(i64::MAX),
+            tv_nsec: (micros % 1_000_000 * 1_000) as _,
         }
     }
 }

@@ -7,6 +7,6 @@ use tokio::sync::oneshot;
 pub(crate) type ReplySender<T> = oneshot::Sender<Result<T, DriverError>>;
 
 /// Sends an answer. The caller may have stopped waiting, which is no error.
-pub(crate) fn answer<T>(to: ReplySender<T>, with: Result<T, DriverError>) {
-    drop(to.send(with));
+pub(crate) fn answer<T>(reply: ReplySender<T>, result: Result<T, DriverError>) {
+    drop(reply.send(result));
 }

@@ -1,17 +1,18 @@
-//! Notes in the outcome of an attempt what it has waited for beside its run. The timeline of a job shows that.
+//! Records in the outcome of an attempt how long it waited for files, software and suspensions. The timeline of a job
+//! shows these phases.
 
 use rc_node_model::api::TimelineSuspension;
 use rc_scheduler::{AttemptOutcome, PAYLOAD_BYTES_MAX};
 use serde::{Deserialize, Serialize};
 
 /// Shorter waits are not worth their bytes in every record.
-const NOTED_MS_MIN: u64 = 10;
+const RECORDED_MS_MIN: u64 = 10;
 
 /// The field `phases` of a result's body.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct AttemptPhases {
-    /// The wait for its files.
+    /// The time that the attempt waited for its files.
     pub(crate) fetch_ms: u64,
     /// The time for storing and copying its results.
     pub(crate) store_ms: u64,
@@ -32,21 +33,23 @@ impl AttemptPhases {
         serde_json::from_slice::<PhasesField>(&outcome.body).unwrap_or_default().phases
     }
 
-    /// Appends the field, because other marks have to stay at the beginning of a body.
+    /// Adds the field at the end of the outcome's body, because other marks have to stay at the beginning.
     pub(super) fn add_to(self, outcome: &mut AttemptOutcome) {
-        // All versions look for these marks at its end.
+        // All versions look for these marks at the end of the body, so nothing may follow them.
         let is_marked = outcome.device_fault().is_some() || outcome.is_over_own_limit() || outcome.waits_for_data();
-        let has_waited =
-            self.fetch_ms + self.store_ms >= NOTED_MS_MIN || self.installed.is_some() || !self.suspensions.is_empty();
+        let has_waited = self.fetch_ms + self.store_ms >= RECORDED_MS_MIN
+            || self.installed.is_some()
+            || !self.suspensions.is_empty();
         if is_marked || !has_waited {
             return;
         }
+
         let field = serde_json::to_vec(&PhasesField { phases: self }).expect("it has only numbers and strings");
-        if let [start @ .., b'}'] = outcome.body.as_slice()
-            && start.len() > 1
-            && start.len() + field.len() <= PAYLOAD_BYTES_MAX
+        if let [unclosed @ .., b'}'] = outcome.body.as_slice()
+            && unclosed.len() > 1
+            && unclosed.len() + field.len() <= PAYLOAD_BYTES_MAX
         {
-            outcome.body = [start, b",", &field[1..]].concat().into();
+            outcome.body = [unclosed, b",", &field[1..]].concat().into();
         }
     }
 }

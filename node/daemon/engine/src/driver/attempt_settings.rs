@@ -1,4 +1,4 @@
-//! The facts about an attempt that its handler needs and that only the scheduler's view has.
+//! Collects from the scheduler's view the settings that the handler of an attempt needs.
 
 use rc_node_handler::{AttemptScope, AttemptSettings, CacheScope, OtherDevice, RerunOptions};
 use rc_node_model::capabilities::{
@@ -19,18 +19,19 @@ use rc_scheduler::schedule::RUN_KEY_PREFIX;
 use rc_scheduler::service::is_replica;
 use rc_scheduler::volume::{VOLUME_PREFIX, volume_permission, without_volume};
 use rc_scheduler::{
-    Capacity, DeviceId, DeviceRecord, Liveness, PlacementCandidate, RerunCause, SchedulerView, StartAttempt, TaskId,
-    TaskTraits, fits_soon,
+    AttemptOutcome, Capacity, DeviceFault, DeviceId, DeviceRecord, FactRecord, Liveness, PlacementCandidate,
+    RerunCause, SchedulerView, StartAttempt, TaskId, TaskSpec, TaskTraits, fits_soon,
 };
 
-/// Most other devices that a command asks for their programs.
+/// Limit on the other devices that a command asks for their programs.
 const OTHERS_MAX: usize = 8;
 
 /// The settings of an attempt that starts now.
 pub(super) fn of(
-    (start, payload): (&StartAttempt, &[u8]),
+    start: &StartAttempt,
+    payload: &[u8],
     has_old_layout: bool,
-    has: &Capacity,
+    capacity: &Capacity,
     view: SchedulerView<'_>,
 ) -> AttemptSettings {
     if PURE_TASK_TYPES.contains(&start.spec.task_type.as_str()) {
@@ -49,42 +50,39 @@ pub(super) fn of(
         has_old_checkpoint: has_old_checkpoint(start, payload),
         has_old_layout,
     };
-    AttemptSettings { scope, reruns: rerun_options(start, has, view), ..AttemptSettings::default() }
+    AttemptSettings { scope, reruns: rerun_options(start, capacity, view), ..AttemptSettings::default() }
 }
 
+/// See [`AttemptScope::has_transient_results`].
 fn has_transient_results(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
     let spec = &*start.spec;
     let may_run_again = !TaskTraits::of(spec).has_outside_effects();
     !keeps_files(spec) && is_of_map(spec) && (acceptor(start, view) == Some(view.me()) || may_run_again)
 }
 
-fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) -> RerunOptions {
+fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<'_>) -> RerunOptions {
     let spec = &*start.spec;
     let record = view.record(start.task);
     let submitter = acceptor(start, view);
-    let failures = || record.into_iter().flat_map(|record| record.failures());
-    let has_declined = |device| {
-        let is_decline = |cause: RerunCause| cause.fault() == rc_scheduler::DeviceFault::Unable;
-        failures().any(|(by, outcome)| by == device && outcome.cause().is_some_and(is_decline))
-    };
-    let moved = volume_permission(spec).map(|_| without_volume(spec));
-    let could_run = |other: &&DeviceRecord| {
-        fits_soon(moved.as_ref().unwrap_or(spec), &PlacementCandidate::new(other))
-            && view.members().may_run(other.device)
-            && !has_declined(other.device)
-    };
 
-    // The files that a task asks for may be only here.
-    let stays = SandboxOptions::of(&spec.extra).wants_files();
-    let mut peers = Vec::from_iter(view.peers().filter(|peer| peer.liveness == Liveness::Online && !stays));
-    peers.sort_by_key(|peer| Some(peer.device) != submitter);
-    let others = peers.iter().filter_map(|peer| view.device(peer.device)).filter(could_run).take(OTHERS_MAX);
-    let (homes, others): (Vec<_>, Vec<_>) = others.partition(|_| moved.is_some());
+    let mut others = Vec::new();
+    let mut other_homes = Vec::new();
+    if volume_permission(spec).is_some() {
+        let candidates = rerun_candidates(start, &without_volume(spec), submitter, view);
+        other_homes.extend(candidates.iter().map(|other| other.device));
+    } else {
+        for other in rerun_candidates(start, spec, submitter, view) {
+            others.push(OtherDevice { id: other.device, is_sandboxed: other.capacity.confines() });
+        }
+    }
 
-    // The command has failed without its placeholder, too. On each further device, it would run twice for that.
-    let has_had = |cause| failures().any(|(_, outcome)| outcome.cause() == Some(cause));
-    let is_hopeless = has_had(RerunCause::Fallback)
-        && (has_had(RerunCause::MissingProgram) || has_had(RerunCause::MissingInPipeline));
+    // The command has also failed without its placeholder. With placeholders, it would run twice on each further
+    // device.
+    let placeholders_are_useless = has_failed_with(record, RerunCause::Fallback)
+        && (has_failed_with(record, RerunCause::MissingProgram)
+            || has_failed_with(record, RerunCause::MissingInPipeline));
+    let may_get_placeholders =
+        spec.task_type == CommandPayload::TASK_TYPE && !is_replica(spec) && !placeholders_are_useless;
 
     let job = TaskTraits::in_job(spec, job_place(spec), false).job;
     // A task with a key does not say whether it is followed.
@@ -95,71 +93,127 @@ fn rerun_options(start: &StartAttempt, has: &Capacity, view: SchedulerView<'_>) 
         is_single: job.is_none(),
         has_named_devices: !spec.requirements.only_devices.is_empty(),
         traits: TaskTraits::of(spec),
-        lacks_sandbox: !has.confines(),
+        lacks_sandbox: !capacity.confines(),
         has_run_unsandboxed: record.is_some_and(|record| !view.were_failures_sandboxed(record)),
-        is_repeated: failures().any(|(_, outcome)| outcome.cause() != Some(RerunCause::NotStarted)),
-        others: others.iter().map(|it| OtherDevice { id: it.device, is_sandboxed: it.capacity.confines() }).collect(),
-        other_homes: homes.iter().map(|it| it.device).collect(),
-        submitter: submitter
-            .filter(|_| spec.task_type == CommandPayload::TASK_TYPE && !is_replica(spec) && !is_hopeless),
+        is_repeated: failures(record).any(|(_, outcome)| outcome.cause() != Some(RerunCause::NotStarted)),
+        others,
+        other_homes,
+        submitter: if may_get_placeholders { submitter } else { None },
         programs_version: TaskMetadata::programs_version(spec),
         job: job.unwrap_or_else(|| short_hash(&start.task.0)),
         ..RerunOptions::default()
     }
 }
 
-/// Whether 0.2.0 has stored a checkpoint that is a file by today's rule: later releases require a capability for that.
+/// The other online devices that could run the task, with the submitter first. They have to fit `required`, which is
+/// the task's spec without its volume.
+fn rerun_candidates<'a>(
+    start: &StartAttempt,
+    required: &TaskSpec,
+    submitter: Option<DeviceId>,
+    view: SchedulerView<'a>,
+) -> Vec<&'a DeviceRecord> {
+    // The files that a task asks for may exist only on this device.
+    if SandboxOptions::of(&start.spec.extra).wants_files() {
+        return Vec::new();
+    }
+
+    let record = view.record(start.task);
+    let mut peers: Vec<_> = view.peers().filter(|peer| peer.liveness == Liveness::Online).collect();
+    peers.sort_by_key(|peer| Some(peer.device) != submitter);
+
+    peers
+        .iter()
+        .filter_map(|peer| view.device(peer.device))
+        .filter(|other| fits_soon(required, &PlacementCandidate::new(other)))
+        .filter(|other| view.members().may_run(other.device) && !has_declined(record, other.device))
+        .take(OTHERS_MAX)
+        .collect()
+}
+
+/// The failed attempts of a task, each with its device.
+fn failures(record: Option<&FactRecord>) -> impl Iterator<Item = (DeviceId, &AttemptOutcome)> {
+    record.into_iter().flat_map(FactRecord::failures)
+}
+
+fn has_failed_with(record: Option<&FactRecord>, cause: RerunCause) -> bool {
+    failures(record).any(|(_, outcome)| outcome.cause() == Some(cause))
+}
+
+/// Whether a device has reported that it is unable to run the task.
+fn has_declined(record: Option<&FactRecord>, device: DeviceId) -> bool {
+    failures(record)
+        .filter(|(failed_on, _)| *failed_on == device)
+        .any(|(_, outcome)| outcome.cause().is_some_and(|cause| cause.fault() == DeviceFault::Unable))
+}
+
+/// Whether the task comes from 0.2.0 and names a checkpoint that later releases would take for a file. Those releases
+/// require a further capability for such a checkpoint.
 fn has_old_checkpoint(start: &StartAttempt, payload: &[u8]) -> bool {
     let requires = |name| start.spec.required_permissions.contains(name);
     let submitted = if start.inputs.is_empty() { payload } else { &start.payload[..] };
     requires(CHECKPOINT_CAPABILITY) && !requires(VOLUME_CAPABILITY) && names_file(&CommandPayload::decode(submitted))
 }
 
+/// The device that has accepted the task from its submitter.
 fn acceptor(start: &StartAttempt, view: SchedulerView<'_>) -> Option<DeviceId> {
     Some(view.record(start.task)?.resolve().submitted?.by)
 }
 
-/// The members share their caches, and each guest has its own. A member with version 0.2.0 submits the parts of any large
-/// batch unchecked, so they may be a guest's.
+/// The members share their caches, and each guest has its own. A member with version 0.2.0 submits the parts of any
+/// large batch unchecked, so they may be a guest's.
 fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<CacheScope> {
-    let device = start.spec.required_permissions.contains(CACHE_CAPABILITY).then(|| acceptor(start, view))??;
-    if !view.members().may_serve(device) {
-        return Some(CacheScope::Guest(device));
+    if !start.spec.required_permissions.contains(CACHE_CAPABILITY) {
+        return None;
     }
 
-    Some(if checks_guests(view, device) || !view.members().is_certified() {
+    let device = acceptor(start, view)?;
+    Some(if !view.members().may_serve(device) {
+        CacheScope::Guest(device)
+    } else if checks_guests(view, device) || !view.members().is_certified() {
         CacheScope::Members
     } else {
         CacheScope::Nobody
     })
 }
 
-/// A guest's task gets no volume. A member with version 0.2.0 submits the replicas and large batches of guests unchecked.
+/// A guest's task gets no volume. A member with version 0.2.0 submits the replicas and large batches of guests
+/// unchecked.
 fn granted_volume(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
     let name = volume_permission(&start.spec)?.strip_prefix(VOLUME_PREFIX)?;
     let device = acceptor(start, view)?;
     let members = view.members();
-    (members.may_serve(device) && (!has_guests(view) || checks_guests(view, device))).then(|| name.to_owned())
+    let is_of_member = members.may_serve(device) && (!has_guests(view) || checks_guests(view, device));
+    is_of_member.then(|| name.to_owned())
 }
 
-/// Whether a task reads a volume that it does not have, and is no guest's. A member before 0.4.0 does not check such tasks.
+/// Whether the task reads a volume that it does not hold, and certainly does not come from a guest. A member before
+/// 0.4.0 submits such tasks of guests unchecked.
 fn may_read_volumes(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
-    let is_checked = |device| {
-        let record = crate::software::driver::record_of(view, device);
-        !is_of_map(&start.spec) && record.is_some_and(|it| it.capacity.permissions.contains(HERE_CAPABILITY))
-    };
-    let is_member = |device| view.members().may_serve(device) && (!has_guests(view) || is_checked(device));
-    reads_volume(&start.spec) && acceptor(start, view).is_some_and(is_member)
+    if !reads_volume(&start.spec) {
+        return false;
+    }
+    let Some(device) = acceptor(start, view) else { return false };
+    if !view.members().may_serve(device) {
+        return false;
+    }
+
+    !has_guests(view) || (!is_of_map(&start.spec) && has_capability(view, device, HERE_CAPABILITY))
 }
 
 fn has_guests(view: SchedulerView<'_>) -> bool {
     view.members().is_certified() && view.members().present().any(|device| !view.members().may_serve(device))
 }
 
-/// Members submit a guest's schedules, services and large batches, whose tasks have keys, and the commands of its agents.
+/// Whether a guest may have asked for the task. A member's task may be a guest's, too: members submit the schedules,
+/// services and large batches of guests, whose tasks have keys, and the commands of their agents.
 fn may_be_for_guest(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
-    let is_passed_on = || start.spec.idempotency_key.is_some() || is_of_map(&start.spec);
-    has_guests(view) && (is_passed_on() || acceptor(start, view).is_none_or(|device| !view.members().may_serve(device)))
+    if !has_guests(view) {
+        return false;
+    }
+
+    let may_be_forwarded = start.spec.idempotency_key.is_some() || is_of_map(&start.spec);
+    may_be_forwarded || acceptor(start, view).is_none_or(|device| !view.members().may_serve(device))
 }
 
 /// The guest whose task this is.
@@ -171,13 +225,20 @@ pub(super) fn guest_of(task: TaskId, view: SchedulerView<'_>) -> Option<DeviceId
     TaskParties::of(record, view.spec(task).and_then(marked_guest)).guest(|device| !view.members().may_serve(device))
 }
 
+/// Whether a device checks the tasks that it submits for guests, as all versions since 0.3.0 do.
 fn checks_guests(view: SchedulerView<'_>, device: DeviceId) -> bool {
+    has_capability(view, device, PROJECTS_CAPABILITY)
+}
+
+fn has_capability(view: SchedulerView<'_>, device: DeviceId, capability: &str) -> bool {
     let record = crate::software::driver::record_of(view, device);
-    record.is_some_and(|record| record.capacity.permissions.contains(PROJECTS_CAPABILITY))
+    record.is_some_and(|record| record.capacity.permissions.contains(capability))
 }
 
 /// Only the tasks of the same submitter share a warm process.
 fn warm_owner(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
-    let named = start.spec.submitter.as_ref().map(|submitter| format!("{submitter:?}"));
-    named.or_else(|| Some(acceptor(start, view)?.to_string()))
+    match &start.spec.submitter {
+        Some(submitter) => Some(format!("{submitter:?}")),
+        None => Some(acceptor(start, view)?.to_string()),
+    }
 }

@@ -30,7 +30,7 @@ pub struct ResultBody {
     pub stderr_base64: Option<String>,
     /// One of the fields above was too long and has been shortened.
     pub truncated: bool,
-    /// The shortened fields: another task that uses one of them would get incomplete data.
+    /// The names of the shortened fields. Another task that uses one of them would get incomplete data.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cut: Vec<&'static str>,
     /// The resources used.
@@ -38,9 +38,22 @@ pub struct ResultBody {
 }
 
 /// The fields that can be too long.
-const ALL: [&str; 3] = ["result", "stdout", "stderr"];
+const CUTTABLE_FIELDS: [&str; 3] = ["result", "stdout", "stderr"];
 
 impl ResultBody {
+    fn empty() -> Self {
+        Self {
+            result: None,
+            stdout: String::new(),
+            stderr: String::new(),
+            stdout_base64: None,
+            stderr_base64: None,
+            truncated: false,
+            cut: Vec::new(),
+            resource_usage: ResourceUsage::default(),
+        }
+    }
+
     fn to_json(&self) -> Vec<u8> {
         // Cannot fail, because there are only strings, numbers and valid JSON values.
         serde_json::to_vec(self).unwrap_or_default()
@@ -62,7 +75,7 @@ impl ResultBody {
             return json;
         }
 
-        self.cut = ALL.to_vec();
+        self.cut = CUTTABLE_FIELDS.to_vec();
         self.stdout.clear();
         self.stderr.clear();
         self.stdout_base64 = None;
@@ -71,20 +84,14 @@ impl ResultBody {
     }
 }
 
-/// The body of an attempt that left nothing. `is_lost`: it had a result that cannot be stored.
-pub(super) fn no_body(is_lost: bool) -> Bytes {
-    let usage = ResourceUsage::default();
-    let body = ResultBody {
-        result: None,
-        stdout: String::new(),
-        stderr: String::new(),
-        stdout_base64: None,
-        stderr_base64: None,
-        truncated: is_lost,
-        cut: if is_lost { ALL.to_vec() } else { Vec::new() },
-        resource_usage: usage,
-    };
-    body.to_json().into()
+/// The body of an attempt that has neither a result nor output.
+pub(super) fn empty_body() -> Bytes {
+    ResultBody::empty().to_json().into()
+}
+
+/// The body of an attempt whose result and output cannot be stored.
+pub(super) fn lost_body() -> Bytes {
+    ResultBody { truncated: true, cut: CUTTABLE_FIELDS.to_vec(), ..ResultBody::empty() }.to_json().into()
 }
 
 /// Adds the blobs that the attempt produced to the beginning of a body.
@@ -98,14 +105,16 @@ pub(super) fn only_usage(body: &[u8]) -> Vec<u8> {
     struct UsageField {
         resource_usage: serde_json::Value,
     }
-    serde_json::to_vec(&serde_json::from_slice::<UsageField>(body).unwrap_or_default()).unwrap_or_default()
+
+    let usage: UsageField = serde_json::from_slice(body).unwrap_or_default();
+    serde_json::to_vec(&usage).unwrap_or_default()
 }
 
 /// Adds the fields of an object to the beginning of a body.
 pub(super) fn with_fields(object: &impl Serialize, body: &[u8]) -> Bytes {
     let mut text = serde_json::to_vec(object).unwrap_or_default();
     match (text.len(), body) {
-        // Joins two JSON objects into one.
+        // Joins two JSON objects into one, unless the first is `{}`.
         (3.., [b'{', rest @ ..]) => {
             text.pop();
             text.push(b',');
@@ -137,17 +146,19 @@ pub(super) fn assignment(start: &StartAttempt, payload: Vec<u8>) -> AttemptAssig
 
 /// The scheduler's outcome for an ended attempt, with a body of at most `body_bytes_max` bytes.
 pub(super) fn outcome(
-    (ended, mark): (executor::ExecutionOutcome, Option<RerunMark>),
+    ended: executor::ExecutionOutcome,
+    mark: Option<RerunMark>,
     started_wall_ms: u64,
     finished_wall_ms: u64,
     body_bytes_max: u64,
 ) -> AttemptOutcome {
-    let stopped = ended.stopped.is_some();
-    let error = ended.error.map(|error| (class(error.class), error.message));
-    // A stopped attempt is not complete; the scheduler decides what that means.
-    let error = error.or_else(|| stopped.then(|| (ErrorClass::Preempted, "stopped before it finished".to_owned())));
+    let error = match ended.error {
+        Some(error) => Some((class(error.class), error.message)),
+        // A stopped attempt is not complete; the scheduler decides what that means.
+        None if ended.stopped.is_some() => Some((ErrorClass::Preempted, "stopped before it finished".to_owned())),
+        None => None,
+    };
 
-    let encoded = |bytes: Option<Vec<u8>>| bytes.map(|bytes| BASE64.encode(&bytes));
     let result = match (ended.written_result, &ended.result) {
         (Some(written), _) => RawValue::from_string(written).ok(),
         (None, Some(value)) => to_raw_value(value).ok(),
@@ -157,8 +168,8 @@ pub(super) fn outcome(
         result,
         stdout: ended.stdout,
         stderr: ended.stderr,
-        stdout_base64: encoded(ended.stdout_bytes),
-        stderr_base64: encoded(ended.stderr_bytes),
+        stdout_base64: ended.stdout_bytes.map(|bytes| BASE64.encode(&bytes)),
+        stderr_base64: ended.stderr_bytes.map(|bytes| BASE64.encode(&bytes)),
         truncated: !ended.cut.is_empty(),
         cut: ended.cut,
         resource_usage: ended.usage,
@@ -171,13 +182,17 @@ pub(super) fn outcome(
         finished_wall_ms,
         run: TimeSpan(u64::try_from(ended.duration.as_micros()).unwrap_or(u64::MAX)),
     };
-    // The executor has the last word on the fault, for example after a timeout.
-    let mark =
-        ended.device_fault.map(|fault| mark.filter(|it| it.cause.fault() == fault).unwrap_or_else(|| fault.into()));
+
+    // The executor's fault overrides the handler's mark, for example after a timeout.
+    let mark = match (ended.device_fault, mark) {
+        (Some(fault), Some(mark)) if mark.cause.fault() == fault => Some(mark),
+        (Some(fault), _) => Some(fault.into()),
+        (None, _) => None,
+    };
     marked(outcome, mark, ended.over_own_limit)
 }
 
-/// Marks a failure as one after which the task may run again, or as one that no retry can mend.
+/// Marks a failure as one after which the task may run again, or as one that no retry can fix.
 pub(crate) fn marked(outcome: AttemptOutcome, mark: Option<RerunMark>, over_own_limit: bool) -> AttemptOutcome {
     match mark {
         Some(mark) => outcome.with_rerun_mark(&mark),
@@ -195,19 +210,20 @@ pub(super) fn stop_reason(why: StopReason) -> executor::AttemptStopReason {
     }
 }
 
+/// The scheduler's class for the error of a handler.
 pub(crate) fn class(class: HandlerErrorClass) -> ErrorClass {
-    use HandlerErrorClass as From;
+    use HandlerErrorClass as Handler;
     match class {
-        From::NetworkError => ErrorClass::Network,
-        From::TimeoutError => ErrorClass::Timeout,
-        From::ResourceExhausted => ErrorClass::ResourceExhausted,
-        From::DeviceLost => ErrorClass::DeviceLost,
-        From::Preempted => ErrorClass::Preempted,
-        From::InvalidPayload => ErrorClass::InvalidPayload,
-        From::PermissionDenied => ErrorClass::PermissionDenied,
-        From::UnsupportedOperation => ErrorClass::UnsupportedOperation,
-        From::TaskError => ErrorClass::Task,
-        From::DependencyFailed => ErrorClass::DependencyFailed,
+        Handler::NetworkError => ErrorClass::Network,
+        Handler::TimeoutError => ErrorClass::Timeout,
+        Handler::ResourceExhausted => ErrorClass::ResourceExhausted,
+        Handler::DeviceLost => ErrorClass::DeviceLost,
+        Handler::Preempted => ErrorClass::Preempted,
+        Handler::InvalidPayload => ErrorClass::InvalidPayload,
+        Handler::PermissionDenied => ErrorClass::PermissionDenied,
+        Handler::UnsupportedOperation => ErrorClass::UnsupportedOperation,
+        Handler::TaskError => ErrorClass::Task,
+        Handler::DependencyFailed => ErrorClass::DependencyFailed,
     }
 }
 
@@ -223,10 +239,10 @@ mod tests {
     fn a_stopped_attempt_is_never_successful() {
         for why in [executor::AttemptStopReason::Cancelled, executor::AttemptStopReason::LeaseLost] {
             let ended = executor::ExecutionOutcome { stopped: Some(why), ..executor::ExecutionOutcome::default() };
-            assert!(!outcome((ended, None), 0, 0, MAX).is_ok());
+            assert!(!outcome(ended, None, 0, 0, MAX).is_ok());
         }
         let ended = executor::ExecutionOutcome { result: Some(json!(null)), ..executor::ExecutionOutcome::default() };
-        assert!(outcome((ended, None), 0, 0, MAX).is_ok());
+        assert!(outcome(ended, None, 0, 0, MAX).is_ok());
     }
 
     #[test]
@@ -234,7 +250,7 @@ mod tests {
         let blob = rc_scheduler::BlobRef { hash: rc_scheduler::BlobHash([3; 32]), bytes: 9 };
         let blobs = BodyBlobs { made: vec![blob], disks: Some(2), ..BodyBlobs::default() };
         let ended = executor::ExecutionOutcome { result: Some(json!([1])), ..executor::ExecutionOutcome::default() };
-        let plain = outcome((ended, None), 0, 0, MAX).body;
+        let plain = outcome(ended, None, 0, 0, MAX).body;
         assert_eq!(with_blobs(&BodyBlobs::default(), &plain), plain);
         let named = with_blobs(&blobs, &plain);
         assert_eq!(BodyBlobs::of(&named), blobs);
@@ -250,7 +266,7 @@ mod tests {
             stdout: "out".to_owned(),
             ..executor::ExecutionOutcome::default()
         };
-        let body = |bytes| -> Value { serde_json::from_slice(&outcome((ended(bytes), None), 0, 0, MAX).body).unwrap() };
+        let body = |bytes| -> Value { serde_json::from_slice(&outcome(ended(bytes), None, 0, 0, MAX).body).unwrap() };
         assert_eq!(body(1 << 20)["truncated"], false);
         let long = body(2 << 20);
         assert_eq!((&long["truncated"], &long["result"], &long["stdout"]), (&json!(true), &json!(null), &json!("out")));

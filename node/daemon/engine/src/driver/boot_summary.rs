@@ -1,4 +1,4 @@
-//! Keeps what reports say about the start of this node.
+//! Keeps the facts about the start of this node that status reports show.
 
 use rc_node_base::clock;
 use rc_scheduler::{MonoTime, SchedulerView, TimeSpan};
@@ -13,7 +13,7 @@ pub(crate) struct BootSummary {
 }
 
 impl BootSummary {
-    /// `ran_least` is the time for which this device has run at least, over all its starts.
+    /// `ran_least` is a lower bound of this device's running time, over all its starts.
     pub(crate) fn new(view: SchedulerView<'_>, disk_found: Vec<String>, ran_least: TimeSpan) -> Self {
         Self { started: clock::now().mono, disk_found, ran_unsaved: TimeSpan(ran_least.0.saturating_sub(view.ran().0)) }
     }
@@ -22,7 +22,7 @@ impl BootSummary {
         clock::now().mono.since(self.started).as_ms() / 1000
     }
 
-    /// Damage found on disk, in words.
+    /// Descriptions of the damage that was found on disk.
     pub(super) fn disk_found(&self) -> &[String] {
         &self.disk_found
     }

@@ -21,10 +21,10 @@ pub(crate) struct OwnerSettings {
     pub(crate) sensors: BTreeSet<String>,
     /// The speed of the network link, if the owner states it: most radios do not report theirs.
     pub(crate) bandwidth_kbps: Option<u64>,
-    /// The speed that the owner states, or else the measured one.
+    /// The speed of the device as the owner states it, or else as it was measured.
     pub(crate) speed_permille: u32,
     pub(crate) max_concurrent_tasks: u32,
-    /// The owner has chosen that number, so it also limits replicas.
+    /// The owner has set `max_concurrent_tasks`, so it also limits replicas.
     pub(crate) has_task_limit: bool,
     pub(crate) offer: GrantedOffer,
 }
@@ -75,84 +75,99 @@ impl PublishedCapacity {
 
 impl OwnerSettings {
     /// Combines the measurements with the owner's settings.
-    pub(crate) fn capacity(&self, now: &DeviceCapabilities) -> Capacity {
-        let ppm = |permille: u32| permille.saturating_mul(1000).min(1_000_000);
-        let seen = now.gpu.iter().filter(|gpu| *gpu != NO_GPU && self.offer.gpus.is_empty());
-        let makers =
-            seen.chain(&self.offer.gpus).map(|maker| format!("{}{}", Capacity::GPU_MAKER_TAG, maker.to_lowercase()));
-        let mut notes = BTreeMap::new();
-        if !self.has_task_limit {
-            notes.insert(SERVICES_BY_MEMORY_NOTE.to_owned(), String::new());
-            // Other systems do not tell whether a process waits for a core.
-            if cfg!(any(target_os = "linux", target_os = "android")) {
-                notes.insert(CPU_WATCH_NOTE.to_owned(), String::new());
-            }
-        }
+    pub(crate) fn capacity(&self, measured: &DeviceCapabilities) -> Capacity {
+        let capabilities = rc_node_model::capabilities::own().map(str::to_owned);
+        let battery_percent = measured.battery.and_then(|battery| battery.level_percent);
 
         Capacity {
             name: self.name.clone(),
             role: Some(self.role),
-            tags: self.tags.iter().cloned().chain(makers).collect(),
-            platform: now.platform.clone(),
-            arch: now.arch.clone(),
-            os_version: now.os_version.clone().unwrap_or_default(),
-            cpu_cores_milli: Some(now.cpu_cores.saturating_mul(1000)),
+            tags: self.tags(measured),
+            platform: measured.platform.clone(),
+            arch: measured.arch.clone(),
+            os_version: measured.os_version.clone().unwrap_or_default(),
+            cpu_cores_milli: Some(measured.cpu_cores.saturating_mul(1000)),
             speed_permille: Some(self.speed_permille),
-            cpu_usage_ppm: now.cpu_usage_permille.map(ppm),
-            load_milli: now.load_1m_milli,
-            memory_total_bytes: now.memory_total_bytes,
-            memory_available_bytes: now.memory_available_bytes,
-            storage_total_bytes: now.storage_total_bytes,
-            storage_available_bytes: now.storage_available_bytes,
-            gpu: if self.offer.gpus.is_empty() { now.gpu.as_ref().map(|gpu| gpu != NO_GPU) } else { Some(true) },
+            cpu_usage_ppm: measured.cpu_usage_permille.map(permille_to_ppm),
+            load_milli: measured.load_1m_milli,
+            memory_total_bytes: measured.memory_total_bytes,
+            memory_available_bytes: measured.memory_available_bytes,
+            storage_total_bytes: measured.storage_total_bytes,
+            storage_available_bytes: measured.storage_available_bytes,
+            gpu: if self.offer.gpus.is_empty() { measured.gpu.as_ref().map(|gpu| gpu != NO_GPU) } else { Some(true) },
             gpus: self.offer.gpus.clone(),
-            sensors: self.sensors(now),
-            battery_ppm: now.battery.and_then(|b| b.level_percent).map(|percent| ppm(u32::from(percent) * 10)),
-            charging: now.battery.and_then(|b| b.charging),
-            mains: now.battery.map_or(now.no_battery, |battery| battery.charging == Some(true)),
-            temperature_milli_c: now.temperature_milli_c,
-            internet: now.internet,
-            bandwidth_kbps: self.bandwidth_kbps.or(now.bandwidth_kbps),
+            sensors: self.sensors(measured),
+            battery_ppm: battery_percent.map(|percent| permille_to_ppm(u32::from(percent) * 10)),
+            charging: measured.battery.and_then(|battery| battery.charging),
+            mains: measured.battery.map_or(measured.no_battery, |battery| battery.charging == Some(true)),
+            temperature_milli_c: measured.temperature_milli_c,
+            internet: measured.internet,
+            bandwidth_kbps: self.bandwidth_kbps.or(measured.bandwidth_kbps),
             max_concurrent_tasks: self.max_concurrent_tasks,
             task_types: self.offer.task_types.clone(),
             lacks: self.offer.lacks.clone(),
-            permissions: self
-                .offer
-                .permissions
-                .iter()
-                .cloned()
-                .chain(rc_node_model::capabilities::own().map(str::to_owned))
-                .collect(),
+            permissions: self.offer.permissions.iter().cloned().chain(capabilities).collect(),
             paths: self.offer.paths.clone(),
-            sandbox_level: now.sandbox_level,
+            sandbox_level: measured.sandbox_level,
             enforces: self.offer.enforces.clone(),
             blocked: BTreeSet::new(),
             blocked_why: BTreeMap::new(),
-            notes,
+            notes: self.notes(),
             ..Capacity::default()
         }
     }
-}
 
-impl OwnerSettings {
+    /// The owner's tags, and one for each GPU maker. The GPUs that commands may use replace the detected one.
+    fn tags(&self, measured: &DeviceCapabilities) -> BTreeSet<String> {
+        let maker_tag = |maker: &String| format!("{}{}", Capacity::GPU_MAKER_TAG, maker.to_lowercase());
+
+        let mut tags = self.tags.clone();
+        if !self.offer.gpus.is_empty() {
+            tags.extend(self.offer.gpus.iter().map(maker_tag));
+        } else if let Some(maker) = &measured.gpu
+            && maker != NO_GPU
+        {
+            tags.insert(maker_tag(maker));
+        }
+        tags
+    }
+
+    fn notes(&self) -> BTreeMap<String, String> {
+        let mut notes = BTreeMap::new();
+        if !self.has_task_limit {
+            notes.insert(SERVICES_BY_MEMORY_NOTE.to_owned(), String::new());
+            // Other systems do not report whether a process waits for a core.
+            if cfg!(any(target_os = "linux", target_os = "android")) {
+                notes.insert(CPU_WATCH_NOTE.to_owned(), String::new());
+            }
+        }
+        notes
+    }
+
     /// The detected sensors and those that the owner names. Naming any makes the list known, even if none could be
     /// detected.
-    fn sensors(&self, now: &DeviceCapabilities) -> Option<BTreeSet<String>> {
-        let found = now.sensors.as_ref();
-        let all = found.into_iter().flatten().chain(&self.sensors).cloned().collect();
-        (found.is_some() || !self.sensors.is_empty()).then_some(all)
+    fn sensors(&self, measured: &DeviceCapabilities) -> Option<BTreeSet<String>> {
+        if measured.sensors.is_none() && self.sensors.is_empty() {
+            return None;
+        }
+        Some(measured.sensors.iter().flatten().chain(&self.sensors).cloned().collect())
     }
 }
 
-/// The slots that a device adds to its own, so that replicas leave those to tasks. Sleeping replicas always do, and the
-/// others while the device has memory to spare, unless its owner has set a number of tasks.
-pub(super) fn slots_for_replicas(has: &Capacity) -> u32 {
+fn permille_to_ppm(permille: u32) -> u32 {
+    permille.saturating_mul(1000).min(1_000_000)
+}
+
+/// The number of extra slots that a device offers, so that replicas do not take the slots of tasks. A sleeping replica
+/// always gets an extra slot. Any other replica gets one while the device has memory to spare, unless the owner has
+/// limited the number of tasks.
+pub(super) fn slots_for_replicas(capacity: &Capacity) -> u32 {
     /// A record has room for 256 notes, and a replica has several.
     const BY_MEMORY_MAX: usize = 32;
 
-    let has_memory = has.memory_available_bytes.is_some_and(|free| free >= memory_floor_bytes(has));
-    let most = if has_memory && has.notes.contains_key(SERVICES_BY_MEMORY_NOTE) { BY_MEMORY_MAX } else { 0 };
-    listed_replicas(has).count().min(most).max(sleeping_replicas(has).count()) as u32
+    let has_memory = capacity.memory_available_bytes.is_some_and(|free| free >= memory_floor_bytes(capacity));
+    let extra_max = if has_memory && capacity.notes.contains_key(SERVICES_BY_MEMORY_NOTE) { BY_MEMORY_MAX } else { 0 };
+    listed_replicas(capacity).count().min(extra_max).max(sleeping_replicas(capacity).count()) as u32
 }
 
 /// Smooths the CPU use: a device in use may be busy in one second and idle in the next. The published value moves
@@ -165,30 +180,43 @@ pub(super) fn smooth(old: Option<u32>, new: Option<u32>) -> Option<u32> {
 /// Returns whether something relevant to placement has changed: any fixed value, or a measured one by more than its
 /// step.
 pub(super) fn is_news(published: &Capacity, now: &Capacity) -> bool {
-    /// Keeps the published value unless the new one is at least a step away.
-    fn settle<T: Copy + Into<i128>>(published: Option<T>, now: &mut Option<T>, step: i128) {
-        if let (Some(old), Some(new)) = (published, *now)
-            && (old.into() - new.into()).abs() < step
-        {
-            *now = published;
-        }
+    let mut damped = now.clone();
+
+    let load_step = i128::from(published.load_milli.unwrap_or(0) / 4).max(500);
+    damp(published.cpu_usage_ppm, &mut damped.cpu_usage_ppm, 100_000);
+    damp(published.load_milli, &mut damped.load_milli, load_step);
+
+    // Scarce memory is published in finer steps, because suspended commands and new replicas depend on it.
+    let is_memory_scarce = is_below_memory_floor(published) || is_below_memory_floor(now);
+    let memory_step = step_of_total(published.memory_total_bytes) / if is_memory_scarce { 5 } else { 1 };
+    let storage_step = step_of_total(published.storage_total_bytes);
+    damp(published.memory_available_bytes, &mut damped.memory_available_bytes, memory_step);
+    damp(published.storage_available_bytes, &mut damped.storage_available_bytes, storage_step);
+
+    damp(published.battery_ppm, &mut damped.battery_ppm, 50_000);
+    damp(published.temperature_milli_c, &mut damped.temperature_milli_c, 5_000);
+    damp(published.receive_rate, &mut damped.receive_rate, i128::from(published.receive_rate.unwrap_or(0) / 4));
+
+    damped != *published
+}
+
+/// Resets a measured value to the published one, unless the two are at least a step apart.
+fn damp<T: Copy + Into<i128>>(published: Option<T>, measured: &mut Option<T>, step: i128) {
+    if let (Some(old), Some(new)) = (published, *measured)
+        && (old.into() - new.into()).abs() < step
+    {
+        *measured = published;
     }
+}
 
-    let is_short = |has: &Capacity| has.memory_available_bytes < Some(memory_floor_bytes(has));
-    let is_memory_scarce = is_short(published) || is_short(now);
-    let mut now = now.clone();
-    let part = |total: Option<u64>| total.map_or(1, |total| i128::from(total / 20)).max(1);
-    settle(published.cpu_usage_ppm, &mut now.cpu_usage_ppm, 100_000);
-    settle(published.load_milli, &mut now.load_milli, i128::from(published.load_milli.unwrap_or(0) / 4).max(500));
+/// A twentieth of the total, and at least 1.
+fn step_of_total(total_bytes: Option<u64>) -> i128 {
+    total_bytes.map_or(1, |total| i128::from(total / 20)).max(1)
+}
 
-    // Suspended commands and new replicas depend on the last of the memory.
-    let memory_step = part(published.memory_total_bytes) / if is_memory_scarce { 5 } else { 1 };
-    settle(published.memory_available_bytes, &mut now.memory_available_bytes, memory_step);
-    settle(published.storage_available_bytes, &mut now.storage_available_bytes, part(published.storage_total_bytes));
-    settle(published.battery_ppm, &mut now.battery_ppm, 50_000);
-    settle(published.temperature_milli_c, &mut now.temperature_milli_c, 5_000);
-    settle(published.receive_rate, &mut now.receive_rate, i128::from(published.receive_rate.unwrap_or(0) / 4));
-    now != *published
+/// Unknown free memory counts as below the floor.
+fn is_below_memory_floor(capacity: &Capacity) -> bool {
+    capacity.memory_available_bytes < Some(memory_floor_bytes(capacity))
 }
 
 #[cfg(test)]

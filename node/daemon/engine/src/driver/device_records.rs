@@ -7,8 +7,8 @@ use rc_scheduler::Capacity;
 /// Prefix of the names of cells with a device's record.
 pub(crate) const DEVICE_CELL: &str = "device/";
 
-/// The parts of a device's record that rarely change. It is saved only when these do, because every write wears flash
-/// storage.
+/// The parts of a device's record that rarely change. The record is saved only when these parts change, because every
+/// write wears flash storage.
 pub(super) fn lasting(capacity: &Capacity) -> Capacity {
     Capacity {
         name: capacity.name.clone(),

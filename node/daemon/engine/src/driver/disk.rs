@@ -1,12 +1,13 @@
 //! The driver's interface to the disk: writes in order, and confirms a write only when it and all earlier ones are
-//! safe.
+//! durable.
 //!
-//! A batch that the disk refuses is kept and retried about once a second; everything after it waits. Only tasks that
-//! are dropped meanwhile leave the disk at once. Knows the kinds of entries, but not their meaning.
+//! A batch that the disk refuses is kept and retried about once a second; everything after it waits. Only the removal
+//! of a dropped task does not wait. This module knows the kinds of entries, but not their meaning.
 
 use super::keys::{self, StoredEntries};
 use rc_node_store::storage::{
-    LimitError, NumberedBatches, ReadError, StorageWriter, SubmitError, TaskKey, TaskRecord, WriteBatch, WriterEvent,
+    CommitError, LimitError, NumberedBatches, ReadError, StorageWriter, SubmitError, TaskKey, TaskRecord, WriteBatch,
+    WriterEvent,
 };
 use rc_scheduler::{DiskEntry, Fact, MonoTime, TaskId, TimeSpan};
 use std::collections::{BTreeMap, VecDeque};
@@ -14,44 +15,54 @@ use std::collections::{BTreeMap, VecDeque};
 /// Pause before a full disk is tried again.
 const RETRY: TimeSpan = TimeSpan::from_secs(1);
 
-/// How long a commit may wait to share a sync with later writes. While attempts end in quick succession, so may all
-/// entries that are not urgent.
+/// How long a commit may wait to share a sync with later writes. While attempts end in quick succession, every entry
+/// that is not urgent may wait this long.
 const BATCH_TIME: TimeSpan = TimeSpan::from_ms(20);
 
 /// A cell without a meaning, written to find out whether a full disk has room again.
 const ROOM_CELL: &str = "room";
 
-/// Results that the scheduler must be told.
+/// The changes that an event of the writer means for the scheduler.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct DiskChange {
     /// The disk has stopped accepting new entries, or accepts them again.
     pub(super) healthy: Option<bool>,
-    /// Every write up to this number is safe.
+    /// Every write up to this number is durable.
     pub(super) persisted: Option<u64>,
 }
 
-/// A batch that may not be safe yet.
+/// A batch that has not been confirmed yet.
 #[derive(Debug)]
 struct PendingWrite {
-    /// The order of the batch. It never changes, while a refused batch gets a new number with each attempt.
-    place: u64,
+    /// The position of the batch in the order of writes. It never changes, while the writer's number for a refused
+    /// batch changes with each retry.
+    position: u64,
     /// The scheduler's number, set on the last batch of each of its writes.
     upto: Option<u64>,
-    safe: bool,
+    is_durable: bool,
 }
 
-/// A batch that the writer does not have, or no longer has.
+/// A batch that the writer is working on.
+#[derive(Debug, Clone, Copy)]
+struct InFlightBatch {
+    /// The number by which the writer's events name the batch.
+    number: u64,
+    position: u64,
+}
+
+/// A batch that has not been passed to the writer yet, or that the writer has refused.
 #[derive(Debug)]
 struct HeldBatch {
-    place: u64,
+    position: u64,
     batch: WriteBatch,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum DiskMode {
-    /// Accepts everything.
+    /// The disk accepts every batch.
     Working,
-    /// Refused a batch: the first waiting batch is retried at `retry`, as number `probe`.
+    /// The disk has refused a batch. The first held batch is retried at `retry`; `probe` is its number while the writer
+    /// has it.
     Full { retry: MonoTime, probe: Option<u64> },
 }
 
@@ -60,20 +71,21 @@ enum DiskMode {
 pub(crate) struct DiskWriter<W = StorageWriter> {
     writer: W,
     next_number: u64,
-    next_place: u64,
-    /// Ordered by place.
+    next_position: u64,
+    /// Ordered by position.
     writes: VecDeque<PendingWrite>,
-    /// Number and place of the batches that the writer has, ordered by number.
-    flights: VecDeque<(u64, u64)>,
-    /// Ordered by place. Its size is limited because peers wait for the confirmation of what they sent, and nothing is
-    /// submitted while the disk is full.
+    /// Ordered by number.
+    flights: VecDeque<InFlightBatch>,
+    /// Ordered by position. Its size is limited because peers wait for the confirmation of what they sent, and nothing
+    /// is submitted while the disk is full.
     held: VecDeque<HeldBatch>,
     /// Records to read for which the writer had no room. The scheduler limits their number.
     loads: VecDeque<TaskId>,
     mode: DiskMode,
-    /// Tasks dropped while the disk is full, each with the place from which on its entries count again.
+    /// Tasks dropped while the disk is full, each with the next position at that time. The entries of such a task
+    /// in earlier batches are not written.
     dropped: BTreeMap<TaskKey, u64>,
-    /// Someone may be waiting for a batch in `held`.
+    /// A client may be waiting for a batch in `held`.
     urgent: bool,
     /// `held` has entries other than commits. A commit alone can wait, because its end has been reported already.
     holds_others: bool,
@@ -84,7 +96,7 @@ pub(crate) struct DiskWriter<W = StorageWriter> {
     syncs: u64,
 }
 
-/// The part of the writer used here; tests replace it.
+/// The methods of the writer that [`DiskWriter`] uses; tests replace them.
 pub(crate) trait BatchSink {
     /// Queues all batches or none. Numbers must increase.
     fn submit(&self, batches: NumberedBatches) -> Result<(), SubmitError<NumberedBatches>>;
@@ -109,7 +121,7 @@ impl<W: BatchSink> DiskWriter<W> {
         Self {
             writer,
             next_number: 1,
-            next_place: 0,
+            next_position: 0,
             writes: VecDeque::new(),
             flights: VecDeque::new(),
             held: VecDeque::new(),
@@ -133,13 +145,13 @@ impl<W: BatchSink> DiskWriter<W> {
         }
 
         let mut batch = WriteBatch::new();
-        let mut text = Vec::with_capacity(256);
+        let mut buffer = Vec::with_capacity(256);
         for entry in entries {
-            match put(&mut batch, &mut text, &entry) {
+            match put_entry(&mut batch, &mut buffer, &entry) {
                 Ok(()) => continue,
                 Err(LimitError::Batch(_)) if !batch.is_empty() => {
                     self.push(std::mem::take(&mut batch), None);
-                    if put(&mut batch, &mut text, &entry).is_ok() {
+                    if put_entry(&mut batch, &mut buffer, &entry).is_ok() {
                         continue;
                     }
                 }
@@ -153,9 +165,9 @@ impl<W: BatchSink> DiskWriter<W> {
     }
 
     /// Removes dropped tasks from a full disk, which still accepts removals: a part of a refused submit may be there,
-    /// and must not run after a restart. What waits to be written of them is left out.
+    /// and must not run after a restart. The entries of these tasks are also removed from the held batches.
     fn drop_now(&mut self, entries: &[DiskEntry]) {
-        // Purged tasks may only go when their numbers are on disk.
+        // Purged tasks may be removed only when their numbers are on disk.
         if entries.iter().any(|entry| matches!(entry, DiskEntry::PurgedNumbers(..))) {
             return;
         }
@@ -165,10 +177,9 @@ impl<W: BatchSink> DiskWriter<W> {
             if let DiskEntry::Drop(task) = entry
                 && removals.remove_task(task.0).is_ok()
             {
-                self.dropped.insert(task.0, self.next_place);
+                self.dropped.insert(task.0, self.next_position);
             }
         }
-
         if removals.is_empty() {
             return;
         }
@@ -178,15 +189,16 @@ impl<W: BatchSink> DiskWriter<W> {
             self.held.push_back(held);
         }
 
-        // If the writer has no room, they follow in their turn, like all others.
+        // If the writer has no room, the removals are written later, in order with the other entries.
         if self.writer.submit(vec![(self.next_number, removals)]).is_ok() {
             self.next_number += 1;
         }
     }
 
+    /// Removes from a batch the entries of the tasks that were dropped after it was made.
     fn leave_out_dropped(&self, held: &mut HeldBatch) {
-        let place = held.place;
-        if held.batch.leave_out(|task| self.dropped.get(task).is_some_and(|from| place < *from)) {
+        let position = held.position;
+        if held.batch.leave_out(|task| self.dropped.get(task).is_some_and(|from| position < *from)) {
             // Removals alone would not show whether there is room for new entries.
             let fits = held.batch.put_cell(ROOM_CELL, &[]);
             debug_assert!(fits.is_ok(), "an entry was larger");
@@ -227,43 +239,59 @@ impl<W: BatchSink> DiskWriter<W> {
     pub(super) fn handle(&mut self, now: MonoTime, event: WriterEvent) -> DiskChange {
         let mut change = DiskChange::default();
         match event {
-            WriterEvent::Durable { upto } => {
-                self.syncs += 1;
-                while let Some((number, place)) = self.flights.front().copied().filter(|(number, _)| *number <= upto) {
-                    self.flights.pop_front();
-                    self.mark(place);
-                    if matches!(self.mode, DiskMode::Full { probe: Some(probe), .. } if probe == number) {
-                        self.mode = DiskMode::Working;
-                        self.dropped.clear();
-                        change.healthy = Some(true);
-                        tracing::info!("the disk accepts new records again");
-                    }
-                }
-            }
-            // Removals that the full disk refused wait in their turn, too.
-            WriterEvent::Refused { upto, .. } if !self.flights.iter().any(|(number, _)| *number == upto) => {}
-            WriterEvent::Refused { upto, batch, error } => {
-                if self.mode == DiskMode::Working {
-                    change.healthy = Some(false);
-                    tracing::error!(%error, "the disk accepts no new records, so this device accepts no new tasks");
-                }
-
-                self.mode = DiskMode::Full { retry: now + RETRY, probe: None };
-                if let Some(at) = self.flights.iter().position(|(number, _)| *number == upto)
-                    && let Some((_, place)) = self.flights.remove(at)
-                {
-                    let at = self.held.partition_point(|held| held.place < place);
-                    let mut held = HeldBatch { place, batch };
-                    self.leave_out_dropped(&mut held);
-                    self.held.insert(at, held);
-                }
-            }
+            WriterEvent::Durable { upto } => self.handle_durable(upto, &mut change),
+            WriterEvent::Refused { upto, batch, error } => self.handle_refused(now, upto, batch, &error, &mut change),
             WriterEvent::Failed(error) => tracing::error!(%error, "the disk failed: check it, then restart the node"),
             WriterEvent::Loaded { .. } => {}
         }
 
-        change.persisted = self.settle();
+        change.persisted = self.pop_durable_writes();
         change
+    }
+
+    /// Handles a sync of all batches up to the number `upto`.
+    fn handle_durable(&mut self, upto: u64, change: &mut DiskChange) {
+        self.syncs += 1;
+
+        while let Some(flight) = self.flights.front().copied()
+            && flight.number <= upto
+        {
+            self.flights.pop_front();
+            self.mark_durable(flight.position);
+
+            if matches!(self.mode, DiskMode::Full { probe: Some(probe), .. } if probe == flight.number) {
+                self.mode = DiskMode::Working;
+                self.dropped.clear();
+                change.healthy = Some(true);
+                tracing::info!("the disk accepts new records again");
+            }
+        }
+    }
+
+    /// Holds a refused batch for a retry.
+    fn handle_refused(
+        &mut self,
+        now: MonoTime,
+        number: u64,
+        batch: WriteBatch,
+        error: &CommitError,
+        change: &mut DiskChange,
+    ) {
+        // The removals of `drop_now` are not in `flights`. They need no retry, because a held batch repeats them.
+        let Some(index) = self.flights.iter().position(|flight| flight.number == number) else { return };
+
+        if self.mode == DiskMode::Working {
+            change.healthy = Some(false);
+            tracing::error!(%error, "the disk accepts no new records, so this device accepts no new tasks");
+        }
+        self.mode = DiskMode::Full { retry: now + RETRY, probe: None };
+
+        if let Some(InFlightBatch { position, .. }) = self.flights.remove(index) {
+            let at = self.held.partition_point(|held| held.position < position);
+            let mut held = HeldBatch { position, batch };
+            self.leave_out_dropped(&mut held);
+            self.held.insert(at, held);
+        }
     }
 
     /// Number of syncs so far; each may cover many batches.
@@ -286,17 +314,17 @@ impl<W: BatchSink> DiskWriter<W> {
             && now >= retry
         {
             let number = self.next_number;
-            let probe = (!self.held.is_empty() && self.submit(1)).then_some(number);
-            self.mode = DiskMode::Full { retry: now + RETRY, probe };
+            let is_submitted = !self.held.is_empty() && self.submit(1);
+            self.mode = DiskMode::Full { retry: now + RETRY, probe: is_submitted.then_some(number) };
         }
     }
 
-    /// Returns whether every write is safe.
+    /// Returns whether every write is durable.
     pub(super) fn is_idle(&self) -> bool {
         self.writes.is_empty()
     }
 
-    /// Number of batches that may not be safe yet.
+    /// Number of batches that have not been confirmed yet.
     pub(super) fn unsafe_writes(&self) -> usize {
         self.writes.len()
     }
@@ -308,18 +336,19 @@ impl<W: BatchSink> DiskWriter<W> {
 
     fn push(&mut self, batch: WriteBatch, upto: Option<u64>) {
         self.holds_others |= upto.is_none();
-        let place = self.next_place;
-        self.next_place += 1;
-        self.writes.push_back(PendingWrite { place, upto, safe: false });
-        self.held.push_back(HeldBatch { place, batch });
+        let position = self.next_position;
+        self.next_position += 1;
+        self.writes.push_back(PendingWrite { position, upto, is_durable: false });
+        self.held.push_back(HeldBatch { position, batch });
     }
 
     /// Passes the waiting batches to the writer. Called once for each turn of the driver, so that all writes of a turn
-    /// share a sync. With `may_wait`, they may also wait for those of the next turns.
+    /// share a sync. With `may_wait`, they may also wait for the writes of the next turns.
     pub(super) fn flush(&mut self, now: MonoTime, may_wait: bool) {
         self.due = None;
         if self.mode == DiskMode::Working && !self.held.is_empty() {
-            if (may_wait || !self.holds_others) && !self.urgent && now < self.flushed + BATCH_TIME {
+            let may_delay = (may_wait || !self.holds_others) && !self.urgent;
+            if may_delay && now < self.flushed + BATCH_TIME {
                 self.due = Some(self.flushed + BATCH_TIME);
             } else {
                 self.urgent = false;
@@ -327,6 +356,7 @@ impl<W: BatchSink> DiskWriter<W> {
                 self.holds_others = !self.submit(self.held.len());
             }
         }
+
         while let Some(task) = self.loads.front()
             && self.writer.load(task.0).is_ok()
         {
@@ -337,31 +367,36 @@ impl<W: BatchSink> DiskWriter<W> {
     /// Passes the first `count` waiting batches to the writer; returns false if it has no room.
     fn submit(&mut self, count: usize) -> bool {
         let first = self.next_number;
-        let (places, batches): (Vec<_>, Vec<_>) = self.held.drain(..count).map(|held| (held.place, held.batch)).unzip();
+        let (positions, batches): (Vec<_>, Vec<_>) =
+            self.held.drain(..count).map(|held| (held.position, held.batch)).unzip();
+
         match self.writer.submit((first..).zip(batches).collect()) {
             Ok(()) => {
-                self.next_number += places.len() as u64;
-                self.flights.extend((first..).zip(places));
+                self.next_number += positions.len() as u64;
+                self.flights
+                    .extend((first..).zip(positions).map(|(number, position)| InFlightBatch { number, position }));
                 true
             }
             Err(SubmitError::Busy(batches) | SubmitError::Stopped(batches)) => {
-                let held = places.into_iter().zip(batches).map(|(place, (_, batch))| HeldBatch { place, batch });
-                held.rev().for_each(|held| self.held.push_front(held));
+                for (position, (_, batch)) in positions.into_iter().zip(batches).rev() {
+                    self.held.push_front(HeldBatch { position, batch });
+                }
                 false
             }
         }
     }
 
-    fn mark(&mut self, place: u64) {
-        let at = self.writes.partition_point(|write| write.place < place);
+    fn mark_durable(&mut self, position: u64) {
+        let at = self.writes.partition_point(|write| write.position < position);
         if let Some(write) = self.writes.get_mut(at) {
-            write.safe = true;
+            write.is_durable = true;
         }
     }
 
-    fn settle(&mut self) -> Option<u64> {
+    /// Removes the durable writes at the front, and returns the last of the scheduler's numbers that they complete.
+    fn pop_durable_writes(&mut self) -> Option<u64> {
         let mut persisted = None;
-        while self.writes.front().is_some_and(|write| write.safe) {
+        while self.writes.front().is_some_and(|write| write.is_durable) {
             persisted = self.writes.pop_front().and_then(|write| write.upto).or(persisted);
         }
         persisted
@@ -371,22 +406,24 @@ impl<W: BatchSink> DiskWriter<W> {
 impl DiskWriter {
     /// Reads several records and passes them to `done` on the disk's own thread. Returns false if the disk is too busy.
     pub(crate) fn read(&self, tasks: &[TaskId], done: impl FnOnce(Vec<StoredEntries>) + Send + 'static) -> bool {
-        let readable = |record: Result<Option<TaskRecord>, ReadError>| match record {
-            Ok(record) => record.map(keys::decode_record),
-            Err(error) => {
-                tracing::error!(%error, "cannot read the record of a task");
-                None
-            }
-        };
-        let done = move |records: Vec<_>| {
-            done(records.into_iter().map(|record| readable(record).unwrap_or_default()).collect())
-        };
-        self.writer.read(tasks.iter().map(|task| task.0).collect(), done)
+        let keys = tasks.iter().map(|task| task.0).collect();
+        self.writer.read(keys, move |records: Vec<_>| done(records.into_iter().map(decode_or_empty).collect()))
     }
 }
 
-/// Returns whether someone may be waiting for the entry who would notice a delay of a few milliseconds: after a submit,
-/// cancel or retry.
+/// Decodes the result of a read. A missing or unreadable record has no entries.
+fn decode_or_empty(record: Result<Option<TaskRecord>, ReadError>) -> StoredEntries {
+    match record {
+        Ok(record) => record.map(keys::decode_record).unwrap_or_default(),
+        Err(error) => {
+            tracing::error!(%error, "cannot read the record of a task");
+            StoredEntries::default()
+        }
+    }
+}
+
+/// Returns whether a client may be waiting for the entry, and would notice a delay of a few milliseconds. This is the
+/// case after a submit, a cancel or a retry.
 fn is_urgent(entry: &DiskEntry) -> bool {
     match entry {
         DiskEntry::Fact(_, fact) | DiskEntry::Ended(_, fact, _) => !matches!(
@@ -402,23 +439,23 @@ fn is_urgent(entry: &DiskEntry) -> bool {
     }
 }
 
-/// Adds an entry to a batch. `text` is a buffer that is reused, because there are many facts.
-fn put(batch: &mut WriteBatch, text: &mut Vec<u8>, entry: &DiskEntry) -> Result<(), LimitError> {
-    text.clear();
+/// Adds an entry to a batch. `buffer` is reused, because there are many facts.
+fn put_entry(batch: &mut WriteBatch, buffer: &mut Vec<u8>, entry: &DiskEntry) -> Result<(), LimitError> {
+    buffer.clear();
     match entry {
         DiskEntry::Fact(task, fact) | DiskEntry::Ended(task, fact, _) => {
-            fact.key().write(text);
-            let key_bytes = text.len();
+            fact.key().write(buffer);
+            let key_bytes = buffer.len();
             match entry {
-                DiskEntry::Ended(.., ended_s) => keys::write_ended(fact, *ended_s, text),
-                _ => keys::write_value(fact, text),
+                DiskEntry::Ended(.., ended_s) => keys::write_ended(fact, *ended_s, buffer),
+                _ => keys::write_value(fact, buffer),
             }
-            let (key, value) = text.split_at(key_bytes);
+            let (key, value) = buffer.split_at(key_bytes);
             batch.put(task.0, key, value)
         }
         DiskEntry::Forget(task, key) => {
-            key.write(text);
-            batch.delete(task.0, text)
+            key.write(buffer);
+            batch.delete(task.0, buffer)
         }
         DiskEntry::Drop(task) => batch.remove_task(task.0),
         DiskEntry::Purge(task, tombstone) => {

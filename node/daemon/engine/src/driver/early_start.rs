@@ -1,22 +1,24 @@
-//! Starts a batch that its client waits for before its files are on a second disk (rule 31a). The submit is answered only
-//! when that disk has all that is still needed, or when no task is left.
+//! Starts a batch before its files are on a second disk, if its client waits for it (rule 31a). The submit is answered
+//! only when the second disk has every blob that is still needed, or when all tasks have ended.
 
 use super::handle::NodeHandle;
 use rc_node_base::boxed;
 use rc_node_store::blobs::{BlobRepository, OwedCopies};
-use rc_scheduler::{BlobRef, DeviceId, TaskId};
+use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Short blobs share a request up to this length. A batch with no more than that is copied before it starts.
+/// Small blobs share one request up to this size. A batch whose blobs are no larger in total is copied before it
+/// starts.
 pub(super) const PORTION_BYTES: u64 = 1 << 20;
-/// Pause between two looks at the transfers and the tasks.
-const LOOK_PAUSE: Duration = Duration::from_millis(100);
-/// A copy waits at most this long for the transfers that commands wait for.
+/// Pause between two checks of the transfers and the tasks.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A copy gives priority to the transfers that commands wait for, but at most for this long.
 const YIELD_TIME_MAX: Duration = Duration::from_secs(4);
 
-/// Cancels tasks whose client has gone before it was told their ids.
+/// Cancels its tasks when it is dropped: their client has disconnected before it was told their ids.
 pub(super) struct UnansweredTasks(pub(super) NodeHandle, pub(super) Vec<TaskId>);
 
 impl Drop for UnansweredTasks {
@@ -24,7 +26,7 @@ impl Drop for UnansweredTasks {
         let node = self.0.detached();
         let tasks = std::mem::take(&mut self.1);
         boxed::spawn(async move {
-            // A task may have ended.
+            // An error may only mean that a task has already ended.
             drop(futures_util::future::join_all(tasks.into_iter().rev().map(|task| node.cancel(task))).await);
         });
     }
@@ -41,49 +43,49 @@ impl NodeHandle {
     }
 }
 
-/// Copies the inputs of open tasks and the results of ended ones to the first of `hosts` that takes them, bit by bit.
-/// Returns the blobs that need a second disk by then; few of them lack it.
+/// A blob that may need a copy on a second disk.
+struct CopyCandidate {
+    /// The task that reads the blob; `None` for a result.
+    reader: Option<TaskId>,
+    blob: BlobRef,
+}
+
+impl CopyCandidate {
+    /// A result always needs a copy, and an input only while its task wants it.
+    fn is_needed(&self, blobs: &BlobRepository) -> bool {
+        self.reader.is_none_or(|task| blobs.wants_for(task, &self.blob.hash))
+    }
+
+    fn total_bytes(&self, blobs: &BlobRepository) -> u64 {
+        blobs.total_bytes(&self.blob.hash).unwrap_or(0)
+    }
+}
+
+/// Copies the inputs of open tasks and the results of ended tasks, a portion at a time, to the first of `hosts` that
+/// takes them. Returns all blobs that need a second disk at the end; most of them have been copied by then.
 pub(super) async fn copy_beside_work(
     blobs: &BlobRepository,
     owed: OwedCopies<'_>,
     inputs: &[(TaskId, BlobRef)],
     hosts: &mut Vec<DeviceId>,
 ) -> Vec<BlobRef> {
-    let is_needed =
-        |(task, blob): &(Option<TaskId>, BlobRef)| task.is_none_or(|task| blobs.wants_for(task, &blob.hash));
-    let length = |blob: &BlobRef| blobs.total_bytes(&blob.hash).unwrap_or(0);
-    let own: BTreeSet<_> = inputs.iter().map(|(_, blob)| blob.hash).collect();
-    let mut all: Vec<_> = inputs.iter().map(|(task, blob)| (Some(*task), *blob)).collect();
-    // The tasks that start last come first.
-    all.sort_by_cached_key(|(task, blob)| (length(blob).checked_ilog2(), std::cmp::Reverse(*task)));
+    let input_hashes: BTreeSet<_> = inputs.iter().map(|(_, blob)| blob.hash).collect();
+    let mut queue: Vec<_> = inputs.iter().map(|&(task, blob)| CopyCandidate { reader: Some(task), blob }).collect();
+    // Small blobs come first. Among blobs of similar size, the inputs of the tasks that start last come first.
+    queue.sort_by_cached_key(|item| (item.total_bytes(blobs).checked_ilog2(), Reverse(item.reader)));
 
     let mut next = 0;
     let mut copied = BTreeSet::new();
-    while !hosts.is_empty() && next < all.len() {
-        let link_is_free = until(|| {
-            blobs
-                .transfers()
-                .iter()
-                .all(|it| it.to.is_none() || !own.contains(&it.blob.hash) || copied.contains(&it.blob))
-        });
+    while !hosts.is_empty() && next < queue.len() {
+        let link_is_free = until(|| !is_sending_uncopied_input(blobs, &input_hashes, &copied));
         drop(timeout(YIELD_TIME_MAX, link_is_free).await);
 
-        let first = next;
-        let mut portion = Vec::new();
-        let mut bytes = 0;
-        while let Some(item) = all.get(next)
-            && bytes < PORTION_BYTES
-        {
-            next += 1;
-            if is_needed(item) && !copied.contains(&item.1) && !portion.contains(&item.1) {
-                bytes += length(&item.1);
-                portion.push(item.1);
-            }
-        }
+        let (portion, covered) = next_portion(blobs, &queue[next..], &copied);
+        next += covered.len();
         let copying = blobs.copying(&portion);
         tokio::select! {
             biased;
-            () = until(|| !all[first..next].iter().any(is_needed)) => {}
+            () = until(|| !covered.iter().any(|item| item.is_needed(blobs))) => {}
             holders = blobs.replicate_among(&portion, 1, hosts.clone(), copying.time) => match holders.first() {
                 Some(holder) => {
                     hosts.sort_by_key(|host| host != holder);
@@ -93,21 +95,50 @@ pub(super) async fn copy_beside_work(
             },
         }
 
-        all.extend(owed.take_results().into_iter().map(|blob| (None, blob)));
-        // Small results may come faster than round trips.
-        if next >= inputs.len() && all[next..].iter().map(|(_, blob)| length(blob)).sum::<u64>() < PORTION_BYTES {
+        queue.extend(owed.take_results().into_iter().map(|blob| CopyCandidate { reader: None, blob }));
+        // Small results may arrive faster than one per round trip, so the loop does not wait for an empty queue.
+        if next >= inputs.len() && queue[next..].iter().map(|item| item.total_bytes(blobs)).sum::<u64>() < PORTION_BYTES
+        {
             break;
         }
     }
 
-    // Before the table is closed: a task that ends in between has its results there.
-    all.retain(is_needed);
-    let needed: BTreeSet<_> = all.into_iter().map(|(_, blob)| blob).chain(owed.close()).collect();
+    // This must come before `owed` is closed, so that a task that ends in between has its results in `owed`.
+    queue.retain(|item| item.is_needed(blobs));
+    let needed: BTreeSet<_> = queue.into_iter().map(|item| item.blob).chain(owed.close()).collect();
     needed.into_iter().collect()
 }
 
-async fn until(holds: impl Fn() -> bool) {
-    while !holds() {
-        sleep(LOOK_PAUSE).await;
+/// Whether this device is sending an input that has no copy yet to another device.
+fn is_sending_uncopied_input(blobs: &BlobRepository, inputs: &BTreeSet<BlobHash>, copied: &BTreeSet<BlobRef>) -> bool {
+    blobs.transfers().iter().any(|transfer| {
+        transfer.to.is_some() && inputs.contains(&transfer.blob.hash) && !copied.contains(&transfer.blob)
+    })
+}
+
+/// Chooses the blobs for one request from the front of `queue`. Also returns the part of the queue that they cover.
+fn next_portion<'a>(
+    blobs: &BlobRepository,
+    queue: &'a [CopyCandidate],
+    copied: &BTreeSet<BlobRef>,
+) -> (Vec<BlobRef>, &'a [CopyCandidate]) {
+    let mut portion = Vec::new();
+    let mut bytes = 0;
+    let mut covered = 0;
+    while let Some(item) = queue.get(covered)
+        && bytes < PORTION_BYTES
+    {
+        covered += 1;
+        if item.is_needed(blobs) && !copied.contains(&item.blob) && !portion.contains(&item.blob) {
+            bytes += item.total_bytes(blobs);
+            portion.push(item.blob);
+        }
+    }
+    (portion, &queue[..covered])
+}
+
+async fn until(condition: impl Fn() -> bool) {
+    while !condition() {
+        sleep(POLL_INTERVAL).await;
     }
 }

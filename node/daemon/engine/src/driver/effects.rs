@@ -1,5 +1,5 @@
-//! Feeds the scheduler and hands each of its effects to the part that carries it out. No effect causes an input at
-//! once.
+//! Feeds the scheduler and hands each of its effects to the part that carries it out. No effect feeds the scheduler
+//! an input synchronously.
 
 use super::state::Driver;
 use super::task_blobs;
@@ -52,6 +52,7 @@ impl Driver {
         }
     }
 
+    /// Updates the parts that mirror the scheduler's records, and writes the entries to disk.
     fn persist(&mut self, upto: u64, entries: Vec<DiskEntry>) {
         let view = self.core.view();
         for entry in &entries {
@@ -60,7 +61,7 @@ impl Driver {
                     task_blobs::note(self.attempts.blobs(), *task, fact, view);
                     task_blobs::note_removal(self.attempts.kept_dirs(), *task, fact, view);
                     self.tasks.note(*task, fact, view);
-                    // The end of a task is committed, or its files are removed.
+                    // These facts say that the end of the task is committed, or that its files are removed.
                     if matches!(fact, Fact::Committed(_) | Fact::Unknown { .. })
                         && view.spec(*task).is_some_and(has_checkpoints)
                     {

@@ -10,9 +10,9 @@ use rc_scheduler::{Epoch, Fact, LeaseEnd, SchedulerEvent, SchedulerView, Status,
 /// Possible causes of a duplicate identity.
 pub(super) const TWINS: &str = "two devices use its data directory, or an older copy of it was restored";
 
-/// `None` if another event reports the same.
+/// The row for an event at the wall time `at`; `None` if another event reports the same.
 pub(super) fn event_row(view: SchedulerView<'_>, event: &SchedulerEvent, at: u64) -> Option<EventRow> {
-    let new = |kind| EventRow::new(kind, at);
+    let plain_row = |kind| EventRow::new(kind, at);
     Some(match event {
         SchedulerEvent::Submitted { task } => {
             let by = view.record(*task).and_then(|record| record.resolve().submitted.map(|submitted| submitted.by));
@@ -31,17 +31,21 @@ pub(super) fn event_row(view: SchedulerView<'_>, event: &SchedulerEvent, at: u64
         },
         SchedulerEvent::Closed { task, epoch } => closed_row(view, *task, *epoch, at)?,
         SchedulerEvent::Settled { task } => ended_row(view, *task, at),
-        SchedulerEvent::PeerHeard { device, incarnation } => {
-            EventRow { device: Some(*device), text: format!("incarnation {incarnation}"), ..new(EventKind::PeerUp) }
-        }
+        SchedulerEvent::PeerHeard { device, incarnation } => EventRow {
+            device: Some(*device),
+            text: format!("incarnation {incarnation}"),
+            ..plain_row(EventKind::PeerUp)
+        },
         SchedulerEvent::PeerLost { device, proven } => {
             let text = if *proven { "its process has ended" } else { "it does not respond" };
-            EventRow { device: Some(*device), text: text.to_owned(), ..new(EventKind::PeerLost) }
+            EventRow { device: Some(*device), text: text.to_owned(), ..plain_row(EventKind::PeerLost) }
         }
         SchedulerEvent::HeardThrough { .. } => return None,
-        SchedulerEvent::Woke { incarnation } => {
-            EventRow { device: Some(view.me()), text: format!("incarnation {incarnation}"), ..new(EventKind::Woke) }
-        }
+        SchedulerEvent::Woke { incarnation } => EventRow {
+            device: Some(view.me()),
+            text: format!("incarnation {incarnation}"),
+            ..plain_row(EventKind::Woke)
+        },
         SchedulerEvent::Alert { task, class, message, .. } => {
             EventRow { error: Some((*class, message.clone())), ..task_row(view, EventKind::Alert, *task, at) }
         }
@@ -52,14 +56,14 @@ pub(super) fn event_row(view: SchedulerView<'_>, event: &SchedulerEvent, at: u64
             let wait = wait.as_ms() / 1_000;
             let text =
                 format!("{waiting} tasks are waiting, one of them for {wait} s, and every suitable device is busy");
-            EventRow { device: Some(view.me()), text, ..new(EventKind::AddDevice) }
+            EventRow { device: Some(view.me()), text, ..plain_row(EventKind::AddDevice) }
         }
         SchedulerEvent::Twins { device } => {
-            EventRow { device: Some(*device), text: TWINS.to_owned(), ..new(EventKind::Twins) }
+            EventRow { device: Some(*device), text: TWINS.to_owned(), ..plain_row(EventKind::Twins) }
         }
         SchedulerEvent::Overloaded { is } => {
             let text = if *is { "its processor is overloaded: accepting no work" } else { "accepting work again" };
-            EventRow { device: Some(view.me()), text: text.to_owned(), ..new(EventKind::Overloaded) }
+            EventRow { device: Some(view.me()), text: text.to_owned(), ..plain_row(EventKind::Overloaded) }
         }
     })
 }
@@ -75,11 +79,12 @@ fn task_row(view: SchedulerView<'_>, kind: EventKind, task: TaskId, at: u64) -> 
 }
 
 pub(super) fn attempt_row(view: SchedulerView<'_>, kind: EventKind, task: TaskId, epoch: Epoch, at: u64) -> EventRow {
-    let leases = view.record(task).into_iter().flat_map(|record| record.facts());
-    let lease = leases.into_iter().find_map(|fact| match fact {
+    let mut facts = view.record(task).into_iter().flat_map(|record| record.facts());
+    let lease = facts.find_map(|fact| match fact {
         Fact::Leased(lease) if lease.epoch == epoch => Some(lease),
         _ => None,
     });
+
     EventRow {
         device: lease.map(|lease| lease.to),
         attempt: lease.map(|lease| lease.attempt),
@@ -88,7 +93,7 @@ pub(super) fn attempt_row(view: SchedulerView<'_>, kind: EventKind, task: TaskId
     }
 }
 
-/// The end of a lease. A successful one is reported with the end of the task instead.
+/// The row for the end of a lease. A successful attempt is reported with the end of the task instead.
 fn closed_row(view: SchedulerView<'_>, task: TaskId, epoch: Epoch, at: u64) -> Option<EventRow> {
     let record = view.record(task)?;
     let close = record.facts().find_map(|fact| match fact {
@@ -113,7 +118,8 @@ fn ended_row(view: SchedulerView<'_>, task: TaskId, at: u64) -> EventRow {
     let Some(report) = report::kept(view, task, clock::now()) else {
         return task_row(view, EventKind::Complete, task, at);
     };
-    let good = report.status == Status::Completed;
+
+    let kind = if report.status == Status::Completed { EventKind::Complete } else { EventKind::Error };
     EventRow {
         status: Some(report.status),
         device: report.device,
@@ -121,6 +127,6 @@ fn ended_row(view: SchedulerView<'_>, task: TaskId, at: u64) -> EventRow {
         epoch: report.decided,
         run_ms: report.outcome.as_ref().map(|outcome| outcome.run.as_ms()),
         error: report.error,
-        ..task_row(view, if good { EventKind::Complete } else { EventKind::Error }, task, at)
+        ..task_row(view, kind, task, at)
     }
 }

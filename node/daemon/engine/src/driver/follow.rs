@@ -18,13 +18,14 @@ use tokio::sync::{broadcast, mpsc};
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Events waiting for the follower; when the queue is full, the source waits.
+/// Limit on the events that wait for the receiver. When the queue is full, the source waits.
 const EVENTS_MAX: usize = 64;
 /// Time for a device to accept a stream, and to send the next frame when it is only asked for existing output.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 /// Stored output is reported in parts of this size.
 const PART_BYTES: usize = 64 * 1024;
-/// Time for the device that runs the attempt to send its last output after the others know that it has ended.
+/// Time for the device that runs the attempt to send its last output after the other devices know that the attempt has
+/// ended.
 const LAST_OUTPUT_TIME: Duration = Duration::from_millis(1500);
 
 impl NodeHandle {
@@ -35,13 +36,15 @@ impl NodeHandle {
     pub async fn logs(&self, task: TaskId, stay: bool) -> Result<mpsc::Receiver<LogEvent>, DriverError> {
         let news = self.watch();
         self.task(task).await?;
-        let (out, events) = mpsc::channel(EVENTS_MAX);
-        let follower = LogFollower { handle: self.clone(), task, stay, out, news, reported: ReportedOutput::default() };
+
+        let (sender, events) = mpsc::channel(EVENTS_MAX);
+        let follower =
+            LogFollower { handle: self.clone(), task, stay, sender, news, reported: ReportedOutput::default() };
         boxed::spawn(async move {
-            let out = follower.out.clone();
+            let sender = follower.sender.clone();
             if let Err(error) = follower.run().await {
                 // An error means that nobody reads the events any more.
-                drop(out.send(LogEvent::Broken(error.to_string())).await);
+                drop(sender.send(LogEvent::Broken(error.to_string())).await);
             }
         });
         Ok(events)
@@ -59,33 +62,32 @@ impl NodeHandle {
         }
 
         let live = self.live();
-        let key = (task, attempt.epoch);
-        let ask = async {
-            let mut stream =
-                live.open(attempt.device, LiveRequest::Follow { key, from: u64::MAX, stay: false }).await.ok()?;
+        let request = LiveRequest::Follow { key: (task, attempt.epoch), from: u64::MAX, stay: false };
+        let read_state = async {
+            let mut stream = live.open(attempt.device, request).await.ok()?;
             match LiveFrame::read(&mut stream).await.ok()? {
                 LiveFrame::State(state) => Some(state),
                 _ => None,
             }
         };
-        Ok(timeout(ANSWER_TIME_MAX / 4, ask).await.ok().flatten())
+        Ok(timeout(ANSWER_TIME_MAX / 4, read_state).await.ok().flatten())
     }
 }
 
-/// How much of an attempt has been reported.
+/// The part of an attempt's output that has been reported.
 #[derive(Debug, Default)]
 struct ReportedOutput {
-    /// The position to continue from.
+    /// The position to continue from, in bytes of both streams together.
     at: u64,
     /// Bytes reported of each stream.
     streams: [u64; 2],
     /// Some output was skipped.
-    gap: bool,
+    has_gap: bool,
     /// A device reported the end of the output.
-    all: bool,
+    is_complete: bool,
     /// The beginning of the attempt was reported.
-    attempt: bool,
-    /// The last copy reported beside the attempt.
+    has_begun: bool,
+    /// The last speculative copy of the attempt that was reported.
     copy: Option<Epoch>,
     state: AttemptProgress,
 }
@@ -94,28 +96,38 @@ struct ReportedOutput {
 #[derive(PartialEq)]
 enum FollowOutcome {
     /// Everything was read, and the attempt has ended.
-    All,
+    Complete,
     /// Everything so far was read.
-    Now,
+    CaughtUp,
     /// The device does not know the attempt, or does not answer.
-    Nothing,
+    Unavailable,
 }
 
+/// Sends the output of one task to one receiver.
 struct LogFollower {
     handle: NodeHandle,
     task: TaskId,
+    /// The follower waits for new output until the task has ended.
     stay: bool,
-    out: mpsc::Sender<LogEvent>,
+    sender: mpsc::Sender<LogEvent>,
     news: broadcast::Receiver<SchedulerEvent>,
     reported: ReportedOutput,
 }
 
-/// Nobody reads the events any more.
-const GONE: DriverError = DriverError::Stopping;
+/// Ends the follower when nobody reads its events any more.
+const RECEIVER_DROPPED: DriverError = DriverError::Stopping;
 
 impl LogFollower {
     async fn emit(&self, event: LogEvent) -> Result<(), DriverError> {
-        self.out.send(event).await.map_err(|_| GONE)
+        self.sender.send(event).await.map_err(|_| RECEIVER_DROPPED)
+    }
+
+    /// Waits for the next event about the task.
+    async fn wait_for_news(&mut self) -> Result<(), DriverError> {
+        tokio::select! {
+            () = self.sender.closed() => Err(RECEIVER_DROPPED),
+            () = news(&mut self.news, self.task) => Ok(()),
+        }
     }
 
     async fn run(mut self) -> Result<(), DriverError> {
@@ -123,83 +135,84 @@ impl LogFollower {
         loop {
             let report = self.handle.task(self.task).await?;
             // An attempt that goes on under a later lease is not reported again.
-            last = last.map(|last| present(&report, last));
-            let after = last.as_ref().map(|last| last.epoch);
-            let counts = |epoch| report.decided.is_none_or(|decided| epoch <= decided);
-            let later = |attempt: &&AttemptReport| after.is_none_or(|after| attempt.epoch > after);
-            let next = report.attempts.iter().filter(later).find(|attempt| counts(attempt.epoch)).cloned();
+            last = last.map(|last| current_state(&report, last));
+            let last_epoch = last.as_ref().map(|last| last.epoch);
 
-            if let Some(attempt) = next {
+            if let Some(attempt) = next_attempt(&report, last_epoch).cloned() {
                 self.reported = ReportedOutput::default();
-                last = Some(self.attempt(attempt).await?);
+                last = Some(self.follow_attempt(attempt).await?);
             } else if report.status.is_terminal() {
-                return self.end(&report, after).await;
+                return self.emit_task_end(&report, last_epoch).await;
             } else if self.stay {
-                let out = self.out.clone();
-                tokio::select! {
-                    () = out.closed() => return Err(GONE),
-                    () = news(&mut self.news, self.task) => {}
-                }
+                self.wait_for_news().await?;
             } else {
                 return Ok(());
             }
         }
     }
 
-    async fn end(&mut self, report: &TaskReport, last: Option<Epoch>) -> Result<(), DriverError> {
-        let mut truncated = self.reported.gap;
-        if report.decided.is_some() && report.decided == last {
-            truncated |= self.rest(report).await?;
+    async fn emit_task_end(&mut self, report: &TaskReport, last_epoch: Option<Epoch>) -> Result<(), DriverError> {
+        let mut truncated = self.reported.has_gap;
+        if report.decided.is_some() && report.decided == last_epoch {
+            truncated |= self.emit_stored_rest(report).await?;
         }
         self.emit(LogEvent::Ended { status: report.status, truncated }).await
     }
 
     /// Reports one attempt until it is over, or until everything so far was reported. Returns its latest state.
-    async fn attempt(&mut self, mut attempt: AttemptReport) -> Result<AttemptReport, DriverError> {
+    async fn follow_attempt(&mut self, mut attempt: AttemptReport) -> Result<AttemptReport, DriverError> {
         loop {
             let report = self.handle.task(self.task).await?;
-            attempt = present(&report, attempt);
-            self.copy(&report, &attempt).await?;
-            let over = is_over(&report, attempt.epoch);
-            let stay = self.stay && !over;
-            let all = self.read_any(&report, &attempt, stay).await?;
+            attempt = current_state(&report, attempt);
+            self.emit_new_copy(&report, &attempt).await?;
 
-            if all || !stay {
-                let now = self.handle.task(self.task).await?;
-                if present(&now, attempt.clone()).epoch != attempt.epoch {
-                    self.reported.all = false;
-                    continue;
-                }
-
-                let row = now.attempts.iter().find(|row| row.epoch == attempt.epoch);
-                let started = self.reported.attempt || row.is_some_and(|row| row.started_wall_ms.is_some());
-                let next = now.attempts.iter().any(|row| row.epoch > attempt.epoch);
-                let counts = now.decided == Some(attempt.epoch);
-                if started && next && !counts {
-                    let outcome = row.map_or_else(String::new, |row| row.outcome.clone());
-                    let (attempt, device) = (attempt.attempt, attempt.device);
-                    self.emit(LogEvent::Over { attempt, device, outcome }).await?;
-                }
-                return Ok(attempt);
+            let stay = self.stay && !is_over(&report, attempt.epoch);
+            let is_complete = self.read_any(&report, &attempt, stay).await?;
+            if stay && !is_complete {
+                self.wait_for_news().await?;
+                continue;
             }
 
-            let out = self.out.clone();
-            tokio::select! {
-                () = out.closed() => return Err(GONE),
-                () = news(&mut self.news, self.task) => {}
+            let latest = self.handle.task(self.task).await?;
+            let has_later_lease = current_state(&latest, attempt.clone()).epoch != attempt.epoch;
+            if has_later_lease {
+                self.reported.is_complete = false;
+                continue;
             }
+
+            self.emit_if_replaced(&latest, &attempt).await?;
+            return Ok(attempt);
         }
+    }
+
+    /// Reports the end of an attempt that has started, has not decided the task, and is followed by another attempt.
+    async fn emit_if_replaced(&self, report: &TaskReport, attempt: &AttemptReport) -> Result<(), DriverError> {
+        let row = report.attempts.iter().find(|row| row.epoch == attempt.epoch);
+        let has_started = self.reported.has_begun || row.is_some_and(|row| row.started_wall_ms.is_some());
+        let has_successor = report.attempts.iter().any(|row| row.epoch > attempt.epoch);
+        let is_deciding = report.decided == Some(attempt.epoch);
+        if !has_started || !has_successor || is_deciding {
+            return Ok(());
+        }
+
+        let outcome = row.map_or_else(String::new, |row| row.outcome.clone());
+        self.emit(LogEvent::Over { attempt: attempt.attempt, device: attempt.device, outcome }).await
     }
 
     /// Reads from the devices that may have the attempt's output, first from the one that runs it. Returns whether
     /// everything was reported.
-    async fn read_any(&mut self, report: &TaskReport, from: &AttemptReport, stay: bool) -> Result<bool, DriverError> {
-        if self.read_record(report, from).await? {
+    async fn read_any(
+        &mut self,
+        report: &TaskReport,
+        attempt: &AttemptReport,
+        stay: bool,
+    ) -> Result<bool, DriverError> {
+        if self.read_record(report, attempt).await? {
             return Ok(true);
         }
 
         let live = self.handle.live().clone();
-        let mut devices = vec![from.device, live.me(), from.guardian];
+        let mut devices = vec![attempt.device, live.me(), attempt.guardian];
         devices.extend(report.acceptor);
         devices.extend(self.handle.replica_set(self.task).await?);
 
@@ -208,172 +221,163 @@ impl LogFollower {
             if asked.contains(&device) {
                 continue;
             }
-
             asked.push(device);
-            let is_source = device == from.device;
+
+            let is_source = device == attempt.device;
             // While the attempt continues, its device may come back with the output that a copy lacks.
             let may_skip = is_source || !stay;
-            // A copy is only read once: asking the attempt's device again shows how it continues.
+            // A copy of the output is read only once, because only the attempt's own device has new output.
             let stay = stay && is_source;
-            let request = LiveRequest::Follow { key: (self.task, from.epoch), from: self.reported.at, stay };
-            let mut opening = pin!(timeout(ANSWER_TIME_MAX, live.open(device, request)));
+            let request = LiveRequest::Follow { key: (self.task, attempt.epoch), from: self.reported.at, stay };
 
+            let mut opening = pin!(timeout(ANSWER_TIME_MAX, live.open(device, request)));
             let opened = loop {
                 tokio::select! {
                     opened = &mut opening => break opened,
                     () = news(&mut self.news, self.task), if self.stay => {}
                 }
-                if self.read_record(&self.handle.task(self.task).await?, from).await? {
+                if self.read_record(&self.handle.task(self.task).await?, attempt).await? {
                     return Ok(true);
                 }
             };
-
             let Ok(Ok(stream)) = opened else { continue };
-            match self.read_from(stream, from, stay, may_skip).await? {
-                FollowOutcome::All => return Ok(true),
+
+            match self.read_from(stream, attempt, stay, may_skip).await? {
+                FollowOutcome::Complete => return Ok(true),
                 // Another device may have a newer copy.
-                FollowOutcome::Now if is_source => return Ok(false),
-                FollowOutcome::Now | FollowOutcome::Nothing => {}
+                FollowOutcome::CaughtUp if is_source => return Ok(false),
+                FollowOutcome::CaughtUp | FollowOutcome::Unavailable => {}
             }
         }
         Ok(false)
     }
 
-    /// Reports the rest of the output from the record, if that has all of it. A short command ends sooner than a stream
-    /// to its device opens and answers.
-    async fn read_record(&mut self, report: &TaskReport, from: &AttemptReport) -> Result<bool, DriverError> {
-        // The device of an attempt that its copy has beaten is the last one to wait for.
-        if report.attempts.iter().any(|row| row.beside == Some(from.epoch) && Some(row.epoch) == report.decided)
-            && self.stay
-            && !report.spec.as_ref().is_some_and(|spec| spec.speculative)
-        {
+    /// Reports the rest of the output from the record, if the record has all of it: a short command ends sooner than a
+    /// stream to its device opens and answers. Returns whether nothing is left to read.
+    async fn read_record(&mut self, report: &TaskReport, attempt: &AttemptReport) -> Result<bool, DriverError> {
+        // If a copy has beaten the attempt, its device is slow or offline, so the follower does not wait for its
+        // output.
+        let is_beaten_by_copy =
+            report.attempts.iter().any(|row| row.beside == Some(attempt.epoch) && Some(row.epoch) == report.decided);
+        if is_beaten_by_copy && self.stay && !report.spec.as_ref().is_some_and(|spec| spec.speculative) {
             return Ok(true);
         }
 
-        let Some(pieces) = StoredOutput::journal(&self.handle, report, from.epoch).await else { return Ok(false) };
+        let Some(pieces) = StoredOutput::journal(&self.handle, report, attempt.epoch).await else { return Ok(false) };
         for piece in pieces {
             let piece = piece.rest_from(self.reported.at);
             if !piece.bytes.is_empty() {
-                self.output(from, piece).await?;
+                self.emit_output(attempt, piece).await?;
             }
         }
 
-        self.reported.all = true;
+        self.reported.is_complete = true;
         Ok(true)
     }
 
-    /// Reads from one device; without `may_skip`, up to the first output that it lacks.
+    /// Reads from one device. Without `may_skip`, stops at the first output that the device lacks.
     async fn read_from(
         &mut self,
-        mut stream: Box<dyn PeerStream>,
-        from: &AttemptReport,
+        stream: Box<dyn PeerStream>,
+        attempt: &AttemptReport,
         stay: bool,
         may_skip: bool,
     ) -> Result<FollowOutcome, DriverError> {
-        let (emit, mut frames) = mpsc::channel(4);
+        let (frame_sender, mut frames) = mpsc::channel(4);
         // Reads in a separate task, because reading must not be cancelled in the middle of a frame.
-        let _reader = AbortOnDropHandle::new(boxed::spawn(async move {
-            while let Ok(frame) = LiveFrame::read(&mut stream).await {
-                if emit.send(frame).await.is_err() {
-                    return;
-                }
-            }
-        }));
+        let _reader = AbortOnDropHandle::new(boxed::spawn(forward_frames(stream, frame_sender)));
 
-        let out = self.out.clone();
-        let mut until = (!stay).then(|| Instant::now() + ANSWER_TIME_MAX);
+        let sender = self.sender.clone();
+        let mut deadline = (!stay).then(|| Instant::now() + ANSWER_TIME_MAX);
         loop {
-            let late = async {
-                match until {
-                    Some(until) => tokio::time::sleep_until(until).await,
-                    None => std::future::pending().await,
-                }
-            };
-
             let frame = tokio::select! {
                 biased;
                 frame = frames.recv() => frame,
-                () = out.closed() => return Err(GONE),
-                () = late => return Ok(FollowOutcome::Nothing),
+                () = sender.closed() => return Err(RECEIVER_DROPPED),
+                () = sleep_until_or_forever(deadline) => return Ok(FollowOutcome::Unavailable),
                 () = news(&mut self.news, self.task), if self.stay => {
                     let report = self.handle.task(self.task).await?;
-                    self.copy(&report, from).await?;
-                    if self.read_record(&report, from).await? {
-                        return Ok(FollowOutcome::All);
+                    self.emit_new_copy(&report, attempt).await?;
+                    if self.read_record(&report, attempt).await? {
+                        return Ok(FollowOutcome::Complete);
                     }
-                    if until.is_none() && is_over(&report, from.epoch) {
-                        until = Some(Instant::now() + LAST_OUTPUT_TIME);
+                    if deadline.is_none() && is_over(&report, attempt.epoch) {
+                        deadline = Some(Instant::now() + LAST_OUTPUT_TIME);
                     }
                     continue;
                 }
             };
+            if deadline.is_some() {
+                deadline = Some(Instant::now() + ANSWER_TIME_MAX);
+            }
 
-            until = until.map(|_| Instant::now() + ANSWER_TIME_MAX);
             match frame {
                 Some(LiveFrame::Output(piece)) if !may_skip && piece.at > self.reported.at => {
-                    return Ok(FollowOutcome::Nothing);
+                    return Ok(FollowOutcome::Unavailable);
                 }
-                Some(LiveFrame::Output(piece)) => self.output(from, piece).await?,
+                Some(LiveFrame::Output(piece)) => self.emit_output(attempt, piece).await?,
                 Some(LiveFrame::State(state)) => {
                     if self.reported.state != state && state != AttemptProgress::default() {
                         self.reported.state = state.clone();
-                        self.begin(from).await?;
+                        self.emit_attempt_start(attempt).await?;
                         self.emit(LogEvent::State(state)).await?;
                     }
                 }
                 Some(LiveFrame::End(at)) => {
-                    self.missing(at).await?;
-                    self.reported.all = true;
-                    return Ok(FollowOutcome::All);
+                    self.emit_gap(at).await?;
+                    self.reported.is_complete = true;
+                    return Ok(FollowOutcome::Complete);
                 }
-                Some(LiveFrame::Open(_)) => return Ok(FollowOutcome::Now),
-                Some(LiveFrame::Absent | LiveFrame::About(_)) | None => return Ok(FollowOutcome::Nothing),
+                Some(LiveFrame::Open(_)) => return Ok(FollowOutcome::CaughtUp),
+                Some(LiveFrame::Absent | LiveFrame::About(_)) | None => return Ok(FollowOutcome::Unavailable),
             }
         }
     }
 
-    async fn begin(&mut self, from: &AttemptReport) -> Result<(), DriverError> {
-        if std::mem::replace(&mut self.reported.attempt, true) {
+    /// Reports the beginning of the attempt, once.
+    async fn emit_attempt_start(&mut self, attempt: &AttemptReport) -> Result<(), DriverError> {
+        if std::mem::replace(&mut self.reported.has_begun, true) {
             return Ok(());
         }
-        let epoch = from.epoch;
-        let attempt = from.attempt;
-        let device = from.device;
-        self.emit(LogEvent::Attempt { epoch, attempt, device }).await
+        self.emit(LogEvent::Attempt { epoch: attempt.epoch, attempt: attempt.attempt, device: attempt.device }).await
     }
 
     /// Reports once that a copy runs beside an attempt that is still running.
-    async fn copy(&mut self, report: &TaskReport, from: &AttemptReport) -> Result<(), DriverError> {
-        let copies = report.attempts.iter().filter(|row| row.beside == Some(from.epoch) && goes_on(row));
-        let Some(copy) = copies.max_by_key(|row| row.epoch).filter(|copy| self.reported.copy < Some(copy.epoch)) else {
-            return Ok(());
-        };
-        if !self.stay || is_over(report, from.epoch) {
+    async fn emit_new_copy(&mut self, report: &TaskReport, attempt: &AttemptReport) -> Result<(), DriverError> {
+        let copies = report.attempts.iter().filter(|row| row.beside == Some(attempt.epoch) && goes_on(row));
+        let Some(copy) = copies.max_by_key(|row| row.epoch) else { return Ok(()) };
+        let is_new = self.reported.copy < Some(copy.epoch);
+        if !is_new || !self.stay || is_over(report, attempt.epoch) {
             return Ok(());
         }
+
         self.reported.copy = Some(copy.epoch);
-        self.emit(LogEvent::Copy { attempt: from.attempt, device: copy.device }).await
+        self.emit(LogEvent::Copy { attempt: attempt.attempt, device: copy.device }).await
     }
 
-    /// Reports output before `at` that is missing.
-    async fn missing(&mut self, at: u64) -> Result<(), DriverError> {
+    /// Reports a gap if the output before `at` has not all been reported.
+    async fn emit_gap(&mut self, at: u64) -> Result<(), DriverError> {
         if at <= self.reported.at {
             return Ok(());
         }
+
         let bytes = at - std::mem::replace(&mut self.reported.at, at);
-        self.reported.gap = true;
+        self.reported.has_gap = true;
         self.emit(LogEvent::Missing(bytes)).await
     }
 
-    async fn output(&mut self, from: &AttemptReport, piece: OutputChunk) -> Result<(), DriverError> {
+    async fn emit_output(&mut self, attempt: &AttemptReport, piece: OutputChunk) -> Result<(), DriverError> {
         let OutputChunk { at, stream, offset, bytes } = piece;
-        self.begin(from).await?;
+        self.emit_attempt_start(attempt).await?;
+
         if self.reported.at == 0 && at > 0 {
+            // Of the bytes before this piece, `offset` belong to its own stream, and the rest to the other one.
             let mut before = [at.saturating_sub(offset); 2];
             before[stream as usize] = offset;
-            self.beginning(from.epoch, before).await?;
+            self.emit_stored_beginning(attempt.epoch, before).await?;
         }
-        self.missing(at).await?;
+        self.emit_gap(at).await?;
+
         self.reported.at = self.reported.at.max(at.saturating_add(bytes.len() as u64));
         self.reported.streams[stream as usize] = offset.saturating_add(bytes.len() as u64);
         self.emit(LogEvent::Output { stream, offset, bytes }).await
@@ -381,58 +385,92 @@ impl LogFollower {
 
     /// Reports the beginning of an attempt's output if its journal starts later. The result has the first part of each
     /// stream; `before` is the number of bytes of each stream that the journal lacks.
-    async fn beginning(&mut self, epoch: Epoch, before: [u64; 2]) -> Result<(), DriverError> {
+    async fn emit_stored_beginning(&mut self, epoch: Epoch, before: [u64; 2]) -> Result<(), DriverError> {
         let report = self.handle.task(self.task).await?;
         if report.decided != Some(epoch) || !report.status.is_terminal() {
             return Ok(());
         }
+
         for stored in StoredOutput::of(&self.handle, &report).await.streams {
-            let lacks = usize::try_from(before[stored.stream as usize]).unwrap_or(usize::MAX);
-            let stored = if lacks > stored.bytes.len() { stored.complete(&self.handle).await } else { stored };
-            let length = lacks.min(stored.bytes.len());
+            let missing_bytes = usize::try_from(before[stored.stream as usize]).unwrap_or(usize::MAX);
+            let stored = if missing_bytes > stored.bytes.len() { stored.complete(&self.handle).await } else { stored };
+
+            let length = missing_bytes.min(stored.bytes.len());
             if length > 0 && stored.exact {
                 self.reported.at = self.reported.at.saturating_add(length as u64);
                 self.reported.streams[stored.stream as usize] = length as u64;
-                self.stored(stored.stream, &stored.bytes[..length], 0).await?;
+                self.emit_stored(stored.stream, &stored.bytes[..length], 0).await?;
             }
         }
         Ok(())
     }
 
     /// Reports output from the result that was not reported yet. Returns whether some of it is still missing.
-    async fn rest(&mut self, report: &TaskReport) -> Result<bool, DriverError> {
-        let ReportedOutput { streams: told, all, gap, .. } = self.reported;
-        let mut short = false;
+    async fn emit_stored_rest(&mut self, report: &TaskReport) -> Result<bool, DriverError> {
+        let ReportedOutput { streams: reported_bytes, is_complete, has_gap, .. } = self.reported;
+
+        let mut is_truncated = false;
         for stored in StoredOutput::of(&self.handle, report).await.streams {
-            let stored = if stored.is_cut && !all { stored.complete(&self.handle).await } else { stored };
-            short |= stored.is_cut && !all;
-            let done = usize::try_from(told[stored.stream as usize]).unwrap_or(usize::MAX);
-            if !gap && (done == 0 || stored.exact) && done < stored.bytes.len() {
-                self.stored(stored.stream, &stored.bytes, done).await?;
+            let stored = if stored.is_cut && !is_complete { stored.complete(&self.handle).await } else { stored };
+            is_truncated |= stored.is_cut && !is_complete;
+
+            let offset = usize::try_from(reported_bytes[stored.stream as usize]).unwrap_or(usize::MAX);
+            if !has_gap && (offset == 0 || stored.exact) && offset < stored.bytes.len() {
+                self.emit_stored(stored.stream, &stored.bytes, offset).await?;
             }
         }
-        Ok(short)
+        Ok(is_truncated)
     }
 
-    /// Reports stored output from `done` on.
-    async fn stored(&self, stream: OutputStream, bytes: &[u8], mut done: usize) -> Result<(), DriverError> {
-        for part in bytes[done..].chunks(PART_BYTES) {
-            self.emit(LogEvent::Output { stream, offset: done as u64, bytes: part.to_vec() }).await?;
-            done += part.len();
+    /// Reports stored output from `offset` on.
+    async fn emit_stored(&self, stream: OutputStream, bytes: &[u8], mut offset: usize) -> Result<(), DriverError> {
+        for part in bytes[offset..].chunks(PART_BYTES) {
+            self.emit(LogEvent::Output { stream, offset: offset as u64, bytes: part.to_vec() }).await?;
+            offset += part.len();
         }
         Ok(())
     }
 }
 
-/// The present state of an attempt. If it goes on under a later lease, which its device granted to itself, only that
-/// lease is listed.
-fn present(report: &TaskReport, attempt: AttemptReport) -> AttemptReport {
+/// Passes on the frames of a stream until it ends or fails, or until the receiver is dropped.
+async fn forward_frames(mut stream: Box<dyn PeerStream>, frames: mpsc::Sender<LiveFrame>) {
+    while let Ok(frame) = LiveFrame::read(&mut stream).await {
+        if frames.send(frame).await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn sleep_until_or_forever(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// The first attempt after the epoch `after`. Attempts after the one that decided the task are left out.
+fn next_attempt(report: &TaskReport, after: Option<Epoch>) -> Option<&AttemptReport> {
+    report
+        .attempts
+        .iter()
+        .filter(|attempt| after.is_none_or(|after| attempt.epoch > after))
+        .find(|attempt| report.decided.is_none_or(|decided| attempt.epoch <= decided))
+}
+
+/// The state of an attempt in a newer report. If the attempt goes on under a later lease, the report lists only that
+/// lease.
+fn current_state(report: &TaskReport, attempt: AttemptReport) -> AttemptReport {
     let listed = report.attempts.iter().find(|row| row.epoch == attempt.epoch);
-    let goes_on = |row: &&AttemptReport| {
-        let same = (row.device, row.guardian, row.attempt) == (attempt.device, attempt.device, attempt.attempt);
-        same && row.epoch > attempt.epoch && row.beside.is_none()
-    };
-    listed.or_else(|| report.attempts.iter().find(goes_on)).cloned().unwrap_or(attempt)
+    listed.or_else(|| report.attempts.iter().find(|row| is_continuation(row, &attempt))).cloned().unwrap_or(attempt)
+}
+
+/// Whether `row` is a later lease for the same attempt, which the attempt's device has granted to itself.
+fn is_continuation(row: &AttemptReport, attempt: &AttemptReport) -> bool {
+    row.device == attempt.device
+        && row.guardian == attempt.device
+        && row.attempt == attempt.attempt
+        && row.epoch > attempt.epoch
+        && row.beside.is_none()
 }
 
 fn goes_on(row: &AttemptReport) -> bool {

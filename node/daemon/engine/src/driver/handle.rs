@@ -42,7 +42,7 @@ pub struct NodeHandle {
     schedule_signals: Arc<ScheduleSignals>,
 }
 
-/// The way to the driver, which stops when no strong sender is left.
+/// The sender of requests to the driver. The driver stops when no strong sender is left.
 #[derive(Clone, Debug)]
 enum RequestSender {
     Strong(mpsc::Sender<DriverRequest>),
@@ -80,17 +80,16 @@ impl NodeHandle {
             registrar: subsystems.registrar.clone(),
             policy: subsystems.policy.clone(),
         };
-
-        subsystems
-            .checkpoints
-            .on_trouble(cluster.clone().listener(subsystems.notify.notifier.clone(), subsystems.name.clone()));
+        let listener = cluster.clone().listener(subsystems.notify.notifier.clone(), subsystems.name.clone());
+        subsystems.checkpoints.on_trouble(listener);
         subsystems.checkpoints.set_cluster(Box::new(cluster));
 
         let registrar = subsystems.registrar.clone();
         subsystems.blobs.set_roles(move || registrar.guest_test());
         let view = driver.core.view();
-        let telemetry = &driver.telemetry;
         subsystems.blobs.set_driver(view.me(), move |tasks, device| weak.share(tasks, device));
+
+        let telemetry = &driver.telemetry;
         Self {
             requests: RequestSender::Strong(requests),
             news: telemetry.news().clone(),
@@ -107,7 +106,7 @@ impl NodeHandle {
         Self { requests: RequestSender::Weak(self.requests.downgrade()), ..self.clone() }
     }
 
-    /// The link to this node's schedule runner.
+    /// Signals for this node's schedule runner.
     pub(crate) const fn schedule_signals(&self) -> &Arc<ScheduleSignals> {
         &self.schedule_signals
     }
@@ -138,12 +137,12 @@ impl NodeHandle {
         &self.subsystems.commands
     }
 
-    /// Carries the connections of services.
+    /// Forwards the connections of services.
     pub(crate) const fn forwarder(&self) -> &rc_node_serve::ServiceForwarder {
         &self.subsystems.forwarder
     }
 
-    /// The work on the software that tasks name.
+    /// Provides the software that tasks name.
     pub(crate) fn software(&self) -> &SoftwareProvisioner {
         &self.subsystems.software
     }
@@ -153,7 +152,7 @@ impl NodeHandle {
         &self.subsystems.secrets
     }
 
-    /// Raises and ends troubles, and keeps the targets that are told of them.
+    /// Raises and clears alerts, and keeps the targets that are notified of them.
     #[doc(hidden)]
     pub const fn notifier(&self) -> &Notifier {
         &self.subsystems.notify.notifier
@@ -182,7 +181,7 @@ impl NodeHandle {
         &self.subsystems.invitations
     }
 
-    /// Signs who belongs to the cluster.
+    /// Signs the statements about the cluster's membership.
     #[must_use]
     pub const fn registrar(&self) -> &MembershipRegistrar {
         &self.subsystems.registrar
@@ -229,6 +228,7 @@ impl NodeHandle {
         self.news.subscribe()
     }
 
+    /// Sends a request to the driver, and waits for its answer.
     pub(crate) async fn ask<T>(&self, request: impl FnOnce(ReplySender<T>) -> DriverRequest) -> Result<T, DriverError> {
         let (answer, answered) = oneshot::channel();
         self.requests.send(request(answer)).await?;
@@ -240,10 +240,10 @@ impl NodeHandle {
         &self,
         query: impl FnOnce(&mut Driver) -> T + Send + 'static,
     ) -> Result<T, DriverError> {
-        self.call(move |driver, to| answer(to, Ok(query(driver)))).await
+        self.call(move |driver, reply| answer(reply, Ok(query(driver)))).await
     }
 
-    /// Runs a closure in the driver that answers by itself, perhaps later.
+    /// Runs a closure in the driver. The closure sends the answer itself, and may do so later.
     pub(super) async fn call<T: Send + 'static>(
         &self,
         call: impl FnOnce(&mut Driver, ReplySender<T>) + Send + 'static,

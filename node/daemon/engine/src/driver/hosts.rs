@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::RwLock;
 
-/// Most addresses stored; later ones are ignored. A home network has a few dozen.
+/// Limit on the stored addresses; further ones are ignored. A home network has a few dozen.
 const HOSTS_MAX: usize = 4096;
 
 /// Addresses of members. They are kept until the node stops, because a member that left may come back.
@@ -35,7 +35,7 @@ fn ip(address: &Multiaddr) -> Option<IpAddr> {
     let mut parts = text.split('/').skip(1);
     let family = parts.next()?;
     let value = parts.next()?;
-    matches!(family, "ip4" | "ip6").then(|| value.parse().ok())?
+    if matches!(family, "ip4" | "ip6") { value.parse().ok() } else { None }
 }
 
 #[cfg(test)]

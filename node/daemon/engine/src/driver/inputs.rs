@@ -14,6 +14,7 @@ use rc_node_base::network::device_id;
 use rc_node_model::capabilities::COMPRESSION_CAPABILITY;
 use rc_node_runner::executor::ExecutorEvent;
 use rc_node_store::storage;
+use rc_p2p::{Multiaddr, NetworkEvent, PeerId};
 use rc_scheduler::{Blocked, Capacity, DeviceId, PeerMessage, SchedulerInput, TaskId, wire};
 
 impl Driver {
@@ -62,6 +63,7 @@ impl Driver {
 
     pub(super) fn handle_capacity(&mut self, update: CapacityUpdate) {
         let CapacityUpdate { capacity, own_cpu_ppm, gives_up, grants } = update;
+
         if let Some(change) = grants {
             self.attempts.regrant(change.registry, &change.withdrawn, self.core.view(), self.capacity.current());
             self.capacity.allow_for_all(&change.allowed);
@@ -75,20 +77,21 @@ impl Driver {
         }
 
         if gives_up && self.capacity.is_resting() && self.membership.why_draining().is_none() {
-            // The scheduler has suspended the commands, and is stopping all else.
+            // The scheduler has suspended the commands, and is stopping all other attempts.
             self.attempts.hurry_replicas(self.core.view());
         } else if gives_up {
             self.reclaim();
         }
     }
 
-    /// Gives all attempts back.
+    /// Gives all attempts back to the cluster, because the device is reclaimed or the node stops.
     fn reclaim(&mut self) {
         self.feed(SchedulerInput::Reclaim);
         self.attempts.hurry_replicas(self.core.view());
     }
 
-    /// Tells the scheduler a capacity, without the work that the state of the node rules out.
+    /// Gives the scheduler a new capacity. Removes the withdrawn task types from it, and all work if the node stops or
+    /// drains.
     pub(crate) fn update_capacity(&mut self, mut capacity: Capacity) {
         if self.shutdown.has_begun() {
             capacity.stops();
@@ -97,6 +100,7 @@ impl Driver {
         } else if self.shutdown.restart_drains > 0 {
             capacity.stops();
         }
+
         self.capacity.remove_withdrawn(&mut capacity);
         self.publish(capacity);
     }
@@ -107,25 +111,9 @@ impl Driver {
         self.tasks.services.device_changed();
     }
 
-    pub(super) fn handle_network(&mut self, event: rc_p2p::NetworkEvent) {
-        use rc_p2p::NetworkEvent;
+    pub(super) fn handle_network(&mut self, event: NetworkEvent) {
         match event {
-            NetworkEvent::Up { peer, address } => {
-                tracing::info!(%peer, %address, "connected");
-                // Must come before any message from that member is handled.
-                if self.capacity.withdraw_local_types() {
-                    self.update_capacity(self.capacity.current().clone());
-                }
-
-                let device = self.links.up(peer, address, &mut self.disk);
-                self.attempts.blobs().peer_up(device);
-                self.note_compression(device);
-                self.attempts.secrets().peer_up();
-                self.membership.greet(peer);
-                self.checkup.peer_up(peer);
-                self.tasks.peer_up();
-                self.feed(SchedulerInput::PeerUp(device));
-            }
+            NetworkEvent::Up { peer, address } => self.handle_link_up(peer, address),
             NetworkEvent::Down { peer } => {
                 tracing::info!(%peer, "disconnected");
                 let device = self.links.down(&peer);
@@ -137,18 +125,7 @@ impl Driver {
                 self.feed(SchedulerInput::PeerRefused(device_id(&peer)));
             }
             NetworkEvent::Unreachable { peer } => tracing::debug!(%peer, "cannot reach this device"),
-            NetworkEvent::Frame { from, bytes } => {
-                let Some(message) = self.links.decode_message(from, &bytes) else { return };
-                let about = match &message {
-                    PeerMessage::Record(record) => Some(record.device),
-                    _ => None,
-                };
-                let input = SchedulerInput::Message { from: device_id(&from), message };
-                match about {
-                    Some(device) => self.handle_record(device, input),
-                    None => self.feed(input),
-                }
-            }
+            NetworkEvent::Frame { from, bytes } => self.handle_peer_frame(from, &bytes),
             NetworkEvent::Gossip { via, bytes } => {
                 if let Some(record) = self.links.decode_record(via, &bytes) {
                     self.handle_record(record.device, SchedulerInput::Device(Box::new(record)));
@@ -167,16 +144,42 @@ impl Driver {
         }
     }
 
+    fn handle_link_up(&mut self, peer: PeerId, address: Multiaddr) {
+        tracing::info!(%peer, %address, "connected");
+        // The task types must be withdrawn before any message from this member is handled.
+        if self.capacity.withdraw_local_types() {
+            self.update_capacity(self.capacity.current().clone());
+        }
+
+        let device = self.links.up(peer, address, &mut self.disk);
+        self.attempts.blobs().peer_up(device);
+        self.note_compression(device);
+        self.attempts.secrets().peer_up();
+        self.membership.greet(peer);
+        self.checkup.peer_up(peer);
+        self.tasks.peer_up();
+        self.feed(SchedulerInput::PeerUp(device));
+    }
+
+    fn handle_peer_frame(&mut self, from: PeerId, bytes: &[u8]) {
+        let Some(message) = self.links.decode_message(from, bytes) else { return };
+        let from = device_id(&from);
+
+        match &message {
+            PeerMessage::Record(record) => self.handle_record(record.device, SchedulerInput::Message { from, message }),
+            _ => self.feed(SchedulerInput::Message { from, message }),
+        }
+    }
+
     /// Handles a device record from another device. Its lasting parts are saved, so that they are known after a restart
     /// even if that device is offline.
     pub(crate) fn handle_record(&mut self, device: DeviceId, input: SchedulerInput) {
-        let lasting =
-            |driver: &Self| driver.core.view().device(device).map(|record| device_records::lasting(&record.capacity));
-        let before = lasting(self);
+        let before = self.lasting_capacity_of(device);
         self.feed(input);
         self.tasks.services.device_changed();
         self.telemetry.device_named(device, self.core.view());
-        if lasting(self) != before
+
+        if self.lasting_capacity_of(device) != before
             && let Some(record) = self.core.view().device(device)
         {
             self.disk.put_cell(&format!("{DEVICE_CELL}{device}"), &wire::encode_record(record));
@@ -184,24 +187,32 @@ impl Driver {
         }
     }
 
+    fn lasting_capacity_of(&self, device: DeviceId) -> Option<Capacity> {
+        self.core.view().device(device).map(|record| device_records::lasting(&record.capacity))
+    }
+
+    /// Tells the blob store whether a device supports compressed transfers.
     fn note_compression(&self, device: DeviceId) {
         let record = self.core.view().device(device);
         let compresses = record.is_some_and(|record| record.capacity.permissions.contains(COMPRESSION_CAPABILITY));
         self.attempts.blobs().set_compresses(device, compresses);
     }
 
-    /// Handles new statements: the network has already closed the connections to devices that are out.
+    /// Handles new membership statements. The network has already closed the connections to the devices that are no
+    /// longer members.
     pub(super) fn statements_changed(&mut self) {
         let client = self.links.client();
         let events = self.telemetry.events();
         let Some(belongs) = self.membership.save_statements(client, &mut self.disk, events, self.core.view()) else {
             return;
         };
+
         self.tasks.revoked.set_cutoffs(self.membership.cutoffs(self.core.view().me()), self.core.view());
         self.feed(SchedulerInput::Belongs(belongs));
         // The capacity depends on the role.
         self.feed(self.capacity.input(self.core.view()));
         self.attempts.blobs().set_departed(super::blob_replicas::departed(self.core.view()));
+
         if let Some(capacity) = self.membership.judge_itself(&self.links.client().me(), self.capacity.current()) {
             let gives_up = self.membership.why_draining().is_some();
             self.handle_capacity(CapacityUpdate { capacity, own_cpu_ppm: None, gives_up, grants: None });
@@ -211,11 +222,12 @@ impl Driver {
     /// Accepts nothing new and stops running attempts. The loop continues until they have ended.
     pub(super) fn begin_stop(&mut self, caller: Option<ReplySender<()>>) {
         let view = self.core.view();
-        let saves = |spec| has_checkpoints(spec) || rc_scheduler::service::is_replica(spec);
-        let is_saving = self.attempts.tasks().any(|task| view.spec(task).is_some_and(saves));
+        let saves_state = |spec| has_checkpoints(spec) || rc_scheduler::service::is_replica(spec);
+        let is_saving = self.attempts.tasks().any(|task| view.spec(task).is_some_and(saves_state));
         if !self.shutdown.begin(caller, is_saving) {
             return;
         }
+
         self.capacity.stop();
         self.feed(self.capacity.input(self.core.view()));
         // Running and waiting tasks are given back, so that other devices can continue them while this one is still

@@ -1,7 +1,7 @@
 //! Checks whether this device can reach the Internet: only while some task of the cluster requires it, and rarely.
 //!
-//! An existing route proves nothing, so a permanent address is dialled: a TCP handshake without any data. The owner
-//! decides which addresses are used, or none. The result is valid for a while; after that it is unknown again.
+//! An existing route proves nothing, so the check makes a TCP handshake with a stable address, and sends no data. The
+//! owner decides which addresses are used, or none. The result is valid for a while; after that it is unknown again.
 
 use rc_scheduler::{MonoTime, TimeSpan};
 use std::net::SocketAddr;
@@ -23,27 +23,35 @@ const DIAL_TIME_MAX: Duration = Duration::from_secs(4);
 pub(crate) struct InternetProbe {
     targets: Vec<SocketAddr>,
     running: Option<JoinHandle<bool>>,
-    known: Option<(bool, MonoTime)>,
-    next: MonoTime,
+    last_result: Option<ProbeResult>,
+    next_check: MonoTime,
+    /// The pause after the next failure.
     pause: TimeSpan,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct ProbeResult {
+    reached: bool,
+    valid_until: MonoTime,
 }
 
 impl InternetProbe {
     /// Dials these addresses one after the other until one answers. Without addresses, the result is always unknown.
     pub(crate) const fn new(targets: Vec<SocketAddr>) -> Self {
-        Self { targets, running: None, known: None, next: MonoTime(0), pause: PAUSE_MIN }
+        Self { targets, running: None, last_result: None, next_check: MonoTime(0), pause: PAUSE_MIN }
     }
 
     /// Starts a check if one is wanted and due. `route` is what the system reports about the default route.
     pub(crate) fn check(&mut self, wanted: bool, route: Option<bool>, now: MonoTime) {
         if route == Some(false) {
             // The device may connect to another network next.
-            self.known = None;
-            self.next = now;
+            self.last_result = None;
+            self.next_check = now;
             self.pause = PAUSE_MIN;
             return;
         }
-        if wanted && self.running.is_none() && now >= self.next && !self.targets.is_empty() {
+
+        if wanted && self.running.is_none() && now >= self.next_check && !self.targets.is_empty() {
             self.running = Some(tokio::spawn(dial(self.targets.clone())));
         }
     }
@@ -60,12 +68,12 @@ impl InternetProbe {
     /// Stores the result.
     pub(crate) fn record(&mut self, reached: bool, now: MonoTime) {
         self.running = None;
-        self.known = Some((reached, now + VALID_TIME));
+        self.last_result = Some(ProbeResult { reached, valid_until: now + VALID_TIME });
         if reached {
-            self.next = now + VALID_TIME;
+            self.next_check = now + VALID_TIME;
             self.pause = PAUSE_MIN;
         } else {
-            self.next = now + self.pause;
+            self.next_check = now + self.pause;
             self.pause = TimeSpan(self.pause.0 * 2).min(PAUSE_MAX);
         }
     }
@@ -75,7 +83,7 @@ impl InternetProbe {
         if route == Some(false) {
             return route;
         }
-        self.known.filter(|(_, until)| now < *until).map(|(reached, _)| reached)
+        self.last_result.filter(|result| now < result.valid_until).map(|result| result.reached)
     }
 }
 
@@ -87,6 +95,7 @@ impl Drop for InternetProbe {
     }
 }
 
+/// Returns whether any of the addresses accepts a connection.
 async fn dial(targets: Vec<SocketAddr>) -> bool {
     for target in targets {
         match tokio::time::timeout(DIAL_TIME_MAX, TcpStream::connect(target)).await {

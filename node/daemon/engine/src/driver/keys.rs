@@ -1,11 +1,10 @@
-//! The layout of facts and members in the log: exact, short keys, so that a fact can be replaced and removed by its
-//! key.
+//! The layout of facts and members in the log. Each fact has a short, unique key, by which it can be replaced and
+//! removed.
 
 use ciborium::de::Error as CborError;
-use rc_scheduler::{ClusterMember, DeviceId, Fact, TaskId, Tombstone, wire};
-
 use rc_node_device::identity::MEMBER_CELL;
 use rc_node_store::storage::TaskRecord;
+use rc_scheduler::{ClusterMember, DeviceId, Fact, TaskId, Tombstone, wire};
 
 /// Appends the value of a fact: the wire number of its kind, then its body.
 pub(super) fn write_value(fact: &Fact, out: &mut Vec<u8>) {
@@ -21,28 +20,32 @@ fn decode_fact(value: &[u8]) -> Result<Fact, wire::WireError> {
 }
 
 /// The sub key of a tombstone, which replaces all facts.
-const TOMB_KEY: [u8; 1] = [10];
+const TOMBSTONE_KEY: [u8; 1] = [10];
 /// Bytes after the value of a `Committed` fact: the device's running time in seconds when it was written.
 const ENDED_BYTES: usize = 4;
 
-/// Appends the value of a fact that commits a task's end, with the time of that.
+/// Appends the value of a fact that commits a task's end, followed by the time of the commit.
 pub(super) fn write_ended(fact: &Fact, ended_s: u32, out: &mut Vec<u8>) {
     write_value(fact, out);
     out.extend_from_slice(&ended_s.to_be_bytes());
 }
 
-/// The time when the end was committed, if the value has it; earlier versions did not store it.
+/// The time when the end was committed, if the value has it. Values written by earlier versions have none.
 fn ended_of(fact: &Fact, value: &[u8]) -> Option<u32> {
-    matches!(fact, Fact::Committed(_)).then_some(())?;
-    let mut own = Vec::new();
-    write_value(fact, &mut own);
-    let stamp = value.get(own.len()..)?;
+    if !matches!(fact, Fact::Committed(_)) {
+        return None;
+    }
+
+    // The time follows the fact, whose length is found by encoding it again.
+    let mut encoded = Vec::new();
+    write_value(fact, &mut encoded);
+    let stamp = value.get(encoded.len()..)?;
     Some(u32::from_be_bytes(<[u8; ENDED_BYTES]>::try_from(stamp).ok()?))
 }
 
 /// The key and value of a tombstone.
 pub(super) fn tombstone_entry(tombstone: &Tombstone) -> (&'static [u8], Vec<u8>) {
-    (&TOMB_KEY, to_cbor(&(tombstone.hash, tombstone.ended_s, &tombstone.numbers)))
+    (&TOMBSTONE_KEY, to_cbor(&(tombstone.hash, tombstone.ended_s, &tombstone.numbers)))
 }
 
 /// The stored entries of a task.
@@ -62,29 +65,30 @@ pub(crate) fn decode_record(record: TaskRecord) -> StoredEntries {
         tracing::error!(%task, %damage, "part of a task's record is damaged");
     }
 
-    let mut kept = StoredEntries { facts: Vec::with_capacity(record.entries.len()), ..StoredEntries::default() };
+    let mut stored = StoredEntries { facts: Vec::with_capacity(record.entries.len()), ..StoredEntries::default() };
     for (key, value) in record.entries {
-        if key == TOMB_KEY {
+        if key == TOMBSTONE_KEY {
             match ciborium::from_reader(value.as_slice()) {
-                Ok((hash, ended_s, numbers)) => kept.tombstone = Some(Tombstone { hash, ended_s, numbers }),
+                Ok((hash, ended_s, numbers)) => stored.tombstone = Some(Tombstone { hash, ended_s, numbers }),
                 Err(error) => tracing::error!(%task, %error, "cannot read the tombstone of a task"),
             }
             continue;
         }
+
         match decode_fact(&value) {
             Ok(fact) => {
-                kept.ended = [kept.ended, ended_of(&fact, &value)].into_iter().flatten().min();
-                kept.facts.push(fact);
+                stored.ended = [stored.ended, ended_of(&fact, &value)].into_iter().flatten().min();
+                stored.facts.push(fact);
             }
             Err(error) => tracing::error!(%task, key = %key.escape_ascii(), %error, "cannot read a fact of a task"),
         }
     }
-    kept
+    stored
 }
 
 /// Prefix of the cells with the purged task numbers of each acceptor.
 pub(crate) const PURGED_CELL: &str = "graves/";
-/// Cell: the device's total running time, and the series of its task numbers.
+/// The cell with the device's total running time and the series of its task numbers.
 pub(crate) const CLOCK_CELL: &str = "clock";
 
 /// Name and value of the cell with an acceptor's purged task numbers.

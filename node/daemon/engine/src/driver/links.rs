@@ -1,5 +1,5 @@
-//! The driver's side of the network: sends the scheduler's messages, decodes those of other devices, and saves
-//! addresses and ports for the next start.
+//! The driver's side of the network: sends the scheduler's messages, decodes the messages of other devices, and
+//! saves addresses and ports for the next start.
 
 use super::disk::DiskWriter;
 use super::peers::PeerDirectory;
@@ -90,7 +90,7 @@ impl PeerLinks {
         }
     }
 
-    /// Connects to a device through another one that hears it.
+    /// Connects to a device through the device `by`, which can reach it.
     pub(super) fn connect_through(&self, device: DeviceId, by: DeviceId) {
         if let Some(via) = self.peers.name(by) {
             tracing::info!(%device, through = %by, "cannot reach this device; connecting through another one");
@@ -100,7 +100,7 @@ impl PeerLinks {
         }
     }
 
-    /// A connection is up.
+    /// Handles a new connection, and returns the device at its other end.
     pub(super) fn up(&mut self, peer: PeerId, address: Multiaddr, disk: &mut DiskWriter) -> DeviceId {
         if std::mem::take(&mut self.has_seeds) {
             disk.delete_cell(SEEDS_CELL);
@@ -111,27 +111,33 @@ impl PeerLinks {
         self.peers.up(peer, address)
     }
 
-    /// A connection is down.
+    /// Handles a closed connection, and returns the device at its other end.
     pub(super) fn down(&mut self, peer: &PeerId) -> DeviceId {
         self.peers.down(peer)
     }
 
     /// Decodes a frame; an invalid one is counted.
     pub(super) fn decode_message(&mut self, from: PeerId, bytes: &[u8]) -> Option<PeerMessage> {
-        let invalid = |error: &wire::WireError| {
-            self.bad_messages += 1;
-            tracing::debug!(peer = %from, %error, "ignored an invalid message");
-        };
-        wire::decode(bytes).inspect_err(invalid).ok()
+        match wire::decode(bytes) {
+            Ok(message) => Some(message),
+            Err(error) => {
+                self.bad_messages += 1;
+                tracing::debug!(peer = %from, %error, "ignored an invalid message");
+                None
+            }
+        }
     }
 
     /// Decodes gossip; an invalid record is counted.
     pub(super) fn decode_record(&mut self, via: PeerId, bytes: &[u8]) -> Option<DeviceRecord> {
-        let invalid = |error: &wire::WireError| {
-            self.bad_messages += 1;
-            tracing::debug!(%via, %error, "ignored an invalid device record");
-        };
-        wire::decode_record(bytes).inspect_err(invalid).ok()
+        match wire::decode_record(bytes) {
+            Ok(record) => Some(record),
+            Err(error) => {
+                self.bad_messages += 1;
+                tracing::debug!(%via, %error, "ignored an invalid device record");
+                None
+            }
+        }
     }
 
     /// Saves the addresses and the version of a peer, if they have changed.
@@ -142,7 +148,7 @@ impl PeerLinks {
         }
     }
 
-    /// A listener has opened.
+    /// Adds the address of a new listener, and saves its port.
     pub(super) fn listener_opened(&mut self, address: Multiaddr, disk: &mut DiskWriter) {
         tracing::info!(%address, "listening");
         if let Some(value) = self.ports.learn(&address) {
@@ -155,7 +161,7 @@ impl PeerLinks {
         });
     }
 
-    /// A listener has failed or closed.
+    /// Removes the address of a listener that has failed or closed.
     pub(super) fn listener_closed(&self, address: &Multiaddr, reason: &str) {
         tracing::warn!(%address, reason, "cannot listen on this address");
         self.listening.send_modify(|list| list.retain(|other| other != address));

@@ -27,8 +27,7 @@ use rc_node_runner::live::{FOLLOWER_WAIT_MAX, LiveFeeds};
 use rc_node_runner::warm_state::WarmState;
 use rc_node_serve::CONNECTIONS_GRACE;
 use rc_node_store::blobs::{BlobRepository, BodyBlobs};
-use rc_scheduler::service::is_beside;
-use rc_scheduler::service::is_replica;
+use rc_scheduler::service::{is_beside, is_replica};
 use rc_scheduler::suspension::SuspensionCause;
 use rc_scheduler::{
     AttemptEvent, AttemptOutcome, BlobRef, Capacity, DeviceFault, Epoch, ErrorClass, Fact, MonoTime, NewTask,
@@ -41,8 +40,8 @@ use std::time::Duration;
 
 /// Time between asking an attempt to stop and killing it.
 const STOP_GRACE: Duration = Duration::from_secs(2);
-/// The most that a replica gets if the owner needs the device, or its node stops.
-const NEEDED_STOP_MAX: Duration = Duration::from_secs(60);
+/// Limit on the time that a replica gets to stop if the device is reclaimed, or its node stops.
+const URGENT_STOP_GRACE_MAX: Duration = Duration::from_secs(60);
 
 /// Runs attempts, and moves their data before and after.
 pub(crate) struct LocalAttempts {
@@ -50,7 +49,7 @@ pub(crate) struct LocalAttempts {
     staging: BlobStaging,
     live: LiveFeeds,
     warm: WarmState,
-    /// The start times of the attempts whose ends the scheduler has not been told.
+    /// The start times of the attempts whose ends have not been reported to the scheduler.
     started_at: HashMap<(TaskId, Epoch), MonoTime>,
     /// How long these attempts have waited for their files, in milliseconds.
     fetch_ms: HashMap<(TaskId, Epoch), u64>,
@@ -122,15 +121,15 @@ impl LocalAttempts {
         std::mem::take(&mut self.has_started)
     }
 
-    /// The attempts that have become worth a notice since the last call.
+    /// The attempts that have become [long runs](super::long_runs) since the last call.
     pub(super) fn take_long_runs(&mut self, now: MonoTime) -> Vec<(TaskId, Epoch)> {
         self.long_runs.take(now, |task, epoch| {
             self.started_at.contains_key(&(task, epoch)).then(|| self.suspensions.total(task, epoch, now))
         })
     }
 
-    /// Marks tasks as free of side effects if their handler on this device says so. Not those with a key: the same
-    /// request must be the same task on every device.
+    /// Marks tasks as free of side effects if their handler on this device says so. Tasks with a key stay as they
+    /// are, because the same request must be the same task on every device.
     pub(super) fn ask_handlers(&self, tasks: &mut [NewTask]) {
         for spec in tasks.iter_mut().map(|task| &mut task.spec) {
             if spec.side_effects && spec.idempotency_key.is_none() {
@@ -154,21 +153,18 @@ impl LocalAttempts {
         self.has_started = true;
 
         if self.staging.needs_fetch(&start) {
-            let is_other = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.epoch != start.epoch);
-            let is_first = view.record(start.task).is_none_or(|record| !record.facts().any(is_other));
-            let job = crate::downloads::url_data::job_start(&start, view);
+            let is_other_lease = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.epoch != start.epoch);
+            let is_first = view.record(start.task).is_none_or(|record| !record.facts().any(is_other_lease));
+            let job = url_data::job_start(&start, view);
             let guest = attempt_settings::guest_of(start.task, view);
             self.staging.fetch(start, is_first, is_before_0_3, job, guest);
         } else {
-            self.execute(
-                StagedAttempt { payload: start.payload.to_vec(), start, later: None, is_before_0_3 },
-                view,
-                capacity,
-            );
+            let payload = start.payload.to_vec();
+            self.execute(StagedAttempt { start, payload, later: None, is_before_0_3 }, view, capacity);
         }
     }
 
-    /// Lets the data of waiting leases travel.
+    /// Fetches the data of the leases that wait for a slot.
     pub(super) fn fetch_ahead(&mut self, view: SchedulerView<'_>) {
         self.ahead.follow(view, self.staging.blobs());
     }
@@ -186,38 +182,25 @@ impl LocalAttempts {
         }
     }
 
-    /// Checks the owner's permissions once more right before the task runs, because they may have changed since it was
-    /// placed or while its data was being fetched.
+    /// Passes an attempt to the executor, or fails it if it must not start.
     fn execute(&mut self, attempt: StagedAttempt, view: SchedulerView<'_>, capacity: &Capacity) {
         let StagedAttempt { start, payload, later, is_before_0_3 } = attempt;
         let StartAttempt { task, epoch, .. } = start;
 
-        if overdue::is_over(&start.spec, clock::now().wall_ms) {
-            let outcome = failed(ErrorClass::Timeout, "not started: the time for it was over".to_owned());
-            self.staging.end(task, epoch, outcome.with_own_limit());
+        if let Some(outcome) = refusal_before_start(&start, &payload, view, capacity) {
+            self.staging.end(task, epoch, outcome);
             return;
-        }
-        if let Some(unmet) = rc_scheduler::refusal(&start.spec, capacity) {
-            tracing::warn!(%task, %epoch, trace_id = %trace_id(view, task), %unmet, "not started");
-            let outcome = failed(ErrorClass::Preempted, format!("not started: {unmet}"));
-            self.staging.end(task, epoch, outcome.with_device_fault(DeviceFault::Unable));
-            return;
-        }
-
-        // Any other task would evade the owner's number of slots.
-        if is_beside(&start.spec) && !required(&start.spec.task_type, &payload).contains(&BESIDE_CAPABILITY) {
-            let why = "only a command beside a replica may require the permission `beside`".to_owned();
-            return self.staging.end(task, epoch, failed(ErrorClass::PermissionDenied, why));
         }
 
         let mut assignment = attempts::assignment(&start, payload);
         assignment.env = super::attempt_variables::variables(&start, assignment.sandbox.cpu_percent, capacity, view);
-        let mut settings = attempt_settings::of((&start, &assignment.payload), is_before_0_3, capacity, view);
+        let mut settings = attempt_settings::of(&start, &assignment.payload, is_before_0_3, capacity, view);
         settings.cpu_demand = self.staging.cpu_reporter(task);
         let settings = Arc::new(settings);
+
         // A follower that never comes must not use up the attempt's time.
-        let patience = is_followed(&start.spec).then(|| FOLLOWER_WAIT_MAX.min(assignment.timeout / 4));
-        assignment.listener = AttemptListener(Some(self.live.begin(task, epoch, patience)));
+        let follower_wait = is_followed(&start.spec).then(|| FOLLOWER_WAIT_MAX.min(assignment.timeout / 4));
+        assignment.listener = AttemptListener(Some(self.live.begin(task, epoch, follower_wait)));
         if let Some(later) = later {
             self.live.continue_as(task, epoch, later);
         }
@@ -232,13 +215,7 @@ impl LocalAttempts {
     pub(super) fn stop(&mut self, task: TaskId, epoch: Epoch, why: StopReason, view: SchedulerView<'_>) {
         tracing::debug!(%task, %epoch, trace_id = %trace_id(view, task), ?why, "stopping");
         if !self.staging.stop(task, epoch, why) {
-            let grace = match view.spec(task) {
-                spec if !spec.is_some_and(is_replica) => STOP_GRACE,
-                _ if why == StopReason::Cancelled => CONNECTIONS_GRACE + stop_time(view, task),
-                _ if why == StopReason::Drained => stop_time(view, task),
-                _ => stop_time(view, task).min(NEEDED_STOP_MAX),
-            };
-            self.executor.stop(&task.to_string(), epoch.0, attempts::stop_reason(why), grace);
+            self.executor.stop(&task.to_string(), epoch.0, attempts::stop_reason(why), stop_grace(view, task, why));
         }
     }
 
@@ -263,22 +240,24 @@ impl LocalAttempts {
         }
     }
 
-    /// Shortens the time of replicas that still serve their last connections, because the device is needed.
+    /// Shortens the grace period of the replicas that still serve their last connections, because the device is
+    /// reclaimed.
     pub(super) fn hurry_replicas(&self, view: SchedulerView<'_>) {
         for (task, epoch) in self.started_at.keys().filter(|(task, _)| view.spec(*task).is_some_and(is_replica)) {
-            let grace = stop_time(view, *task).min(NEEDED_STOP_MAX);
+            let grace = replica_stop_timeout(view, *task).min(URGENT_STOP_GRACE_MAX);
             self.executor.stop(&task.to_string(), epoch.0, executor::AttemptStopReason::Preempted, grace);
         }
     }
 
-    /// Suspends an attempt. One that cannot be suspended is stopped, unless it only lends its slot: its command is then
-    /// suspended as soon as it has started.
+    /// Suspends an attempt. An attempt that cannot be suspended is stopped, unless it only lends its slot. In that
+    /// case, its command is suspended as soon as it has started.
     pub(super) fn suspend(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>) {
         // The same input may have ended the suspension.
         let Some(cause) = view.suspension_cause(task) else {
             self.executor.suspend(&task.to_string(), epoch.0, true);
             return;
         };
+
         let trace_id = trace_id(view, task);
         let why = why_suspended(cause, &view.own().capacity);
         if cause == SuspensionCause::Isolation {
@@ -321,19 +300,18 @@ impl LocalAttempts {
         }
     }
 
-    /// Handles an event of the executor, and returns what the scheduler must be told now.
+    /// Handles an event of the executor, and returns the input for the scheduler, if one is due now.
     pub(super) fn handle_executor(&mut self, event: ExecutorEvent, view: SchedulerView<'_>) -> Option<SchedulerInput> {
-        let named = |task: &str, epoch| task.parse::<TaskId>().ok().map(|task| (task, Epoch(epoch)));
         match event {
             ExecutorEvent::Started { task, epoch } => {
-                let (task, epoch) = named(&task, epoch)?;
+                let (task, epoch) = parse_attempt_key(&task, epoch)?;
                 let now = clock::now().mono;
                 self.started_at.insert((task, epoch), now);
                 self.long_runs.began(task, epoch, view.spec(task), now);
                 Some(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Started })
             }
             ExecutorEvent::Progress { task, epoch, percent, text } => {
-                let (task, epoch) = named(&task, epoch)?;
+                let (task, epoch) = parse_attempt_key(&task, epoch)?;
                 Some(SchedulerInput::Attempt {
                     task,
                     epoch,
@@ -341,10 +319,10 @@ impl LocalAttempts {
                 })
             }
             ExecutorEvent::Finished { task, epoch, outcome } => {
-                let (task, epoch) = named(&task, epoch)?;
+                let (task, epoch) = parse_attempt_key(&task, epoch)?;
                 let made = outcome.blobs.clone();
                 let outcome = self.finish(task, epoch, outcome, view);
-                self.ended(task, epoch, outcome, made, view)
+                self.handle_end(task, epoch, outcome, made, view)
             }
         }
     }
@@ -357,23 +335,26 @@ impl LocalAttempts {
         ended: executor::ExecutionOutcome,
         view: SchedulerView<'_>,
     ) -> AttemptOutcome {
-        let has_both = !ended.stdout.is_empty() && !ended.stderr.is_empty();
-        let order = if has_both { self.live.order(task, epoch) } else { Vec::new() };
+        let has_both_streams = !ended.stdout.is_empty() && !ended.stderr.is_empty();
+        let order = if has_both_streams { self.live.order(task, epoch) } else { Vec::new() };
         self.live.end(task, epoch);
 
         let now = clock::now();
-        let began = self.started_at.get(&(task, epoch)).copied().unwrap_or(now.mono);
+        let started_at = self.started_at.get(&(task, epoch)).copied().unwrap_or(now.mono);
         // A driver that has stalled learns of the start late.
-        let ran_ms = now.mono.since(began).as_ms().max(ended.duration.as_millis() as u64);
+        let ran_ms = now.mono.since(started_at).as_ms().max(ended.duration.as_millis() as u64);
         // The wall clock may have been corrected since the start.
-        let began = now.wall_ms.saturating_sub(ran_ms);
+        let started_wall_ms = now.wall_ms.saturating_sub(ran_ms);
+
         let mark = self.settings.remove(&(task, epoch)).and_then(|settings| settings.reruns.take_mark());
-        let mut outcome = attempts::outcome((ended, mark), began, now.wall_ms, self.blobs().payload_bytes_max());
+        let mut outcome =
+            attempts::outcome(ended, mark, started_wall_ms, now.wall_ms, self.blobs().payload_bytes_max());
 
         if !order.is_empty() && outcome.body.len() < PAYLOAD_BYTES_MAX {
             outcome.body = attempts::with_fields(&json!({ "output_order": order }), &outcome.body);
         }
-        // The device's record tells the coordinator of a warm process only within a second.
+
+        // The outcome names the warm process, because the device's record takes up to a second to tell the coordinator.
         let key = || affinity_key(view.spec(task)?, &view.record(task)?.resolve().submitted?.payload);
         if let Some(key) = self.warm.listed(key)
             && outcome.body.len() < PAYLOAD_BYTES_MAX
@@ -383,7 +364,7 @@ impl LocalAttempts {
         outcome
     }
 
-    /// Handles an event of a transfer, and returns what the scheduler must be told now.
+    /// Handles an event of a transfer, and returns the input for the scheduler, if one is due now.
     pub(super) fn handle_staging(
         &mut self,
         event: StagingEvent,
@@ -404,7 +385,7 @@ impl LocalAttempts {
                 if !self.staging.fetch_failed(start.task, start.epoch) {
                     return None;
                 }
-                self.ended(start.task, start.epoch, without_payload(view, start.task, error), Vec::new(), view)
+                self.handle_end(start.task, start.epoch, without_payload(view, start.task, error), Vec::new(), view)
             }
             StagingEvent::Transfer { task, epoch, text } => {
                 Some(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Progress { percent: None, text } })
@@ -418,8 +399,9 @@ impl LocalAttempts {
         }
     }
 
-    /// An attempt has ended. The scheduler is told at once, or after the attempt's blobs have been stored.
-    fn ended(
+    /// Handles the end of an attempt. Returns the input for the scheduler, unless the attempt's blobs must be stored
+    /// first.
+    fn handle_end(
         &mut self,
         task: TaskId,
         epoch: Epoch,
@@ -440,23 +422,7 @@ impl LocalAttempts {
             return Some(self.report_end(task, epoch, outcome, 0, view));
         }
 
-        // All of these devices have the record, and the user most likely waits on the acceptor.
-        let state = view.record(task).map(|record| record.resolve());
-        let nearest =
-            state.into_iter().flat_map(|state| [state.submitted.map(|it| it.by), state.lease.map(|it| it.by)]);
-        let guest = attempt_settings::guest_of(task, view);
-        let may_store = |device: &_| view.members().may_serve(*device) || guest == Some(*device);
-        let prefer = nearest.flatten().chain(view.replica_set(task)).filter(may_store).collect();
-        let batch = view.spec(task).and_then(|spec| Some(spec.batch?.batch));
-        let may_run_again = !view.spec(task).is_some_and(|spec| TaskTraits::of(spec).has_outside_effects());
-        self.staging.store(
-            task,
-            epoch,
-            outcome,
-            refs,
-            public_body,
-            ResultDestinations { prefer, home: view.awaits_results(task), batch, guest, may_run_again },
-        );
+        self.staging.store(task, epoch, outcome, refs, public_body, result_destinations(view, task));
         None
     }
 
@@ -481,6 +447,65 @@ impl LocalAttempts {
     }
 }
 
+/// The outcome of an attempt that must not start. The owner's permissions are checked once more, because they may have
+/// changed since the task was placed, or while its data was being fetched.
+fn refusal_before_start(
+    start: &StartAttempt,
+    payload: &[u8],
+    view: SchedulerView<'_>,
+    capacity: &Capacity,
+) -> Option<AttemptOutcome> {
+    let StartAttempt { task, epoch, .. } = *start;
+
+    if overdue::is_over(&start.spec, clock::now().wall_ms) {
+        let outcome = failed(ErrorClass::Timeout, "not started: the time for it was over".to_owned());
+        return Some(outcome.with_own_limit());
+    }
+
+    if let Some(unmet) = rc_scheduler::refusal(&start.spec, capacity) {
+        tracing::warn!(%task, %epoch, trace_id = %trace_id(view, task), %unmet, "not started");
+        let outcome = failed(ErrorClass::Preempted, format!("not started: {unmet}"));
+        return Some(outcome.with_device_fault(DeviceFault::Unable));
+    }
+
+    // Any other task with this permission would evade the owner's limit on slots.
+    if is_beside(&start.spec) && !required(&start.spec.task_type, payload).contains(&BESIDE_CAPABILITY) {
+        let why = "only a command beside a replica may require the permission `beside`".to_owned();
+        return Some(failed(ErrorClass::PermissionDenied, why));
+    }
+
+    None
+}
+
+/// Converts the executor's name for an attempt to the scheduler's.
+fn parse_attempt_key(task: &str, epoch: u64) -> Option<(TaskId, Epoch)> {
+    Some((task.parse().ok()?, Epoch(epoch)))
+}
+
+/// Chooses the devices that get the blobs of a task's result.
+fn result_destinations(view: SchedulerView<'_>, task: TaskId) -> ResultDestinations {
+    // All of these devices have the record. The acceptor comes first, because the user most likely waits there.
+    let mut prefer = Vec::new();
+    if let Some(record) = view.record(task) {
+        let state = record.resolve();
+        prefer.extend(state.submitted.map(|submitted| submitted.by));
+        prefer.extend(state.lease.map(|lease| lease.by));
+    }
+    prefer.extend(view.replica_set(task));
+
+    let guest = attempt_settings::guest_of(task, view);
+    prefer.retain(|device| view.members().may_serve(*device) || guest == Some(*device));
+
+    let spec = view.spec(task);
+    ResultDestinations {
+        prefer,
+        home: view.awaits_results(task),
+        batch: spec.and_then(|spec| Some(spec.batch?.batch)),
+        guest,
+        may_run_again: !spec.is_some_and(|spec| TaskTraits::of(spec).has_outside_effects()),
+    }
+}
+
 /// The outcome of an attempt whose payload or data could not be prepared.
 fn without_payload(view: SchedulerView<'_>, task: TaskId, error: PayloadError) -> AttemptOutcome {
     match error {
@@ -498,7 +523,22 @@ fn without_payload(view: SchedulerView<'_>, task: TaskId, error: PayloadError) -
     }
 }
 
-/// The time that the program of a replica has to end.
-fn stop_time(view: SchedulerView<'_>, task: TaskId) -> Duration {
+/// The time between asking an attempt to stop and killing it.
+fn stop_grace(view: SchedulerView<'_>, task: TaskId, why: StopReason) -> Duration {
+    if !view.spec(task).is_some_and(is_replica) {
+        return STOP_GRACE;
+    }
+
+    match why {
+        StopReason::Cancelled => CONNECTIONS_GRACE + replica_stop_timeout(view, task),
+        StopReason::Drained => replica_stop_timeout(view, task),
+        StopReason::Superseded | StopReason::Isolated | StopReason::Woke => {
+            replica_stop_timeout(view, task).min(URGENT_STOP_GRACE_MAX)
+        }
+    }
+}
+
+/// The time that a replica's program gets to exit.
+fn replica_stop_timeout(view: SchedulerView<'_>, task: TaskId) -> Duration {
     crate::services::driver::options_of(view, task).stop_timeout()
 }

@@ -1,4 +1,4 @@
-//! Looks up what log messages say about a task or a device.
+//! Looks up the fields that identify a task or a device in log messages.
 
 use rc_node_model::trace::{TaskTrace, TraceId};
 use rc_scheduler::{DeviceId, SchedulerView, TaskId};

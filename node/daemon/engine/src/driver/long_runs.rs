@@ -1,11 +1,12 @@
 //! Notices attempts that have run for an hour and have no timeout. Nothing else ends a command that hangs, and it keeps
-//! a task slot. Its device says so once, in its log and as an event, and every device where it shows the task.
+//! a task slot. The device that runs such an attempt reports it once, in its log and as an event. Every device adds a
+//! note when it shows the task.
 
 use rc_node_model::conventions::NO_TIMEOUT;
 use rc_node_model::reasons::ReasonKind;
 use rc_scheduler::{Epoch, LiveState, MonoTime, TaskId, TaskSpec, TimeSpan};
 
-/// Time after which an attempt is worth a notice.
+/// Running time after which an attempt is reported.
 const LONG: TimeSpan = TimeSpan::from_secs(3_600);
 
 /// Whether a task should end by itself, and nothing else ends it.
@@ -13,31 +14,38 @@ fn may_hang(spec: &TaskSpec) -> bool {
     spec.timeout >= NO_TIMEOUT && !rc_scheduler::service::is_replica(spec)
 }
 
-/// The running attempts without a timeout that were not reported yet, with their start.
+#[derive(Debug)]
+struct WatchedAttempt {
+    task: TaskId,
+    epoch: Epoch,
+    started_at: MonoTime,
+}
+
+/// The running attempts without a timeout that were not reported yet.
 #[derive(Debug, Default)]
-pub(super) struct LongRuns(Vec<(TaskId, Epoch, MonoTime)>);
+pub(super) struct LongRuns(Vec<WatchedAttempt>);
 
 impl LongRuns {
-    /// An attempt has started.
+    /// Watches an attempt that has started, if it may hang.
     pub(super) fn began(&mut self, task: TaskId, epoch: Epoch, spec: Option<&TaskSpec>, now: MonoTime) {
         if spec.is_some_and(may_hang) {
-            self.0.push((task, epoch, now));
+            self.0.push(WatchedAttempt { task, epoch, started_at: now });
         }
     }
 
-    /// Takes out the attempts that are due. `suspended_for` gives the time that does not count, or `None` for an attempt
-    /// that has ended.
+    /// Removes and returns the attempts that are due. `suspended_for` gives the time that does not count, or `None` for
+    /// an attempt that has ended.
     pub(super) fn take(
         &mut self,
         now: MonoTime,
         suspended_for: impl Fn(TaskId, Epoch) -> Option<TimeSpan>,
     ) -> Vec<(TaskId, Epoch)> {
         let mut due = Vec::new();
-        self.0.retain(|(task, epoch, since)| {
-            let Some(suspended) = suspended_for(*task, *epoch) else { return false };
-            let is_long = now.since(*since + suspended) >= LONG;
+        self.0.retain(|&WatchedAttempt { task, epoch, started_at }| {
+            let Some(suspended) = suspended_for(task, epoch) else { return false };
+            let is_long = now.since(started_at + suspended) >= LONG;
             if is_long {
-                due.push((*task, *epoch));
+                due.push((task, epoch));
             }
             !is_long
         });
@@ -45,11 +53,17 @@ impl LongRuns {
     }
 }
 
-/// Says that a running task has run for long, by the clocks of two devices.
+/// The note for a task that has been running for a long time. Its start and `now_wall_ms` may come from the clocks of
+/// two devices.
 pub(super) fn note(spec: Option<&TaskSpec>, live: Option<&LiveState>, now_wall_ms: u64) -> Option<ReasonKind> {
     /// A longer run means that one of the clocks is not set.
     const PLAUSIBLE: TimeSpan = TimeSpan::from_secs(366 * 24 * 3_600);
-    let began = live?.started_wall_ms.filter(|_| spec.is_some_and(may_hang))?;
+
+    let began = live?.started_wall_ms?;
+    if !spec.is_some_and(may_hang) {
+        return None;
+    }
+
     let ran = TimeSpan::from_ms(now_wall_ms.checked_sub(began)?);
     let hours = ran.as_ms() / LONG.as_ms();
     (LONG..PLAUSIBLE).contains(&ran).then_some(ReasonKind::LongRun { hours })
@@ -78,8 +92,8 @@ mod tests {
         let ended = TaskId([2; 16]);
         let short = TaskId([3; 16]);
         let late = MonoTime(LONG.0 / 2);
-        let mut runs =
-            LongRuns(vec![(long, Epoch(1), MonoTime(0)), (ended, Epoch(1), MonoTime(0)), (short, Epoch(1), late)]);
+        let watched = |task, started_at| WatchedAttempt { task, epoch: Epoch(1), started_at };
+        let mut runs = LongRuns(vec![watched(long, MonoTime(0)), watched(ended, MonoTime(0)), watched(short, late)]);
         let running = |task, _| (task != ended).then_some(TimeSpan::ZERO);
         assert!(runs.take(MonoTime(LONG.0), |_, _| Some(TimeSpan(1))).is_empty(), "they were suspended");
         assert!(runs.take(MonoTime(LONG.0 - 1), running).is_empty());

@@ -1,5 +1,5 @@
-//! Reads from tasks what they need of a device and the scheduler cannot see: the program that a command runs, and the
-//! files that it uses. Mistakes do no harm, because the device that runs a task decides by itself.
+//! Finds the needs of a task that the scheduler cannot see: the program that a command runs, and the files that it
+//! uses. Mistakes do no harm, because the device that runs a task checks these needs itself.
 
 use rc_node_base::shell::{ShellLine, line_of};
 use rc_node_model::software_notes::software_of;
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 /// Part of every encoded sandbox that names paths.
 const PATHS_MARK: &[u8] = b"\"allowed_paths\"";
 
-/// The fields of payloads that tell.
+/// The fields of the built-in payloads that name a program, a host or a file.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct NeedsPayload<'a> {
@@ -26,7 +26,7 @@ struct NeedsPayload<'a> {
     destination: Option<String>,
 }
 
-/// The program of a command, or all programs of its line for the shell.
+/// The program of a command, or all programs of its shell line.
 fn programs(payload: &NeedsPayload<'_>) -> String {
     let words: Vec<String> =
         payload.argv.iter().take(3).map_while(|word| serde_json::from_str(word.get()).ok()).collect();
@@ -36,28 +36,37 @@ fn programs(payload: &NeedsPayload<'_>) -> String {
     }
 }
 
+/// The part of a URL before its path, such as `https://example.org:8443`.
+fn origin(url: &str) -> String {
+    url.split('/').take(3).collect::<Vec<_>>().join("/")
+}
+
 /// The needs of a task; see [`rc_scheduler::SchedulerConfig::read_needs`].
 pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> TaskNeeds {
-    let asked = TaskMetadata::mentioning(spec, PATHS_MARK).sandbox.read().unwrap_or_default().allowed_paths;
+    let allowed_paths = TaskMetadata::mentioning(spec, PATHS_MARK).sandbox.read().unwrap_or_default().allowed_paths;
     let mut paths: Vec<_> =
-        asked.iter().filter_map(|entry| split_granted(entry).0.to_str().map(str::to_owned)).collect();
-    let names = built_in(&spec.task_type).map_or(PayloadNeeds::Nothing, |known| known.needs);
-    let read = || serde_json::from_slice::<NeedsPayload<'_>>(payload).unwrap_or_default();
-    let program = match names {
+        allowed_paths.iter().filter_map(|entry| split_granted(entry).0.to_str().map(str::to_owned)).collect();
+
+    let payload_needs = built_in(&spec.task_type).map_or(PayloadNeeds::Nothing, |known| known.needs);
+    let parse_payload = || serde_json::from_slice::<NeedsPayload<'_>>(payload).unwrap_or_default();
+    let program = match payload_needs {
         PayloadNeeds::Nothing => None,
-        PayloadNeeds::Program => Some(programs(&read())),
-        PayloadNeeds::Host => read().url.map(|url| url.split('/').take(3).collect::<Vec<_>>().join("/")),
+        PayloadNeeds::Program => Some(programs(&parse_payload())),
+        PayloadNeeds::Host => parse_payload().url.as_deref().map(origin),
         PayloadNeeds::Files => {
-            let payload = read();
+            let payload = parse_payload();
             let named = payload.path.into_iter().chain(payload.destination);
             paths.extend(named.filter(|path| path.starts_with('/')));
             None
         }
     };
 
-    // A device that lacks a program can start it with other software.
+    // The software is part of the name, because a device that lacks a program may have it with other software.
     let mut program = program.unwrap_or_default();
-    program.extend(software_of(spec).map(|lock| format!(" with {lock}")));
+    if let Some(lock) = software_of(spec) {
+        program.push_str(" with ");
+        program.push_str(lock);
+    }
     TaskNeeds { program, paths }
 }
 

@@ -1,16 +1,17 @@
-//! Tasks that must not start after some time, because they waited for a device that was away. The device that accepted
-//! one cancels it then. If that one is away, too, the device that would run the task does not start it.
+//! Enforces the start deadlines of tasks, which pass while a task waits for an offline device. The device that accepted
+//! the task cancels it at the deadline. If the acceptor is offline, too, the device that would run the task refuses to
+//! start it.
 
 use rc_node_base::clock;
 use rc_node_model::conventions::{may_have_start_before, start_before};
 use rc_scheduler::{Fact, SchedulerView, TaskId, TaskSpec, wire};
 use std::collections::BTreeMap;
 
-/// The tasks that this device accepted, with the time in milliseconds since 1970.
+/// The tasks that this device accepted, with their start deadlines in milliseconds since 1970.
 #[derive(Debug, Default)]
 pub(super) struct StartDeadlines(BTreeMap<TaskId, u64>);
 
-/// Whether a time has passed, by this device's clock if it is set.
+/// Whether a time has passed. The answer is `false` while this device's clock is not set.
 const fn is_past(time_ms: u64, now_ms: u64) -> bool {
     clock::are_comparable(time_ms, now_ms) && now_ms > time_ms
 }
@@ -21,17 +22,21 @@ pub(super) fn is_over(spec: &TaskSpec, now_ms: u64) -> bool {
 }
 
 impl StartDeadlines {
-    /// Looks through the tasks that the last run of the node left.
+    /// Collects the deadlines of the tasks that are stored when the node starts.
     pub(super) fn of(view: SchedulerView<'_>) -> Self {
-        let accepted = |task| {
-            let submitted = view.record(task)?.resolve().submitted?;
-            (submitted.by == view.me()).then_some(())
-        };
-        let timed = view.tasks().filter_map(|task| Some((task, start_before(view.spec(task)?)?)));
-        Self(timed.filter(|(task, _)| accepted(*task).is_some()).collect())
+        let mut deadlines = BTreeMap::new();
+        for task in view.tasks() {
+            if let Some(deadline) = view.spec(task).and_then(start_before)
+                && let Some(submitted) = view.record(task).and_then(|record| record.resolve().submitted)
+                && submitted.by == view.me()
+            {
+                deadlines.insert(task, deadline);
+            }
+        }
+        Self(deadlines)
     }
 
-    /// A fact is about to be stored.
+    /// Notes the deadline in a fact that is about to be stored, if this device has accepted the task.
     pub(super) fn note(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
         if let Fact::Submitted(submitted) = fact
             && submitted.by == view.me()
@@ -43,11 +48,9 @@ impl StartDeadlines {
         }
     }
 
-    /// Takes out the tasks whose time has passed.
+    /// Removes and returns the tasks whose deadline has passed.
     pub(super) fn take(&mut self, now_ms: u64) -> Vec<TaskId> {
-        let past: Vec<_> = self.0.iter().filter(|(_, time)| is_past(**time, now_ms)).map(|(task, _)| *task).collect();
-        past.iter().for_each(|task| _ = self.0.remove(task));
-        past
+        self.0.extract_if(.., |_, deadline| is_past(*deadline, now_ms)).map(|(task, _)| task).collect()
     }
 }
 

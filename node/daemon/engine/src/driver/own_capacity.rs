@@ -1,4 +1,4 @@
-//! The capacity that the scheduler was told last, and the time of the next measurement.
+//! Keeps the capacity that was last given to the scheduler, and the time of the next measurement.
 
 use super::capacity::{PublishedCapacity, slots_for_replicas};
 use super::watch::{SAMPLE_EVERY, SAMPLE_LATEST, SampleSignal};
@@ -20,8 +20,8 @@ pub(crate) struct OwnCapacity {
     current: Capacity,
     published: PublishedCapacity,
     /// Task types that are offered only while this device is the only member.
-    alone: BTreeSet<String>,
-    /// Types from `alone` that have been withdrawn.
+    local_types: BTreeSet<String>,
+    /// Types from `local_types` that have been withdrawn.
     withdrawn: BTreeSet<String>,
     software: SoftwareOffer,
     secrets: Arc<SecretVault>,
@@ -32,11 +32,12 @@ pub(crate) struct OwnCapacity {
 }
 
 impl OwnCapacity {
-    /// Starts with the first measurement. `alone` has the task types that are withdrawn when another member joins.
+    /// Starts with the first measurement. `local_types` has the task types that are withdrawn when another member
+    /// joins.
     pub(crate) fn new(
         mut current: Capacity,
         published: PublishedCapacity,
-        alone: BTreeSet<String>,
+        local_types: BTreeSet<String>,
         software: SoftwareOffer,
         secrets: Arc<SecretVault>,
         (replicas, volumes): (ReplicaHub, VolumeRegistry),
@@ -47,7 +48,7 @@ impl OwnCapacity {
         Self {
             current,
             published,
-            alone,
+            local_types,
             withdrawn: BTreeSet::new(),
             software,
             secrets,
@@ -62,7 +63,7 @@ impl OwnCapacity {
         &self.current
     }
 
-    /// Whether heat, battery, charger or hours keep the commands suspended.
+    /// Whether the owner's rules for heat, battery, charger or working hours keep the commands suspended.
     pub(super) fn is_resting(&self) -> bool {
         self.current.notes.contains_key(RESTING_NOTE)
     }
@@ -89,11 +90,12 @@ impl OwnCapacity {
         crate::secrets::offer(&self.secrets, &mut capacity);
         self.replicas.apply(&mut capacity);
         self.volumes.apply(&mut capacity);
+
         self.published.set(&capacity);
         self.current = capacity;
     }
 
-    /// Replaces the words about software for the next capacity; `false` if they are the same.
+    /// Replaces the software that the next capacity offers. Returns whether the offer has changed.
     #[cfg(unix)]
     pub(crate) fn offer_software(&mut self, offer: SoftwareOffer) -> bool {
         std::mem::replace(&mut self.software, offer) != self.software
@@ -106,20 +108,21 @@ impl OwnCapacity {
 
     /// Withdraws the task types that are only offered to this device's own user; `false` if there are none.
     pub(super) fn withdraw_local_types(&mut self) -> bool {
-        if self.alone.is_empty() {
+        if self.local_types.is_empty() {
             return false;
         }
+
         tracing::info!(
-            types = ?self.alone,
+            types = ?self.local_types,
             "another device joined, so these task types no longer run here; `rc-node allow` allows them"
         );
-        self.withdrawn.append(&mut self.alone);
+        self.withdrawn.append(&mut self.local_types);
         true
     }
 
     /// Keeps these task types when other members join.
     pub(super) fn allow_for_all(&mut self, allowed: &BTreeSet<String>) {
-        self.alone.retain(|name| !allowed.contains(name));
+        self.local_types.retain(|name| !allowed.contains(name));
         self.withdrawn.retain(|name| !allowed.contains(name));
     }
 

@@ -19,7 +19,8 @@ const ADDRESSES_MAX: usize = 8;
 /// The members as the network knows them.
 #[derive(Debug, Default)]
 pub(crate) struct PeerDirectory {
-    names: BTreeMap<DeviceId, PeerId>,
+    peer_ids: BTreeMap<DeviceId, PeerId>,
+    /// The address of each open connection.
     links: BTreeMap<DeviceId, Multiaddr>,
     addresses: BTreeMap<PeerId, BTreeSet<Multiaddr>>,
     versions: BTreeMap<DeviceId, String>,
@@ -33,22 +34,25 @@ impl PeerDirectory {
         versions: BTreeMap<DeviceId, String>,
         hosts: Arc<MemberAddresses>,
     ) -> Self {
-        known.iter().flat_map(|(_, list)| list).for_each(|address| hosts.note(address));
-        let names = known.iter().map(|(peer, _)| (device_id(peer), *peer)).collect();
+        for address in known.iter().flat_map(|(_, list)| list) {
+            hosts.note(address);
+        }
+
+        let peer_ids = known.iter().map(|(peer, _)| (device_id(peer), *peer)).collect();
         let addresses = known.iter().map(|(peer, list)| (*peer, list.iter().cloned().collect())).collect();
-        Self { names, links: BTreeMap::new(), addresses, versions, hosts }
+        Self { peer_ids, links: BTreeMap::new(), addresses, versions, hosts }
     }
 
-    /// A connection is up.
+    /// Records a new connection, and returns the peer's device.
     pub(super) fn up(&mut self, peer: PeerId, address: Multiaddr) -> DeviceId {
         let device = device_id(&peer);
-        self.names.insert(device, peer);
+        self.peer_ids.insert(device, peer);
         self.hosts.note(&address);
         self.links.insert(device, address);
         device
     }
 
-    /// A connection is down.
+    /// Records the end of a connection, and returns the peer's device.
     pub(super) fn down(&mut self, peer: &PeerId) -> DeviceId {
         let device = device_id(peer);
         self.links.remove(&device);
@@ -57,12 +61,12 @@ impl PeerDirectory {
 
     /// The network identity of a device.
     pub(super) fn name(&self, device: DeviceId) -> Option<PeerId> {
-        self.names.get(&device).copied()
+        self.peer_ids.get(&device).copied()
     }
 
     /// The network identities of all devices that this one has met.
     pub(super) fn identities(&self) -> impl Iterator<Item = &PeerId> {
-        self.names.values()
+        self.peer_ids.values()
     }
 
     /// The address of a device's connection.
@@ -90,15 +94,19 @@ impl PeerDirectory {
         if set.is_empty() || self.addresses.get(&peer) == Some(&set) {
             return None;
         }
-        self.names.insert(device_id(&peer), peer);
-        addresses.iter().for_each(|address| self.hosts.note(address));
+
+        self.peer_ids.insert(device_id(&peer), peer);
+        for address in &addresses {
+            self.hosts.note(address);
+        }
         self.addresses.insert(peer, set);
+
         let lines: Vec<_> = addresses.iter().map(ToString::to_string).collect();
         Some((format!("{PEER_CELL}{peer}"), lines.join("\n")))
     }
 }
 
-/// Decodes a cell; `None` if it is invalid.
+/// Decodes the cell with a peer's addresses; `None` if it is invalid.
 pub(crate) fn decode_peer(name: &str, value: &[u8]) -> Option<(PeerId, Vec<Multiaddr>)> {
     let peer = name.strip_prefix(PEER_CELL)?.parse().ok()?;
     Some((peer, decode_addresses(value)))
@@ -106,7 +114,9 @@ pub(crate) fn decode_peer(name: &str, value: &[u8]) -> Option<(PeerId, Vec<Multi
 
 /// Decodes the cell with a version; `None` if it is invalid.
 pub(crate) fn decode_version(name: &str, value: &[u8]) -> Option<(DeviceId, String)> {
-    Some((name.strip_prefix(VERSION_CELL)?.parse().ok()?, String::from_utf8(value.to_vec()).ok()?))
+    let device = name.strip_prefix(VERSION_CELL)?.parse().ok()?;
+    let version = String::from_utf8(value.to_vec()).ok()?;
+    Some((device, version))
 }
 
 /// Parses addresses, one per line, and skips invalid ones.

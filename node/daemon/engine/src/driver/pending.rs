@@ -25,7 +25,7 @@ type ReplyReader = Box<dyn FnOnce(SchedulerView<'_>, CommandReply) + Send>;
 
 /// A request that the scheduler is working on.
 pub(super) enum PendingCommand {
-    /// Not a closure, which would cost an allocation for each task.
+    /// Submits have their own variant, because a closure would cost an allocation for each task.
     Submit(ReplySender<AcceptedTasks>),
     Other(ReplyReader),
 }
@@ -59,30 +59,30 @@ impl PendingRequests {
                 index.accepted(&tasks, view);
                 answer(to, Ok(AcceptedTasks { tasks, disks, least }));
             }
-            (PendingCommand::Submit(to), reply) => answer(to, Err(why_not(reply))),
+            (PendingCommand::Submit(to), reply) => answer(to, Err(error_of_reply(reply))),
             (PendingCommand::Other(read), reply) => read(view, reply),
         }
     }
 
-    /// Adds a waiter, or answers it at once if the task has ended. Returns it if the task's record is not on this
-    /// device.
+    /// Adds a waiter, or answers it at once if the task has ended. Returns the waiter if the task's record is not
+    /// on this device.
     pub(super) fn wait(&mut self, task: TaskId, waiter: TaskWaiter, view: SchedulerView<'_>) -> Option<TaskWaiter> {
         let Some(record) = view.record(task) else { return Some(waiter) };
         if !record.resolve().is_reportable() {
             self.waiters.add(task, waiter);
             return None;
         }
-        match report::kept(view, task, clock::now()) {
-            Some(report) => waiter.answer(task, Ok(report)),
-            None => return Some(waiter),
-        }
+
+        let Some(report) = report::kept(view, task, clock::now()) else { return Some(waiter) };
+        waiter.answer(task, Ok(report));
         None
     }
 
-    /// Answers those who wait for a task whose end may now be reported.
+    /// Answers the waiters of a task whose end may now be reported.
     pub(super) fn answer_waiters(&mut self, task: TaskId, view: SchedulerView<'_>) {
         let mut waiters = self.waiters.take(task);
         let Some(last) = waiters.pop() else { return };
+
         let report = report::kept(view, task, clock::now()).ok_or(DriverError::NotFound);
         for waiter in waiters {
             waiter.answer(task, report.clone());
@@ -90,7 +90,7 @@ impl PendingRequests {
         last.answer(task, report);
     }
 
-    /// A task's record is removed from this device, so those who wait must ask other devices.
+    /// Tells the waiters of a task that its record is removed from this device, so they must ask other devices.
     pub(super) fn record_removed(&mut self, task: TaskId) {
         for waiter in self.waiters.take(task) {
             waiter.answer(task, Err(DriverError::NotFound));
@@ -98,8 +98,8 @@ impl PendingRequests {
     }
 }
 
-/// The error for a reply that does not have what was asked for.
-pub(super) fn why_not(reply: CommandReply) -> DriverError {
+/// The error for a reply that does not contain the requested data.
+pub(super) fn error_of_reply(reply: CommandReply) -> DriverError {
     match reply {
         CommandReply::Refused(refusal) => DriverError::Refused(refusal),
         CommandReply::Unknown(silent) => DriverError::Unknown(silent),

@@ -26,7 +26,7 @@ const QUOTES_NOTICE: &str = "rc-node: the quotes in a result are text; for them 
 pub(crate) enum PayloadError {
     /// A blob is unavailable.
     Blob(FetchError),
-    /// A URL cannot be downloaded, and these devices have said that they cannot do it.
+    /// A URL cannot be downloaded, and the listed devices have reported that they cannot download it either.
     Download(DownloadError, Vec<rc_scheduler::DeviceId>),
     /// A placeholder cannot be filled.
     Fill(InterpolationError),
@@ -44,9 +44,13 @@ impl From<BlobError> for PayloadError {
     }
 }
 
-/// The files inside the result of a command. The dependent task takes them by their hashes, like all others.
+/// The files inside the result of a command. The dependent task refers to them by their hashes, as it does
+/// to all other files.
 fn inline_outputs(body: &[u8]) -> Option<InlineFiles> {
-    let body: Value = mentions(body, OUTPUTS_FIELD.as_bytes()).then(|| serde_json::from_slice(body).ok())??;
+    if !mentions(body, OUTPUTS_FIELD.as_bytes()) {
+        return None;
+    }
+    let body: Value = serde_json::from_slice(body).ok()?;
     serde_json::from_value(body.get("result")?.get(OUTPUTS_FIELD)?.clone()).ok()
 }
 
@@ -61,46 +65,56 @@ pub(super) async fn filled(
     if start.inputs.is_empty() {
         return Ok(payload);
     }
-    let mut left = BTreeMap::new();
+
+    let mut results = BTreeMap::new();
     for (name, (_, body)) in used_names(&start.spec).into_iter().zip(&start.inputs) {
-        let body = match BodyBlobs::of(body).body {
-            Some(blob) => {
-                if let Some(guest) = guest
-                    && !blobs.may_read_for(guest, blob.hash).await.map_err(BlobError::Io)?
-                {
-                    return Err(PayloadError::Private);
-                }
-                blobs.load(blob, blobs.payload_bytes_max()).await?
-            }
-            None => body.to_vec(),
-        };
-
-        if let Some(files) = inline_outputs(&body) {
-            store_inline_files(&files, blobs).await?;
-            if let Some(guest) = guest {
-                files.contents().for_each(|(hash, _)| blobs.note_made_for(guest, hash));
-            }
-        }
-
-        left.insert(name, String::from_utf8_lossy(&body).into_owned());
+        results.insert(name, read_result(blobs, body, guest).await?);
     }
 
     let task_type = &start.spec.task_type;
     let mut text =
         String::from_utf8(payload).map_err(|error| PayloadError::Fill(InterpolationError::Json(error.to_string())))?;
-    // No approval covers the key that makes a task the run of an old schedule.
+
+    // The runs of a schedule from before 0.3.0 get results as plain text. A task with an approval never does, because
+    // the approval does not cover the key that marks a task as such a run.
     let takes_text = is_before_0_3 && TaskApproval::of(&start.spec).is_none();
     if task_type == CommandPayload::TASK_TYPE && !takes_text {
-        if splits_quoted_result(&text, &left) {
+        if splits_quoted_result(&text, &results) {
             let mut payload = CommandPayload::decode(text.as_bytes());
             payload.add_variable(NOTICE_VARIABLE, QUOTES_NOTICE.to_owned());
             text = payload.encode().get().to_owned();
         }
-        text = with_protected_results(&text, &left).map_err(PayloadError::Unsafe)?.unwrap_or(text);
+        text = with_protected_results(&text, &results).map_err(PayloadError::Unsafe)?.unwrap_or(text);
     }
 
     let bytes_max = usize::try_from(blobs.payload_bytes_max()).unwrap_or(usize::MAX);
-    let filled = fill(&text, &left, bytes_max).map_err(PayloadError::Fill)?;
+    let filled = fill(&text, &results, bytes_max).map_err(PayloadError::Fill)?;
     let filled = keep_spelling(task_type, &filled).unwrap_or(filled);
-    Ok(with_passed_files(task_type, &text, filled, &left).map_err(PayloadError::Fill)?.into_bytes())
+    Ok(with_passed_files(task_type, &text, filled, &results).map_err(PayloadError::Fill)?.into_bytes())
+}
+
+/// Returns the whole result of a dependency, given the body in its record. Stores the result's inline files as blobs.
+async fn read_result(blobs: &BlobRepository, body: &[u8], guest: Option<DeviceId>) -> Result<String, PayloadError> {
+    let body = match BodyBlobs::of(body).body {
+        Some(blob) => {
+            if let Some(guest) = guest
+                && !blobs.may_read_for(guest, blob.hash).await.map_err(BlobError::Io)?
+            {
+                return Err(PayloadError::Private);
+            }
+            blobs.load(blob, blobs.payload_bytes_max()).await?
+        }
+        None => body.to_vec(),
+    };
+
+    if let Some(files) = inline_outputs(&body) {
+        store_inline_files(&files, blobs).await?;
+        if let Some(guest) = guest {
+            for (hash, _) in files.contents() {
+                blobs.note_made_for(guest, hash);
+            }
+        }
+    }
+
+    Ok(String::from_utf8_lossy(&body).into_owned())
 }

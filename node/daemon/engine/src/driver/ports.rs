@@ -1,4 +1,5 @@
-//! Remembers chosen free ports, because other devices save this device's address, and the addresses that they saved.
+//! Remembers the free ports that the node has chosen, because other devices save this device's address. Also remembers
+//! the addresses that those devices have saved.
 
 use rc_p2p::{Multiaddr, multiaddr::Protocol};
 use std::collections::BTreeMap;
@@ -6,58 +7,66 @@ use std::net::IpAddr;
 
 /// Cell: the chosen ports as JSON, by configured address.
 pub(crate) const PORTS_CELL: &str = "ports";
-/// Prefix of the cell's keys that are addresses which this device had when it last met a member.
-const USED: &str = "used ";
+/// Key prefix in that cell for the addresses that this device had when it last met a member.
+const USED_PREFIX: &str = "used ";
 
 /// The configured listen addresses, and the free ports chosen for them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ListenPorts {
-    asked: Vec<Multiaddr>,
+    configured: Vec<Multiaddr>,
     chosen: BTreeMap<String, u16>,
 }
 
 impl ListenPorts {
     /// `cell` holds the saved ports, if there are any.
-    pub(crate) fn new(asked: Vec<Multiaddr>, cell: Option<Vec<u8>>) -> Self {
+    pub(crate) fn new(configured: Vec<Multiaddr>, cell: Option<Vec<u8>>) -> Self {
         let chosen = cell.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
-        Self { asked, chosen }
+        Self { configured, chosen }
     }
 
     /// The configured addresses, using the saved ports where any free port is allowed.
     pub(crate) fn remembered(&self) -> Vec<Multiaddr> {
-        let with_port = |address: &Multiaddr| match self.chosen.get(&address.to_string()) {
-            Some(port) if is_open(address) => {
-                let same = |part| if matches!(part, Protocol::Tcp(0)) { Protocol::Tcp(*port) } else { part };
-                address.iter().map(same).collect()
-            }
-            _ => address.clone(),
-        };
-        self.asked.iter().map(with_port).collect()
+        self.configured.iter().map(|address| self.with_saved_port(address)).collect()
     }
 
-    /// The addresses of [`Self::met_member`].
+    fn with_saved_port(&self, address: &Multiaddr) -> Multiaddr {
+        match self.chosen.get(&address.to_string()) {
+            Some(port) if wants_free_port(address) => address
+                .iter()
+                .map(|part| if matches!(part, Protocol::Tcp(0)) { Protocol::Tcp(*port) } else { part })
+                .collect(),
+            _ => address.clone(),
+        }
+    }
+
+    /// The addresses that [`Self::met_member`] has recorded.
     pub(crate) fn used(&self) -> Vec<Multiaddr> {
-        self.chosen.keys().filter_map(|key| key.strip_prefix(USED)?.parse().ok()).collect()
+        self.chosen.keys().filter_map(|key| key.strip_prefix(USED_PREFIX)?.parse().ok()).collect()
     }
 
     /// Records the IPv4 addresses, which DHCP may give to a member later. Returns the cell to save if it has changed.
     pub(crate) fn met_member(&mut self, listening: &[Multiaddr]) -> Option<Vec<u8>> {
         let before = self.chosen.clone();
-        self.chosen.retain(|key, _| !key.starts_with(USED));
-        let leased = |address| parts(address).filter(|(ip, _)| ip.is_ipv4() && !ip.is_loopback());
-        self.chosen.extend(listening.iter().filter_map(|at| Some((format!("{USED}{at}"), leased(at)?.1))));
-        serde_json::to_vec(&self.chosen).ok().filter(|_| self.chosen != before)
+        self.chosen.retain(|key, _| !key.starts_with(USED_PREFIX));
+        for address in listening {
+            if let Some((ip, port)) = ip_and_port(address)
+                && ip.is_ipv4()
+                && !ip.is_loopback()
+            {
+                self.chosen.insert(format!("{USED_PREFIX}{address}"), port);
+            }
+        }
+
+        if self.chosen == before {
+            return None;
+        }
+        serde_json::to_vec(&self.chosen).ok()
     }
 
     /// Records where the node listens. Returns the cell to save if it has changed.
     pub(crate) fn learn(&mut self, listening: &Multiaddr) -> Option<Vec<u8>> {
-        let (ip, port) = parts(listening)?;
-        let matches = |asked: &&Multiaddr| {
-            is_open(asked)
-                && parts(asked)
-                    .is_some_and(|(want, _)| want == ip || (want.is_unspecified() && want.is_ipv4() == ip.is_ipv4()))
-        };
-        let key = self.asked.iter().find(matches)?.to_string();
+        let (ip, port) = ip_and_port(listening)?;
+        let key = self.configured.iter().find(|address| wants_free_port(address) && covers(address, ip))?.to_string();
         if self.chosen.insert(key, port) == Some(port) {
             return None;
         }
@@ -66,11 +75,17 @@ impl ListenPorts {
 }
 
 /// Whether the address asks for any free port.
-fn is_open(address: &Multiaddr) -> bool {
-    parts(address).is_some_and(|(_, port)| port == 0)
+fn wants_free_port(address: &Multiaddr) -> bool {
+    ip_and_port(address).is_some_and(|(_, port)| port == 0)
 }
 
-fn parts(address: &Multiaddr) -> Option<(IpAddr, u16)> {
+/// Whether a configured address makes the node listen on `ip`.
+fn covers(configured: &Multiaddr, ip: IpAddr) -> bool {
+    let Some((wanted, _)) = ip_and_port(configured) else { return false };
+    wanted == ip || (wanted.is_unspecified() && wanted.is_ipv4() == ip.is_ipv4())
+}
+
+fn ip_and_port(address: &Multiaddr) -> Option<(IpAddr, u16)> {
     let mut parts = address.iter();
     let ip = match parts.next()? {
         Protocol::Ip4(ip) => IpAddr::V4(ip),

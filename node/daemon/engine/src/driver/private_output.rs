@@ -1,5 +1,5 @@
-//! Keeps the output of a private command out of its record, which guests can read. The whole body of the outcome becomes a
-//! blob, as a long one does, so devices of all versions can read it. Does not know which tasks are private.
+//! Keeps the output of a private command out of its record, which guests can read. The whole body of the outcome
+//! becomes a blob, as a long one does, so devices of all versions can read it. Does not know which tasks are private.
 
 use rc_node_store::blobs::BodyBlobs;
 use serde_json::{Map, Value, json};
@@ -8,11 +8,12 @@ const STREAMS: [&str; 2] = ["stdout", "stderr"];
 /// The fields that placement and the lists of files read from the record.
 const PUBLIC_FIELDS: [&str; 3] = ["result", "resource_usage", "warm_key"];
 
-/// The body for the record, in which the streams are empty and marked as cut. `None` if the command has written nothing.
+/// The body for the record, in which the streams are empty and marked as cut. `None` if the command has written
+/// nothing.
 pub(super) fn without_output(body: &[u8]) -> Option<Vec<u8>> {
     let mut fields: Map<String, Value> = serde_json::from_slice(body).ok()?;
-    let is_written = |stream: &&str| fields.get(*stream).is_some_and(|text| text != "");
-    let written: Vec<_> = STREAMS.into_iter().filter(is_written).collect();
+    let written: Vec<_> =
+        STREAMS.into_iter().filter(|stream| fields.get(*stream).is_some_and(|text| text != "")).collect();
     if written.is_empty() {
         return None;
     }
@@ -26,7 +27,7 @@ pub(super) fn without_output(body: &[u8]) -> Option<Vec<u8>> {
     Some(Value::Object(fields).to_string().into_bytes())
 }
 
-/// Whether the body in a record stands for one with text on its standard error.
+/// Whether the body in a record replaces a private body that has text on its standard error.
 pub(crate) fn hides_errors(body: &[u8]) -> bool {
     if BodyBlobs::of(body).short_body().is_none() {
         return false;

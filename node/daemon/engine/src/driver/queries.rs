@@ -3,7 +3,7 @@
 
 use super::answer::answer;
 use super::handle::NodeHandle;
-use super::pending::{PendingCommand, why_not};
+use super::pending::{PendingCommand, error_of_reply};
 use super::report::{self, DependencyEnds};
 use super::task_data::sizes_here;
 use crate::schedules::driver::LocalSchedules;
@@ -57,15 +57,16 @@ impl NodeHandle {
         .await
     }
 
-    /// Whether this device hears nobody, although other members may be at work.
+    /// Whether this device reaches no other member, although others may be running tasks.
     pub(crate) async fn hears_nobody(&self) -> bool {
         self.query(|driver| driver.core.view().hears_nobody()).await.unwrap_or(false)
     }
 
-    /// Whether this device leaves the due time of a run with these tasks to the others.
+    /// Whether this device leaves a due run of a schedule to the other devices. `tasks` are the tasks of that run.
     pub(crate) async fn leaves_run_to_others(&self, tasks: Vec<NewTask>) -> bool {
-        let left = self.query(move |driver| is_left_to_others(driver.core.view(), tasks.iter().map(|task| &task.spec)));
-        left.await.unwrap_or(false)
+        self.query(move |driver| is_left_to_others(driver.core.view(), tasks.iter().map(|task| &task.spec)))
+            .await
+            .unwrap_or(false)
     }
 
     /// Retries a task that ended without a result. Returns its status after that.
@@ -92,7 +93,7 @@ impl NodeHandle {
             } else {
                 driver.command(UserCommand::Find(prefix), to, |_, reply| match reply {
                     CommandReply::Tasks { tasks, .. } => Ok(tasks.into_iter().map(|found| found.task).collect()),
-                    other => Err(why_not(other)),
+                    other => Err(error_of_reply(other)),
                 });
             }
         })
@@ -115,7 +116,7 @@ impl NodeHandle {
     pub async fn batch(&self, batch: BatchId, which: Vec<Status>) -> Result<(BatchFound, Vec<DeviceId>), DriverError> {
         self.command(UserCommand::Batch { batch, which }, |_, reply| match reply {
             CommandReply::Batch { found, silent } => Ok((found, silent)),
-            other => Err(why_not(other)),
+            other => Err(error_of_reply(other)),
         })
         .await
     }
@@ -124,7 +125,7 @@ impl NodeHandle {
     pub async fn batches(&self, limit: u32) -> Result<BatchList, DriverError> {
         self.command(UserCommand::Batches { limit }, |_, reply| match reply {
             CommandReply::Batches { batches, silent, .. } => Ok((batches, silent)),
-            other => Err(why_not(other)),
+            other => Err(error_of_reply(other)),
         })
         .await
     }
@@ -165,7 +166,19 @@ impl NodeHandle {
         }
 
         let after: BTreeSet<_> = tasks.iter().flat_map(|task| task.spec.after.iter().copied()).collect();
-        let ends = after.into_iter().map(|task| async move {
+        let ended = self.dependency_ends(after).await?;
+
+        self.query(move |driver| {
+            let view = driver.core.view();
+            view.would_accept(&tasks).map_err(DriverError::Refused)?;
+            Ok(tasks.iter().map(|task| report::plan(view, task, &ended)).collect())
+        })
+        .await?
+    }
+
+    /// Looks up which of these tasks have ended, and which no device knows.
+    async fn dependency_ends(&self, dependencies: BTreeSet<TaskId>) -> Result<DependencyEnds, DriverError> {
+        let lookups = dependencies.into_iter().map(|task| async move {
             match self.task(task).await {
                 Ok(report) => Ok(report.status.is_terminal().then_some((task, Some(report.status)))),
                 Err(DriverError::NotFound) => Ok(Some((task, None))),
@@ -175,14 +188,8 @@ impl NodeHandle {
             }
         });
 
-        let ends: Vec<_> = stream::iter(ends).buffer_unordered(ASKED_AT_ONCE).try_collect().await?;
-        let ended: DependencyEnds = ends.into_iter().flatten().collect();
-        self.query(move |driver| {
-            let view = driver.core.view();
-            view.would_accept(&tasks).map_err(DriverError::Refused)?;
-            Ok(tasks.iter().map(|task| report::plan(view, task, &ended)).collect())
-        })
-        .await?
+        let ends: Vec<_> = stream::iter(lookups).buffer_unordered(ASKED_AT_ONCE).try_collect().await?;
+        Ok(ends.into_iter().flatten().collect())
     }
 
     /// The devices that should store the task's record, whether they are online or not.
@@ -195,7 +202,7 @@ impl NodeHandle {
         self.call(|driver, to| driver.tasks.wait_for_schedules(SCHEDULE_KEPT_AS, to, driver.core.view())).await
     }
 
-    /// The same for the large batches that have not ended.
+    /// The open large batches that this device stores; waits until there is one.
     pub(crate) async fn large_batches(&self) -> Result<LocalSchedules, DriverError> {
         self.call(|driver, to| driver.tasks.wait_for_schedules(LARGE_BATCH_KEPT_AS, to, driver.core.view())).await
     }
@@ -205,10 +212,12 @@ impl NodeHandle {
         self.query(|driver| driver.peers()).await
     }
 
-    /// The public keys of this device and of all that it has met, also if they are offline or no members any more.
+    /// The public keys of this device and of all devices that it has met, including offline devices and former members.
     pub(crate) async fn device_keys(&self) -> Result<BTreeMap<DeviceId, DeviceKey>, DriverError> {
         let met = self.query(|driver| Vec::from_iter(driver.links.peers().identities().filter_map(DeviceKey::of_peer)));
-        Ok(met.await?.into_iter().chain([self.secrets().identity().key()]).map(|key| (key.id(), key)).collect())
+        let mut keys = met.await?;
+        keys.push(self.secrets().identity().key());
+        Ok(keys.into_iter().map(|key| (key.id(), key)).collect())
     }
 
     /// Renews this device's record, after its secrets or replicas have changed.
@@ -216,7 +225,8 @@ impl NodeHandle {
         self.query(|driver| driver.update_capacity(driver.capacity.current().clone())).await
     }
 
-    /// Publishes the notes about this device's replicas, and wakes those that have room. Returns whether one lacks it.
+    /// Publishes the notes about this device's replicas, and wakes the replicas that have room. Returns whether any
+    /// replica lacks room.
     pub(crate) async fn publish_replicas(&self) -> Result<bool, DriverError> {
         let hub = self.forwarder().hub().clone();
         self.query(move |driver| {
@@ -226,8 +236,8 @@ impl NodeHandle {
         .await
     }
 
-    /// Whether CPU, memory and other readings of the other devices are current: in a large cluster, only while
-    /// somebody looks.
+    /// Whether CPU, memory and other readings of the other devices are current. In a large cluster, they are only
+    /// current for a while after [`Self::look`].
     pub(crate) async fn has_readings(&self) -> bool {
         self.query(|driver| driver.core.view().has_readings()).await.unwrap_or(false)
     }
@@ -260,12 +270,12 @@ fn read_status(_: SchedulerView<'_>, reply: CommandReply) -> Result<Status, Driv
     match reply {
         CommandReply::Status(_, status) => Ok(status),
         CommandReply::Found(found) => Ok(FactRecord::from_facts(found.facts).resolve().status()),
-        other => Err(why_not(other)),
+        other => Err(error_of_reply(other)),
     }
 }
 
 fn read_list(view: SchedulerView<'_>, reply: CommandReply) -> Result<(Vec<TaskReport>, Vec<DeviceId>), DriverError> {
-    let CommandReply::Tasks { tasks, silent, .. } = reply else { return Err(why_not(reply)) };
+    let CommandReply::Tasks { tasks, silent, .. } = reply else { return Err(error_of_reply(reply)) };
     let now = clock::now();
     let mut rows: Vec<_> = tasks.into_iter().map(|found| report::found(view, found, now)).collect();
     rows.sort_by_key(report::newest_first);

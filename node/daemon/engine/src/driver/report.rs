@@ -64,10 +64,11 @@ fn build(
         .or_note(|| is_removed(record).then_some(ReasonKind::FilesRemoved))
         .or_note(|| attempts::repetitions(view, record));
 
+    // An end is shown only once it is committed.
     let reportable = state.is_reportable();
-    let decided = state.settled.filter(|_| reportable).and_then(|settled| settled.verdict.epoch());
+    let decided = if reportable { state.settled.and_then(|settled| settled.verdict.epoch()) } else { None };
     let holder = decided.and_then(|epoch| attempts::holder(record, epoch));
-    let disks = state.committed.filter(|_| reportable).map_or(0, |committed| committed.disks);
+    let disks = if reportable { state.committed.map_or(0, |committed| committed.disks) } else { 0 };
     let blob_disks = state.outcome.and_then(|outcome| BodyBlobs::of(&outcome.body).disks);
 
     let mut report = TaskReport {
@@ -82,7 +83,7 @@ fn build(
         device: holder.or_else(|| interruptions::open_leases(&state).next().or(state.lease).map(|lease| lease.to)),
         attempts: attempts::attempts(record, &state, live.as_ref()),
         decided,
-        outcome: state.outcome.filter(|_| reportable).cloned(),
+        outcome: if reportable { state.outcome.cloned() } else { None },
         error: if reportable { error(&state) } else { None },
         disks: disks.min(blob_disks.unwrap_or(disks)),
         progress: live.as_ref().and_then(|live| live.percent),
@@ -95,10 +96,12 @@ fn build(
 
 /// Why the task failed.
 fn error(state: &ResolvedState<'_>) -> Option<(ErrorClass, String)> {
-    let own = || state.outcome.and_then(|outcome| outcome.error.clone());
     match &state.settled?.verdict {
         TaskVerdict::Failed { class, message, .. } => Some((*class, message.clone())),
-        TaskVerdict::Timeout(_) => Some(own().unwrap_or((ErrorClass::Timeout, "timed out".to_owned()))),
+        TaskVerdict::Timeout(_) => {
+            let attempt_error = state.outcome.and_then(|outcome| outcome.error.clone());
+            Some(attempt_error.unwrap_or((ErrorClass::Timeout, "timed out".to_owned())))
+        }
         TaskVerdict::Result(_) | TaskVerdict::Cancelled => None,
     }
 }

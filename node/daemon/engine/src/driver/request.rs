@@ -7,8 +7,8 @@ use super::waiters::TaskWaiter;
 use rc_node_model::reports::TaskReport;
 use rc_scheduler::{NewTask, TaskId};
 
-/// A request. Almost all are a [`DriverRequest::Call`]; those that every task causes have variants of their own, which
-/// spares them an allocation.
+/// A request. Almost all requests are a [`DriverRequest::Call`]. The requests that occur for every task have their own
+/// variants, which saves an allocation.
 pub(crate) enum DriverRequest {
     Submit {
         tasks: Vec<NewTask>,

@@ -2,7 +2,7 @@
 
 use super::answer::{ReplySender, answer};
 use super::log_fields::trace_id;
-use super::pending::{PendingCommand, why_not};
+use super::pending::{PendingCommand, error_of_reply};
 use super::report;
 use super::request::DriverRequest;
 use super::state::Driver;
@@ -19,6 +19,7 @@ impl Driver {
             // Dropping the request also drops its answer channel, which tells the caller that the node is stopping.
             return;
         }
+
         match request {
             DriverRequest::Submit { mut tasks, disks, answer } => {
                 self.attempts.ask_handlers(&mut tasks);
@@ -69,14 +70,14 @@ impl Driver {
     ) {
         self.command(UserCommand::Read(task), to, move |view, reply| match reply {
             CommandReply::Found(found) => read(view, found),
-            other => Err(why_not(other)),
+            other => Err(error_of_reply(other)),
         });
     }
 
     /// The members of the cluster, starting with this device.
     pub(super) fn peers(&self) -> Vec<PeerReport> {
-        let waits = |device| self.membership.waits(device);
-        let mut peers = report::peers(self.core.view(), clock::now().mono, self.links.peers(), waits);
+        let awaits_approval = |device| self.membership.waits(device);
+        let mut peers = report::peers(self.core.view(), clock::now().mono, self.links.peers(), awaits_approval);
         for report in &mut peers {
             let peer = self.links.peers().name(report.id);
             report.drops_large_packets = peer.is_some_and(|peer| self.links.client().drops_large_packets(&peer));
@@ -105,39 +106,40 @@ impl Driver {
         }
     }
 
-    /// Marks a device as one that has left, here and at all others.
+    /// Marks a device as having left, on this device and on all others.
     pub(crate) fn remove_member(&mut self, device: DeviceId) {
         self.change_member(device, |member| ClusterMember { retired: true, ..member });
     }
 
-    /// Says whether this device stores records for others. Does nothing if it has said so before.
+    /// Announces whether this device stores records for others. Does nothing if that has not changed.
     pub(super) fn store_for_others(&mut self, hosts_replicas: bool) {
-        self.change_member(self.core.view().me(), |member| match member.hosts_replicas == hosts_replicas {
-            true => member,
-            false => ClusterMember { version: member.version + 1, hosts_replicas, ..member },
+        self.change_member(self.core.view().me(), |member| {
+            if member.hosts_replicas == hosts_replicas {
+                member
+            } else {
+                ClusterMember { version: member.version + 1, hosts_replicas, ..member }
+            }
         });
     }
 
     fn change_member(&mut self, device: DeviceId, change: impl FnOnce(ClusterMember) -> ClusterMember) {
         if let Some(member) = self.core.view().members().get(device).copied() {
-            // The scheduler learns it in the same way as from another device, and passes it on.
+            // The scheduler learns the change in the same way as from another device, and passes it on.
             let message = PeerMessage::Members(vec![change(member)]);
             self.feed(SchedulerInput::Message { from: self.core.view().me(), message });
         }
     }
 
-    /// Continues to leave the cluster, or begins unless it `has_obstacle`.
+    /// Begins or continues to leave the cluster. Without `force`, leaving does not begin if the caller has found an
+    /// obstacle, or if no online device can take the tasks that only this device stores.
     pub(crate) fn leave(&mut self, force: bool, has_obstacle: bool) -> LeaveProgress {
         let view = self.core.view();
         let me = view.me();
         let others = view.members().present().filter(|device| *device != me).count();
-        // One that was removed and came back stores nothing for others.
-        let takes_over = |peer: &PeerSnapshot<'_>| {
-            peer.liveness == Liveness::Online && view.members().replica_hosts().any(|device| device == peer.device)
-        };
-        let online = view.peers().filter(takes_over).count();
+        let online = view.peers().filter(|peer| can_take_over_records(view, peer)).count();
         let tasks_only_here = view.only_here();
-        let can_begin = force || !has_obstacle && (online > 0 || tasks_only_here == 0);
+
+        let can_begin = force || (!has_obstacle && (online > 0 || tasks_only_here == 0));
         if !self.membership.is_leaving() && can_begin {
             self.membership.begin_leaving();
             self.update_capacity(self.capacity.current().clone());
@@ -155,10 +157,15 @@ impl Driver {
             others,
             online,
             running,
-            // Before the others are asked, a record on disk only counts as one that nobody else has.
+            // Until the other devices have been asked, a record that is only on disk counts as stored nowhere else.
             tasks_only_here: self.core.view().only_here(),
             blobs_only_here: 0,
             refused: None,
         }
     }
+}
+
+/// Whether a peer is online and stores records for others. A device that was removed and came back does not.
+fn can_take_over_records(view: SchedulerView<'_>, peer: &PeerSnapshot<'_>) -> bool {
+    peer.liveness == Liveness::Online && view.members().replica_hosts().any(|device| device == peer.device)
 }

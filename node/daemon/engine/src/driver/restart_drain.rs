@@ -1,5 +1,5 @@
-//! Keeps new tasks away while a restart waits for the running ones. Unlike the owner's order to drain, this is not saved
-//! and expires by itself, so an abandoned restart cannot leave the device without work.
+//! Keeps new tasks away while a restart waits for the running ones. Unlike the owner's order to drain, this is not
+//! saved and expires by itself, so an abandoned restart cannot leave the device without work.
 
 use super::NodeHandle;
 use super::state::Driver;
@@ -25,8 +25,8 @@ struct AwaitedWork {
 }
 
 impl NodeHandle {
-    /// Accepts no new tasks for some seconds, unless a running job would then hang, or fail on the other devices. Returns the
-    /// number of tasks that a restart would interrupt.
+    /// Accepts no new tasks for some seconds, unless a running job would then hang, or fail on the other devices.
+    /// Returns the number of tasks that a restart would interrupt.
     #[doc(hidden)]
     pub async fn drain_for_restart(&self) -> Result<usize, DriverError> {
         let work = self.query(|driver| awaited_work(driver)).await?;
@@ -39,7 +39,7 @@ impl NodeHandle {
         }
 
         let node = self.clone();
-        self.query(move |driver| begin(driver, node)).await
+        self.query(move |driver| begin_drain(driver, node)).await
     }
 }
 
@@ -51,10 +51,11 @@ fn awaited_work(driver: &Driver) -> AwaitedWork {
     for task in driver.attempts.tasks() {
         // Replicas never end.
         let Some(spec) = view.spec(task).filter(|spec| !is_replica(spec)) else { continue };
-        // A rest can last for days, and the restart may be meant to end it.
+        // A suspension by the owner's policy can last for days, and the restart may be meant to end it.
         if view.suspension_cause(task) == Some(SuspensionCause::Policy) {
             continue;
         }
+
         work.tasks += 1;
         // An agent waits for tasks of its own.
         work.needs_this_device |= spec.required_permissions.contains(AGENT_PERMISSION);
@@ -74,25 +75,30 @@ pub(crate) fn is_restart(unmet: &UnmetRequirement) -> bool {
     matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Draining, why } if why == STOPPING)
 }
 
-/// Whether a device will take the task when it has restarted. Such a task is queued, as it is behind a busy device.
+/// Whether some device will take the task once it has restarted. Such a task counts as queued, like a task that waits
+/// for a busy device.
 pub(crate) fn fits_after_restart(rows: &[ExplanationRow]) -> bool {
-    let passes = |unmet| is_restart(unmet) || matches!(unmet, &UnmetRequirement::Blocked { by: Blocked::Busy, .. });
-    rows.iter().any(|row| row.unmet.iter().any(is_restart) && row.unmet.iter().all(passes))
+    let is_temporary =
+        |unmet| is_restart(unmet) || matches!(unmet, &UnmetRequirement::Blocked { by: Blocked::Busy, .. });
+    rows.iter().any(|row| row.unmet.iter().any(is_restart) && row.unmet.iter().all(is_temporary))
 }
 
-fn begin(driver: &mut Driver, node: NodeHandle) -> usize {
+/// Starts one drain, and returns the number of tasks that a restart would interrupt.
+fn begin_drain(driver: &mut Driver, node: NodeHandle) -> usize {
     driver.shutdown.restart_drains += 1;
     if driver.shutdown.restart_drains == 1 {
         driver.update_capacity(driver.capacity.current().clone());
     }
+
     tokio::spawn(async move {
         tokio::time::sleep(DRAIN_TIME).await;
-        node.query(expire).await
+        node.query(expire_drain).await
     });
     awaited_work(driver).tasks
 }
 
-fn expire(driver: &mut Driver) {
+/// Ends one drain. After the last one, the device accepts tasks again.
+fn expire_drain(driver: &mut Driver) {
     driver.shutdown.restart_drains -= 1;
     if driver.shutdown.restart_drains > 0 {
         return;

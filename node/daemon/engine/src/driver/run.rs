@@ -86,7 +86,7 @@ impl DriverLoop {
             Some(event) = sources.disk.recv() => driver.handle_disk(event),
             Some(event) = sources.executor.recv() => driver.handle_executor(event),
             Some(event) = sources.staging.recv() => driver.handle_staging(event),
-            // Before the network, so that a revocation counts for all that its bearer sends.
+            // Before the network, so that a revocation applies to everything that the peer which brought it sends.
             Ok(()) = sources.statements.changed() => driver.statements_changed(),
             event = sources.network.next() => match event {
                 Some(event) => driver.handle_network(event),
@@ -144,13 +144,15 @@ impl Driver {
         self.tasks.revoked.set_cutoffs(self.membership.cutoffs(self.core.view().me()), self.core.view());
         self.drain();
         self.feed(self.capacity.input(self.core.view()));
+
         if self.core.view().members().present().any(|device| device == self.core.view().me()) {
-            // It may have been stopped while it was leaving.
+            // The node may have been stopped while it was leaving.
             self.store_for_others(true);
         } else {
             tracing::warn!("{REMOVED}");
         }
-        // The network may have heard something since it was started.
+
+        // The network may have received statements since it was started.
         self.statements_changed();
         self.cancel_barred();
     }
@@ -162,13 +164,15 @@ impl Driver {
         }
     }
 
-    /// Does what is due.
+    /// Runs everything that is due: disk retries, the scheduler's timers, and the periodic checks.
     fn handle_time(&mut self, now: MonoTime) {
         self.disk.retry(now);
         self.catch_up(now);
+
         if self.capacity.is_sample_due(now) {
             let is_busy = !self.attempts.is_empty() && !self.capacity.is_resting();
             self.capacity.sample(now, is_busy, self.core.view().asks_internet());
+
             // These checks need no timers of their own.
             for (task, epoch) in self.attempts.take_long_runs(now) {
                 self.telemetry.notice_long_run(task, epoch, now, self.core.view());

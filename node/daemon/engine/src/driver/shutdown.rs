@@ -9,10 +9,10 @@ use rc_scheduler::{MonoTime, TimeSpan};
 /// Time limit for stopping. Attempts that do not end by then, and writes that a full disk refuses, are abandoned.
 const STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(6);
 
-/// The same while a replica or a task with checkpoints runs. systemd kills a unit after 90 s.
+/// Time limit for stopping while a replica or a task with checkpoints runs. systemd kills a unit after 90 s.
 const SAVING_STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(80);
 
-/// Whether the driver stops, and who waits for that.
+/// The progress of a stop, and the callers that wait for its end.
 #[derive(Debug, Default)]
 pub(crate) struct ShutdownState {
     /// Set when the stop begins.
@@ -29,6 +29,7 @@ impl ShutdownState {
         if self.has_begun() {
             return false;
         }
+
         tracing::debug!("stopping");
         self.deadline = Some(clock::now().mono + if is_saving { SAVING_STOP_TIME_MAX } else { STOP_TIME_MAX });
         true
@@ -47,13 +48,16 @@ impl ShutdownState {
         if !disk.is_idle() {
             tracing::error!(writes = disk.unsafe_writes(), "stopping with records that could not be written to disk");
         }
+
         // The network can only end after its last events have been read.
         tokio::join!(client.shutdown(), async { while events.next().await.is_some() {} });
+
         let writer = disk.into_writer();
-        // It may also be cancelled, because the process ends.
+        // Only a panic is reported: the blocking task may also be cancelled because the process ends.
         if tokio::task::spawn_blocking(move || drop(writer)).await.is_err_and(|error| error.is_panic()) {
             tracing::error!("the thread that writes to disk failed");
         }
+
         tracing::info!("stopped");
         for caller in self.callers {
             answer(caller, Ok(()));

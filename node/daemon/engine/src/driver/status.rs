@@ -31,8 +31,8 @@ fn status(driver: &Driver, name: String) -> NodeStatus {
     let links = driver.links.client().stats().peers;
     let system_tasks = driver.tasks.system_task_counts(view);
     let online = || view.peers().filter(|peer| peer.liveness == Liveness::Online);
-    // A forgotten device that is back works as long as it is online.
-    let guests = online().filter(|peer| view.members().has_left(peer.device)).count();
+    // A forgotten device that has come back runs tasks as long as it is online.
+    let forgotten_online = online().filter(|peer| view.members().has_left(peer.device)).count();
 
     NodeStatus {
         id: view.me(),
@@ -41,7 +41,7 @@ fn status(driver: &Driver, name: String) -> NodeStatus {
         synced: view.is_synced(),
         listening: driver.links.listening(),
         peers_up: 1 + online().count(),
-        members: view.members().present().count() + guests,
+        members: view.members().present().count() + forgotten_online,
         tasks_open: view.open_tasks().saturating_sub(system_tasks.open),
         tasks_kept: view.kept_tasks().saturating_sub(system_tasks.kept),
         tasks_resting: view.evicted_tasks().saturating_sub(system_tasks.resting),

@@ -9,7 +9,7 @@ use rc_node_model::command_result::ResultOutput;
 use rc_node_model::reports::TaskReport;
 use rc_node_runner::live::OutputChunk;
 use rc_node_store::blobs::BodyBlobs;
-use rc_scheduler::{BlobRef, Epoch};
+use rc_scheduler::{BlobHash, BlobRef, Epoch};
 use serde::Deserialize;
 
 /// The stored part of both streams.
@@ -28,9 +28,9 @@ pub(crate) struct StoredStream {
     /// False if replacement characters may stand for other bytes, so that positions differ from those of the original:
     /// older versions store only text.
     pub(crate) exact: bool,
-    /// There is more than `bytes`.
+    /// The stream is longer than `bytes`.
     pub(crate) is_cut: bool,
-    /// All of it, if it is longer.
+    /// The blob with the whole stream, if the stream is longer than `bytes`.
     whole: Option<BlobRef>,
 }
 
@@ -54,61 +54,79 @@ impl StoredStream {
     }
 }
 
-impl StoredOutput {
-    /// Empty if there is no result; empty and cut if its blob is unavailable.
-    pub(crate) async fn of(handle: &NodeHandle, report: &TaskReport) -> Self {
-        #[derive(Default, Deserialize)]
-        #[serde(default)]
-        struct StoredOutputBody {
-            stdout: String,
-            stderr: String,
-            stdout_base64: Option<String>,
-            stderr_base64: Option<String>,
-            truncated: bool,
-            cut: Vec<String>,
-            output_order: Vec<usize>,
-            result: serde_json::Value,
-        }
+/// The fields of an outcome's body that describe its output.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StoredOutputBody {
+    stdout: String,
+    stderr: String,
+    stdout_base64: Option<String>,
+    stderr_base64: Option<String>,
+    truncated: bool,
+    cut: Vec<String>,
+    output_order: Vec<usize>,
+    result: serde_json::Value,
+}
 
-        let named = report.outcome.as_ref().map(|outcome| BodyBlobs::of(&outcome.body)).unwrap_or_default();
+impl StoredOutputBody {
+    /// Reads the body from the record, or from the blob that the record names.
+    async fn load(handle: &NodeHandle, report: &TaskReport, body_blobs: &BodyBlobs) -> Self {
         let blobs = handle.blobs();
-        let is_removed = report.are_files_removed();
-        let bytes = match named.body {
-            Some(_) if is_removed && named.long_body().is_some() => None,
+        let bytes = match body_blobs.body {
+            Some(_) if report.are_files_removed() && body_blobs.long_body().is_some() => None,
             Some(_) if !handle.gets_output_of(report) => None,
             Some(blob) => blobs.load(blob, blobs.payload_bytes_max()).await.ok(),
             None => Some(report.outcome.as_ref().map(|outcome| outcome.body.to_vec()).unwrap_or_default()),
         };
 
-        let body: StoredOutputBody = match bytes {
+        match bytes {
             Some(bytes) => serde_json::from_slice(&bytes).unwrap_or_default(),
-            None => StoredOutputBody { truncated: true, ..StoredOutputBody::default() },
+            None => Self { truncated: true, ..Self::default() },
+        }
+    }
+}
+
+/// Finds the blob with this hash among the blobs that an attempt has produced.
+fn produced_blob(body_blobs: &BodyBlobs, hash: &str) -> Option<BlobRef> {
+    let hash: BlobHash = hash.parse().ok()?;
+    body_blobs.made.iter().chain(&body_blobs.awaited).find(|blob| blob.hash == hash).copied()
+}
+
+impl StoredOutput {
+    /// Reads the output of a task. It is empty if there is no result, and empty and cut if the result's blob is
+    /// unavailable.
+    pub(crate) async fn of(handle: &NodeHandle, report: &TaskReport) -> Self {
+        let body_blobs = report.outcome.as_ref().map(|outcome| BodyBlobs::of(&outcome.body)).unwrap_or_default();
+        let body = StoredOutputBody::load(handle, report, &body_blobs).await;
+        let result: ResultOutput = if body.result.is_object() {
+            serde_json::from_value(body.result).unwrap_or_default()
+        } else {
+            ResultOutput::default()
         };
-        let result = Some(body.result).filter(serde_json::Value::is_object);
-        let result: ResultOutput = result.and_then(|result| serde_json::from_value(result).ok()).unwrap_or_default();
 
         // If a program could not be started, the explanation is only in the result.
         let is_command = result.return_code.is_some();
-        let kept = |text: String, said: String| if text.is_empty() && is_command { said } else { text };
+        let stdout = if body.stdout.is_empty() && is_command { result.stdout } else { body.stdout };
+        let stderr = if body.stderr.is_empty() && is_command { result.stderr } else { body.stderr };
         let mut streams = [
-            StoredStream::new(OutputStream::Stdout, kept(body.stdout, result.stdout), body.stdout_base64),
-            StoredStream::new(OutputStream::Stderr, kept(body.stderr, result.stderr), body.stderr_base64),
+            StoredStream::new(OutputStream::Stdout, stdout, body.stdout_base64),
+            StoredStream::new(OutputStream::Stderr, stderr, body.stderr_base64),
         ];
-        let blobs = [("stdout", result.stdout_blob), ("stderr", result.stderr_blob)];
 
-        for (stream, (name, hash)) in streams.iter_mut().zip(blobs) {
+        let hashes = [("stdout", result.stdout_blob), ("stderr", result.stderr_blob)];
+        for (stream, (name, hash)) in streams.iter_mut().zip(hashes) {
             // Older versions do not say which stream is longer.
             stream.is_cut = body.truncated && (body.cut.is_empty() || body.cut.iter().any(|cut| cut == name));
-            let hash = hash.filter(|_| !is_removed).and_then(|hash| hash.parse().ok());
-            stream.whole =
-                hash.and_then(|hash| named.made.iter().chain(&named.awaited).find(|blob| blob.hash == hash).copied());
+            if !report.are_files_removed() {
+                stream.whole = hash.and_then(|hash| produced_blob(&body_blobs, &hash));
+            }
         }
 
         Self { streams, order: body.output_order }
     }
 
-    /// All output of a command that has ended with this attempt, as its journal has it. `None` unless a short result
-    /// tells that.
+    /// Rebuilds the journal of a command that has ended with this attempt. Returns `None` unless the result is short,
+    /// and has all of the output and its order.
     pub(crate) async fn journal(handle: &NodeHandle, report: &TaskReport, epoch: Epoch) -> Option<Vec<OutputChunk>> {
         let is_command = report.spec.as_ref()?.task_type == CommandPayload::TASK_TYPE;
         let is_short = BodyBlobs::of(&report.outcome.as_ref()?.body).long_body().is_none();
@@ -119,19 +137,23 @@ impl StoredOutput {
     }
 
     fn pieces(self) -> Option<Vec<OutputChunk>> {
-        let whole = self.streams.each_ref().map(|stored| stored.bytes.len());
-        let order = if whole.contains(&0) { whole.to_vec() } else { self.order };
+        let lengths = self.streams.each_ref().map(|stored| stored.bytes.len());
+        // If a stream is empty, the order is obvious.
+        let order = if lengths.contains(&0) { lengths.to_vec() } else { self.order };
+
         let mut pieces = Vec::new();
-        let mut done = [0_usize; 2];
+        let mut offsets = [0_usize; 2];
         for (turn, length) in order.into_iter().enumerate().filter(|(_, length)| *length > 0) {
             let stored = &self.streams[turn % 2];
-            let offset = done[turn % 2];
+            let offset = offsets[turn % 2];
             let bytes = stored.bytes.get(offset..offset.checked_add(length)?)?.to_vec();
-            let at = (done[0] + done[1]) as u64;
+            let at = (offsets[0] + offsets[1]) as u64;
             pieces.push(OutputChunk { at, stream: stored.stream, offset: offset as u64, bytes });
-            done[turn % 2] += length;
+            offsets[turn % 2] += length;
         }
-        (done == whole && self.streams.iter().all(|stored| stored.exact && !stored.is_cut)).then_some(pieces)
+
+        let is_complete = offsets == lengths && self.streams.iter().all(|stored| stored.exact && !stored.is_cut);
+        is_complete.then_some(pieces)
     }
 }
 

@@ -21,17 +21,28 @@ use std::time::Duration;
 /// Default number of disks that must hold a task before the answer.
 const DISKS_DEFAULT: usize = 2;
 
+/// The answer to a submit, with the timing for its trace.
+struct StagedSubmit {
+    accepted: AcceptedTasks,
+    /// When all data of the tasks was available, in milliseconds since 1970.
+    staged_ms: u64,
+}
+
 impl NodeHandle {
     /// Assigns trace ids: all tasks join the submitter's trace, or each gets its own, with one for all tasks of a
     /// batch. [`NodeHandle::submit`] assigns ids to tasks that have none.
     pub fn trace(&self, tasks: &mut [NewTask], context: Option<TraceContext>) {
         let now = clock::now().wall_ms;
-        let next = || TaskTrace::new(self.traces.next(now));
-        let mut batches = BTreeMap::new();
+        let new_trace = || TaskTrace::new(self.traces.next(now));
+        let mut batch_traces = BTreeMap::new();
+
         for task in tasks {
-            let batch = task.spec.batch.map(|place| place.batch);
-            let own = || batch.map_or_else(next, |batch| *batches.entry(batch).or_insert_with(next));
-            trace::stamp(task, || context.map_or_else(own, TaskTrace::from));
+            let batch = task.spec.batch.map(|position| position.batch);
+            trace::stamp(task, || match (context, batch) {
+                (Some(context), _) => TaskTrace::from(context),
+                (None, Some(batch)) => *batch_traces.entry(batch).or_insert_with(new_trace),
+                (None, None) => new_trace(),
+            });
         }
     }
 
@@ -48,7 +59,8 @@ impl NodeHandle {
         self.submit_as(tasks, disks, None).await
     }
 
-    /// Submits tasks exactly as they are. The tasks of an `awaited` batch [start before their blobs are copied](super::early_start).
+    /// Submits tasks exactly as they are. The tasks of an `awaited` batch
+    /// [start before their blobs are copied](super::early_start).
     pub(crate) async fn submit_as(
         &self,
         mut tasks: Vec<NewTask>,
@@ -58,12 +70,12 @@ impl NodeHandle {
         clock::confirmed().await;
         self.declare_volumes(&tasks).await?;
         self.trace(&mut tasks, None);
-        let Some(spans) = &self.spans else { return Ok(self.submit_staged(tasks, disks, awaited).await?.0) };
+        let Some(spans) = &self.spans else { return Ok(self.submit_staged(tasks, disks, awaited).await?.accepted) };
 
         let traces: Vec<_> = tasks.iter().map(|task| TaskTrace::from_spec(&task.spec)).collect();
-        let begun = clock::now().wall_ms;
-        let (accepted, staged) = self.submit_staged(tasks, disks, awaited).await?;
-        let times = [begun, staged, clock::now().wall_ms];
+        let started_ms = clock::now().wall_ms;
+        let StagedSubmit { accepted, staged_ms } = self.submit_staged(tasks, disks, awaited).await?;
+        let times = [started_ms, staged_ms, clock::now().wall_ms];
 
         for (task, trace) in accepted.tasks.iter().zip(traces) {
             let trace = trace.unwrap_or_else(|| TaskTrace::of(*task, None));
@@ -74,34 +86,38 @@ impl NodeHandle {
         Ok(accepted)
     }
 
-    /// Also returns the time when all data of the tasks was available, in milliseconds since 1970.
+    /// Stages the blobs of tasks, and then submits the tasks.
     async fn submit_staged(
         &self,
         mut tasks: Vec<NewTask>,
         disks: Option<usize>,
         awaited: Option<BatchId>,
-    ) -> Result<(AcceptedTasks, u64), DriverError> {
+    ) -> Result<StagedSubmit, DriverError> {
         let is_only_here = tasks.iter().any(reads_unnamed_blobs);
         note_for_placement(self.blobs(), &mut tasks).await;
         let (named, _pins) = stage(self.blobs(), &mut tasks).await?;
-        let staged = clock::now().wall_ms;
+        let staged_ms = clock::now().wall_ms;
 
-        let bytes = || named.iter().filter_map(|blob| self.blobs().total_bytes(&blob.hash)).sum::<u64>();
-        let early = awaited.filter(|_| disks.is_none() && bytes() > PORTION_BYTES);
-        let mut accepted = if let Some(owed) = early.and_then(|batch| self.blobs().owe_copies(batch, &named)) {
+        let mut accepted = if let Some(batch) = awaited
+            && disks.is_none()
+            && total_bytes(self.blobs(), &named) > PORTION_BYTES
+            && let Some(owed) = self.blobs().owe_copies(batch, &named)
+        {
             Box::pin(self.submit_early(tasks, &named, owed)).await?
         } else if named.is_empty() {
             self.ask(|answer| DriverRequest::Submit { tasks, disks, answer }).await?
         } else {
             self.submit_with_blobs(tasks, disks, &named).await?
         };
+
         if is_only_here {
             accepted.disks.truncate(1);
             accepted.least = 1;
         }
-        Ok((accepted, staged))
+        Ok(StagedSubmit { accepted, staged_ms })
     }
 
+    /// Copies the blobs to other disks first, and then submits the tasks.
     async fn submit_with_blobs(
         &self,
         tasks: Vec<NewTask>,
@@ -118,9 +134,11 @@ impl NodeHandle {
         }
 
         let accepted = self.ask(|answer| DriverRequest::Submit { tasks, disks, answer }).await?;
-        Ok(self.with_whole_disks(accepted, named, &holders, copies, copying.time).await)
+        Ok(self.with_complete_replicas(accepted, named, &holders, copies, copying.time).await)
     }
 
+    /// Submits the tasks first, and copies their blobs while they run. Answers when a second disk has the blobs that
+    /// are still needed, or when all tasks have ended.
     async fn submit_early(
         &self,
         tasks: Vec<NewTask>,
@@ -129,26 +147,32 @@ impl NodeHandle {
     ) -> Result<AcceptedTasks, DriverError> {
         let blobs = self.blobs();
         let mut hosts = self.hosts_for(&tasks, named).await?;
-        let read: Vec<Vec<_>> = tasks.iter().map(|task| task.spec.all_blobs().collect()).collect();
-        // The same request finds tasks with a key again.
+        let blobs_by_task: Vec<Vec<_>> = tasks.iter().map(|task| task.spec.all_blobs().collect()).collect();
         let has_key = tasks.iter().any(|task| task.spec.idempotency_key.is_some());
+
         let accepted = self.ask(|answer| DriverRequest::Submit { tasks, disks: Some(1), answer }).await?;
+        // Tasks with a key are not cancelled if the client goes away, because it can find them with the same request.
         let mut unanswered =
             UnansweredTasks(self.detached(), if has_key { Vec::new() } else { accepted.tasks.clone() });
 
-        let inputs =
-            accepted.tasks.iter().zip(read).flat_map(|(task, read)| read.into_iter().map(|blob| (*task, blob)));
-        let inputs: Vec<_> = inputs.collect();
+        let mut inputs = Vec::new();
+        for (task, task_blobs) in accepted.tasks.iter().zip(blobs_by_task) {
+            inputs.extend(task_blobs.into_iter().map(|blob| (*task, blob)));
+        }
+
         let copied = async {
             let needed = copy_beside_work(blobs, owed, &inputs, &mut hosts).await;
             let copying = blobs.copying(&needed);
             let holders = blobs.replicate_among(&needed, 1, hosts, copying.time).await;
-            self.with_whole_disks(accepted.clone(), &needed, &holders, 1, copying.time).await
+            self.with_complete_replicas(accepted.clone(), &needed, &holders, 1, copying.time).await
         };
         let answer = tokio::select! {
             answer = copied => answer,
-            () = self.all_ended(&accepted.tasks) => self.with_whole_disks(accepted.clone(), &[], &BTreeSet::new(), 0, Duration::ZERO).await,
+            () = self.all_ended(&accepted.tasks) => {
+                self.with_complete_replicas(accepted.clone(), &[], &BTreeSet::new(), 0, Duration::ZERO).await
+            }
         };
+
         unanswered.1.clear();
         Ok(answer)
     }
@@ -161,7 +185,7 @@ impl NodeHandle {
     }
 
     /// Sends the records to the `holders` of the blobs. The answer counts only the disks that have both.
-    async fn with_whole_disks(
+    async fn with_complete_replicas(
         &self,
         mut accepted: AcceptedTasks,
         named: &[BlobRef],
@@ -169,21 +193,26 @@ impl NodeHandle {
         copies: usize,
         time: Duration,
     ) -> AcceptedTasks {
-        let mut whole = self.share_records(&accepted.tasks, holders).await;
+        let mut complete = self.share_records(&accepted.tasks, holders).await;
 
         // A device may fail between the blobs and the records. Another one that has the records takes its place.
         let others = accepted.disks.iter().skip(1).filter(|device| !holders.contains(*device));
-        let others: Vec<_> = others.copied().take(copies.saturating_sub(whole.len())).collect();
-        whole.extend(self.blobs().replicate_to(named, &others, time).await);
+        let others: Vec<_> = others.copied().take(copies.saturating_sub(complete.len())).collect();
+        complete.extend(self.blobs().replicate_to(named, &others, time).await);
 
         accepted.disks.truncate(1);
-        accepted.disks.extend(whole);
+        accepted.disks.extend(complete);
         accepted.least = accepted.disks.len();
         accepted
     }
 }
 
-/// Turns long payloads into blobs and fetches all named blobs. Returns them, protected until a record names them.
+fn total_bytes(blobs: &BlobRepository, named: &[BlobRef]) -> u64 {
+    named.iter().filter_map(|blob| blobs.total_bytes(&blob.hash)).sum()
+}
+
+/// Turns long payloads into blobs and fetches all named blobs. Returns the blobs, and the pins that protect them
+/// until a record names them.
 pub(crate) async fn stage(
     blobs: &BlobRepository,
     tasks: &mut [NewTask],

@@ -5,7 +5,7 @@ use rc_node_model::api::TimelineSuspension;
 use rc_scheduler::suspension::SuspensionCause;
 use rc_scheduler::{Blocked, Capacity, ClockTimes, Epoch, MonoTime, TaskId, TimeSpan};
 
-/// Most suspensions in an outcome. Further ones lengthen the last, so that the sum stays right.
+/// Most suspensions in an outcome. Further suspensions lengthen the last one, so that the sum stays right.
 const RECORDED_MAX: usize = 32;
 
 /// The cause of a suspension on a device, in words.
@@ -23,8 +23,13 @@ pub(super) fn why_suspended(cause: SuspensionCause, device: &Capacity) -> String
 #[derive(Debug, Default)]
 struct AttemptSuspensions {
     past: Vec<TimelineSuspension>,
-    /// The start and the cause of the current one.
-    current: Option<(ClockTimes, String)>,
+    current: Option<CurrentSuspension>,
+}
+
+#[derive(Debug)]
+struct CurrentSuspension {
+    since: ClockTimes,
+    why: String,
 }
 
 /// The suspensions of the attempts that have not ended.
@@ -33,12 +38,12 @@ pub(super) struct SuspensionLog(HashMap<(TaskId, Epoch), AttemptSuspensions>);
 
 impl SuspensionLog {
     pub(super) fn begin(&mut self, task: TaskId, epoch: Epoch, why: String, now: ClockTimes) {
-        self.0.entry((task, epoch)).or_default().current = Some((now, why));
+        self.0.entry((task, epoch)).or_default().current = Some(CurrentSuspension { since: now, why });
     }
 
     pub(super) fn end(&mut self, task: TaskId, epoch: Epoch, now: MonoTime) {
         let Some(attempt) = self.0.get_mut(&(task, epoch)) else { return };
-        let Some((since, why)) = attempt.current.take() else { return };
+        let Some(CurrentSuspension { since, why }) = attempt.current.take() else { return };
 
         let length_ms = now.since(since.mono).as_ms();
         match attempt.past.get_mut(RECORDED_MAX - 1) {
@@ -47,14 +52,14 @@ impl SuspensionLog {
         }
     }
 
-    /// How long an attempt has been suspended in all.
+    /// How long an attempt has been suspended in total.
     pub(super) fn total(&self, task: TaskId, epoch: Epoch, now: MonoTime) -> TimeSpan {
         let Some(attempt) = self.0.get(&(task, epoch)) else { return TimeSpan::ZERO };
-        let current = attempt.current.as_ref().map_or(TimeSpan::ZERO, |(since, _)| now.since(since.mono));
+        let current = attempt.current.as_ref().map_or(TimeSpan::ZERO, |current| now.since(current.since.mono));
         current + TimeSpan::from_ms(attempt.past.iter().map(TimelineSuspension::length_ms).sum())
     }
 
-    /// Takes out the suspensions after which an ended attempt went on.
+    /// Removes an ended attempt, and returns the suspensions from which it was resumed.
     pub(super) fn take(&mut self, task: TaskId, epoch: Epoch) -> Vec<TimelineSuspension> {
         self.0.remove(&(task, epoch)).unwrap_or_default().past
     }

@@ -1,5 +1,5 @@
-//! Tells the tasks of users from those that the product creates for itself to store something, such as templates. The
-//! latter are part of no count, event, metric, trace or alert.
+//! Tells the tasks of users from system tasks, which the product creates to store something, such as templates. System
+//! tasks are part of no count, event, metric, trace or alert.
 
 use rc_node_model::catalog::{SCHEDULE_KEPT_AS, ScheduleKind, is_system_task};
 use rc_node_model::compat::NodeRelease;
@@ -9,12 +9,12 @@ use rc_scheduler::service::{DEFINITION_TYPE, ReplicaId};
 use rc_scheduler::{SchedulerEvent, SchedulerView, TaskId, TaskSpec};
 use std::collections::BTreeSet;
 
-/// Tasks with a record here that only store something. After a restart, those that had ended are missing: their
-/// specifications are on disk only.
+/// The system tasks with a record on this device. After a restart, ended ones are missing, because their specifications
+/// are on disk only.
 #[derive(Debug, Default)]
 pub(crate) struct SystemTasks(BTreeSet<TaskId>);
 
-/// How many of a device's tasks are not its users'.
+/// The numbers of system tasks on this device.
 pub(super) struct SystemTaskCounts {
     pub(super) open: usize,
     pub(super) kept: usize,
@@ -25,19 +25,19 @@ pub(super) struct SystemTaskCounts {
 impl SystemTasks {
     /// Looks through the tasks that the last run of the node left.
     pub(super) fn of(view: SchedulerView<'_>) -> Self {
-        Self(view.tasks().filter(|task| !is_users(view, *task)).collect())
+        Self(view.tasks().filter(|task| !is_user_task(view, *task)).collect())
     }
 
-    /// Adds a task if it only stores something; returns whether it is new here.
+    /// Adds a task if it is a system task; returns whether it is new here.
     pub(super) fn note(&mut self, view: SchedulerView<'_>, task: TaskId) -> bool {
-        !is_users(view, task) && self.0.insert(task)
+        !is_user_task(view, task) && self.0.insert(task)
     }
 
     pub(super) fn contains(&self, task: TaskId) -> bool {
         self.0.contains(&task)
     }
 
-    /// The record of a task was removed from this device.
+    /// Forgets a task whose record was removed from this device.
     pub(super) fn forget(&mut self, task: TaskId) {
         self.0.remove(&task);
     }
@@ -48,28 +48,33 @@ impl SystemTasks {
         view: SchedulerView<'a>,
         task_type: &'a str,
     ) -> impl Iterator<Item = TaskId> + 'a {
-        let is_one = move |task: &TaskId| view.spec(*task).is_some_and(|spec| spec.task_type == task_type);
-        self.0.iter().copied().filter(is_one)
+        let has_type = move |task: &TaskId| view.spec(*task).is_some_and(|spec| spec.task_type == task_type);
+        self.0.iter().copied().filter(has_type)
     }
 
-    /// Whether a task is a run of a schedule, or a replica of a service, that a release before 0.3.0 has defined. The task
-    /// cannot say so itself, because devices of all versions must submit it with the same id.
+    /// Whether a task is a run of a schedule, or a replica of a service, that a release before 0.3.0 has defined. The
+    /// task cannot say so itself, because devices of all versions must submit it with the same id.
     pub(super) fn is_before_0_3(&self, view: SchedulerView<'_>, spec: &TaskSpec) -> bool {
-        let entries = |task_type| self.of_type(view, task_type).filter_map(|task| view.spec(task));
+        let specs_of_type = |task_type| self.of_type(view, task_type).filter_map(|task| view.spec(task));
+
         if let Some(replica) = ReplicaId::of(spec) {
-            let mut services = entries(DEFINITION_TYPE).filter_map(ServiceSpec::of);
-            return services
-                .any(|(name, it)| name == replica.service && it.revision == replica.revision && it.before_0_3);
+            let mut services = specs_of_type(DEFINITION_TYPE).filter_map(ServiceSpec::of);
+            return services.any(|(name, service)| {
+                name == replica.service && service.revision == replica.revision && service.before_0_3
+            });
         }
 
         let run = spec.idempotency_key.as_deref().and_then(|key| key.strip_prefix(RUN_KEY_PREFIX)?.split_once('/'));
-        let Some((id, _)) = run else { return false };
-        let versions = entries(SCHEDULE_KEPT_AS).filter_map(ScheduleKind::stored_by).filter(|it| it.id == id);
-        versions.max_by_key(|it| it.begun_ms).is_some_and(|it| it.meaning() == Some(NodeRelease::V0_2))
+        let Some((schedule_id, _)) = run else { return false };
+        let newest_version = specs_of_type(SCHEDULE_KEPT_AS)
+            .filter_map(ScheduleKind::stored_by)
+            .filter(|schedule| schedule.id == schedule_id)
+            .max_by_key(|schedule| schedule.begun_ms);
+        newest_version.is_some_and(|schedule| schedule.meaning() == Some(NodeRelease::V0_2))
     }
 
     pub(super) fn counts(&self, view: SchedulerView<'_>) -> SystemTaskCounts {
-        let count = |is: &dyn Fn(TaskId) -> bool| self.0.iter().filter(|task| is(**task)).count();
+        let count = |predicate: &dyn Fn(TaskId) -> bool| self.0.iter().filter(|task| predicate(**task)).count();
         SystemTaskCounts {
             open: count(&|task| view.record(task).is_some_and(|record| !record.resolve().is_reportable())),
             kept: count(&|task| view.keeps(task)),
@@ -78,7 +83,8 @@ impl SystemTasks {
     }
 }
 
-/// The task that an event is about. Contradictory records concern people whatever the task is for.
+/// The task that an event is about. `Alarm` is left out, because users must learn of contradictory records even
+/// if they belong to a system task.
 pub(super) const fn task_of(event: &SchedulerEvent) -> Option<TaskId> {
     match event {
         SchedulerEvent::Submitted { task }
@@ -94,15 +100,18 @@ pub(super) const fn task_of(event: &SchedulerEvent) -> Option<TaskId> {
 }
 
 /// Whether a user submitted the task, as far as is known.
-pub(super) fn is_users(view: SchedulerView<'_>, task: TaskId) -> bool {
+pub(super) fn is_user_task(view: SchedulerView<'_>, task: TaskId) -> bool {
     view.spec(task).is_none_or(|spec| !is_system_task(&spec.task_type))
 }
 
 /// The newest task that a user submitted here, as far as it is known after a start.
 pub(super) fn newest_of_user(view: SchedulerView<'_>) -> Option<TaskId> {
-    let is_mine = |task: &TaskId| {
-        let submitted = view.record(*task).and_then(|record| record.resolve().submitted);
-        submitted.is_some_and(|submitted| submitted.by == view.me()) && is_users(view, *task)
-    };
-    view.newest_accepted().filter(|task| is_users(view, *task)).or_else(|| view.tasks().rev().find(is_mine))
+    view.newest_accepted()
+        .filter(|task| is_user_task(view, *task))
+        .or_else(|| view.tasks().rev().find(|task| was_accepted_here(view, *task) && is_user_task(view, *task)))
+}
+
+fn was_accepted_here(view: SchedulerView<'_>, task: TaskId) -> bool {
+    let submitted = view.record(task).and_then(|record| record.resolve().submitted);
+    submitted.is_some_and(|submitted| submitted.by == view.me())
 }

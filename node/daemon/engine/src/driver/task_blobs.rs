@@ -14,7 +14,7 @@ use rc_node_workdirs::KeptDirs;
 use rc_scheduler::catalog::ENTRY_TYPES;
 use rc_scheduler::{BlobHash, DeviceId, Fact, FactRecord, LeaseEnd, SchedulerView, TaskId, TaskSpec, wire};
 
-/// Whether a fact may name a blob. Almost none does, and this is much faster than finding out.
+/// Whether a fact may name a blob. Almost no fact does, and this check is much faster than parsing the fact.
 fn may_name_blobs(fact: &Fact) -> bool {
     match fact {
         Fact::Submitted(submitted) => {
@@ -33,12 +33,14 @@ fn may_name_blobs(fact: &Fact) -> bool {
     }
 }
 
-/// An end that is not committed may yet give way to another attempt.
+/// A task counts as open until its end is committed, because another attempt may still replace that end.
 fn stage_of(record: &FactRecord) -> TaskStage {
-    match record.resolve().is_reportable() {
-        false => TaskStage::Open,
-        true if is_removed(record) => TaskStage::Removed,
-        true => TaskStage::Ended,
+    if !record.resolve().is_reportable() {
+        TaskStage::Open
+    } else if is_removed(record) {
+        TaskStage::Removed
+    } else {
+        TaskStage::Ended
     }
 }
 
@@ -66,7 +68,11 @@ fn has_private_blobs(spec: &TaskSpec, payload: &[u8]) -> bool {
 
 /// The blobs of a task whose facts were read from the disk, if it has any.
 pub(crate) fn of_stored(me: DeviceId, facts: &[Fact]) -> Option<TaskBlobs> {
-    let record = facts.iter().any(may_name_blobs).then(|| FactRecord::from_facts(facts.iter().cloned()))?;
+    if !facts.iter().any(may_name_blobs) {
+        return None;
+    }
+
+    let record = FactRecord::from_facts(facts.iter().cloned());
     let spec = record.resolve().submitted.and_then(|submitted| wire::decode_spec(&submitted.spec).ok());
     Some(of_record(me, &record, spec.as_ref())).filter(|blobs| !blobs.is_empty())
 }
@@ -77,7 +83,9 @@ pub(crate) fn unnamed_inputs(view: SchedulerView<'_>) -> Vec<(TaskId, BlobHash)>
     for task in view.tasks() {
         let (Some(record), Some(spec)) = (view.record(task), view.spec(task)) else { continue };
         let state = record.resolve();
-        if let Some(submitted) = state.submitted.filter(|submitted| submitted.by == view.me() && !state.is_reportable())
+        if let Some(submitted) = state.submitted
+            && submitted.by == view.me()
+            && !state.is_reportable()
         {
             let read = blobs_read(&spec.task_type, &submitted.payload).into_iter();
             let unnamed = read.filter(|hash| spec.all_blobs().all(|blob| blob.hash != *hash));
@@ -90,19 +98,19 @@ pub(crate) fn unnamed_inputs(view: SchedulerView<'_>) -> Vec<(TaskId, BlobHash)>
 /// Tells the store about a fact that is about to be stored.
 pub(super) fn note(blobs: &BlobRepository, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
     if may_name_blobs(fact) || blobs.has_blobs_of(task) {
-        refer(blobs, task, view);
+        update_references(blobs, task, view);
     }
 }
 
-/// The same for an end that is reported, which may be before its commit is stored. The client's next upload may need
-/// the room of this task's inputs.
+/// Tells the store about an end when it is reported, which may be before its commit is stored. The client's next upload
+/// may need the space of this task's inputs.
 pub(super) fn note_end(blobs: &BlobRepository, task: TaskId, view: SchedulerView<'_>) {
     if blobs.has_blobs_of(task) {
-        refer(blobs, task, view);
+        update_references(blobs, task, view);
     }
 }
 
-fn refer(blobs: &BlobRepository, task: TaskId, view: SchedulerView<'_>) {
+fn update_references(blobs: &BlobRepository, task: TaskId, view: SchedulerView<'_>) {
     if let Some(record) = view.record(task) {
         blobs.refer(task, of_record(view.me(), record, view.spec(task)));
     }
@@ -123,18 +131,26 @@ pub(super) fn note_removal(kept: &KeptDirs, task: TaskId, fact: &Fact, view: Sch
     }
 }
 
-/// Lets cached blobs give way to the work directory of a command: to the copies of its files and as much output, or
-/// else to the copies alone.
+/// Evicts cached blobs to make room for the work directory of a command. Tries to free space for the copies of its
+/// files and as much output, or else for the copies alone.
 pub(super) async fn make_work_room(blobs: &BlobRepository, task_type: &str, payload: &[u8]) {
-    let files = (task_type == CommandPayload::TASK_TYPE).then(|| CommandPayload::decode(payload).files.read());
-    let lengths = files.flatten().into_iter().flatten().filter_map(|file| blobs.total_bytes(&file.blob.parse().ok()?));
-    let Some(copies) = lengths.reduce(u64::saturating_add) else { return };
+    if task_type != CommandPayload::TASK_TYPE {
+        return;
+    }
+    let Some(copies) = input_file_bytes(blobs, payload) else { return };
+
     for bytes in [copies.saturating_mul(2), copies] {
         let spare = if bytes > COMMAND_LARGE_BYTES { LARGE_COMMAND_SPARE_BYTES } else { COMMAND_SPARE_BYTES };
         if blobs.make_disk_room(bytes.saturating_add(spare)).await {
             return;
         }
     }
+}
+
+/// The total length of the command's files that the store knows; `None` if it knows none.
+fn input_file_bytes(blobs: &BlobRepository, payload: &[u8]) -> Option<u64> {
+    let files = CommandPayload::decode(payload).files.read()?;
+    files.iter().filter_map(|file| blobs.total_bytes(&file.blob.parse().ok()?)).reduce(u64::saturating_add)
 }
 
 #[cfg(test)]

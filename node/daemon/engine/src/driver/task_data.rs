@@ -29,20 +29,25 @@ fn results(body: &[u8]) -> BlobSizes {
     struct WarmBody {
         warm_key: u32,
     }
+
     let may_have_key = body.starts_with(br#"{"warm_key""#) || BodyBlobs::may_be_in(body);
-    let warm_key = may_have_key.then(|| serde_json::from_slice(body).ok()).flatten().map(|it: WarmBody| it.warm_key);
+    let warm = if may_have_key { serde_json::from_slice::<WarmBody>(body).ok() } else { None };
+
     let BodyBlobs { body, made, .. } = BodyBlobs::of(body);
     let mut all = sizes(body.into_iter().chain(made));
-    all.extend(warm_key.map(|key| (key, 0)));
+    // A warm process is listed like a blob of length 0.
+    all.extend(warm.map(|warm| (warm.warm_key, 0)));
     all
 }
 
 fn inputs(spec: &TaskSpec, payload: &[u8], bodies: &[Bytes]) -> BlobSizes {
     let named: Vec<_> = bodies.iter().map(|body| BodyBlobs::of(body)).collect();
     let has_files = named.iter().any(|named| !named.made.is_empty());
+
     // A step may take only some files of an earlier one. If the payload cannot be filled here, all of them count.
-    let filled = has_files.then(|| filled(spec, payload, bodies)).flatten();
+    let filled = if has_files { filled(spec, payload, bodies) } else { None };
     let is_taken = |blob: &BlobRef| filled.as_ref().is_none_or(|text| mentions(text, blob.hash.to_string().as_bytes()));
+
     let mut all = wire_sizes(spec, filled.as_deref().unwrap_or(payload));
     for BodyBlobs { body, made, .. } in named {
         all.extend(sizes(body.into_iter().chain(made.into_iter().filter(is_taken))));
@@ -59,7 +64,7 @@ fn filled(spec: &TaskSpec, payload: &[u8], bodies: &[Bytes]) -> Option<Vec<u8>> 
     with_passed_files(&spec.task_type, payload, filled, &results).ok().map(String::into_bytes)
 }
 
-/// The lengths of the blobs that a new task reads, of those that this device has.
+/// The lengths of the blobs that a new task reads, as far as this device has them.
 pub(super) fn sizes_here(blobs: &BlobRepository, task: &NewTask) -> BlobSizes {
     blobs_here(blobs, task).into_iter().map(|(hash, bytes)| (hash.short(), bytes)).collect()
 }
@@ -76,31 +81,39 @@ pub(crate) fn note_sizes(blobs: &BlobRepository, task: &mut NewTask) {
     if here.is_empty() {
         return;
     }
+
     // A long payload becomes a blob, which a coordinator does not read.
-    let stated = input_sizes(&task.spec, if task.payload.len() > PAYLOAD_BYTES_MAX { &[] } else { &task.payload[..] });
-    // A directory's archives are a little longer than its files. The summary of a batch sees no specification.
-    if task.spec.batch.is_some()
-        || here.iter().any(|(blob, bytes)| stated.get(blob).is_none_or(|stated| *stated < bytes / 2))
-    {
+    let readable_payload = if task.payload.len() > PAYLOAD_BYTES_MAX { &[] } else { &task.payload[..] };
+    let stated = input_sizes(&task.spec, readable_payload);
+    // The stated lengths need not be exact: a directory's archives are a little longer than its files.
+    let is_understated = here.iter().any(|(blob, bytes)| stated.get(blob).is_none_or(|stated| *stated < bytes / 2));
+
+    // The tasks of a batch always get the note, because the summary of a batch sees no specification.
+    if task.spec.batch.is_some() || is_understated {
         note_input_sizes(&mut task.spec, &here);
     }
 }
 
-/// Notes in the tasks of one request all that their placement needs to know about their blobs.
+/// Notes in the tasks of one request everything that placement needs to know about their blobs.
 pub(super) async fn note_for_placement(blobs: &BlobRepository, tasks: &mut [NewTask]) {
     let read: Vec<_> = tasks.iter().map(|task| blobs_here(blobs, task)).collect();
+    // The blobs that all tasks of a batch read.
     let mut common = read.first().cloned().unwrap_or_default();
     common.retain(|hash, _| tasks[0].spec.batch.is_some() && read.iter().all(|here| here.contains_key(hash)));
 
     for (task, here) in tasks.iter_mut().zip(read).filter(|(_, here)| !here.is_empty()) {
         note_sizes(blobs, task);
+
         let mut compressed = BlobSizes::new();
         for (hash, _) in here.iter().filter(|(_, bytes)| **bytes >= LARGE_DATA_BYTES) {
-            // With less, the data would not count at all, not even on the slowest link.
-            compressed.extend(blobs.compressed_bytes(*hash).await.map(|it| (hash.short(), it.max(LARGE_DATA_BYTES))));
+            if let Some(bytes) = blobs.compressed_bytes(*hash).await {
+                // Placement would ignore data below `LARGE_DATA_BYTES`, even on the slowest link.
+                compressed.insert(hash.short(), bytes.max(LARGE_DATA_BYTES));
+            }
         }
-        let own = here.iter().filter(|(hash, _)| !common.contains_key(hash)).map(|(_, bytes)| bytes).sum();
-        note_estimates(&mut task.spec, &compressed, own);
+
+        let work_bytes = here.iter().filter(|(hash, _)| !common.contains_key(hash)).map(|(_, bytes)| bytes).sum();
+        note_estimates(&mut task.spec, &compressed, work_bytes);
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::answer::ReplySender;
 use super::overdue::StartDeadlines;
-use super::system_tasks::{SystemTaskCounts, SystemTasks, is_users, newest_of_user, task_of};
+use super::system_tasks::{SystemTaskCounts, SystemTasks, is_user_task, newest_of_user, task_of};
 use crate::aliases::AliasFinder;
 use crate::membership::revoked_work::RevokedWork;
 use crate::schedules::driver::{LocalSchedules, ScheduleWatch};
@@ -25,8 +25,28 @@ pub(crate) struct TaskIndex {
     pub(crate) services: ServiceIndex,
     pub(crate) revoked: RevokedWork,
     last_accepted: Option<TaskId>,
-    /// The last job that began here since the start, with its first task.
-    last_job: Option<(BatchId, TaskId)>,
+    /// The last job that began here since the node started.
+    last_job: Option<StartedJob>,
+}
+
+#[derive(Clone, Copy)]
+struct StartedJob {
+    id: BatchId,
+    first_task: TaskId,
+}
+
+impl StartedJob {
+    /// The job that begins with this task; `None` unless it is the first task of a whole batch.
+    fn beginning_with(task: TaskId, view: SchedulerView<'_>) -> Option<Self> {
+        let spec = view.spec(task)?;
+        let position = spec.batch?;
+        if position.index != 0 || position.batch.whole() != position.batch {
+            return None;
+        }
+
+        let id = BatchHead::of(spec).name.as_deref().and_then(job_of_batch).unwrap_or(position.batch);
+        Some(Self { id, first_task: task })
+    }
 }
 
 impl TaskIndex {
@@ -50,12 +70,13 @@ impl TaskIndex {
         }
     }
 
-    /// A fact is about to be stored.
+    /// Updates the indexes with a fact that is about to be stored.
     pub(super) fn note(&mut self, task: TaskId, fact: &Fact, view: SchedulerView<'_>) {
         self.aliases.index().note(task, fact);
         self.overdue.note(task, fact, view);
         self.services.note(task, fact, view);
         self.revoked.note(task, fact);
+
         let may_need_software = match fact {
             Fact::Submitted(submitted) => mentions(&submitted.spec, Capacity::SOFTWARE_PREFIX.as_bytes()),
             fact => matches!(fact, Fact::Reopened(_)),
@@ -65,36 +86,33 @@ impl TaskIndex {
         }
     }
 
-    /// A device has connected, and may know other tasks.
+    /// Signals that a device has connected, which may know other tasks.
     pub(super) fn peer_up(&self) {
         self.software.cluster_changed();
     }
 
-    /// The record of a task was removed from this device.
+    /// Forgets a task whose record was removed from this device.
     pub(super) fn forget(&mut self, task: TaskId) {
         self.system_tasks.forget(task);
         self.services.task_changed(task);
         self.aliases.index().forget(task);
     }
 
-    /// This device has accepted tasks.
+    /// Remembers the last task and the last job among tasks that this device has accepted.
     pub(super) fn accepted(&mut self, tasks: &[TaskId], view: SchedulerView<'_>) {
         // The later parts of a large batch are submitted by the node.
-        let part = |task| view.spec(task).and_then(|spec| spec.batch?.batch.part());
-        let own = tasks.iter().rev().copied().find(|task| is_users(view, *task) && part(*task) <= Some(1));
-        self.last_accepted = own.or(self.last_accepted);
+        let part_number = |task| view.spec(task).and_then(|spec| spec.batch?.batch.part());
+        let last = tasks.iter().rev().copied().find(|task| is_user_task(view, *task) && part_number(*task) <= Some(1));
+        self.last_accepted = last.or(self.last_accepted);
 
-        let begun = tasks.iter().find_map(|task| {
-            let spec = view.spec(*task)?;
-            let batch = spec.batch.filter(|place| place.index == 0 && place.batch.whole() == place.batch)?.batch;
-            Some((BatchHead::of(spec).name.as_deref().and_then(job_of_batch).unwrap_or(batch), *task))
-        });
-        self.last_job = begun.or(self.last_job);
+        let job = tasks.iter().find_map(|task| StartedJob::beginning_with(*task, view));
+        self.last_job = job.or(self.last_job);
     }
 
-    /// The last job that began on this device. For the scheduler, each report of a `map` makes its batch the newest.
+    /// The last job that began on this device. The scheduler's newest batch is only a fallback, because each report
+    /// of a `map` makes its batch the newest.
     pub(super) fn last_job(&self, view: SchedulerView<'_>) -> Option<BatchId> {
-        self.last_job.filter(|(_, first)| view.keeps(*first)).map(|(job, _)| job).or_else(|| view.newest_batch())
+        self.last_job.filter(|job| view.keeps(job.first_task)).map(|job| job.id).or_else(|| view.newest_batch())
     }
 
     /// The last task that a user submitted on this device.
@@ -107,7 +125,7 @@ impl TaskIndex {
         self.overdue.take(now_ms)
     }
 
-    /// Whether an event is about a task that only stores something. Notes such a task if it is new.
+    /// Whether an event is about a system task. Notes such a task if it is new.
     pub(super) fn is_about_system_task(&mut self, event: &SchedulerEvent, view: SchedulerView<'_>) -> bool {
         let Some(task) = task_of(event) else { return false };
         if self.system_tasks.note(view, task) && !self.revoked.bars(view, task) {

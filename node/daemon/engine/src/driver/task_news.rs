@@ -5,26 +5,26 @@ use std::time::Duration;
 use tokio::sync::broadcast;
 
 /// Pause between two checks of the task while no event about it arrives.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Waits for an event about the task, but not longer than [`LOOK_EVERY`].
-pub(super) async fn news(news: &mut broadcast::Receiver<SchedulerEvent>, task: TaskId) {
-    let until = tokio::time::sleep(LOOK_EVERY);
-    tokio::pin!(until);
+/// Waits for an event about the task, but not longer than [`POLL_INTERVAL`].
+pub(super) async fn news(events: &mut broadcast::Receiver<SchedulerEvent>, task: TaskId) {
+    let timeout = tokio::time::sleep(POLL_INTERVAL);
+    tokio::pin!(timeout);
     loop {
         tokio::select! {
-            () = &mut until => return,
-            event = news.recv() => match event {
+            () = &mut timeout => return,
+            event = events.recv() => match event {
                 Ok(SchedulerEvent::PeerLost { .. }) | Err(broadcast::error::RecvError::Lagged(_)) => return,
-                Ok(event) if about(&event) == Some(task) => return,
+                Ok(event) if task_of(&event) == Some(task) => return,
                 Ok(_) => {}
-                Err(broadcast::error::RecvError::Closed) => return until.await,
+                Err(broadcast::error::RecvError::Closed) => return timeout.await,
             }
         }
     }
 }
 
-const fn about(event: &SchedulerEvent) -> Option<TaskId> {
+const fn task_of(event: &SchedulerEvent) -> Option<TaskId> {
     match event {
         SchedulerEvent::Submitted { task }
         | SchedulerEvent::Leased { task, .. }

@@ -25,7 +25,7 @@ pub(crate) struct DriverTelemetry {
     counts: MetricCounts,
     spans: Option<SpanExporter>,
     notifier: Notifier,
-    /// Devices that came online and have not said their names yet.
+    /// Devices that came online and whose names are not known yet.
     nameless: BTreeSet<DeviceId>,
 }
 
@@ -63,14 +63,14 @@ impl DriverTelemetry {
             SchedulerEvent::Settled { task } => {
                 tracing::debug!(%task, trace_id = %trace_id(view, *task), "settled");
             }
-            // Logged once, by the device that decided it, at the normal level: it leads to the trace of the failed
-            // task.
+            // Only the device that decided the failure logs it. The normal level is used, because the line leads to the
+            // trace of the failed task.
             SchedulerEvent::Alert { task, class, message, attempts } => {
                 let class = class.word();
                 let trace_id = trace_id(view, *task);
                 tracing::info!(%task, %trace_id, class, attempts, error = message, "task failed");
             }
-            // A device that this one has never met says its name in the next message.
+            // A device that this one has never met sends its name in the next message.
             SchedulerEvent::PeerHeard { device, .. } if name_of(view, *device).is_empty() => {
                 self.nameless.insert(*device);
             }
@@ -79,7 +79,7 @@ impl DriverTelemetry {
                 self.nameless.remove(device);
                 let why = if *proven { "its node has stopped" } else { "it does not answer" };
                 match name_of(view, *device) {
-                    // It has not been heard since this node started.
+                    // The device has not been online since this node started.
                     "" => tracing::debug!(%device, why, "device offline"),
                     name => tracing::warn!(name: DEVICE_OFFLINE, name, %device, why, "device offline"),
                 }
@@ -102,8 +102,8 @@ impl DriverTelemetry {
                 );
             }
             SchedulerEvent::Overloaded { is } => {
-                let now = if *is { "use too much of its CPU; it accepts no more" } else { "use less CPU again" };
-                tracing::warn!(event = "device.overloaded", "the tasks on this device {now}")
+                let change = if *is { "use too much of its CPU; it accepts no more" } else { "use less CPU again" };
+                tracing::warn!(event = "device.overloaded", "the tasks on this device {change}")
             }
             SchedulerEvent::Twins { device } => {
                 tracing::warn!(event = "peer.twins", %device, "duplicate identity: {}", TWINS);
@@ -115,7 +115,8 @@ impl DriverTelemetry {
         }
     }
 
-    /// A device's record has arrived. Its name is known unless the scheduler has ignored the record.
+    /// Logs a nameless device as online when its record arrives. The name stays unknown if the scheduler has ignored
+    /// the record.
     pub(super) fn device_named(&mut self, device: DeviceId, view: SchedulerView<'_>) {
         if !name_of(view, device).is_empty() && self.nameless.remove(&device) {
             log_online(view, device);
@@ -132,7 +133,7 @@ impl DriverTelemetry {
         disk: &mut DiskWriter,
     ) {
         crate::notifications::driver::note(&self.notifier, &event, view, disk);
-        self.meter(&event, view, attempts);
+        self.count_event(&event, view, attempts);
         self.trace_end(&event, view);
         self.log.offer(at.mono, || event_row(view, &event, at.wall_ms));
         // An error means that there are no watchers.
@@ -149,8 +150,8 @@ impl DriverTelemetry {
         });
     }
 
-    /// Each event is counted by one device only: the one that accepted, granted or ran the task.
-    fn meter(&mut self, event: &SchedulerEvent, view: SchedulerView<'_>, attempts: &LocalAttempts) {
+    /// Updates the metrics. Each event is counted by one device only: the one that accepted, granted or ran the task.
+    fn count_event(&mut self, event: &SchedulerEvent, view: SchedulerView<'_>, attempts: &LocalAttempts) {
         let me = view.me();
         let counts = &mut self.counts;
         match event {
@@ -160,23 +161,25 @@ impl DriverTelemetry {
             }
             SchedulerEvent::Leased { task, epoch, .. } | SchedulerEvent::Speculated { task, epoch, .. } => {
                 let mut facts = view.record(*task).into_iter().flat_map(|record| record.facts());
-                let own = |fact: &Fact| matches!(fact, Fact::Leased(lease) if lease.epoch == *epoch && lease.by == me);
-                counts.leases += u64::from(facts.any(own));
+                let is_granted_here =
+                    facts.any(|fact| matches!(fact, Fact::Leased(lease) if lease.epoch == *epoch && lease.by == me));
+                counts.leases += u64::from(is_granted_here);
             }
             SchedulerEvent::Started { task, epoch } => {
                 counts.started += u64::from(attempts.contains(*task, *epoch));
             }
             SchedulerEvent::Closed { task, epoch } => {
                 let closed = view.record(*task).and_then(|record| MetricCounts::close_of(record, *epoch));
-                if let (Some(closed), Some(spec)) = (closed.filter(|closed| closed.by == me), view.spec(*task)) {
+                if let Some(closed) = closed
+                    && closed.by == me
+                    && let Some(spec) = view.spec(*task)
+                {
                     counts.attempt_over(&spec.task_type, &closed.close);
                 }
             }
             SchedulerEvent::Settled { task } => {
-                let record = view.record(*task);
-                let accepted = |by| by == me;
-                if let Some(record) =
-                    record.filter(|record| record.resolve().submitted.is_some_and(|submitted| accepted(submitted.by)))
+                if let Some(record) = view.record(*task)
+                    && record.resolve().submitted.is_some_and(|submitted| submitted.by == me)
                 {
                     counts.task_ended(record);
                 }

@@ -22,10 +22,10 @@ pub(crate) enum TaskWaiter {
 }
 
 impl TaskWaiter {
-    pub(super) fn answer(self, task: TaskId, how: Result<TaskReport, DriverError>) {
+    pub(super) fn answer(self, task: TaskId, result: Result<TaskReport, DriverError>) {
         match self {
-            Self::One(answer) => drop(answer.send(how)),
-            Self::Many(ended) => drop(ended.try_send((task, how))),
+            Self::One(answer) => drop(answer.send(result)),
+            Self::Many(ended) => drop(ended.try_send((task, result))),
         }
     }
 
@@ -60,6 +60,7 @@ impl TaskWaiters {
             });
             self.sweep_at = (self.by_task.len() * 2).max(SWEEP_MIN);
         }
+
         let list = self.by_task.entry(task).or_default();
         list.retain(|waiter| !waiter.is_gone());
         list.push(waiter);

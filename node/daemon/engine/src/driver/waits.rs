@@ -25,12 +25,12 @@ impl NodeHandle {
     /// Waits until the task has ended and reports it. Drop the future to stop waiting.
     pub async fn wait(&self, task: TaskId) -> Result<TaskReport, DriverError> {
         loop {
-            let here = self.ask(|answer| DriverRequest::Wait { task, waiter: TaskWaiter::One(answer) }).await;
-            match here {
-                // The record is only on other devices, so this one must ask repeatedly.
-                Err(DriverError::NotFound) => {}
-                here => return here,
+            let local = self.ask(|answer| DriverRequest::Wait { task, waiter: TaskWaiter::One(answer) }).await;
+            if !matches!(local, Err(DriverError::NotFound)) {
+                return local;
             }
+
+            // The record is only on other devices, so this device must poll them.
             let report = self.task(task).await?;
             if report.status.is_terminal() {
                 return Ok(report);
@@ -44,32 +44,35 @@ impl NodeHandle {
         &self,
         mut tasks: Vec<TaskId>,
     ) -> Result<mpsc::Receiver<(TaskId, Result<TaskReport, DriverError>)>, DriverError> {
-        let (ended, ends) = mpsc::channel(tasks.len().max(1));
-        let here = ended.clone();
+        let (sender, receiver) = mpsc::channel(tasks.len().max(1));
+
+        // The driver keeps a waiter for each task whose record is on this device, and returns the other tasks.
+        let local_sender = sender.clone();
         let elsewhere = self.query(move |driver| {
             let view = driver.core.view();
-            tasks.retain(|task| driver.requests.wait(*task, TaskWaiter::Many(here.clone()), view).is_some());
+            tasks.retain(|task| driver.requests.wait(*task, TaskWaiter::Many(local_sender.clone()), view).is_some());
             tasks
         });
         let elsewhere = elsewhere.await?;
+
         if !elsewhere.is_empty() {
             let handle = self.clone();
-            boxed::spawn(async move { handle.wait_elsewhere(elsewhere, ended).await });
+            boxed::spawn(async move { handle.wait_elsewhere(elsewhere, sender).await });
         }
-        Ok(ends)
+        Ok(receiver)
     }
 
     /// Waits for tasks whose records are not on this device, a limited number at a time.
     async fn wait_elsewhere(self, tasks: Vec<TaskId>, ended: mpsc::Sender<(TaskId, Result<TaskReport, DriverError>)>) {
-        let turns = Arc::new(Semaphore::new(ELSEWHERE_MAX));
+        let permits = Arc::new(Semaphore::new(ELSEWHERE_MAX));
         let mut open = tasks;
         while !open.is_empty() && !ended.is_closed() {
             let mut round = JoinSet::new();
             for task in open.drain(..) {
                 let handle = self.clone();
-                let turns = Arc::clone(&turns);
+                let permits = Arc::clone(&permits);
                 round.spawn(async move {
-                    let _turn = turns.acquire().await;
+                    let _permit = permits.acquire().await;
                     (task, handle.task(task).await)
                 });
             }

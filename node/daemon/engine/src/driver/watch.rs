@@ -11,8 +11,9 @@ use rc_node_device::policy::{PendingPolicyCommand, PolicyController, PolicyError
 use rc_node_runner::handlers::HandlerRegistry;
 use rc_node_runner::warm_state::WarmState;
 use rc_node_store::blobs::BlobRepository;
+use rc_node_workdirs::KeptDirs;
 use rc_scheduler::{Capacity, MonoTime, OVERLOAD_PPM, TimeSpan};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -42,9 +43,9 @@ pub(crate) struct CapacityUpdate {
 pub(crate) struct GrantChange {
     pub(crate) offer: GrantedOffer,
     pub(crate) registry: HandlerRegistry,
-    /// The words that the owner allows.
+    /// The permissions that the owner grants.
     pub(crate) allowed: BTreeSet<String>,
-    /// Attempts that need one of these words are stopped.
+    /// Attempts that need one of these permissions are stopped.
     pub(crate) withdrawn: BTreeSet<String>,
     pub(crate) applied: oneshot::Sender<()>,
 }
@@ -74,8 +75,8 @@ pub(crate) struct SamplingTask {
     pub(crate) internet: InternetProbe,
     pub(crate) asks: mpsc::Receiver<PendingPolicyCommand>,
     pub(crate) warm: WarmState,
-    /// They expire and give way with the measurements, so they need no timer.
-    pub(crate) kept: rc_node_workdirs::KeptDirs,
+    /// Kept work directories are expired and evicted during the measurements, so they need no timer.
+    pub(crate) kept: KeptDirs,
     pub(crate) out: mpsc::Sender<CapacityUpdate>,
 }
 
@@ -85,155 +86,242 @@ pub(crate) fn first_capacity(
     owner: &OwnerSettings,
     sampler: &DeviceSampler,
 ) -> Capacity {
-    let now = sampler.capabilities();
-    controller.judge(SensorReadings::of(now), clock::moment(), true);
-    let mut capacity = owner.capacity(now);
+    let capabilities = sampler.capabilities();
+    controller.judge(SensorReadings::of(capabilities), clock::moment(), true);
+    let mut capacity = owner.capacity(capabilities);
     // No task is running yet, so there is none to give back.
     let _: bool = controller.apply(&mut capacity);
     capacity
 }
 
 /// Measures whenever notified, until the driver is gone. `published` is the record published last.
-pub(crate) async fn watch(watch: SamplingTask, published: Capacity, blobs: BlobRepository) {
+pub(crate) async fn watch(task: SamplingTask, published: Capacity, blobs: BlobRepository) {
     let SamplingTask {
         sampler,
-        mut speed,
-        mut controller,
+        speed,
+        controller,
         owner,
-        mut names,
-        mut grants,
+        names,
+        grants,
         latest,
         signal,
-        mut internet,
-        mut asks,
+        internet,
+        asks,
         warm,
         kept,
         out,
-    } = watch;
+    } = task;
 
-    let mut known = sampler.capabilities().clone();
+    let known = sampler.capabilities().clone();
     kept.add_blob_cache(blobs.evictor());
     blobs.limit_uploads(published.upload_rate_max);
-    let usage = published.cpu_usage_ppm;
-    let listed = ListedBlobs::default();
-    let mut warm_keys = warm.keys();
 
-    let mut publisher = CapacityPublisher {
+    let sources = ChangeSources { signal, names, grants, warm_keys: warm.keys(), policy_commands: asks };
+    let publisher = CapacityPublisher {
+        kept,
         owner,
         grants: None,
-        usage,
-        own: None,
+        cpu_usage_ppm: published.cpu_usage_ppm,
+        own_cpu_ppm: None,
         blobs,
-        kept: kept.clone(),
-        listed,
+        listed: ListedBlobs::default(),
         warm,
         published,
-        out: out.clone(),
+        out,
     };
+    let sampling_loop = SamplingLoop {
+        idle_sampler: Some(sampler),
+        sampling: None,
+        round: 0,
+        speed,
+        internet,
+        known,
+        latest,
+        publisher,
+    };
+    sampling_loop.run(controller, sources).await;
+}
 
-    let mut idle_sampler = Some(sampler);
-    let mut sampling: Option<JoinHandle<DeviceSampler>> = None;
-    let mut round = 0u32;
-    loop {
-        let again = controller.again().map(until);
-        let news = tokio::select! {
-                    () = out.closed() => return,
-                    () = signal.notify.notified(), if sampling.is_none() => {
-                        let Some(mut sampler) = idle_sampler.take() else { return };
-                        sampler.set_sandbox_level(publisher.owner.offer.sandbox_level);
-                        round = round.wrapping_add(1);
-                        let busy = signal.busy.load(Ordering::Relaxed);
-                        if busy {
-                            measure_speed(&mut speed, &mut publisher.owner).await;
-                        }
-                        let (slow, power) = (round.is_multiple_of(SLOW_EVERY), busy || round.is_multiple_of(POWER_EVERY));
-                        // The node's own share only matters when the CPU use is high.
-                        let own = busy && publisher.usage.is_some_and(is_high);
-                        if slow || power {
-                            let kept = kept.clone();
-                            sampling = Some(tokio::task::spawn_blocking(move || {
-                                sampler.sample_fast();
-                                sampler.sample_own(own);
-                                sampler.sample_power(busy);
-                                sampler.keep_awake(busy);
-                                kept.make_room(0);
-                                if slow {
-        kept.expire_originals();
-        sampler.sample_slow();
-                                }
-                                #[cfg(unix)]
-                                if slow && !busy {
-                                    rc_node_sandbox::give_back_memory();
-                                }
-                                sampler
-                            }));
-                            continue;
-                        }
-                        // Fast enough to run without a separate thread.
-                        sampler.sample_fast();
-                        sampler.sample_own(own);
-                        store_sample(&sampler, &mut known, &internet, &latest);
-                        // A device that accepts no work does not need to know.
-                        let wanted = signal.asks_internet.load(Ordering::Relaxed) && publisher.published.blocked.is_empty();
-                        internet.check(wanted, sampler.capabilities().internet, clock::now().mono);
-                        idle_sampler = Some(sampler);
-                        controller.judge(SensorReadings::of(&known), clock::moment(), true);
-                        true
-                    }
-                    sampled = next_sample(&mut sampling), if sampling.is_some() => {
-                        sampling = None;
-                        let Ok(sampler) = sampled else {
-                            tracing::error!("stopped reading the device's sensors: restart the node");
-                            return;
-                        };
-                        store_sample(&sampler, &mut known, &internet, &latest);
-                        idle_sampler = Some(sampler);
-                        controller.judge(SensorReadings::of(&known), clock::moment(), true);
-                        true
-                    }
-                    Ok(()) = names.changed() => {
-                        publisher.owner.name.clone_from(&names.borrow_and_update());
-                        false
-                    }
-                    Some(change) = grants.recv(), if sampling.is_none() => {
-                        known.sandbox_level = change.offer.sandbox_level;
-                        publisher.owner.offer = change.offer.clone();
-                        publisher.grants = Some(change);
-                        false
-                    }
-                    Ok(()) = warm_keys.changed() => false,
-                    () = publisher.blobs.receive_rate_dropped() => false,
-                    reached = internet.finished() => {
-                        internet.record(reached, clock::now().mono);
-                        known.internet = internet.state(known.internet, clock::now().mono);
-                        false
-                    }
-                    Some((ask, answer)) = asks.recv() => {
-                        // The change may have to be written to disk.
-                        let asked = tokio::task::spawn_blocking(move || {
-                            let answer = controller.answer(ask, clock::moment());
-                            (controller, answer)
-                        });
-                        let Ok((returned, answered)) = asked.await else { return };
-                        controller = returned;
-                        let sent = publisher.publish(&mut controller, &known, false).await;
-                        // The caller may no longer wait for the answer.
-                        drop(answer.send(if sent { answered } else { Err(PolicyError::Stopping) }));
-                        if !sent {
-                            return;
-                        }
+/// The channels that wake the sampling task.
+struct ChangeSources {
+    signal: Arc<SampleSignal>,
+    names: watch::Receiver<String>,
+    grants: mpsc::Receiver<Box<GrantChange>>,
+    warm_keys: watch::Receiver<BTreeMap<u32, usize>>,
+    policy_commands: mpsc::Receiver<PendingPolicyCommand>,
+}
+
+/// Whether the CPU use was measured since the last call of [`CapacityPublisher::publish`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CpuReading {
+    Fresh,
+    Unchanged,
+}
+
+/// The state of the running sampling task.
+struct SamplingLoop {
+    /// `None` while a blocking thread measures with the sampler.
+    idle_sampler: Option<DeviceSampler>,
+    /// The measurement on a blocking thread, which returns the sampler.
+    sampling: Option<JoinHandle<DeviceSampler>>,
+    /// The number of measurements so far.
+    round: u32,
+    speed: Option<SpeedMeter>,
+    internet: InternetProbe,
+    /// The last measurement, with the changes since then.
+    known: DeviceCapabilities,
+    latest: LatestSample,
+    publisher: CapacityPublisher,
+}
+
+impl SamplingLoop {
+    async fn run(mut self, mut controller: PolicyController, mut sources: ChangeSources) {
+        loop {
+            let judge_again_in = controller.again().map(until);
+            let reading = tokio::select! {
+                () = self.publisher.out.closed() => return,
+                () = sources.signal.notify.notified(), if self.sampling.is_none() => {
+                    let Some(sampler) = self.idle_sampler.take() else { return };
+                    self.start_round(sampler, &sources.signal).await;
+                    if self.sampling.is_some() {
                         continue;
                     }
-                    () = sleep(again) => {
-                        controller.judge_again(clock::moment());
-                        false
-                    }
-                };
+                    controller.judge(SensorReadings::of(&self.known), clock::moment(), true);
+                    CpuReading::Fresh
+                }
+                sampled = next_sample(&mut self.sampling), if self.sampling.is_some() => {
+                    self.sampling = None;
+                    let Ok(sampler) = sampled else {
+                        tracing::error!("stopped reading the device's sensors: restart the node");
+                        return;
+                    };
+                    self.store_sample(&sampler);
+                    self.idle_sampler = Some(sampler);
+                    controller.judge(SensorReadings::of(&self.known), clock::moment(), true);
+                    CpuReading::Fresh
+                }
+                Ok(()) = sources.names.changed() => {
+                    self.publisher.owner.name.clone_from(&sources.names.borrow_and_update());
+                    CpuReading::Unchanged
+                }
+                Some(change) = sources.grants.recv(), if self.sampling.is_none() => {
+                    self.known.sandbox_level = change.offer.sandbox_level;
+                    self.publisher.owner.offer = change.offer.clone();
+                    self.publisher.grants = Some(change);
+                    CpuReading::Unchanged
+                }
+                Ok(()) = sources.warm_keys.changed() => CpuReading::Unchanged,
+                () = self.publisher.blobs.receive_rate_dropped() => CpuReading::Unchanged,
+                reached = self.internet.finished() => {
+                    self.internet.record(reached, clock::now().mono);
+                    self.known.internet = self.internet.state(self.known.internet, clock::now().mono);
+                    CpuReading::Unchanged
+                }
+                Some(command) = sources.policy_commands.recv() => {
+                    let Some(returned) = self.answer_policy_command(controller, command).await else { return };
+                    controller = returned;
+                    continue;
+                }
+                () = sleep(judge_again_in) => {
+                    controller.judge_again(clock::moment());
+                    CpuReading::Unchanged
+                }
+            };
 
-        if !publisher.publish(&mut controller, &known, news).await {
-            return;
+            if !self.publisher.publish(&mut controller, &self.known, reading).await {
+                return;
+            }
         }
     }
+
+    /// Measures the device. A round that reads slow sensors continues on a blocking thread, and sets `self.sampling`.
+    /// Any other round is complete on return.
+    async fn start_round(&mut self, mut sampler: DeviceSampler, signal: &SampleSignal) {
+        sampler.set_sandbox_level(self.publisher.owner.offer.sandbox_level);
+        self.round = self.round.wrapping_add(1);
+        let is_busy = signal.busy.load(Ordering::Relaxed);
+        if is_busy {
+            measure_speed(&mut self.speed, &mut self.publisher.owner).await;
+        }
+
+        let plan = RoundPlan {
+            is_busy,
+            measures_all: self.round.is_multiple_of(SLOW_EVERY),
+            // The node's own share only matters when the CPU use is high.
+            measures_own_cpu: is_busy && self.publisher.cpu_usage_ppm.is_some_and(is_high),
+        };
+        let measures_power = is_busy || self.round.is_multiple_of(POWER_EVERY);
+        if plan.measures_all || measures_power {
+            let kept = self.publisher.kept.clone();
+            self.sampling = Some(tokio::task::spawn_blocking(move || sample_blocking(sampler, &kept, plan)));
+            return;
+        }
+
+        // CPU and memory are fast enough to read without a separate thread.
+        sampler.sample_fast();
+        sampler.sample_own(plan.measures_own_cpu);
+        self.store_sample(&sampler);
+
+        // A device that accepts no work does not need to know whether it reaches the Internet.
+        let wants_check = signal.asks_internet.load(Ordering::Relaxed) && self.publisher.published.blocked.is_empty();
+        self.internet.check(wants_check, sampler.capabilities().internet, clock::now().mono);
+        self.idle_sampler = Some(sampler);
+    }
+
+    fn store_sample(&mut self, sampler: &DeviceSampler) {
+        self.known.clone_from(sampler.capabilities());
+        self.known.internet = self.internet.state(self.known.internet, clock::now().mono);
+        self.known.clone_into(&mut *unpoisoned(self.latest.write()));
+    }
+
+    /// Applies a command to the policy, publishes its effect, and then answers. Returns the controller, or `None` if
+    /// the sampling task has to end.
+    async fn answer_policy_command(
+        &mut self,
+        mut controller: PolicyController,
+        (command, reply): PendingPolicyCommand,
+    ) -> Option<PolicyController> {
+        // The change may have to be written to disk.
+        let applied = tokio::task::spawn_blocking(move || {
+            let answer = controller.answer(command, clock::moment());
+            (controller, answer)
+        });
+        let (mut controller, answer) = applied.await.ok()?;
+
+        let has_driver = self.publisher.publish(&mut controller, &self.known, CpuReading::Unchanged).await;
+        // The caller may no longer wait for the answer.
+        drop(reply.send(if has_driver { answer } else { Err(PolicyError::Stopping) }));
+        has_driver.then_some(controller)
+    }
+}
+
+/// The choices for one round of measurements.
+#[derive(Clone, Copy)]
+struct RoundPlan {
+    /// A task is running.
+    is_busy: bool,
+    measures_all: bool,
+    measures_own_cpu: bool,
+}
+
+/// Measures a round that includes the battery, and cleans up kept work directories. Blocks.
+fn sample_blocking(mut sampler: DeviceSampler, kept: &KeptDirs, plan: RoundPlan) -> DeviceSampler {
+    sampler.sample_fast();
+    sampler.sample_own(plan.measures_own_cpu);
+    sampler.sample_power(plan.is_busy);
+    sampler.keep_awake(plan.is_busy);
+    kept.make_room(0);
+
+    if plan.measures_all {
+        kept.expire_originals();
+        sampler.sample_slow();
+    }
+
+    #[cfg(unix)]
+    if plan.measures_all && !plan.is_busy {
+        rc_node_sandbox::give_back_memory();
+    }
+    sampler
 }
 
 /// Measures the speed again if that is due.
@@ -245,17 +333,6 @@ async fn measure_speed(speed: &mut Option<SpeedMeter>, owner: &mut OwnerSettings
         *speed = Some(meter);
         owner.speed_permille = meter.permille();
     }
-}
-
-fn store_sample(
-    sampler: &DeviceSampler,
-    known: &mut DeviceCapabilities,
-    internet: &InternetProbe,
-    latest: &LatestSample,
-) {
-    known.clone_from(sampler.capabilities());
-    known.internet = internet.state(known.internet, clock::now().mono);
-    known.clone_into(&mut *unpoisoned(latest.write()));
 }
 
 async fn next_sample(
@@ -278,15 +355,16 @@ async fn sleep(time: Option<Duration>) {
     }
 }
 
-/// Publishes changes.
+/// Builds the capacity record, and sends it to the driver if it has changed.
 struct CapacityPublisher {
-    kept: rc_node_workdirs::KeptDirs,
+    kept: KeptDirs,
     owner: OwnerSettings,
-    /// Goes with the next record.
+    /// A change of permissions that is sent with the next record.
     grants: Option<Box<GrantChange>>,
-    usage: Option<u32>,
-    /// The part caused by attempts on this device, if it was measured.
-    own: Option<u32>,
+    /// The smoothed CPU use of the device.
+    cpu_usage_ppm: Option<u32>,
+    /// The part of the CPU use that attempts on this device cause, if it was measured.
+    own_cpu_ppm: Option<u32>,
     blobs: BlobRepository,
     listed: ListedBlobs,
     warm: WarmState,
@@ -295,28 +373,38 @@ struct CapacityPublisher {
 }
 
 impl CapacityPublisher {
-    /// `measured` means that the CPU use was just measured. Returns false if the driver is gone.
-    async fn publish(&mut self, controller: &mut PolicyController, known: &DeviceCapabilities, measured: bool) -> bool {
+    /// Returns false if the driver is gone.
+    async fn publish(
+        &mut self,
+        controller: &mut PolicyController,
+        known: &DeviceCapabilities,
+        reading: CpuReading,
+    ) -> bool {
         let mut capacity = self.owner.capacity(known);
-        // Blobs that give way would otherwise keep large tasks from a device whose cache has filled its disk.
+        // Evictable blobs count as free space. Otherwise a device whose cache has filled its disk would get no large
+        // tasks.
         let with_cache = |free: u64| free.saturating_add(self.blobs.evictable_bytes() + self.kept.original_bytes());
         capacity.storage_available_bytes = capacity.storage_available_bytes.map(with_cache);
 
-        let was_high = self.own.is_some_and(is_high);
-        if measured {
-            self.usage = smooth(self.usage, capacity.cpu_usage_ppm);
-            self.own = smooth(self.own, known.own_cpu_permille.map(|permille| permille.saturating_mul(1000)));
+        let is_measured = reading == CpuReading::Fresh;
+        let was_high = self.own_cpu_ppm.is_some_and(is_high);
+        if is_measured {
+            self.cpu_usage_ppm = smooth(self.cpu_usage_ppm, capacity.cpu_usage_ppm);
+            self.own_cpu_ppm =
+                smooth(self.own_cpu_ppm, known.own_cpu_permille.map(|permille| permille.saturating_mul(1000)));
         }
+        capacity.cpu_usage_ppm = self.cpu_usage_ppm;
 
-        capacity.cpu_usage_ppm = self.usage;
         // The scheduler counts consecutive high measurements, so it needs each of them, and the first lower one.
-        let counts = measured && (was_high || self.own.is_some_and(is_high));
-        let own_cpu_ppm = counts.then(|| self.own.unwrap_or(0));
+        let reports_own_cpu = is_measured && (was_high || self.own_cpu_ppm.is_some_and(is_high));
+        let own_cpu_ppm = reports_own_cpu.then(|| self.own_cpu_ppm.unwrap_or(0));
+
         let gives_up = controller.apply(&mut capacity);
         self.blobs.limit_uploads(capacity.upload_rate_max);
         self.listed.apply(&self.blobs, &self.warm, &mut capacity);
         self.warm.follow(&capacity);
-        if self.grants.is_none() && !gives_up && !counts && !is_news(&self.published, &capacity) {
+
+        if self.grants.is_none() && !gives_up && !reports_own_cpu && !is_news(&self.published, &capacity) {
             return true;
         }
 

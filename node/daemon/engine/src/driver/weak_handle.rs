@@ -106,14 +106,15 @@ impl EndedTasks for WeakHandle {
     }
 }
 
-/// The devices that get copies of an attempt's live output: those that granted and accepted it, or otherwise one
-/// that stores its record.
+/// The devices that get copies of an attempt's live output: the devices that granted the lease and accepted the task,
+/// or otherwise one that stores the task's record.
 fn copies(view: SchedulerView<'_>, task: TaskId) -> Vec<DeviceId> {
     let Some(state) = view.record(task).map(rc_scheduler::FactRecord::resolve) else { return Vec::new() };
     let mut devices: Vec<_> = state.lease.iter().map(|lease| lease.by).collect();
     devices.extend(state.submitted.iter().map(|submitted| submitted.by));
     devices.retain(|device| may_get_copy(view, task, *device));
     devices.dedup();
+
     if devices.is_empty() {
         devices.extend(view.replica_set(task).into_iter().find(|device| may_get_copy(view, task, *device)));
     }
@@ -129,6 +130,7 @@ fn may_get_copy(view: SchedulerView<'_>, task: TaskId, device: DeviceId) -> bool
     }
 
     // A device before 0.6.0 shows its copy to any guest.
-    let is_new = record_of(view, device).is_some_and(|it| it.capacity.permissions.contains(ENV_BLOB_CAPABILITY));
-    is_new && (view.members().may_serve(device) || guest_of(task, view) == Some(device))
+    let hides_from_guests =
+        record_of(view, device).is_some_and(|record| record.capacity.permissions.contains(ENV_BLOB_CAPABILITY));
+    hides_from_guests && (view.members().may_serve(device) || guest_of(task, view) == Some(device))
 }

@@ -1,4 +1,4 @@
-//! Gives tasks to the node, and tells where they are stored and placed.
+//! Submits tasks to the node, and reports where they are stored and placed.
 
 use super::ClusterOperations;
 use super::known_devices::KnownDevices;
@@ -54,23 +54,26 @@ pub(crate) async fn accept<N: NodeApi>(
     Ok(views)
 }
 
-/// The number of online devices that store tasks, if only one disk has stored this one: it tells the user whether
-/// others could.
+/// Counts the online devices that store tasks, if a task has reached only one disk. The count tells the user whether
+/// another device could have stored the task.
 pub(crate) async fn devices_up<N: NodeApi>(cluster: &ClusterOperations<N>, disks: usize) -> Option<usize> {
     if disks > 1 {
         return None;
     }
 
-    let up = cluster.node().status().await.ok()?.peers_up;
+    let peers_up = cluster.node().status().await.ok()?.peers_up;
     let roles = cluster.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
-    let stores = |role: &Option<MembershipRole>| matches!(role, Some(MembershipRole::Member | MembershipRole::Worker));
-    if roles.values().all(|(role, _)| stores(role)) {
-        return Some(up);
+    if roles.values().all(|(role, _)| stores_tasks(role)) {
+        return Some(peers_up);
     }
 
     let peers = cluster.node().peers().await.ok()?;
     let online = peers.iter().filter(|peer| DeviceState::answers(peer.state));
-    Some(online.filter(|peer| roles.get(&peer.id).is_some_and(|(role, _)| stores(role))).count())
+    Some(online.filter(|peer| roles.get(&peer.id).is_some_and(|(role, _)| stores_tasks(role))).count())
+}
+
+const fn stores_tasks(role: &Option<MembershipRole>) -> bool {
+    matches!(role, Some(MembershipRole::Member | MembershipRole::Worker))
 }
 
 async fn add_placement<N: NodeApi>(

@@ -3,9 +3,9 @@
 use futures_util::{StreamExt, stream};
 
 /// Number of concurrent requests about single tasks.
-const AT_ONCE: usize = 64;
+const CONCURRENT_MAX: usize = 64;
 
 /// Runs a function for each item, a limited number at a time; the results keep their order.
-pub(crate) async fn each<T, F: Future>(items: impl Iterator<Item = T>, what: impl Fn(T) -> F) -> Vec<F::Output> {
-    stream::iter(items.map(what)).buffered(AT_ONCE).collect().await
+pub(crate) async fn each<T, F: Future>(items: impl Iterator<Item = T>, query: impl Fn(T) -> F) -> Vec<F::Output> {
+    stream::iter(items.map(query)).buffered(CONCURRENT_MAX).collect().await
 }

@@ -16,7 +16,7 @@ use rc_node_model::task_metadata::TaskMetadata;
 use rc_scheduler::NewTask;
 use std::collections::BTreeMap;
 
-/// Converts requests for the scheduler, resolving names of devices, modules and software. `at` adds the task's place to
+/// Converts requests for the scheduler, resolving names of devices, modules and software. `at` adds the task's index to
 /// an error.
 pub(crate) async fn convert<N: NodeApi>(
     cluster: &ClusterOperations<N>,
@@ -26,7 +26,8 @@ pub(crate) async fn convert<N: NodeApi>(
     convert_part(cluster, (requests, 0), &mut ChosenLocks::default(), at).await
 }
 
-/// The same for a part of a batch, which begins at its task `first` and gets the `locks` that earlier parts got.
+/// Like [`convert`], for a part of a batch. `first` is the index of the part's first task in the batch, and `locks` has
+/// the software locks that were chosen for earlier parts.
 pub(crate) async fn convert_part<N: NodeApi>(
     cluster: &ClusterOperations<N>,
     (mut requests, first): (Vec<TaskRequest>, usize),
@@ -41,14 +42,11 @@ pub(crate) async fn convert_part<N: NodeApi>(
     registered::resolve(cluster, &mut requests, at).await?;
     let approvals = requests.iter().find_map(|request| request.approvals.clone());
     let meaning = requests.first().and_then(|request| request.meaning);
-    let named = requests.iter().any(|request| request.devices_named().next().is_some());
-    let names = if named { cluster.names_now().await } else { KnownDevices::default() };
+    let names_devices = requests.iter().any(|request| request.devices_named().next().is_some());
+    let names = if names_devices { cluster.names_now().await } else { KnownDevices::default() };
 
-    let convert = |(index, request): (usize, TaskRequest)| {
-        request.into_task(&|text| names.find(text)).map_err(|error| at(error, index))
-    };
     let bytes = requests.iter().map(|request| size_of::<TaskRequest>() + request.payload.get().len()).sum();
-    let mut tasks = compute(bytes, || requests.into_iter().enumerate().map(convert).collect::<Result<Vec<_>, _>>())?;
+    let mut tasks = compute(bytes, || into_tasks(requests, &names, at))?;
 
     super::earlier_releases::require_same_meaning(cluster, &mut tasks, meaning).await;
     super::hardware::require_access(cluster, &mut tasks).await;
@@ -57,14 +55,27 @@ pub(crate) async fn convert_part<N: NodeApi>(
     cluster.check_volumes(&tasks, at).await?;
     cluster.check_connections(&tasks, at).await?;
     require_software(cluster, &mut tasks, locks, at).await?;
-    name_own_programs(cluster, &mut tasks);
-    // Last, because an approval covers all that the steps above have added.
+    add_programs_version(cluster, &mut tasks);
+    // Secrets come last, because an approval covers all that the steps above have added.
     require_secrets(cluster, (&mut tasks[..], first), approvals.as_deref(), at).await?;
     Ok(tasks)
 }
 
-/// Saves a single command two round trips, in which its device would ask whether the programs here have changed.
-fn name_own_programs<N: NodeApi>(cluster: &ClusterOperations<N>, tasks: &mut [NewTask]) {
+fn into_tasks(
+    requests: Vec<TaskRequest>,
+    names: &KnownDevices,
+    at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
+) -> Result<Vec<NewTask>, InvalidRequest> {
+    requests
+        .into_iter()
+        .enumerate()
+        .map(|(index, request)| request.into_task(&|text| names.find(text)).map_err(|error| at(error, index)))
+        .collect()
+}
+
+/// Adds the version of this device's programs to a single, followed command. This saves two round trips, in which the
+/// command's device would ask whether the programs have changed.
+fn add_programs_version<N: NodeApi>(cluster: &ClusterOperations<N>, tasks: &mut [NewTask]) {
     // A task with a key, whose id must not depend on the programs, is never marked as followed.
     if let ([NewTask { spec, .. }], Some(node)) = (tasks, cluster.node().driver_handle())
         && is_followed(spec)
@@ -78,23 +89,27 @@ async fn check_dependencies_exist<N: NodeApi>(
     tasks: &[NewTask],
     at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
 ) -> Result<(), InvalidRequest> {
-    // Each dependency with the first task that names it.
-    let mut after = BTreeMap::new();
+    // Maps each dependency to the index of the first task that names it.
+    let mut dependencies = BTreeMap::new();
     for (index, task) in tasks.iter().enumerate() {
-        for earlier in &task.spec.after {
-            after.entry(*earlier).or_insert(index);
+        for dependency in &task.spec.after {
+            dependencies.entry(*dependency).or_insert(index);
         }
     }
 
-    let known = each(after.into_iter(), |(earlier, index)| {
+    let lookups = each(dependencies.into_iter(), |(dependency, index)| {
         let cluster = cluster.clone();
-        // A device that does not answer may have the task.
-        async move { (earlier, index, !matches!(cluster.node().task(earlier).await, Err(DriverError::NotFound))) }
-    });
-    match known.await.into_iter().find(|(.., is_known)| !is_known) {
-        Some((earlier, index, _)) => {
-            Err(at(InvalidRequest::new("after", format!("there is no task {earlier}")), index))
+        async move {
+            // Other errors prove nothing: a device that does not answer may have the task.
+            let is_missing = matches!(cluster.node().task(dependency).await, Err(DriverError::NotFound));
+            (dependency, index, is_missing)
         }
-        None => Ok(()),
+    });
+
+    for (dependency, index, is_missing) in lookups.await {
+        if is_missing {
+            return Err(at(InvalidRequest::new("after", format!("there is no task {dependency}")), index));
+        }
     }
+    Ok(())
 }

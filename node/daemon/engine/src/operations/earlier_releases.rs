@@ -19,16 +19,17 @@ use rc_scheduler::{AFTER_MAX, NewTask, Requirements, TaskId, TimeSpan};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 
 /// The timeout that the first release gives a task without one.
 const FIRST_TIMEOUT: TimeSpan = TimeSpan::from_secs(300);
 /// Most dependencies of a flow that is searched for without barriers; earlier releases stalled long before that.
-const SOUGHT_DEPENDENCIES_MAX: usize = 2_000_000;
+const SEARCHED_DEPENDENCIES_MAX: usize = 2_000_000;
 /// Most dependencies of a new flow without barriers: earlier releases take cubic time for them.
 const NEW_DEPENDENCIES_MAX: usize = 65_536;
-/// Longest payload whose fields are sorted, bytes: that takes fifty times the memory.
+/// Longest payload whose fields are sorted, in bytes. Sorting takes fifty times as much memory as the payload.
 const SORTED_BYTES_MAX: usize = 1 << 20;
-/// A device that has just vanished must not hold up a submit for longer.
+/// Time limit of the search for existing tasks, so that a device that has just vanished does not hold up a submit.
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The earlier releases that members of the cluster run.
@@ -48,15 +49,17 @@ impl OldMembers {
         }
     }
 
-    /// Whether a new flow is submitted as these tasks, which have no barriers.
+    /// Whether a new flow must be submitted in its form without barriers. `tasks` is that form.
     pub(crate) fn need_direct(self, tasks: &[NewTask]) -> bool {
         self.without_barriers && tasks.iter().map(|task| task.after_new.len()).sum::<usize>() <= NEW_DEPENDENCIES_MAX
     }
 }
 
-/// Keeps commands away from the members that would run them in another way. If that is only possible, they still run
-/// those for which no other device may fit. A task with a key changes only if every device that can submit it does the
-/// same, which the `meaning` of its schedule may ensure.
+/// Keeps commands away from members before 0.3.0 that would run them differently. If a difference is possible but not
+/// certain, those members still run the commands for which no other device may fit.
+///
+/// A task with a key is changed only if every device that can submit it makes the same change. The `meaning` of the
+/// task's schedule may ensure that.
 pub(super) async fn require_same_meaning<N: NodeApi>(
     cluster: &ClusterOperations<N>,
     tasks: &mut [NewTask],
@@ -65,6 +68,7 @@ pub(super) async fn require_same_meaning<N: NodeApi>(
     if tasks.iter().all(|task| task.spec.task_type != CommandPayload::TASK_TYPE) {
         return;
     }
+
     let devices = cluster.names().await;
     if meaning == Some(NodeRelease::V0_2) || !devices.has_version(compat::is_before_0_3) {
         return;
@@ -82,7 +86,9 @@ pub(super) async fn require_same_meaning<N: NodeApi>(
                     && devices.updated_device_allows(&task.spec)
             }
         };
-        task.spec.required_permissions.extend(is_guarded.then(|| PROJECTS_CAPABILITY.to_owned()));
+        if is_guarded {
+            task.spec.required_permissions.insert(PROJECTS_CAPABILITY.to_owned());
+        }
     }
 }
 
@@ -94,43 +100,52 @@ pub(crate) fn without_timeout(requests: &[TaskRequest]) -> Vec<bool> {
 /// The tasks as the first release stores them. It also sorts the fields in the payloads of a flow, and writes their
 /// numbers in its own way.
 pub(crate) fn as_first_release(tasks: &[NewTask], without_timeout: &[bool], is_flow: bool) -> Vec<NewTask> {
-    let first = |(task, without_timeout): (&NewTask, &bool)| {
+    let mut converted = Vec::with_capacity(tasks.len());
+    for (task, without_timeout) in tasks.iter().zip(without_timeout) {
         let mut task = task.clone();
         if *without_timeout {
             task.spec.timeout = FIRST_TIMEOUT;
         }
-        // An approval covers the bytes of a payload.
+
+        // The approval of a secret covers the bytes of the payload, so these must not change.
         let may_sort = is_flow && required_secrets(&task.spec).next().is_none();
-        if let Some(Ok(payload)) =
-            (may_sort && task.payload.len() <= SORTED_BYTES_MAX).then(|| serde_json::from_slice::<Value>(&task.payload))
+        if may_sort
+            && task.payload.len() <= SORTED_BYTES_MAX
+            && let Ok(payload) = serde_json::from_slice::<Value>(&task.payload)
         {
             task.payload = payload.to_string().into_bytes().into();
         }
-        task
-    };
-    tasks.iter().zip(without_timeout).map(first).collect()
+        converted.push(task);
+    }
+    converted
 }
 
-/// The requests with the dependencies that their barriers stand for; `None` if no earlier release took that many.
+/// Replaces barriers with the direct dependencies that they stand for. Returns `None` if that gives more tasks or
+/// dependencies than any earlier release accepted.
 pub(crate) fn without_barriers(requests: &[TaskRequest]) -> Option<Vec<TaskRequest>> {
-    // For each request, the places of the tasks that it stands for now.
+    // For each request, the indexes in `direct` of the tasks that it stands for.
     let mut stands_for: Vec<BTreeSet<u32>> = Vec::new();
     let mut direct = Vec::new();
     let mut dependencies = 0;
     for request in requests {
         let TaskLinks { ids, new, uses, .. } = &request.links;
-        let earlier = |place: &u32| stands_for[*place as usize].iter().copied();
-        let mut links = TaskLinks { new: new.iter().flat_map(earlier).collect(), ..request.links.clone() };
-        if new.iter().any(|place| requests[*place as usize].marks.barrier.is_some()) {
+        let expand = |index: &u32| stands_for[*index as usize].iter().copied();
+        let mut links = TaskLinks { new: new.iter().flat_map(expand).collect(), ..request.links.clone() };
+
+        let waits_for_barrier = new.iter().any(|index| requests[*index as usize].marks.barrier.is_some());
+        if waits_for_barrier {
             links.new = Vec::from_iter(BTreeSet::from_iter(links.new));
-            for (used, before) in links.uses.iter_mut().zip(uses) {
-                let task = earlier(new.get((*before as usize).checked_sub(ids.len())?)?).next()?;
-                *used = u32::try_from(ids.len() + links.new.binary_search(&task).ok()?).ok()?;
+            // `uses` has positions in `ids` followed by `new`, and the order of `new` has just changed.
+            for (position, old_position) in links.uses.iter_mut().zip(uses) {
+                let used_request = new.get((*old_position as usize).checked_sub(ids.len())?)?;
+                let used_task = expand(used_request).next()?;
+                let position_in_new = links.new.binary_search(&used_task).ok()?;
+                *position = u32::try_from(ids.len() + position_in_new).ok()?;
             }
         }
 
         dependencies += links.new.len();
-        if links.new.len() > AFTER_MAX || dependencies > SOUGHT_DEPENDENCIES_MAX {
+        if links.new.len() > AFTER_MAX || dependencies > SEARCHED_DEPENDENCIES_MAX {
             return None;
         }
 
@@ -155,43 +170,57 @@ pub(crate) async fn exist<N: NodeApi>(cluster: &ClusterOperations<N>, mut tasks:
         drop(stage(blobs, &mut tasks).await);
     }
 
-    let mut ids: Vec<Option<TaskId>> = Vec::new();
-    for mut task in tasks {
-        let earlier = task.after_new.drain(..).map(|place| *ids.get(place as usize)?).collect::<Option<Vec<_>>>();
-        ids.push(earlier.and_then(|earlier| {
-            task.spec.after.extend(earlier);
-            task.keyed_id().ok()?
-        }));
+    let mut ids = Vec::new();
+    for task in tasks {
+        ids.push(keyed_id(task, &ids));
     }
 
-    let until = tokio::time::Instant::now() + SEARCH_TIME_MAX;
-    let search = |id: Option<TaskId>| async move {
-        let Some(id) = id else { return false };
-        // After the time limit, only the tasks that this device has are found.
-        let limit = until.max(tokio::time::Instant::now() + SEARCH_TIME_MAX / 20);
-        matches!(tokio::time::timeout_at(limit, cluster.node().task(id)).await, Ok(Ok(_)))
-    };
-    each(ids.into_iter(), search).await
+    let deadline = Instant::now() + SEARCH_TIME_MAX;
+    each(ids.into_iter(), |id| is_found_before(cluster, id, deadline)).await
 }
 
-/// Chooses the form of each task that is not part of a batch.
-pub(super) async fn chosen<N: NodeApi>(
+/// The id that a task with a key gets. `earlier_ids` has the ids of the tasks before it in the same request.
+fn keyed_id(mut task: NewTask, earlier_ids: &[Option<TaskId>]) -> Option<TaskId> {
+    for index in std::mem::take(&mut task.after_new) {
+        let dependency = (*earlier_ids.get(index as usize)?)?;
+        task.spec.after.push(dependency);
+    }
+    task.keyed_id().ok()?
+}
+
+async fn is_found_before<N: NodeApi>(cluster: &ClusterOperations<N>, id: Option<TaskId>, deadline: Instant) -> bool {
+    let Some(id) = id else { return false };
+    // After the deadline, a short grace period still finds the tasks that this device has.
+    let deadline = deadline.max(Instant::now() + SEARCH_TIME_MAX / 20);
+    matches!(timeout_at(deadline, cluster.node().task(id)).await, Ok(Ok(_)))
+}
+
+/// Chooses the form of each task that is not part of a batch. `without_timeout` tells for each task whether its request
+/// left the timeout to the default.
+pub(super) async fn choose_forms<N: NodeApi>(
     cluster: &ClusterOperations<N>,
     tasks: Vec<NewTask>,
-    mut unset: Vec<bool>,
+    mut without_timeout: Vec<bool>,
 ) -> Vec<NewTask> {
-    unset.iter_mut().zip(&tasks).for_each(|(unset, task)| *unset &= task.spec.idempotency_key.is_some());
-    if !unset.contains(&true) {
+    // The form only matters for a task with a key.
+    for (without_timeout, task) in without_timeout.iter_mut().zip(&tasks) {
+        *without_timeout &= task.spec.idempotency_key.is_some();
+    }
+    if !without_timeout.contains(&true) {
         return tasks;
     }
-    let first = as_first_release(&tasks, &unset, false);
-    let (usual, other) = if OldMembers::of(cluster).await.first_release { (first, tasks) } else { (tasks, first) };
-    let found = exist(cluster, other.clone()).await;
-    usual.into_iter().zip(other).zip(found).map(|((usual, other), found)| if found { other } else { usual }).collect()
+
+    let old_forms = as_first_release(&tasks, &without_timeout, false);
+    let has_old_member = OldMembers::of(cluster).await.first_release;
+    let (preferred, alternatives) = if has_old_member { (old_forms, tasks) } else { (tasks, old_forms) };
+
+    let found = exist(cluster, alternatives.clone()).await;
+    let forms = preferred.into_iter().zip(alternatives).zip(found);
+    forms.map(|((preferred, alternative), is_found)| if is_found { alternative } else { preferred }).collect()
 }
 
-/// Keeps the tasks of a Rust program working that takes `side_effects` from `TaskSpec::default()`, where it is `false` up
-/// to 0.5.0: a harmless built-in type may still be speculative, and a key still finds its task.
+/// Supports Rust programs that take `side_effects` from `TaskSpec::default()`, where it is `false` up to 0.5.0. A
+/// harmless built-in type may still be speculative, and a key still finds the task that such a version has stored.
 pub(crate) async fn with_earlier_effects(node: &NodeHandle, mut tasks: Vec<NewTask>) -> Vec<NewTask> {
     for NewTask { spec, .. } in &mut tasks {
         if spec.speculative && built_in(&spec.task_type).is_some_and(|known| !known.side_effects) {
@@ -211,11 +240,11 @@ pub(crate) async fn with_earlier_effects(node: &NodeHandle, mut tasks: Vec<NewTa
             *is_stored |= is_found;
         }
 
-        let mut earlier = tasks.clone();
-        for (task, is_stored) in earlier.iter_mut().zip(&is_stored) {
+        let mut old_forms = tasks.clone();
+        for (task, is_stored) in old_forms.iter_mut().zip(&is_stored) {
             task.spec.side_effects &= *is_stored;
         }
-        for (index, is_found) in exist(&cluster, earlier).await.into_iter().enumerate() {
+        for (index, is_found) in exist(&cluster, old_forms).await.into_iter().enumerate() {
             if is_found && !is_stored[index] {
                 tasks[index].spec.side_effects = false;
                 is_stored[index] = true;

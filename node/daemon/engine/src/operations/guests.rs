@@ -1,5 +1,7 @@
-//! Keeps a guest from volumes, and from the caches and folders of members. A device tells the two apart by the device that
-//! accepted a task, but a member accepts the tasks of a guest's schedule, service or large batch.
+//! Keeps guests away from volumes, and from the caches and folders of members.
+//!
+//! A device normally recognises a guest's task by the device that accepted it. That is not enough for a guest's
+//! schedule, service or large batch, because a member accepts their tasks.
 
 use super::ClusterOperations;
 use crate::driver::NodeHandle;
@@ -15,24 +17,30 @@ use rc_scheduler::volume::VOLUME_PREFIX;
 use rc_scheduler::{DeviceId, NewTask, TaskId};
 
 impl<N: NodeApi> ClusterOperations<N> {
-    /// Whether a guest has stored the work in this task; without one, whether this device is a guest.
+    /// Whether a guest submitted the task `stored_as`, which stores a schedule, a service or a large batch. Without a
+    /// task, whether this device is a guest.
     pub(crate) async fn is_of_guest(&self, stored_as: Option<TaskId>) -> Result<bool, ApiProblem> {
         Ok(self.guest_of(stored_as).await?.is_some())
     }
 
-    /// Returns the guest that has stored the work in this task; without a task, this device if it is a guest.
+    /// Returns the guest that submitted the task `stored_as`. Without a task, returns this device if it is a guest.
     pub(crate) async fn guest_of(&self, stored_as: Option<TaskId>) -> Result<Option<DeviceId>, ApiProblem> {
-        let certified = self.node().driver_handle().filter(|node| !node.registrar().roles().is_empty());
-        let Some(node) = certified else { return Ok(None) };
+        let Some(node) = self.node().driver_handle() else { return Ok(None) };
+        let is_certified = !node.registrar().roles().is_empty();
+        if !is_certified {
+            return Ok(None);
+        }
+
         let author = match stored_as {
-            Some(task) => node.task(task).await?.acceptor,
-            None => Some(node.software().me()),
+            Some(task) => node.task(task).await?.acceptor.unwrap_or_default(),
+            None => node.software().me(),
         };
-        Ok(Some(author.unwrap_or_default()).filter(|author| !trust(node)(*author)))
+        let is_trusted = trust(node);
+        Ok(if is_trusted(author) { None } else { Some(author) })
     }
 }
 
-/// Checks the stored work of a guest.
+/// Refuses the tasks of a guest's stored work if they use a cache, a volume, a snapshot or `beside`.
 pub(crate) fn refuse_caches(tasks: &[NewTask]) -> Result<(), InvalidRequest> {
     let refused = [
         ("payload.cache", CACHE_CAPABILITY),
@@ -40,13 +48,14 @@ pub(crate) fn refuse_caches(tasks: &[NewTask]) -> Result<(), InvalidRequest> {
         ("payload.snapshot", SNAPSHOT_CAPABILITY),
         ("payload.beside", BESIDE_CAPABILITY),
     ];
-    let has = |name: &str| {
-        tasks.iter().flat_map(|task| &task.spec.required_permissions).any(|required| required.starts_with(name))
-    };
-    match refused.into_iter().find(|(_, name)| has(name)) {
-        Some((field, _)) => Err(InvalidRequest::new(field, "cannot be set in a guest's schedule or large batch")),
-        None => Ok(()),
+
+    for (field, prefix) in refused {
+        let mut required = tasks.iter().flat_map(|task| &task.spec.required_permissions);
+        if required.any(|permission| permission.starts_with(prefix)) {
+            return Err(InvalidRequest::new(field, "cannot be set in a guest's schedule or large batch"));
+        }
     }
+    Ok(())
 }
 
 /// Whether a peer may read the work directory that a task has left on this device.
@@ -63,7 +72,7 @@ pub(crate) fn is_open_to_guest(report: &TaskReport, guest: DeviceId, is_trusted:
 }
 
 impl NodeHandle {
-    /// Whether this device has the output of a task, or gets it from the others.
+    /// Whether this device has the output of a task, or may fetch it from other devices.
     #[doc(hidden)]
     #[must_use]
     pub fn gets_output_of(&self, report: &TaskReport) -> bool {

@@ -5,6 +5,7 @@ use crate::node::api::NodeApi;
 use rc_node_base::suggest::nearest;
 use rc_node_model::api::{DeviceNames, distinct, matching};
 use rc_node_model::capabilities::PROJECTS_CAPABILITY;
+use rc_node_model::reports::PeerReport;
 use rc_scheduler::{Capacity, DeviceId, TaskSpec};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -17,8 +18,15 @@ const NAMES_SHOWN_MAX: usize = 8;
 /// Device names are cached for this long; they rarely change.
 const NAMES_TTL: Duration = Duration::from_secs(2);
 
-/// The devices, and when they were read.
-pub(super) type DeviceCache = Mutex<(Option<Instant>, KnownDevices)>;
+/// The cache of [`ClusterOperations::names`].
+pub(super) type DeviceCache = Mutex<CachedDevices>;
+
+#[derive(Default)]
+pub(super) struct CachedDevices {
+    /// `None` if the devices have to be read again.
+    read_at: Option<Instant>,
+    devices: KnownDevices,
+}
 
 /// The names of all devices, and the task types that any of them offers.
 #[derive(Clone, Default)]
@@ -26,15 +34,38 @@ pub struct KnownDevices(Arc<DeviceTable>);
 
 #[derive(Default)]
 struct DeviceTable {
-    /// As the devices' owners chose them; several devices may have the same.
+    /// The names that the devices' owners chose. Several devices may have the same name.
     given: Vec<(DeviceId, String)>,
+    /// A unique name for each device.
     distinct: HashMap<DeviceId, String>,
+    /// The task types that any device offers.
     offered: HashSet<String>,
     permissions: HashSet<String>,
     has_windows: bool,
     versions: HashSet<String>,
     /// The devices with 0.3.0 or later.
     updated: Vec<Capacity>,
+}
+
+impl DeviceTable {
+    fn new(peers: Vec<PeerReport>) -> Self {
+        let mut table = Self::default();
+        for peer in peers {
+            table.versions.extend(peer.version);
+
+            let Some(capacity) = peer.record.map(|record| record.capacity) else { continue };
+            if capacity.permissions.contains(PROJECTS_CAPABILITY) {
+                table.updated.push(capacity.clone());
+            }
+            table.has_windows |= capacity.platform == "windows";
+            table.offered.extend(capacity.task_types);
+            table.permissions.extend(capacity.permissions);
+            table.given.push((peer.id, capacity.name));
+        }
+
+        table.distinct = distinct(table.given.iter().map(|(id, name)| (*id, name.as_str())));
+        table
+    }
 }
 
 impl DeviceNames for KnownDevices {
@@ -59,9 +90,9 @@ impl KnownDevices {
         self.0.has_windows
     }
 
-    /// Whether any member has such a version.
-    pub(crate) fn has_version(&self, is_meant: fn(&str) -> bool) -> bool {
-        self.0.versions.iter().any(|version| is_meant(version))
+    /// Whether the version of any member satisfies the predicate.
+    pub(crate) fn has_version(&self, predicate: fn(&str) -> bool) -> bool {
+        self.0.versions.iter().any(|version| predicate(version))
     }
 
     /// Whether the owner of any device with 0.3.0 or later allows this task.
@@ -86,11 +117,10 @@ impl KnownDevices {
         match found[..] {
             [id] => Ok(id),
             [] => {
-                let meant = nearest(text, self.0.distinct.values().map(String::as_str));
-                let hint = meant.map_or_else(
-                    || "`rc-node peers` lists the devices".to_owned(),
-                    |name| format!("did you mean {name:?}?"),
-                );
+                let hint = match nearest(text, self.0.distinct.values().map(String::as_str)) {
+                    Some(name) => format!("did you mean {name:?}?"),
+                    None => "`rc-node peers` lists the devices".to_owned(),
+                };
                 Err(format!("no device of the cluster is named {text:?}; {hint}"))
             }
             _ => {
@@ -106,36 +136,24 @@ impl<N: NodeApi> ClusterOperations<N> {
     #[doc(hidden)]
     pub async fn names(&self) -> KnownDevices {
         let mut cached = self.0.devices.lock().await;
-        let fresh = cached.0.is_some_and(|at| at.elapsed() < NAMES_TTL);
-        if !fresh && let Ok(peers) = self.0.node.peers().await {
-            let mut known = DeviceTable::default();
-            for peer in peers {
-                known.versions.extend(peer.version);
-                let Some(capacity) = peer.record.map(|record| record.capacity) else { continue };
-                known.updated.extend(capacity.permissions.contains(PROJECTS_CAPABILITY).then(|| capacity.clone()));
-                known.has_windows |= capacity.platform == "windows";
-                known.offered.extend(capacity.task_types);
-                known.permissions.extend(capacity.permissions);
-                known.given.push((peer.id, capacity.name));
-            }
-
-            known.distinct = distinct(known.given.iter().map(|(id, name)| (*id, name.as_str())));
-            cached.1 = KnownDevices(Arc::new(known));
-            cached.0 = Some(Instant::now());
+        let is_fresh = cached.read_at.is_some_and(|read_at| read_at.elapsed() < NAMES_TTL);
+        if !is_fresh && let Ok(peers) = self.0.node.peers().await {
+            cached.devices = KnownDevices(Arc::new(DeviceTable::new(peers)));
+            cached.read_at = Some(Instant::now());
         }
-        cached.1.clone()
+        cached.devices.clone()
     }
 
-    /// The names as they are now, for a name that somebody typed. A device that left and joined again has its old name,
-    /// but another id.
+    /// Like [`Self::names`], but bypasses the cache. Use it to look up a name that a user typed: a device that left and
+    /// joined again has its old name, but another id.
     #[doc(hidden)]
     pub async fn names_now(&self) -> KnownDevices {
         self.forget_names().await;
         self.names().await
     }
 
-    /// A device was renamed.
+    /// Invalidates the cache, for example because a device was renamed.
     pub(crate) async fn forget_names(&self) {
-        self.0.devices.lock().await.0 = None;
+        self.0.devices.lock().await.read_at = None;
     }
 }

@@ -29,8 +29,9 @@ impl ListedDevices {
     /// Finds a device by its name, its id or the first characters of its id.
     pub(crate) fn find(&self, text: &str) -> Result<&PeerReport, ApiProblem> {
         let given: Vec<_> = self.peers.iter().map(|peer| (peer.id, peer.name())).collect();
-        let listed = |device| self.peers.iter().find(|peer| peer.id == device);
-        let found: Vec<_> = matching(&given, text).into_iter().filter_map(listed).collect();
+        let peer_with_id = |device| self.peers.iter().find(|peer| peer.id == device);
+        let found: Vec<_> = matching(&given, text).into_iter().filter_map(peer_with_id).collect();
+
         match found[..] {
             [peer] => Ok(peer),
             [] => {

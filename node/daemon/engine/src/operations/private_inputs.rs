@@ -1,5 +1,5 @@
-//! Stores the content of private commands as blobs before they become tasks, because guests can read every payload. Only
-//! a certified cluster can have guests.
+//! Stores the content of private commands as blobs before they become tasks, because guests can read every payload.
+//! Only a certified cluster can have guests.
 
 use super::ClusterOperations;
 use super::convert::convert;
@@ -14,12 +14,12 @@ use rc_scheduler::{BlobHash, NewTask};
 use serde_json::value::{RawValue, to_raw_value};
 use std::collections::BTreeMap;
 
-/// Gives converted tasks the form in which they are submitted, for example their places in a batch.
+/// Gives converted tasks the form in which they are submitted, for example their positions in a batch.
 type FinalForm<'a> = &'a (dyn Fn(Vec<NewTask>) -> Vec<NewTask> + Sync);
 
 impl<N: NodeApi> ClusterOperations<N> {
-    /// Moves the private content out of requests. A request with a key stays as it is if the cluster has its task in that
-    /// form: from an earlier release, or from before it was certified.
+    /// Moves the private content out of requests. A request with a key stays as it is if the cluster already has its
+    /// task in that form, from an earlier release or from before the cluster was certified.
     pub(crate) async fn hide_inputs(
         &self,
         requests: &mut Vec<TaskRequest>,
@@ -29,9 +29,10 @@ impl<N: NodeApi> ClusterOperations<N> {
             requests.iter_mut().for_each(remove_private_names);
             return Ok(());
         };
+
         let bytes = requests.iter().map(|request| request.payload.get().len()).sum();
-        let all: Vec<_> = compute(bytes, || requests.iter().map(PrivateInputs::of).collect());
-        let Some(first) = all.iter().position(Option::is_some) else { return Ok(()) };
+        let private_inputs: Vec<_> = compute(bytes, || requests.iter().map(PrivateInputs::of).collect());
+        let Some(first) = private_inputs.iter().position(Option::is_some) else { return Ok(()) };
 
         if requests[first].idempotency_key.is_some() {
             let mut plain = requests.clone();
@@ -47,7 +48,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             }
         }
 
-        for (request, inputs) in requests.iter_mut().zip(all) {
+        for (request, inputs) in requests.iter_mut().zip(private_inputs) {
             if let Some(inputs) = inputs {
                 store(blobs, &inputs).await?;
                 inputs.apply(request);
@@ -56,7 +57,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         Ok(())
     }
 
-    /// The same for the task of a service or a schedule, which is stored as JSON. An invalid task stays as it is.
+    /// Like [`Self::hide_inputs`], for the task of a service or a schedule, which is stored as JSON. An invalid task
+    /// stays as it is.
     pub(crate) async fn hide_stored_inputs(&self, task: &mut Box<RawValue>) -> Result<(), ApiProblem> {
         let Some(blobs) = self.private_store() else { return Ok(()) };
         let Ok(TaskRequests::One(request)) = parse_tasks(task.get().as_bytes()) else { return Ok(()) };

@@ -12,21 +12,35 @@ use tokio::time::Instant;
 
 type RegisteredModules = Arc<CatalogEntries<ModuleKind>>;
 
-/// The result of the last lookup, and when it started.
-pub(super) type ModuleLookup = Mutex<Option<(Instant, RegisteredModules)>>;
+/// The last lookup of the registered modules, if there was one.
+pub(super) type ModuleLookup = Mutex<Option<FinishedLookup>>;
+
+pub(super) struct FinishedLookup {
+    started_at: Instant,
+    modules: RegisteredModules,
+}
 
 /// Looks up the registered names. Concurrent requests share one lookup, so the members are asked once at a time; a
 /// request never gets the result of a lookup that started before it.
 async fn modules<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<RegisteredModules, ApiProblem> {
-    let asked = Instant::now();
+    let requested_at = Instant::now();
     let mut last = cluster.0.modules.lock().await;
-    if let Some((_, modules)) = last.as_ref().filter(|(begun, _)| *begun > asked) {
-        return Ok(Arc::clone(modules));
+    if let Some(lookup) = last.as_ref()
+        && lookup.started_at > requested_at
+    {
+        return Ok(Arc::clone(&lookup.modules));
     }
-    let begun = Instant::now();
+
+    let started_at = Instant::now();
     let modules = Arc::new(cluster.catalog().list::<ModuleKind>().await?);
-    *last = Some((begun, Arc::clone(&modules)));
+    *last = Some(FinishedLookup { started_at, modules: Arc::clone(&modules) });
     Ok(modules)
+}
+
+/// Whether the type of a request is neither built in nor a system task.
+fn has_custom_type(request: &TaskRequest) -> bool {
+    let name = request.task_type();
+    !BUILT_IN_TYPES.contains(&name) && !is_system_task(name)
 }
 
 /// Replaces requests for registered types. A type that some device offers under the same name takes precedence.
@@ -35,26 +49,22 @@ pub(crate) async fn resolve<N: NodeApi>(
     requests: &mut [TaskRequest],
     at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
 ) -> Result<(), ApiProblem> {
-    let foreign = |request: &TaskRequest| {
-        let name = request.task_type();
-        !BUILT_IN_TYPES.contains(&name) && !is_system_task(name)
-    };
-    if !requests.iter().any(foreign) {
+    if !requests.iter().any(has_custom_type) {
         return Ok(());
     }
 
-    let offered = cluster.names().await;
-    let unknown = |request: &TaskRequest| foreign(request) && !offered.offers(request.task_type());
-    if !requests.iter().any(unknown) {
+    let devices = cluster.names().await;
+    let needs_lookup = |request: &TaskRequest| has_custom_type(request) && !devices.offers(request.task_type());
+    if !requests.iter().any(needs_lookup) {
         return Ok(());
     }
 
     let modules = modules(cluster).await?;
-    for (index, request) in requests.iter_mut().enumerate().filter(|(_, request)| unknown(request)) {
+    for (index, request) in requests.iter_mut().enumerate().filter(|(_, request)| needs_lookup(request)) {
         if let Some(registered) = modules.get(request.task_type()) {
             request.run_module(&registered.metadata).map_err(|error| at(error, index))?;
         } else {
-            let offered = offered.types().chain(modules.keys().map(String::as_str));
+            let offered = devices.types().chain(modules.keys().map(String::as_str));
             check_type(request.task_type(), offered).map_err(|error| at(error, index))?;
         }
     }

@@ -12,45 +12,60 @@ use rc_node_model::reports::TaskReport;
 use rc_scheduler::{BatchId, FOUND_MAX, ID_CHARS, TaskId};
 
 const LAST: &str = "last";
-/// Number of tasks, from the newest, among which the last one of a user is searched.
-const NEWEST_SOUGHT: u32 = 100;
+/// Number of the newest tasks that are searched for the last task of a user.
+const NEWEST_SEARCHED: u32 = 100;
 /// Most tasks that a list of the cluster has.
 const LISTED_MAX: u32 = 1_000;
-/// Number of batches, from the newest, that are searched for the beginning of an id.
-const BATCHES_SOUGHT: u32 = 1_000;
+/// Number of the newest batches that are searched for an id prefix.
+const BATCHES_SEARCHED: u32 = 1_000;
+
+/// The kind of thing whose key or name is searched for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NameOf {
+    Task,
+    Batch,
+}
 
 /// The matches of a text.
 struct NameMatches<Id> {
-    /// By key or name, the best first.
-    named: Vec<Id>,
-    /// By the first characters of the id.
-    begun: Vec<Id>,
+    /// The matches by key or name, the best first.
+    by_name: Vec<Id>,
+    by_id_prefix: Vec<Id>,
 }
 
 impl<Id: Copy + PartialEq + ToString> NameMatches<Id> {
-    /// The best match by key or name; otherwise the only id.
+    /// Keeps only the best match by key or name. Without such a match, keeps the matches by id prefix.
     fn best(mut self) -> Self {
-        if !self.named.is_empty() {
-            self.named.truncate(1);
-            self.begun.clear();
+        if !self.by_name.is_empty() {
+            self.by_name.truncate(1);
+            self.by_id_prefix.clear();
         }
         self
     }
 
-    /// The match, if there is no other. `plural` says what they are.
+    /// Returns the only match, if any, and fails if there are several. `plural` is the noun for them in the error.
     fn only(self, text: &str, plural: &str) -> Result<Option<Id>, ApiProblem> {
-        let others = self.begun.iter().filter(|id| !self.named.contains(id));
-        let all: Vec<_> = self.named.iter().chain(others).copied().collect();
+        let others = self.by_id_prefix.iter().filter(|id| !self.by_name.contains(id));
+        let all: Vec<_> = self.by_name.iter().chain(others).copied().collect();
+
         let (detail, hint) = match all.len() {
             0 | 1 => return Ok(all.first().copied()),
-            count if self.named.is_empty() => {
+            count if self.by_name.is_empty() => {
                 (format!("at least {count} ids start with {text:?}"), "give more characters of the id")
             }
             count => (format!("at least {count} {plural} match {text:?}"), "give the id of the one that you mean"),
         };
+
         let matches = all.iter().take(FOUND_MAX).map(ToString::to_string).collect();
         Err(ApiProblem { matches, ..ApiProblem::new(ErrorCode::Ambiguous, detail).hint(hint) })
     }
+}
+
+/// A batch that has the key or name that is searched for.
+struct BatchRun {
+    batch: BatchId,
+    /// The job that the batch belongs to, if the batch is a run of `retry --fresh`.
+    first_run: Option<BatchId>,
 }
 
 fn matching<'a>(query: &'a AliasQuery, reports: &'a [TaskReport]) -> impl Iterator<Item = AliasMatch> + 'a {
@@ -80,12 +95,13 @@ impl<N: NodeApi> ClusterOperations<N> {
             return Ok(id);
         }
         if !text.eq_ignore_ascii_case(LAST) {
-            return self.tasks(text).await?.best().only(text, "tasks")?.ok_or_else(|| no_task(text));
+            return self.task_matches(text).await?.best().only(text, "tasks")?.ok_or_else(|| no_task(text));
         }
-        if let Some(id) = self.found(LAST).await?.pop() {
+
+        if let Some(id) = self.tasks_by_id_prefix(LAST).await?.pop() {
             return Ok(id);
         }
-        let (newest, _) = self.node().list(NEWEST_SOUGHT, Vec::new()).await?;
+        let (newest, _) = self.node().list(NEWEST_SEARCHED, Vec::new()).await?;
         newest.iter().find(|report| !only_stores(report)).map(|report| report.id).ok_or_else(|| {
             ApiProblem::new(ErrorCode::NotFound, "no task was submitted yet")
                 .hint("to submit one: `rc-node submit echo -p message=hi`")
@@ -99,29 +115,33 @@ impl<N: NodeApi> ClusterOperations<N> {
             return Ok(id);
         }
         if !text.eq_ignore_ascii_case(LAST) {
-            return self.tasks(text).await?.only(text, "tasks")?.ok_or_else(|| no_task(text));
+            return self.task_matches(text).await?.only(text, "tasks")?.ok_or_else(|| no_task(text));
         }
-        self.found(LAST).await?.pop().ok_or_else(|| {
+
+        self.tasks_by_id_prefix(LAST).await?.pop().ok_or_else(|| {
             ApiProblem::new(ErrorCode::NotFound, "no task was submitted on this device")
                 .hint("`rc-node ps` lists the cluster's tasks")
         })
     }
 
-    /// Like [`Self::resolve_own`], but of several tasks with one name, those that have ended do not count.
+    /// Like [`Self::resolve_own`], but ignores ended tasks if several tasks have the same name.
     #[doc(hidden)]
     pub async fn resolve_open(&self, text: &str) -> Result<TaskId, ApiProblem> {
-        let several = match self.resolve_own(text).await {
+        let ambiguity = match self.resolve_own(text).await {
             Err(problem) if ErrorCode::from_word(&problem.code) == Some(ErrorCode::Ambiguous) => problem,
             resolved => return resolved,
         };
+
         let query = AliasQuery { text: text.to_owned(), of_batch: false };
         let open = self.open_tasks().await?;
-        let named = best_tasks(matching(&query, &open).collect());
-        // A full list may lack another one.
+        let by_name = best_tasks(matching(&query, &open).collect());
+        // A list that has reached its limit may lack another match.
         if open.len() >= LISTED_MAX as usize {
-            return Err(several);
+            return Err(ambiguity);
         }
-        NameMatches { named, begun: self.found(text).await? }.only(text, "tasks that have not ended")?.ok_or(several)
+
+        let matches = NameMatches { by_name, by_id_prefix: self.tasks_by_id_prefix(text).await? };
+        matches.only(text, "tasks that have not ended")?.ok_or(ambiguity)
     }
 
     /// Finds a batch to read. `last` is the newest one submitted on this device, else in the cluster.
@@ -129,8 +149,9 @@ impl<N: NodeApi> ClusterOperations<N> {
         if let Ok(id) = text.to_ascii_lowercase().parse() {
             return Ok(BatchId::whole(id));
         }
+
         let found = if !text.eq_ignore_ascii_case(LAST) {
-            self.batches(text).await?.best().only(text, "batches")?
+            self.batch_matches(text).await?.best().only(text, "batches")?
         } else if let Some(batch) = self.node().status().await?.last_batch {
             Some(batch)
         } else {
@@ -145,8 +166,9 @@ impl<N: NodeApi> ClusterOperations<N> {
             return Ok(BatchId::whole(id));
         }
         if !text.eq_ignore_ascii_case(LAST) {
-            return self.batches(text).await?.only(text, "batches")?.ok_or_else(|| no_batch(text));
+            return self.batch_matches(text).await?.only(text, "batches")?.ok_or_else(|| no_batch(text));
         }
+
         self.node().status().await?.last_batch.ok_or_else(|| {
             ApiProblem::new(ErrorCode::NoBatch, "this device has accepted no batch")
                 .hint("`rc-node jobs --all` lists the cluster's batches")
@@ -155,61 +177,69 @@ impl<N: NodeApi> ClusterOperations<N> {
 
     /// The cluster's batches, newest first, without the parts of large ones.
     pub(crate) async fn newest_batches(&self) -> Result<Vec<BatchId>, ApiProblem> {
-        let (batches, _) = self.node().batches(BATCHES_SOUGHT).await?;
+        let (batches, _) = self.node().batches(BATCHES_SEARCHED).await?;
         Ok(batches.into_iter().map(|(batch, _)| batch).filter(|batch| batch.whole() == *batch).collect())
     }
 
-    async fn tasks(&self, text: &str) -> Result<NameMatches<TaskId>, ApiProblem> {
-        Ok(NameMatches { named: self.named(text, false).await?, begun: self.found(text).await? })
+    async fn task_matches(&self, text: &str) -> Result<NameMatches<TaskId>, ApiProblem> {
+        Ok(NameMatches {
+            by_name: self.tasks_by_name(text, NameOf::Task).await?,
+            by_id_prefix: self.tasks_by_id_prefix(text).await?,
+        })
     }
 
-    async fn batches(&self, text: &str) -> Result<NameMatches<BatchId>, ApiProblem> {
+    async fn batch_matches(&self, text: &str) -> Result<NameMatches<BatchId>, ApiProblem> {
         let mut runs = Vec::new();
-        for first in self.named(text, true).await? {
-            let first = self.node().task(first).await?;
-            let batch = first.spec.as_ref().and_then(|spec| spec.batch).map(|place| place.batch.whole());
-            runs.extend(batch.map(|batch| (batch, first_run_of(&first))));
-        }
-
-        // A run of `retry --fresh` stands for its job, as long as the cluster knows that.
-        let mut named = Vec::new();
-        for (batch, first_run) in &runs {
-            let job = first_run.filter(|job| runs.iter().any(|(known, _)| known == job)).unwrap_or(*batch);
-            if !named.contains(&job) {
-                named.push(job);
+        for head in self.tasks_by_name(text, NameOf::Batch).await? {
+            let head = self.node().task(head).await?;
+            if let Some(position) = head.spec.as_ref().and_then(|spec| spec.batch) {
+                runs.push(BatchRun { batch: position.batch.whole(), first_run: first_run_of(&head) });
             }
         }
 
-        let lower = text.to_ascii_lowercase();
-        let all = self.newest_batches().await?;
-        let begins = |batch: &BatchId| !lower.is_empty() && batch.to_string().starts_with(&lower);
-        Ok(NameMatches { named, begun: all.into_iter().filter(begins).collect() })
+        // A run of `retry --fresh` stands for its job, as long as the cluster still has the job's first run.
+        let mut by_name = Vec::new();
+        for run in &runs {
+            let job = run.first_run.filter(|job| runs.iter().any(|other| other.batch == *job)).unwrap_or(run.batch);
+            if !by_name.contains(&job) {
+                by_name.push(job);
+            }
+        }
+
+        let prefix = text.to_ascii_lowercase();
+        let mut by_id_prefix = self.newest_batches().await?;
+        by_id_prefix.retain(|batch| !prefix.is_empty() && batch.to_string().starts_with(&prefix));
+        Ok(NameMatches { by_name, by_id_prefix })
     }
 
     pub(crate) async fn open_tasks(&self) -> Result<Vec<TaskReport>, ApiProblem> {
-        Ok(self.node().list(LISTED_MAX, open_statuses()).await?.0)
+        let (reports, _) = self.node().list(LISTED_MAX, open_statuses()).await?;
+        Ok(reports)
     }
 
     /// The tasks with this key or name, or the first tasks of such batches; the best first.
-    async fn named(&self, text: &str, of_batch: bool) -> Result<Vec<TaskId>, ApiProblem> {
-        let query = AliasQuery { text: text.to_owned(), of_batch };
+    async fn tasks_by_name(&self, text: &str, kind: NameOf) -> Result<Vec<TaskId>, ApiProblem> {
+        let query = AliasQuery { text: text.to_owned(), of_batch: kind == NameOf::Batch };
         let (mut matches, is_complete) = match self.node().driver_handle() {
             Some(handle) => handle.aliases().search(&query).await,
             None => (Vec::new(), false),
         };
+
         if !is_complete {
             // Devices with an older version can only list their tasks.
-            matches.extend(matching(&query, &self.node().list(LISTED_MAX, Vec::new()).await?.0));
+            let (newest, _) = self.node().list(LISTED_MAX, Vec::new()).await?;
+            matches.extend(matching(&query, &newest));
             matches.extend(matching(&query, &self.open_tasks().await?));
         }
         Ok(best_tasks(matches))
     }
 
-    /// Finds tasks by the first characters of their ids, or `last`, without those that only store something.
-    async fn found(&self, text: &str) -> Result<Vec<TaskId>, ApiProblem> {
+    /// Finds tasks by the first characters of their ids, or `last`. Leaves out system tasks.
+    async fn tasks_by_id_prefix(&self, text: &str) -> Result<Vec<TaskId>, ApiProblem> {
         if !(1..ID_CHARS).contains(&text.len()) || !text.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
             return Ok(Vec::new());
         }
+
         let all = self.node().find(text.to_ascii_lowercase()).await?;
         let mut found = Vec::new();
         for task in &all {
@@ -218,7 +248,8 @@ impl<N: NodeApi> ClusterOperations<N> {
                 found.push(*task);
             }
         }
-        // There may be more tasks than a search returns, so the only one here may not be the one that is meant.
+
+        // A search that has reached its limit may have missed matches, so it must not yield a single task.
         Ok(if all.len() >= FOUND_MAX && found.len() < 2 { all } else { found })
     }
 }

@@ -3,7 +3,7 @@
 use super::ClusterOperations;
 use super::accept::accept;
 use super::convert::convert;
-use super::earlier_releases::{chosen, without_timeout};
+use super::earlier_releases::{choose_forms, without_timeout};
 use crate::node::api::NodeApi;
 use rc_node_model::api::{AcceptedView, ExplainView, InvalidRequest, TaskRequest, TaskRequests};
 use rc_node_model::problem::ApiProblem;
@@ -29,8 +29,8 @@ pub struct SubmitOptions<'a> {
     pub is_scheduled: bool,
 }
 
-/// The requests, and a function that adds the place of one to an error if they came as a list.
-fn listed(requests: TaskRequests) -> (Vec<TaskRequest>, fn(InvalidRequest, usize) -> InvalidRequest) {
+/// The requests, and a function that adds a request's index to an error if they came as a list.
+fn into_list(requests: TaskRequests) -> (Vec<TaskRequest>, fn(InvalidRequest, usize) -> InvalidRequest) {
     match requests {
         TaskRequests::One(task) => (vec![*task], |error, _| error),
         TaskRequests::Many(tasks) => (tasks, |error, index| error.at(index)),
@@ -63,25 +63,25 @@ impl<N: NodeApi> ClusterOperations<N> {
     /// Shows where tasks would run, without submitting them.
     #[doc(hidden)]
     pub async fn plan_tasks(&self, requests: TaskRequests) -> Result<Vec<ExplainView>, ApiProblem> {
-        let (requests, at) = listed(requests);
+        let (requests, at) = into_list(requests);
         let plans = self.node().plan(convert(self, requests, &at).await?).await?;
         Ok(plans.iter().map(ExplainView::new).collect())
     }
 
     async fn prepare(&self, requests: TaskRequests, options: &SubmitOptions<'_>) -> Result<Vec<NewTask>, ApiProblem> {
-        let many = matches!(requests, TaskRequests::Many(_));
-        let (mut requests, at) = listed(requests);
+        let is_list = matches!(requests, TaskRequests::Many(_));
+        let (mut requests, at) = into_list(requests);
         for (index, request) in requests.iter_mut().enumerate() {
             if let Some(key) = options.key {
-                let own = if many { format!("{key}/{index}") } else { key.to_owned() };
-                request.set_key(&own).map_err(|error| at(error, index))?;
+                let task_key = if is_list { format!("{key}/{index}") } else { key.to_owned() };
+                request.set_key(&task_key).map_err(|error| at(error, index))?;
             }
             request.followed |= options.follows;
         }
 
         self.hide_inputs(&mut requests, &|tasks| tasks).await?;
-        let unset = without_timeout(&requests);
+        let without_timeout = without_timeout(&requests);
         let tasks = convert(self, requests, &at).await?;
-        Ok(chosen(self, tasks, unset).await)
+        Ok(choose_forms(self, tasks, without_timeout).await)
     }
 }

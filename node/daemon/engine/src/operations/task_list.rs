@@ -1,4 +1,5 @@
-//! Lists the tasks that a query asks for. The members know only statuses, so the rest is compared here.
+//! Lists the tasks that a query asks for. Members can only filter by status, so this module applies the other
+//! filters.
 
 use super::ClusterOperations;
 use crate::node::api::NodeApi;
@@ -27,7 +28,7 @@ pub struct TaskListing {
 }
 
 impl<N: NodeApi> ClusterOperations<N> {
-    /// Lists tasks. Leaves out those that only store something, unless the query asks for their type with `open_of`.
+    /// Lists tasks. Leaves out system tasks, unless the query asks for their type with `open_of`.
     #[doc(hidden)]
     pub async fn list_tasks(&self, mut query: TaskListQuery) -> Result<TaskListing, ApiProblem> {
         let limit = query.limit.unwrap_or(LIST_DEFAULT);
@@ -36,32 +37,31 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
 
         let open_of = query.open_of.take();
-        let wanted = TaskListFilter::new(self, query).await?;
-        // One more tells whether there are more.
-        let enough = if wanted.is_fine() { LIST_MAX } else { LIST_MAX.min(limit + 1) };
+        let filter = TaskListFilter::new(self, query).await?;
+        // One task beyond the limit shows whether there are more.
+        let enough = if filter.needs_more_than_status() { LIST_MAX } else { LIST_MAX.min(limit + 1) };
         // The facts alone do not tell open statuses apart, so all open tasks are fetched and filtered here.
-        let (asked, which) = match wanted.status {
+        let (fetch_limit, statuses) = match filter.status {
             Some(status) if status.is_terminal() => (enough, vec![status]),
             Some(_) => (LIST_MAX, open_statuses()),
             None => (enough, Vec::new()),
         };
 
-        let with_stored = open_of.is_some();
+        let keeps_system_tasks = open_of.is_some();
         let (mut reports, silent) = match open_of {
             Some(task_type) => self.node().open_of(task_type).await?,
-            None => list_of(self, asked, which).await?,
+            None => fetch_newest(self, fetch_limit, statuses).await?,
         };
         let is_cut = reports.len() >= LIST_MAX as usize;
-        reports.retain(|report| wanted.wants(report) && (with_stored || !only_stores(report)));
+        reports.retain(|report| filter.matches(report) && (keeps_system_tasks || !only_stores(report)));
 
         let names = self.names().await;
         let shown = &reports[..reports.len().min(limit as usize)];
         let mut views: Vec<_> = shown.iter().map(|report| TaskView::new(report, &names)).collect();
         if let Some(node) = self.node().driver_handle() {
-            views
-                .iter_mut()
-                .zip(node.checkpoints(shown, &names).await)
-                .for_each(|(view, found)| view.checkpoint = found);
+            for (view, checkpoint) in views.iter_mut().zip(node.checkpoints(shown, &names).await) {
+                view.checkpoint = checkpoint;
+            }
         }
 
         Ok(TaskListing {
@@ -73,17 +73,18 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 }
 
-/// The newest tasks; more than `asked`, if some of them only store something.
-async fn list_of<N: NodeApi>(
+/// Fetches the newest tasks, and returns them with the members that did not answer. Fetches more than `limit` if system
+/// tasks take up a part of a full list.
+async fn fetch_newest<N: NodeApi>(
     cluster: &ClusterOperations<N>,
-    asked: u32,
-    which: Vec<Status>,
+    limit: u32,
+    statuses: Vec<Status>,
 ) -> Result<(Vec<TaskReport>, Vec<DeviceId>), ApiProblem> {
-    let listed = cluster.node().list(asked, which.clone()).await?;
-    if listed.0.len() >= asked as usize && listed.0.iter().any(only_stores) {
-        return Ok(cluster.node().list(LIST_MAX, which).await?);
+    let (reports, silent) = cluster.node().list(limit, statuses.clone()).await?;
+    if reports.len() >= limit as usize && reports.iter().any(only_stores) {
+        return Ok(cluster.node().list(LIST_MAX, statuses).await?);
     }
-    Ok(listed)
+    Ok((reports, silent))
 }
 
 /// The statuses of tasks that have not ended.
@@ -91,7 +92,7 @@ pub(crate) fn open_statuses() -> Vec<Status> {
     Status::ALL.iter().copied().filter(|status| !status.is_terminal()).collect()
 }
 
-/// The requested tasks. `None` allows any.
+/// The conditions of a query. A field that is `None` matches every task.
 struct TaskListFilter {
     status: Option<Status>,
     task_type: Option<String>,
@@ -102,15 +103,8 @@ struct TaskListFilter {
 }
 
 impl TaskListFilter {
-    /// Checks the query's words.
+    /// Parses and checks the query's values.
     async fn new<N: NodeApi>(cluster: &ClusterOperations<N>, query: TaskListQuery) -> Result<Self, ApiProblem> {
-        let status = |word: String| {
-            status_filter(&word).ok_or_else(|| {
-                let words: Vec<_> = Status::ALL.iter().map(|status| status.word()).collect();
-                InvalidRequest::new("status", format!("{word:?} is unknown; {}", did_you_mean(&word, &words)))
-            })
-        };
-
         let device = match &query.device {
             Some(text) => {
                 Some(cluster.names_now().await.find(text).map_err(|error| InvalidRequest::new("device", error))?)
@@ -119,20 +113,20 @@ impl TaskListFilter {
         };
 
         Ok(Self {
-            status: query.status.map(status).transpose()?,
+            status: query.status.as_deref().map(parse_status).transpose()?,
             task_type: query.task_type,
             device,
             priority: query.priority.as_deref().map(|word| parse_priority("priority", word)).transpose()?,
-            trace: query.trace.as_deref().map(trace).transpose()?,
+            trace: query.trace.as_deref().map(parse_trace).transpose()?,
         })
     }
 
     /// Whether tasks must be compared in more than their status.
-    const fn is_fine(&self) -> bool {
+    const fn needs_more_than_status(&self) -> bool {
         self.task_type.is_some() || self.device.is_some() || self.priority.is_some() || self.trace.is_some()
     }
 
-    fn wants(&self, report: &TaskReport) -> bool {
+    fn matches(&self, report: &TaskReport) -> bool {
         let spec = report.spec.as_ref();
         self.status.is_none_or(|status| report.status == status)
             && self.task_type.as_ref().is_none_or(|wanted| spec.is_some_and(|spec| spec.task_type == *wanted))
@@ -142,8 +136,15 @@ impl TaskListFilter {
     }
 }
 
-/// A trace's id, or a whole trace context, as `RC_TRACEPARENT` has it.
-fn trace(text: &str) -> Result<TraceId, InvalidRequest> {
+fn parse_status(word: &str) -> Result<Status, InvalidRequest> {
+    status_filter(word).ok_or_else(|| {
+        let words: Vec<_> = Status::ALL.iter().map(|status| status.word()).collect();
+        InvalidRequest::new("status", format!("{word:?} is unknown; {}", did_you_mean(word, &words)))
+    })
+}
+
+/// Parses a trace id, or a whole trace context in the form of `RC_TRACEPARENT`.
+fn parse_trace(text: &str) -> Result<TraceId, InvalidRequest> {
     let context = text.parse::<TraceContext>().map(|context| context.trace);
     context.or_else(|_| text.to_ascii_lowercase().parse()).map_err(|_| {
         InvalidRequest::new("trace", format!("{text:?} is not a trace; give the 32 digits of a task's `trace_id`"))

@@ -187,7 +187,8 @@ fn reads_wait_for_room_and_work_while_the_disk_is_full() {
 }
 
 fn lease(n: u8) -> Vec<DiskEntry> {
-    let (task, me) = (TaskId([n; 16]), DeviceId([1; 16]));
+    let task = TaskId([n; 16]);
+    let me = DeviceId([1; 16]);
     let committed = CommittedFact { round: 0, term: 1, by: me, disks: 2 };
     vec![DiskEntry::Fact(task, Fact::Committed(committed))]
 }

@@ -14,62 +14,101 @@ pub(super) fn attempts(record: &FactRecord, state: &ResolvedState<'_>, live: Opt
     attempt_leases(record).iter().map(|lease| attempt(lease, record, state, live)).collect()
 }
 
-/// The attempts of an ended task that may have run and do not count; `None` if there are none, and memory was enough.
+/// The note about the attempts of an ended task that may have run but do not count. `None` if there are no such
+/// attempts and the task did not run out of memory.
 pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Option<ReasonKind> {
-    let lacked_memory = record.resolve().outcome.is_some_and(AttemptOutcome::is_out_of_memory);
-    let settled = record.resolve().settled.filter(|_| lacked_memory || leases(record).nth(1).is_some())?;
+    let state = record.resolve();
+    let settled = state.settled?;
+    let lacked_memory = state.outcome.is_some_and(AttemptOutcome::is_out_of_memory);
+    if !lacked_memory && leases(record).nth(1).is_none() {
+        return None;
+    }
+
     let all = attempt_leases(record);
     let counted = settled.verdict.epoch().or(all.last().map(|lease| lease.epoch));
-    let was_suspended = record.resolve().outcome.is_some_and(|it| !AttemptPhases::of(it).suspensions.is_empty());
+    let was_suspended = state.outcome.is_some_and(|outcome| !AttemptPhases::of(outcome).suspensions.is_empty());
 
     let mut attempts = Vec::new();
-    for (at, lease) in all.iter().enumerate().filter(|(_, lease)| Some(lease.epoch) != counted) {
-        let is_copied = all.iter().any(|other| other.copy_of == Some(lease.epoch));
-        let is_retried =
-            all.get(at + 1).is_some_and(|next| next.attempt != lease.attempt || record.resolve().floor >= lease.epoch);
-        let (cause, message) = match close_of(lease, record).map(|closed| &closed.close) {
-            Some(LeaseEnd::Released(ReleaseReason::Refused { .. } | ReleaseReason::Stale)) => continue,
-            Some(LeaseEnd::Finished(outcome)) if !outcome.has_started() => continue,
-            Some(LeaseEnd::Finished(outcome @ AttemptOutcome { error: Some((_, message)), .. })) => {
-                let unmarked = if is_retried { RerunCause::RetrySetting } else { RerunCause::FailureInJob };
-                (outcome.cause().unwrap_or(unmarked), message.as_str())
-            }
-            _ if lease.copy_of.is_some() && was_suspended => {
-                (RerunCause::SlowDevice, "it stood in while the command was suspended")
-            }
-            _ if lease.copy_of.is_some() => (RerunCause::SlowDevice, "another device seemed late, but was first"),
-            Some(LeaseEnd::Finished(_)) if is_copied => {
-                (RerunCause::SlowResults, "its results were late, so another device took over")
-            }
-            Some(LeaseEnd::Released(ReleaseReason::Drained)) if is_copied => {
-                (RerunCause::SlowDevice, "it was interrupted, so another device took over")
-            }
-            _ if is_copied => (RerunCause::SlowDevice, "it was late, so another device took over"),
-            Some(LeaseEnd::Released(why)) => (RerunCause::LostDevice, AttemptEnd::from(*why).words()),
-            _ => (RerunCause::LostDevice, AttemptEnd::Lost.words()),
+    for (index, lease) in all.iter().enumerate().filter(|(_, lease)| Some(lease.epoch) != counted) {
+        let next = all.get(index + 1);
+        let discarded = DiscardedAttempt {
+            end: close_of(lease, record).map(|closed| &closed.close),
+            is_copy: lease.copy_of.is_some(),
+            is_copied: all.iter().any(|other| other.copy_of == Some(lease.epoch)),
+            is_retried: next.is_some_and(|next| next.attempt != lease.attempt || state.floor >= lease.epoch),
+            was_suspended,
         };
+        let Some((cause, message)) = discarded.cause_and_message() else { continue };
 
         let device = crate::software::driver::record_of(view, lease.to)
             .map_or_else(|| lease.to.to_string(), |record| record.capacity.name.clone());
         Repetition::new(cause, &device, message).add_to(&mut attempts);
     }
+
     if lacked_memory {
         return Some(ReasonKind::LackedMemory { attempts });
     }
     (!attempts.is_empty()).then_some(ReasonKind::RanAgain { attempts })
 }
 
-/// One for each lease, but a lease under which the attempt of the one before goes on is no attempt of its own.
+/// An attempt of an ended task that does not count.
+struct DiscardedAttempt<'a> {
+    /// `None` if the holder never reported an end.
+    end: Option<&'a LeaseEnd>,
+    /// The attempt is a copy of another one.
+    is_copy: bool,
+    /// Another attempt is a copy of this one.
+    is_copied: bool,
+    /// The next lease has another attempt number, or this lease belongs to an earlier round.
+    is_retried: bool,
+    /// The attempt that counts was suspended at some time.
+    was_suspended: bool,
+}
+
+impl<'a> DiscardedAttempt<'a> {
+    /// Why the task ran more than once; `None` if this attempt never started.
+    fn cause_and_message(&self) -> Option<(RerunCause, &'a str)> {
+        Some(match self.end {
+            Some(LeaseEnd::Released(ReleaseReason::Refused { .. } | ReleaseReason::Stale)) => return None,
+            Some(LeaseEnd::Finished(outcome)) if !outcome.has_started() => return None,
+            Some(LeaseEnd::Finished(outcome @ AttemptOutcome { error: Some((_, message)), .. })) => {
+                let default_cause = if self.is_retried { RerunCause::RetrySetting } else { RerunCause::FailureInJob };
+                (outcome.cause().unwrap_or(default_cause), message.as_str())
+            }
+            _ if self.is_copy && self.was_suspended => {
+                (RerunCause::SlowDevice, "it stood in while the command was suspended")
+            }
+            _ if self.is_copy => (RerunCause::SlowDevice, "another device seemed late, but was first"),
+            Some(LeaseEnd::Finished(_)) if self.is_copied => {
+                (RerunCause::SlowResults, "its results were late, so another device took over")
+            }
+            Some(LeaseEnd::Released(ReleaseReason::Drained)) if self.is_copied => {
+                (RerunCause::SlowDevice, "it was interrupted, so another device took over")
+            }
+            _ if self.is_copied => (RerunCause::SlowDevice, "it was late, so another device took over"),
+            Some(LeaseEnd::Released(why)) => (RerunCause::LostDevice, AttemptEnd::from(*why).words()),
+            _ => (RerunCause::LostDevice, AttemptEnd::Lost.words()),
+        })
+    }
+}
+
+/// One lease for each attempt, ordered by epoch. If an attempt continues under a new lease, only the new lease is
+/// listed.
 pub(super) fn attempt_leases(record: &FactRecord) -> Vec<LeasedFact> {
     let decided = record.decided_lease();
     let mut leases: Vec<_> = leases(record).chain(&decided).collect();
     leases.sort_by_key(|lease| lease.epoch);
     leases.dedup();
-    let next = leases.iter().skip(1).map(|lease| Some(*lease)).chain([None]);
-    let goes_on = |lease: &LeasedFact, next: Option<&LeasedFact>| {
-        next.is_some_and(|next| next.continues(lease)) && close_of(lease, record).is_none()
-    };
-    leases.iter().zip(next).filter(|(lease, next)| !goes_on(lease, *next)).map(|(lease, _)| **lease).collect()
+
+    let mut attempts = Vec::new();
+    for (index, &lease) in leases.iter().enumerate() {
+        let is_continued =
+            leases.get(index + 1).is_some_and(|next| next.continues(lease)) && close_of(lease, record).is_none();
+        if !is_continued {
+            attempts.push(*lease);
+        }
+    }
+    attempts
 }
 
 /// The device that received a lease.
@@ -80,13 +119,13 @@ pub(in crate::driver) fn holder(record: &FactRecord, epoch: Epoch) -> Option<Dev
 /// Returns whether an outcome came after the task had been decided otherwise. Uses the holders' clocks, which is
 /// precise enough for display.
 pub(super) fn is_late(closed: &ClosedFact, state: &ResolvedState<'_>) -> bool {
-    let LeaseEnd::Finished(own) = &closed.close else { return false };
+    let LeaseEnd::Finished(outcome) = &closed.close else { return false };
     match state.settled.map(|settled| &settled.verdict) {
         None => false,
         Some(TaskVerdict::Cancelled) => true,
         Some(verdict) => {
             verdict.epoch() != Some(closed.epoch)
-                && state.outcome.is_some_and(|decided| own.finished_wall_ms > decided.finished_wall_ms)
+                && state.outcome.is_some_and(|decided| outcome.finished_wall_ms > decided.finished_wall_ms)
         }
     }
 }
@@ -136,7 +175,9 @@ fn attempt(
         attempt: lease.attempt,
         device: lease.to,
         guardian: lease.by,
-        started_wall_ms: finished.map(|o| o.started_wall_ms).or_else(|| live.and_then(|live| live.started_wall_ms)),
+        started_wall_ms: finished
+            .map(|outcome| outcome.started_wall_ms)
+            .or_else(|| live.and_then(|live| live.started_wall_ms)),
         finished_wall_ms: finished.map(|outcome| outcome.finished_wall_ms),
         outcome: outcome.to_owned(),
         late: closed.is_some_and(|closed| is_late(closed, state)),

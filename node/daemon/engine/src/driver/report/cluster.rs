@@ -5,61 +5,71 @@ use rc_node_model::reports::PeerReport;
 use rc_node_model::states::DeviceState;
 use rc_scheduler::{Blocked, DeviceId, DeviceRecord, Liveness, MonoTime, PeerSnapshot, SchedulerView};
 
-/// This device first, then the others ordered by id.
+/// Lists this device first, then the others ordered by id.
 pub(in crate::driver) fn peers(
     view: SchedulerView<'_>,
     now: MonoTime,
     network: &PeerDirectory,
-    waits: impl Fn(DeviceId) -> bool,
+    awaits_approval: impl Fn(DeviceId) -> bool,
 ) -> Vec<PeerReport> {
+    let mut reports = vec![own_report(view)];
+    for peer in view.peers() {
+        // A device that has left is shown as long as it is online, because tasks may run there.
+        if peer.liveness == Liveness::Online || !view.members().has_left(peer.device) || awaits_approval(peer.device) {
+            reports.push(peer_report(&peer, now, network));
+        }
+    }
+    reports
+}
+
+fn own_report(view: SchedulerView<'_>) -> PeerReport {
     let is_running = view.running().next().is_some();
-    let own = if is_running { rests(view.own()).unwrap_or(DeviceState::Working) } else { state(view.own()) };
-    let me = PeerReport {
+    let state = if is_running { blocked_state(view.own()).unwrap_or(DeviceState::Working) } else { state(view.own()) };
+
+    PeerReport {
         id: view.me(),
         me: true,
         record: Some(view.own().clone()),
-        state: own.word(),
+        state: state.word(),
         incarnation: Some(view.incarnation()),
         heard_ms_ago: Some(0),
         address: None,
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         twins: false,
         drops_large_packets: false,
+    }
+}
+
+fn peer_report(peer: &PeerSnapshot<'_>, now: MonoTime, network: &PeerDirectory) -> PeerReport {
+    let state = match peer.liveness {
+        Liveness::Online => peer.record.map_or(DeviceState::Idle, state),
+        Liveness::Unknown | Liveness::NotResponding => DeviceState::NotResponding,
+        Liveness::Offline => DeviceState::Offline,
+    };
+    let heard_ms_ago = match peer.liveness {
+        Liveness::Unknown => None,
+        // An offline device without a round trip has sent nothing since this node started.
+        Liveness::Offline if peer.rtt.is_none() => None,
+        _ => Some(now.since(peer.heard).as_ms()),
     };
 
-    let other = |peer: PeerSnapshot<'_>| PeerReport {
+    PeerReport {
         id: peer.device,
         me: false,
         record: peer.record.cloned(),
-        state: match peer.liveness {
-            Liveness::Online => peer.record.map_or(DeviceState::Idle, state),
-            Liveness::Unknown | Liveness::NotResponding => DeviceState::NotResponding,
-            Liveness::Offline => DeviceState::Offline,
-        }
-        .word(),
+        state: state.word(),
         incarnation: peer.incarnation,
-        // An offline device without a round trip has said nothing since this node started.
-        heard_ms_ago: match peer.liveness {
-            Liveness::Unknown => None,
-            Liveness::Offline if peer.rtt.is_none() => None,
-            _ => Some(now.since(peer.heard).as_ms()),
-        },
+        heard_ms_ago,
         address: network.address(peer.device).map(ToString::to_string),
         version: network.version(peer.device).cloned(),
         twins: peer.duplicate_identity,
         drops_large_packets: false,
-    };
-
-    let left = |device| view.members().has_left(device);
-    // A device that has left is shown as long as it is online, because tasks may run there.
-    let is_shown =
-        |peer: &PeerSnapshot<'_>| peer.liveness == Liveness::Online || !left(peer.device) || waits(peer.device);
-    std::iter::once(me).chain(view.peers().filter(is_shown).map(other)).collect()
+    }
 }
 
 /// The state of a device that accepts no work because of its owner or its disk. A temporarily overloaded device does
 /// not count.
-fn rests(record: &DeviceRecord) -> Option<DeviceState> {
+fn blocked_state(record: &DeviceRecord) -> Option<DeviceState> {
     let blocked = &record.capacity.blocked;
     if blocked.contains(&Blocked::Draining) {
         Some(DeviceState::Draining)
@@ -71,7 +81,7 @@ fn rests(record: &DeviceRecord) -> Option<DeviceState> {
 }
 
 fn state(record: &DeviceRecord) -> DeviceState {
-    rests(record).unwrap_or(if record.active_tasks > 0 { DeviceState::Working } else { DeviceState::Idle })
+    blocked_state(record).unwrap_or(if record.active_tasks > 0 { DeviceState::Working } else { DeviceState::Idle })
 }
 
 #[cfg(test)]

@@ -12,8 +12,8 @@ use rc_scheduler::{
 };
 use std::collections::BTreeMap;
 
-/// The results of the tasks that others depend on; `None` if no device knows the task. Tasks that are missing have not
-/// ended.
+/// The final status of each dependency, or `None` if no device knows that task. A dependency that is missing from the
+/// map has not ended.
 pub(crate) type DependencyEnds = BTreeMap<TaskId, Option<Status>>;
 
 /// Explains an existing task; `None` if its specification is unknown.
@@ -26,20 +26,19 @@ pub(crate) fn explain(
     let spec = view.spec(task).cloned().or_else(|| super::spec_of(record))?;
     let mut explained = view.explain(task, &spec, record);
     explained.rows = with_notes(view, explained.rows);
+
     let state = record.resolve();
     let not_before = not_before(task, &state, &spec);
     // Without a clock it is unknown whether the pause is over, so the time of its end is reported instead.
-    let pause = || None;
-    let rows = |_: &TaskSpec| explained.rows.clone();
-    let mut status_now = status_now::by_facts(view, task, record, live.as_ref(), Some(&spec), pause, rows);
-
+    let mut status_now =
+        status_now::by_facts(view, task, record, live.as_ref(), Some(&spec), || None, |_| explained.rows.clone());
     if not_before.is_some() && status_now.reason == Some(Reason::Resources) {
         status_now.reason = Some(Reason::BackoffUntil);
         status_now.detail = None;
         status_now.cause = Some(ReasonKind::WaitsForRetry.into());
     }
 
-    let has_begun = status_now.status == Status::Running;
+    let has_started = status_now.status == Status::Running;
     Some(TaskExplanation {
         task: Some(task),
         task_type: spec.task_type.clone(),
@@ -53,7 +52,7 @@ pub(crate) fn explain(
         error: if state.is_reportable() { error(&state) } else { None },
         placed: placed(record, &state),
         // The start of an attempt is not a fact, and devices learn of it at different times, so it is part of the view.
-        view_hash: explained.view_hash ^ u64::from(has_begun),
+        view_hash: explained.view_hash ^ u64::from(has_started),
         rows: explained.rows,
     })
 }
@@ -63,39 +62,47 @@ pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEn
     let spec = &task.spec;
     let mut explained = view.plan(spec);
     explained.rows = with_notes(view, explained.rows);
-    let missing = spec.after.iter().filter(|task| ended.get(*task) != Some(&Some(Status::Completed)));
-    let missing = TaskSpec { after: missing.copied().collect(), ..TaskSpec::idempotent() };
-    let lost = missing.after.iter().find_map(|task| Some((task, ended.get(task)?)));
 
-    let error = lost.map(|(task, end)| {
-        let message = match end {
-            Some(status) => format!("dependency {task} did not complete: {status}"),
-            None => format!("no device has a record of dependency {task}"),
-        };
-        (ErrorClass::DependencyFailed, message)
-    });
+    let incomplete = spec.after.iter().filter(|task| ended.get(*task) != Some(&Some(Status::Completed)));
+    let waiting = TaskSpec { after: incomplete.copied().collect(), ..TaskSpec::idempotent() };
+    let error = waiting.after.iter().find_map(|task| dependency_error(*task, ended));
 
-    let of_request = || StatusNow::waits(Status::Pending, Reason::WaitingDependency, ReasonKind::WaitsForRequest);
-    let status_now = status_now::dependencies(&FactRecord::default(), Some(&missing))
-        .or_else(|| (!task.after_new.is_empty()).then(of_request))
-        .unwrap_or_else(|| status_now::waits(Status::Pending, &explained.rows));
-    let fails = error.is_some();
+    let status_now = if error.is_some() {
+        // The task would not be placed on any device.
+        explained.rows.clear();
+        StatusNow::plain(Status::Failed)
+    } else if let Some(status_now) = status_now::waiting_for_dependencies(&FactRecord::default(), Some(&waiting)) {
+        status_now
+    } else if !task.after_new.is_empty() {
+        StatusNow::waits(Status::Pending, Reason::WaitingDependency, ReasonKind::WaitsForRequest)
+    } else {
+        status_now::waiting_for_device(Status::Pending, &explained.rows)
+    };
+
     TaskExplanation {
         task: None,
         task_type: spec.task_type.clone(),
         submitter: spec.submitter.clone(),
         accepted_by: None,
-        status: if fails { Status::Failed } else { status_now.status },
-        reason: status_now.reason.filter(|_| !fails),
-        detail: status_now.detail.filter(|_| !fails),
-        cause: status_now.cause.filter(|_| !fails),
+        status: status_now.status,
+        reason: status_now.reason,
+        detail: status_now.detail,
+        cause: status_now.cause,
         not_before_wall_ms: None,
         error,
         placed: None,
         view_hash: explained.view_hash,
-        // The task would go to none of them.
-        rows: if fails { Vec::new() } else { explained.rows },
+        rows: explained.rows,
     }
+}
+
+/// The error that a dependency causes which has not completed; `None` if it may still complete.
+fn dependency_error(task: TaskId, ended: &DependencyEnds) -> Option<(ErrorClass, String)> {
+    let message = match ended.get(&task)? {
+        Some(status) => format!("dependency {task} did not complete: {status}"),
+        None => format!("no device has a record of dependency {task}"),
+    };
+    Some((ErrorClass::DependencyFailed, message))
 }
 
 /// The end of the pause after the failed attempt.
@@ -105,9 +112,10 @@ fn not_before(task: TaskId, state: &ResolvedState<'_>, spec: &TaskSpec) -> Optio
     if state.status() != Status::Retrying {
         return None;
     }
-    let again = state.settled.is_none() && !status_now::is_last(state, Some(spec));
-    let pause = spec.retry.delay(task, state.lease?.attempt).as_ms();
-    again.then(|| outcome.finished_wall_ms.saturating_add(pause))
+
+    let will_retry = state.settled.is_none() && !status_now::is_last(state, Some(spec));
+    let pause_ms = spec.retry.delay(task, state.lease?.attempt).as_ms();
+    will_retry.then(|| outcome.finished_wall_ms.saturating_add(pause_ms))
 }
 
 /// The lease that counts: the one chosen as the result, otherwise the last.

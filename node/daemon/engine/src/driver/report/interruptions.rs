@@ -13,7 +13,7 @@ use rc_scheduler::{
     Status, TaskId, TaskSpec, TimeSpan,
 };
 
-/// One loss is ordinary, and is reported at the command's end.
+/// Fewest losses that are reported while a command is open. A single loss is ordinary, and is reported at its end.
 const LOSSES_REPORTED_MIN: usize = 2;
 
 /// The leases that their holders have not closed: the current one, and its copy.
@@ -36,6 +36,7 @@ pub(super) fn suspension(view: SchedulerView<'_>, task: TaskId, state: &Resolved
     {
         why.push_str(&format!("; a copy runs on {}", record.capacity.name.replace(char::is_control, " ")));
     }
+
     Some(ReasonKind::Suspended {
         device: holder.name.clone(),
         by: cause.to_string(),
@@ -46,7 +47,8 @@ pub(super) fn suspension(view: SchedulerView<'_>, task: TaskId, state: &Resolved
 
 /// How long a running attempt was suspended earlier.
 pub(super) fn suspended_for(view: SchedulerView<'_>, task: TaskId, state: &ResolvedState<'_>) -> TimeSpan {
-    let note = open_leases(state).find_map(|it| AttemptNote::of(&record_of(view, it.to)?.capacity, task, it.epoch));
+    let note =
+        open_leases(state).find_map(|lease| AttemptNote::of(&record_of(view, lease.to)?.capacity, task, lease.epoch));
     note.map_or(TimeSpan::ZERO, |note| note.suspended_for)
 }
 
@@ -58,23 +60,28 @@ pub(super) fn lost_work(view: SchedulerView<'_>, record: &FactRecord, spec: &Tas
         return None;
     }
 
-    let goes_on = matches!(state.status(), Status::Assigned | Status::Running);
+    let is_active = matches!(state.status(), Status::Assigned | Status::Running);
     let mut ended = attempt_leases(record);
     ended.retain(|lease| {
-        lease.epoch > state.floor && lease.copy_of.is_none() && !(goes_on && state.lease == Some(lease))
+        lease.epoch > state.floor && lease.copy_of.is_none() && !(is_active && state.lease == Some(lease))
     });
 
-    let mut losses = Vec::from_iter(ended.iter().filter_map(|lease| {
-        let holder = &record_of(view, lease.to)?.capacity;
-        Some((holder.name.clone(), why_lost(close_of(lease, record).map(|closed| &closed.close), holder)?))
-    }));
+    let mut losses = Vec::new();
+    for lease in &ended {
+        let Some(holder) = record_of(view, lease.to) else { continue };
+        let end = close_of(lease, record).map(|closed| &closed.close);
+        if let Some(why) = why_lost(end, &holder.capacity) {
+            losses.push((holder.capacity.name.clone(), why));
+        }
+    }
+
     let times = losses.len();
     let (device, why) = losses.pop()?;
     let why = why.replace(char::is_control, " ");
     (times >= LOSSES_REPORTED_MIN).then_some(ReasonKind::LostWork { times: times as u32, device, why })
 }
 
-/// Why a lease with this end has lost its work; `None` if it had none, or the command has failed by itself.
+/// Why a lease with this end has lost its work; `None` if it had done no work, or the command failed by itself.
 fn why_lost(end: Option<&LeaseEnd>, holder: &Capacity) -> Option<String> {
     match end {
         None | Some(LeaseEnd::Released(ReleaseReason::Superseded)) => Some("the device went offline".to_owned()),
