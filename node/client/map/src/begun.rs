@@ -23,9 +23,9 @@ const KEPT: Duration = Duration::from_hours(90 * 24);
 /// The progress of one command.
 #[derive(Clone, Copy)]
 pub(crate) enum CommandStep<'a> {
-    /// The node may get it at any moment.
+    /// The node may get the request at any moment.
     Sent,
-    /// It has this task.
+    /// The node has accepted the command as this task.
     Accepted(&'a str),
     Done,
 }
@@ -34,7 +34,7 @@ pub(crate) enum CommandStep<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct BegunCommands {
     file: Option<File>,
-    /// The last word of earlier runs for each name that is not done.
+    /// For each name that earlier runs have not finished, its last step: `sent`, or the id of its task.
     earlier: RefCell<HashMap<ShortHash, String>>,
 }
 
@@ -46,7 +46,7 @@ fn remove_expired(dir: &Path) {
     for file in dir.read_dir().into_iter().flatten().flatten() {
         let written = file.metadata().and_then(|metadata| metadata.modified());
         if written.is_ok_and(|at| at.elapsed().is_ok_and(|age| age > KEPT)) {
-            // It is tried again next time.
+            // If this fails, the next run tries again.
             drop(fs::remove_file(file.path()));
         }
     }
@@ -67,12 +67,12 @@ impl BegunCommands {
 
         let mut earlier = HashMap::new();
         for line in io::read_to_string(&file)?.lines() {
-            let Some((hash, word)) = line.split_once(' ') else { continue };
+            let Some((hash, last_step)) = line.split_once(' ') else { continue };
             let Some(name) = ShortHash::of_hex(hash.as_bytes()) else { continue };
-            if word == DONE {
+            if last_step == DONE {
                 earlier.remove(&name);
             } else {
-                earlier.insert(name, word.to_owned());
+                earlier.insert(name, last_step.to_owned());
             }
         }
         Ok(Self { file: Some(file), earlier: earlier.into() })
@@ -92,13 +92,13 @@ impl BegunCommands {
     }
 
     /// Tells the user if an earlier run has begun the command for one of these files, which is about to be sent.
-    pub(crate) async fn name_earlier_run(&self, client: &mut ApiClient, node: &LocalNode, names: &[OsString]) {
+    pub(crate) async fn warn_of_earlier_run(&self, client: &mut ApiClient, node: &LocalNode, names: &[OsString]) {
         let mut begun = Vec::new();
         for name in names {
-            let Some(word) = self.earlier.borrow_mut().remove(&hash_of(name)) else { continue };
+            let Some(last_step) = self.earlier.borrow_mut().remove(&hash_of(name)) else { continue };
             // A task that the cluster no longer knows may have run.
-            if word == SENT
-                || !client.call(TASK.of(&word).query(&NOT_LIVE)).await.is_ok_and(|it| it.attempts.is_empty())
+            if last_step == SENT
+                || !client.call(TASK.of(&last_step).query(&NOT_LIVE)).await.is_ok_and(|task| task.attempts.is_empty())
             {
                 begun.push(name.clone());
             }

@@ -3,7 +3,7 @@
 use memchr::memmem;
 use std::io::{self, Read};
 
-/// A block is cut in memory.
+/// Limit on the length of a block, because a block is cut in memory.
 pub const BLOCK_BYTES_MAX: usize = 1 << 30;
 
 /// The places at which a stream is cut.
@@ -15,13 +15,19 @@ pub struct BlockRule {
     records: Option<usize>,
     /// The end of a record, followed by the start of the next one.
     boundary: Vec<u8>,
+    /// The length of the part of `boundary` that ends a record.
     end_bytes: usize,
 }
 
 fn unescaped(text: &str) -> String {
     let escapes = [("\\n", "\n"), ("\\r", "\r"), ("\\t", "\t"), ("\\0", "\0"), ("\\'", "'"), ("\\\"", "\"")];
-    let plain = |part: &str| escapes.iter().fold(part.to_owned(), |part, (escape, meant)| part.replace(escape, meant));
-    Vec::from_iter(text.split("\\\\").map(plain)).join("\\")
+    let mut parts = Vec::from_iter(text.split("\\\\").map(str::to_owned));
+    for part in &mut parts {
+        for (escape, meant) in escapes {
+            *part = part.replace(escape, meant);
+        }
+    }
+    parts.join("\\")
 }
 
 impl BlockRule {
@@ -50,7 +56,7 @@ struct BlockCutter<R> {
 
 impl<R: Read> BlockCutter<R> {
     fn next_block(&mut self) -> io::Result<Option<Vec<u8>>> {
-        let mut length = self.rule.records.and_then(|_| self.next_length());
+        let mut length = if self.rule.records.is_some() { self.next_length() } else { None };
         while length.is_none() && !self.has_ended {
             self.fill()?;
             length = self.next_length();
@@ -78,11 +84,17 @@ impl<R: Read> BlockCutter<R> {
         Ok(())
     }
 
+    /// The length of the next block, if the buffer has its end.
     fn next_length(&self) -> Option<usize> {
         let rest = &self.buffer[self.taken..];
-        let next_after = |at: usize, _| Some(at + 1 + memmem::find(rest.get(at + 1..)?, &self.rule.boundary)?);
         let boundary = match self.rule.records {
-            Some(records) => (0..records.max(1)).try_fold(0, next_after)?,
+            Some(records) => {
+                let mut offset = 0;
+                for _ in 0..records.max(1) {
+                    offset += 1 + memmem::find(rest.get(offset + 1..)?, &self.rule.boundary)?;
+                }
+                offset
+            }
             None if self.has_ended => return None,
             None => memmem::rfind(rest, &self.rule.boundary)?,
         };

@@ -1,4 +1,4 @@
-//! Carries over what the command has done to the files of one job, and notes it in the journal. A result is written only
+//! Applies the changes of one command to the local files, and notes them in the journal. A result is written only
 //! if the file that it replaces is still the one that the command got.
 
 mod entries;
@@ -14,17 +14,18 @@ use crate::notices::{NoticeKind, PendingNotice};
 use crate::trees::JobInputs;
 use crate::uploads::FileSnapshot;
 use crate::work::MapContext;
-use facts::ResultPlace;
+use facts::ComparedResult;
 use rc_node_base::file_details::BytePath;
 use rc_node_client::FilesError;
 use rc_node_client::ShortHash;
 use rc_node_client::deliver::{
     ArrivedDirectory, FetchedFile, OutputFiles, OverwriteBasis, backup_notice, device_path, not_requested,
 };
-use rc_node_client::deliver::{FilePlan, LocalContent};
+use rc_node_client::deliver::{FilePlan, LocalContent, RemovedPaths};
 use rc_node_client::describe::SentFile;
 use rc_node_client::describe::template::FileAccess;
 use rc_node_model::task_types::folder::repository_of;
+use removal::RemovalStage;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
@@ -34,15 +35,32 @@ pub(crate) struct GivenFile {
     pub(crate) named: NamedFile,
     pub(crate) before: FileSnapshot,
     pub(crate) sent: Option<SentFile>,
-    /// It went along in a directory that was made for the command.
+    /// The file was sent inside a directory that was packed for this command.
     pub(crate) is_packed: bool,
 }
 
 impl GivenFile {
-    /// Whether the command got the file that is here at this path, and not another one under its name.
+    /// Whether the command got the local file at this path, and not another file under its name.
     fn is_in_place(&self) -> bool {
         self.named.source.as_ref().is_none_or(|source| *source == self.named.path)
     }
+
+    /// The version that the command has read, if the file was sent.
+    fn sent_version(&self, here: &Path) -> Option<FileVersion> {
+        Some(FileVersion::new(here, self.named.local_path(), self.before.stamp?, &self.sent.as_ref()?.blob))
+    }
+
+    /// Whether the command could have read the file, but it did not exist. A word that looks like an option is no file.
+    fn is_absent(&self) -> bool {
+        let is_option = self.named.path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"-"));
+        self.before.stamp.is_none() && self.named.access == FileAccess::Any && !is_option
+    }
+}
+
+/// A fetched result, and the writer's decision about it.
+struct PlannedResult<'a> {
+    plan: FilePlan<'a>,
+    arrival: FetchedFile,
 }
 
 /// The end of a commit.
@@ -53,7 +71,7 @@ pub(crate) enum CommitOutcome {
     Ended { notices: Vec<PendingNotice>, problem: Option<String>, has_unfetched: bool },
 }
 
-/// The results of one command on their way into their places.
+/// Fetches and writes the results of one command.
 pub(crate) struct ResultCommit<'a> {
     work: &'a MapContext,
     number: u64,
@@ -63,7 +81,7 @@ pub(crate) struct ResultCommit<'a> {
     /// In the order of the layout.
     given: &'a [GivenFile],
     inputs: &'a JobInputs,
-    /// The changed and removed files that went along in a directory.
+    /// The changed and removed files that were sent inside a directory.
     in_trees: Option<&'a HashMap<PathBuf, GivenFile>>,
     has_succeeded: bool,
     /// The command has printed something that may be its result.
@@ -83,49 +101,37 @@ pub(crate) struct ResultCommit<'a> {
 impl MapContext {
     pub(crate) fn snapshot(&self, path: &Path) -> FileSnapshot {
         let stamp = ShortHash::stamp_at(path);
-        (stamp, stamp.and_then(|_| self.journal.borrow().owner(ShortHash::of_path(path))).map(|owner| owner.number))
+        let owner = stamp.and_then(|_| self.journal.borrow().owner(ShortHash::of_path(path)));
+        FileSnapshot { stamp, writer: owner.map(|owner| owner.number) }
     }
 }
 
 impl<'a> ResultCommit<'a> {
     pub(crate) fn new(
         work: &'a MapContext,
-        (number, name): (u64, &'a str),
+        number: u64,
+        name: &'a str,
         layout: &'a JobLayout,
-        (given, inputs): (&'a [GivenFile], &'a JobInputs),
+        given: &'a [GivenFile],
+        inputs: &'a JobInputs,
         has_succeeded: bool,
     ) -> Self {
-        let version = |given: &GivenFile| {
-            let source = given.named.source.as_ref().unwrap_or(&given.named.path);
-            Some(FileVersion::new(&work.command.here, source, given.before.0?, &given.sent.as_ref()?.blob))
-        };
-        let is_option = |given: &GivenFile| {
-            given.named.path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"-"))
-        };
-        let is_absent =
-            |given: &&GivenFile| given.before.0.is_none() && given.named.access == FileAccess::Any && !is_option(given);
-
+        let here = &work.command.here;
+        let absent = given.iter().filter(|given| given.is_absent());
         let entry = JournalEntry {
             settings: work.command.settings(),
-            absent: given
-                .iter()
-                .filter(is_absent)
-                .map(|given| journal_path(&work.command.here, &given.named.path))
-                .collect(),
-            read: given.iter().skip(layout.files().len()).filter_map(version).collect(),
+            absent: absent.map(|given| journal_path(here, &given.named.path)).collect(),
+            read: given.iter().skip(layout.files().len()).filter_map(|given| given.sent_version(here)).collect(),
             // A command without files has no members.
             file: ShortHash::of_number(number),
             ..JournalEntry::default()
         };
-
-        let member = |(path, given): (&Path, &GivenFile)| GroupMember {
+        let members = layout.files().zip(given).map(|(path, given)| GroupMember {
             file: ShortHash::of_path(path),
-            stamp: given.before.0,
+            stamp: given.before.stamp,
             ..GroupMember::default()
-        };
+        });
 
-        let matched = vec![false; layout.outs.len()];
-        let notices = Vec::new();
         Self {
             work,
             number,
@@ -137,13 +143,13 @@ impl<'a> ResultCommit<'a> {
             in_trees: None,
             has_succeeded,
             has_stdout: false,
-            matched,
+            matched: vec![false; layout.outs.len()],
             has_unfetched: false,
             is_repeated: false,
-            notices,
+            notices: Vec::new(),
             problem: None,
             entry,
-            members: layout.files().zip(given).map(member).collect(),
+            members: members.collect(),
         }
     }
 
@@ -151,6 +157,7 @@ impl<'a> ResultCommit<'a> {
     pub(crate) fn mark_as_sent(&mut self, is_adopted: bool) {
         let sent_as = self.work.sent_as(self.number);
         self.entry.sent_as = Some(sent_as);
+
         let file = self.members.first().map_or(self.entry.file, |member| member.file);
         self.is_repeated = is_adopted && self.work.journal.borrow().collected(file, sent_as).is_some();
         if let Some(settings) = self.work.command.sent_settings.as_ref()
@@ -160,15 +167,16 @@ impl<'a> ResultCommit<'a> {
         }
     }
 
-    /// The place here of what the command has written to a path, if that may be changed.
+    /// The local path for a result that the command has written to `path`. Fails if that path must not be changed.
     fn target(&self, path: &Path) -> Result<PathBuf, FilesError> {
         let target = self.work.command.target(self.layout, path);
-        let refusal =
-            |why| FilesError::file("write", self.layout.shown(&target).display(), &std::io::Error::other(why));
         if self.is_in_repository(path) {
             return Err(not_requested(path));
         }
-        self.work.command.check_write(&target).map_err(refusal)?;
+
+        if let Err(why) = self.work.command.check_write(&target) {
+            return Err(FilesError::file("write", self.layout.shown(&target).display(), &std::io::Error::other(why)));
+        }
         self.work
             .check_disks(target.parent())
             .map_err(|error| FilesError::Usage { what: error.what, hint: error.hint })?;
@@ -179,7 +187,7 @@ impl<'a> ResultCommit<'a> {
         self.layout.has_folder() && repository_of(&self.layout.shown(path)).is_some()
     }
 
-    /// How the command line uses the file that a result was on the device.
+    /// How the command line uses the path at which the command wrote this result.
     fn access_to(&self, arrival: &FetchedFile) -> Option<FileAccess> {
         let given = self.given_at(&self.layout.back(&device_path(&arrival.name).ok()?)?)?;
         given.is_in_place().then_some(given.named.access)
@@ -197,7 +205,7 @@ impl<'a> ResultCommit<'a> {
         self.work.journal.borrow().owner(ShortHash::of_path(path))
     }
 
-    /// Whether a result is that of other files than those of this command.
+    /// Whether a result was written for other files than this command's.
     fn is_foreign(&self, owner: ResultOwner) -> bool {
         let journal = self.work.journal.borrow();
         owner.file != self.entry.file && !self.members.iter().any(|member| journal.is_result_of(owner, member.file))
@@ -245,35 +253,34 @@ impl<'a> ResultCommit<'a> {
         }
     }
 
-    /// Whether a new or changed file or directory comes back; says so if not.
+    /// Whether a new or changed file or directory is fetched. Adds a notice if it is not.
     fn wants(&mut self, path: &Path) -> bool {
-        let is_chosen = !self.layout.outs.is_empty();
-        let is_wanted = self.layout.is_wanted(path) || (!is_chosen && self.inputs.has_file(path));
-        if is_wanted && (self.has_succeeded || is_chosen || self.layout.has_folder()) {
+        let has_outs = !self.layout.outs.is_empty();
+        let is_wanted = self.layout.is_wanted(path) || (!has_outs && self.inputs.has_file(path));
+        if is_wanted && (self.has_succeeded || has_outs || self.layout.has_folder()) {
             return true;
         }
 
-        self.has_unfetched |= self.has_succeeded && !is_chosen;
-        if self.has_succeeded && !is_chosen && !path.ancestors().any(|above| self.has_directory(above)) {
+        self.has_unfetched |= self.has_succeeded && !has_outs;
+        if self.has_succeeded && !has_outs && !path.ancestors().any(|above| self.has_directory(above)) {
             self.lacks(&format!(
                 "{} lies outside of the directories that the command names",
                 self.layout.shown(path).display()
             ));
         }
 
-        let why = if is_chosen {
+        let why = if has_outs {
             "no --out matches it"
         } else if is_wanted {
             &format!("`rc-node workdir get {}` fetches it", self.task)
         } else {
             "--out fetches it when the command runs again"
         };
-
         self.tell(NoticeKind::NotFetched, &format!("not fetched: {} ({why})", self.layout.shown(path).display()));
         false
     }
 
-    /// Writes the results. `unprinted` is the task, if it has output. An error concerns all files.
+    /// Writes the results. `unprinted` is the task, if it has output. An error ends the whole job.
     pub(crate) fn write(
         mut self,
         mut arrivals: Vec<FetchedFile>,
@@ -282,88 +289,44 @@ impl<'a> ResultCommit<'a> {
     ) -> Result<CommitOutcome, CliError> {
         let has_folder = self.layout.has_folder();
         let removed = self.removed_from_folder(left, &mut arrivals);
-        let cleared = removed.iter().try_for_each(|removed| self.remove_from_folder(removed, true));
-        let mut decided: Vec<_> = arrivals.into_iter().map(|arrival| (self.place_of(&arrival), arrival)).collect();
-        let stale = decided.iter().find(|(place, _)| place.content == LocalContent::Stale);
-        if let Some((_, arrival)) = stale
+        let cleared = match &removed {
+            Some(removed) => self.remove_from_folder(removed, RemovalStage::BeforeResults),
+            None => Ok(()),
+        };
+
+        let mut results: Vec<_> = arrivals.into_iter().map(|arrival| self.compare(arrival)).collect();
+        if let Some(stale) = results.iter().find(|result| result.target.content == LocalContent::Stale)
             && !has_folder
             && self.work.command.may_rerun_anywhere(rc_scheduler::RerunCause::Conflict)
         {
-            return Ok(CommitOutcome::Stale(arrival.path.clone()));
+            return Ok(CommitOutcome::Stale(stale.arrival.path.clone()));
         }
-        let is_in_conflict =
-            |(place, _): &(ResultPlace<'_>, _)| matches!(place.content, LocalContent::Stale | LocalContent::Edited);
-        let has_conflict = !has_folder && decided.iter().any(is_in_conflict);
+        let has_conflict = !has_folder && results.iter().any(ComparedResult::is_in_conflict);
         if has_conflict {
-            // The next run has to find the files as this one did.
-            decided.retain(is_in_conflict);
+            // The next run has to find the files as this run did.
+            results.retain(ComparedResult::is_in_conflict);
         }
 
-        let is_unseen = |(place, arrival): &&(ResultPlace<'_>, FetchedFile)| {
-            matches!((place.content, place.basis), (LocalContent::Unsent, OverwriteBasis::Unseen))
-                && !has_folder
-                && arrival.path.is_file()
-        };
-        let unseen = decided.iter().find(is_unseen).map(|(_, arrival)| self.layout.shown(&arrival.path));
-        let has_more =
-            decided.len() > 1 || left.details.as_ref().is_some_and(|details| !details.directories.is_empty());
-        if let Some(unseen) = unseen
-            && has_more
-        {
-            self.tell(NoticeKind::Differs, &format!("the command has not seen that {} exists", unseen.display()));
-        }
+        self.note_unseen(&results, left);
         self.entry.unprinted = unprinted;
-        // For `watch`, a directory differs with each file.
-        for input in self.inputs.all().filter(|input| !self.work.command.watches || input.listed.is_empty()) {
-            self.work.journal.borrow_mut().add_input(&input.version)?;
-            self.entry.inputs.push(input.version.input.clone());
-        }
-        let mut directories = Vec::new();
-        let written = cleared.and_then(|()| self.directories(left, has_conflict, &mut directories));
-        let written = written.and_then(|()| {
-            // A log that is empty or shared says no more than the output does.
-            let is_log = |(place, arrival): &(ResultPlace<'_>, FetchedFile)| {
-                matches!(place.basis, OverwriteBasis::Appended) || arrival.content.bytes() == Some(0)
-            };
-            self.has_stdout |= !decided.is_empty();
-            self.note_missing(left, has_folder || !decided.iter().all(is_log));
-            let (own, others): (Vec<_>, Vec<_>) =
-                decided.into_iter().partition(|(_, arrival)| self.layout.own_index(&arrival.path).is_some());
-            self.announce_new(&others)?;
-            let mut done = others.into_iter().map(|(place, mut arrival)| {
-                let plan = self.plan(place, &mut arrival);
-                self.carry_out(plan, arrival)
-            });
-            let failure = done.find_map(Result::err);
-            // In a folder, a name that this disk refuses costs only its own file.
-            if has_folder && failure.as_ref().is_some_and(|error| !error.is_disk_full()) {
-                done.for_each(drop);
-            }
-            failure.map_or(Ok(()), Err)?;
+        self.record_inputs()?;
 
-            let mut own =
-                Vec::from_iter(own.into_iter().map(|(place, mut arrival)| (self.plan(place, &mut arrival), arrival)));
-            self.announce(&mut own)?;
-            own.into_iter().try_for_each(|(plan, arrival)| self.carry_out(plan, arrival))
-        });
-        let written = written.and_then(|()| self.write_links(left, has_conflict));
-        let written = written
-            .and_then(|()| Ok(directories.iter().try_for_each(|dir| dir.make(&mut self.work.writer.journal()))?));
-        let written = written.and_then(|()| match &removed {
-            Some(removed) => self.remove_from_folder(removed, false),
-            None => self.remove(left),
-        });
-        self.problem = written.as_ref().err().map(|error| self.work.unwritten(error)).or(self.problem);
+        let written = cleared.and_then(|()| self.apply_changes(results, left, removed.as_ref(), has_conflict));
+        if let Err(error) = &written {
+            self.problem = Some(self.work.unwritten(error));
+        }
+
         let Self { work, number, .. } = self;
         let entry = self.final_entry();
         work.unsynced.add(self.written().chain(entry.removed.iter().map(|path| self.local(path))), []);
         if written.is_err() && entry.wrote.is_empty() {
-            // Such as a full disk: the command is not to blame, so the next start of `watch` tries again.
+            // The command is not to blame for an error such as a full disk, so the next start of `watch` tries again.
             work.journal.borrow_mut().remember(entry, number);
         } else {
             work.journal.borrow_mut().add(entry, number)?;
         }
         self.note_changed()?;
+
         Ok(CommitOutcome::Ended {
             notices: self.notices,
             problem: self.problem,
@@ -371,23 +334,98 @@ impl<'a> ResultCommit<'a> {
         })
     }
 
-    fn directories(
+    /// Adds a notice if one of several results replaces a local file that the command did not get.
+    fn note_unseen(&mut self, results: &[ComparedResult<'_>], left: &OutputFiles) {
+        if self.layout.has_folder() {
+            return;
+        }
+
+        let Some(unseen) = results.iter().find(|result| result.replaces_unseen_file()) else { return };
+        let has_directories = left.details.as_ref().is_some_and(|details| !details.directories.is_empty());
+        if results.len() > 1 || has_directories {
+            let path = self.layout.shown(&unseen.arrival.path);
+            self.tell(NoticeKind::Differs, &format!("the command has not seen that {} exists", path.display()));
+        }
+    }
+
+    /// Describes the directories and data of the command in the journal.
+    fn record_inputs(&mut self) -> Result<(), CliError> {
+        // `watch` records no directories, because they differ for each file.
+        for input in self.inputs.all().filter(|input| !self.work.command.watches || input.listed.is_empty()) {
+            self.work.journal.borrow_mut().add_input(&input.version)?;
+            self.entry.inputs.push(input.version.input.clone());
+        }
+        Ok(())
+    }
+
+    /// Writes the files, links and directories, and then removes what the command has removed.
+    fn apply_changes(
+        &mut self,
+        results: Vec<ComparedResult<'_>>,
+        left: &OutputFiles,
+        removed: Option<&RemovedPaths>,
+        has_conflict: bool,
+    ) -> Result<(), CliError> {
+        let directories = self.wanted_directories(left, has_conflict)?;
+        self.has_stdout |= !results.is_empty();
+        self.note_missing(left, self.layout.has_folder() || !results.iter().all(ComparedResult::is_log));
+
+        let (own, others): (Vec<_>, Vec<_>) =
+            results.into_iter().partition(|result| self.layout.own_index(&result.arrival.path).is_some());
+        self.write_other_files(others)?;
+        self.write_own_files(own)?;
+        self.write_links(left, has_conflict)?;
+        for directory in &directories {
+            directory.make(&mut self.work.writer.journal())?;
+        }
+
+        match removed {
+            Some(removed) => self.remove_from_folder(removed, RemovalStage::AfterResults),
+            None => self.remove(left),
+        }
+    }
+
+    /// Writes the results that do not replace a file that the command runs for. Returns the first error.
+    fn write_other_files(&mut self, results: Vec<ComparedResult<'_>>) -> Result<(), CliError> {
+        self.announce_new(&results)?;
+
+        let mut results = results.into_iter();
+        let Err(error) = results.try_for_each(|result| self.carry_out(self.plan(result))) else { return Ok(()) };
+
+        // In a folder, a name that this disk refuses costs only its own file.
+        if self.layout.has_folder() && !error.is_disk_full() {
+            for result in results {
+                drop(self.carry_out(self.plan(result)));
+            }
+        }
+        Err(error)
+    }
+
+    /// Writes the results that replace a file that the command runs for.
+    fn write_own_files(&mut self, results: Vec<ComparedResult<'_>>) -> Result<(), CliError> {
+        let mut planned = Vec::from_iter(results.into_iter().map(|result| self.plan(result)));
+        self.announce(&mut planned)?;
+        planned.into_iter().try_for_each(|result| self.carry_out(result))
+    }
+
+    /// The directories among the results that have to be made. After a conflict, there are none.
+    fn wanted_directories(
         &mut self,
         left: &OutputFiles,
-        skips: bool,
-        all: &mut Vec<ArrivedDirectory>,
-    ) -> Result<(), CliError> {
+        has_conflict: bool,
+    ) -> Result<Vec<ArrivedDirectory>, CliError> {
+        let mut directories = Vec::new();
         for (name, attributes) in left.directories()? {
             let path = self.layout.back(&name).ok_or_else(|| not_requested(&name))?;
             self.note_matches(&path);
-            if !skips && self.wants(&path) {
+            if !has_conflict && self.wants(&path) {
                 let is_seen = self.has_directory(&path);
                 let path = self.target(&path)?;
                 self.entry.made.push(journal_path(&self.work.command.here, &path));
-                all.push(ArrivedDirectory::new(path, attributes, is_seen));
+                directories.push(ArrivedDirectory::new(path, attributes, is_seen));
             }
         }
-        Ok(())
+        Ok(directories)
     }
 
     /// The files in whose names the journal notes this command's additions. With `-N0`, its number stands in.
@@ -408,7 +446,7 @@ impl<'a> ResultCommit<'a> {
         Ok(added > 0)
     }
 
-    fn carry_out(&mut self, plan: FilePlan<'_>, arrival: FetchedFile) -> Result<(), CliError> {
+    fn carry_out(&mut self, PlannedResult { plan, arrival }: PlannedResult<'_>) -> Result<(), CliError> {
         if let Some(basis) = plan.basis() {
             return self.put(basis, arrival, plan);
         }
@@ -434,14 +472,15 @@ impl<'a> ResultCommit<'a> {
         arrival.describe_added_lines(sent)
     }
 
-    /// Changes a file, between the entries of the journal that let an interrupted run go on.
+    /// Changes a local file. The journal lines before and after the change let an interrupted run resume.
     fn put(&mut self, basis: OverwriteBasis<'_>, arrival: FetchedFile, plan: FilePlan<'_>) -> Result<(), CliError> {
         let path = arrival.path.clone();
         let blob = arrival.content.blob.clone();
         let shown = self.layout.shown(&path);
-        // A script that adds to a new file of a directory would have found the first result here.
+
+        // In a local loop, a script that adds to a new file in a directory would have found the first command's result.
         if self.given_at(&path).is_none()
-            && self.inputs.trees.iter().any(|(place, _)| path.starts_with(place))
+            && self.inputs.trees.iter().any(|tree| path.starts_with(&tree.place))
             && self.owner(&path).is_some_and(|writer| self.is_foreign(writer))
         {
             let text = format!("several commands have created {}, each without seeing the others", shown.display());
@@ -457,6 +496,7 @@ impl<'a> ResultCommit<'a> {
             self.first_added_lines(basis, &arrival)
         };
         let has_added = (adds || added.is_some()) && self.has_added_before(&path)?;
+
         if let Some((hash, bytes)) = added
             && !has_added
             && self.has_succeeded
@@ -468,12 +508,13 @@ impl<'a> ResultCommit<'a> {
         }
 
         // The command runs for a directory, and has changed a file in it.
-        for at in path.ancestors().filter_map(|above| self.layout.own_index(above)) {
-            self.members[at].is_changed |= matches!(basis, OverwriteBasis::Seen(_));
+        for index in path.ancestors().filter_map(|above| self.layout.own_index(above)) {
+            self.members[index].is_changed |= matches!(basis, OverwriteBasis::Seen(_));
         }
         if adds {
             self.entry.added_to = Some(journal_path(&self.work.command.here, &path));
         }
+
         let stamp = ShortHash::stamp_at(&path);
         let version = stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob));
         if let Some(to) = version.clone()
@@ -484,9 +525,9 @@ impl<'a> ResultCommit<'a> {
             self.work.journal.borrow_mut().note_addition(&self.adders(), to)?;
         }
         self.entry.wrote.extend(version);
-        if let Some(at) = self.layout.own_index(&path) {
+        if let Some(index) = self.layout.own_index(&path) {
             let content = Some(ShortHash::of_blob(&blob));
-            self.members[at] = GroupMember { stamp, is_changed: true, content, ..self.members[at] };
+            self.members[index] = GroupMember { stamp, is_changed: true, content, ..self.members[index] };
         }
         Ok(())
     }
@@ -510,7 +551,6 @@ impl<'a> ResultCommit<'a> {
         if !content.is_conflict() || self.problem.is_some() || !self.has_succeeded {
             self.tell(NoticeKind::BackedUp, &text);
         }
-
         if content.is_conflict() {
             self.problem.get_or_insert(text);
         }

@@ -24,19 +24,25 @@ struct RequestPayload<'a> {
     payload: &'a RawValue,
 }
 
-/// Stands for the command with all its files.
+/// Identifies the command together with all its files.
 fn payload_hash(request: &[u8]) -> Option<ShortHash> {
     Some(ShortHash::of(serde_json::from_slice::<RequestPayload<'_>>(request).ok()?.payload.get().as_bytes()))
 }
 
 impl EarlierTasks {
+    /// Reads the tasks of the earlier attempt from `file`, and appends the new tasks to it from now on.
     pub fn load(&self, file: File) -> io::Result<()> {
-        let entry = |line: &str| {
-            line.split_once(' ').and_then(|(hash, task)| Some((hash.to_owned().try_into().ok()?, task.to_owned())))
-        };
+        let mut by_payload = HashMap::new();
         // A power cut may have damaged the end.
-        self.by_payload
-            .replace(BufReader::new(&file).lines().map_while(Result::ok).filter_map(|line| entry(&line)).collect());
+        for line in BufReader::new(&file).lines().map_while(Result::ok) {
+            if let Some((hash, task)) = line.split_once(' ')
+                && let Ok(hash) = ShortHash::try_from(hash.to_owned())
+            {
+                by_payload.insert(hash, task.to_owned());
+            }
+        }
+        self.by_payload.replace(by_payload);
+
         (&file).write_all(b"\n")?;
         self.file.replace(Some(file));
         Ok(())
@@ -47,6 +53,7 @@ impl EarlierTasks {
         if self.by_payload.borrow().is_empty() {
             return None;
         }
+
         let task = self.by_payload.borrow_mut().remove(&payload_hash(request)?)?;
         let status = client.call(TASK.of(&task).query(&NOT_LIVE)).await.ok()?.status()?;
         (status == Status::Completed || !(status.is_terminal() || status == Status::Cancelling)).then_some(task)

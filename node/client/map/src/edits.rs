@@ -22,7 +22,7 @@ impl MapContext {
     /// The state of the folder that a command has got.
     pub(crate) fn input_state(&self, inputs: &JobInputs) -> InputState {
         // `watch` has no job, and its folder changes all the time.
-        let Some((job, (_, folder))) = self.command.job.zip(inputs.trees.first()) else { return InputState::AsSent };
+        let Some((job, tree)) = self.command.job.zip(inputs.trees.first()) else { return InputState::AsSent };
         // The id of an agent's job may have no time.
         if self.command.grant.is_some() {
             return InputState::AsSent;
@@ -35,11 +35,14 @@ impl MapContext {
             return last.found;
         }
 
-        // An id begins with 48 bits of time.
+        let folder = &tree.stored;
+        // A job's id begins with its creation time: 48 bits of milliseconds since 1970.
         let read_at = SystemTime::UNIX_EPOCH + Duration::from_millis((u128::from_be_bytes(job.0) >> 80) as u64);
         // A file that was empty is more likely the log of this job than a source.
-        let files =
-            folder.listed.iter().filter(|(_, entry)| matches!(&entry.kind, EntryKind::File(it) if it.blob.bytes > 0));
+        let files = folder
+            .listed
+            .iter()
+            .filter(|(_, entry)| matches!(&entry.kind, EntryKind::File(file) if file.blob.bytes > 0));
         let dates = files.filter_map(|(path, _)| self.edited_at(&folder.source.join(path), read_at));
 
         let found = InputState::of_dates(read_at, dates);
@@ -47,7 +50,7 @@ impl MapContext {
         found
     }
 
-    /// The date of a file that anything but a result has written since this time.
+    /// The modification time of a file that has changed since this time, unless the change is a result of this job.
     fn edited_at(&self, path: &Path, since: SystemTime) -> Option<SystemTime> {
         let date = path.metadata().and_then(|metadata| metadata.modified()).ok().filter(|date| *date >= since)?;
         let result = self.journal.borrow().owner(ShortHash::of_path(path));

@@ -1,5 +1,5 @@
 //! Keeps a `map` that another device has asked for within the paths that the owner of this one has granted. At sandbox
-//! levels 1 and 2 the kernel does that, too.
+//! levels 1 and 2 the kernel enforces the same limits.
 
 use std::path::{Path, PathBuf};
 
@@ -16,24 +16,29 @@ pub struct FileGrant {
     pub may_write: bool,
 }
 
-/// The place that the existing part of a path leads to; `None` for a link without a target.
+/// The real path that the existing part of a path leads to; `None` for a link without a target.
 fn reached(path: &Path) -> Option<PathBuf> {
     path.ancestors().find(|above| above.symlink_metadata().is_ok())?.canonicalize().ok()
 }
 
 impl FileGrant {
-    fn has(&self, path: &Path, further: Option<&PathBuf>) -> Result<(), String> {
-        let is_inside = |real: PathBuf| {
-            let paths = self.paths.iter().filter(|_| !real.starts_with(&self.state_dir));
-            paths.chain(further).any(|granted| real.starts_with(granted))
-        };
-        let why = "it leads out of the paths that the device's owner allows";
-        if reached(path).is_some_and(is_inside) { Ok(()) } else { Err(why.to_owned()) }
+    /// Fails unless a path leads into the granted paths or into `extra`.
+    fn check_inside(&self, path: &Path, extra: Option<&Path>) -> Result<(), String> {
+        if let Some(real) = reached(path)
+            && (self.is_granted(&real) || extra.is_some_and(|extra| real.starts_with(extra)))
+        {
+            return Ok(());
+        }
+        Err("it leads out of the paths that the device's owner allows".to_owned())
+    }
+
+    fn is_granted(&self, real: &Path) -> bool {
+        !real.starts_with(&self.state_dir) && self.paths.iter().any(|granted| real.starts_with(granted))
     }
 
     /// Says why a path may not be read.
     pub fn check_read(&self, path: &Path) -> Result<(), String> {
-        self.has(path, Some(&self.inputs))
+        self.check_inside(path, Some(&self.inputs))
     }
 
     /// Says why a path may not be written or removed.
@@ -44,7 +49,7 @@ impl FileGrant {
                     .to_owned(),
             );
         }
-        self.has(path, None)
+        self.check_inside(path, None)
     }
 }
 

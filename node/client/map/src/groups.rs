@@ -28,8 +28,9 @@ impl NameGroup {
             let directory = if is_beside_last { 0 } else { 2 * assignment("[ -d ] || mkdir -p --", &word).len() };
             self.script_bytes += template.script_bytes(&word) + directory;
         }
+
         self.names.push(name);
-        (is_full || self.script_bytes >= SCRIPT_BYTES_MAX).then(|| self.take()).flatten()
+        if is_full || self.script_bytes >= SCRIPT_BYTES_MAX { self.take() } else { None }
     }
 
     /// Ends the group. `None` if it is empty.

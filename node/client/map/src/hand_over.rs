@@ -1,11 +1,11 @@
-//! The moment from which the commands of a `map` are left to the cluster.
+//! Signals that a `map` is being detached, so that its commands are left to the cluster.
 
 use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::map_job::LISTED_COMMANDS_MAX;
 use std::cell::Cell;
 use tokio::sync::Notify;
 
-/// Most bytes of the files that travel inside their tasks, which all devices that store these have in memory.
+/// Limit on inlined bytes per job. Every device that stores the tasks has these bytes in memory.
 const INLINE_BYTES_MAX: u64 = 32 << 20;
 
 /// Tells the commands that they are to be left to the cluster.
@@ -33,14 +33,14 @@ impl HandOver {
         }
     }
 
-    /// Whether one more task may stay as it is: the job's report has to list it.
+    /// Whether one more task may keep running. The number is limited, because the job's report has to list each such task.
     pub(crate) fn admits_running(&self) -> bool {
         self.left_running.replace(self.left_running.get() + 1) < LISTED_COMMANDS_MAX
     }
 
     /// The room inside the task of a command whose small files have this length.
     pub(crate) fn admit_inline(&self, room: InlineRoom, bytes: u64) -> InlineRoom {
-        self.inline_bytes.update(|all| all + bytes.min(room.bytes));
+        self.inline_bytes.update(|total| total + bytes.min(room.bytes));
         if self.inline_bytes.get() <= INLINE_BYTES_MAX { room } else { InlineRoom::default() }
     }
 }

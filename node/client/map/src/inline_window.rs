@@ -1,14 +1,22 @@
-//! Limits the small files that travel inside the tasks of a `map`. Every replica of a task gets those, also if the command
-//! runs here, so they could fill a slow link. A blob goes only to the device that needs it.
+//! Limits the small files that are inlined into the tasks of a `map`. Every replica of a task gets these files, even if the
+//! command runs locally, so they could saturate a slow link. A blob goes only to the device that needs it.
 
 use rc_node_model::inline_files::InlineRoom;
 
-/// The bytes that may be under way: at least, at first, and at most.
+/// The minimum, initial and maximum limit on the inlined bytes in flight.
 const WINDOW_MIN: u64 = 8 << 10;
 const WINDOW_FIRST: u64 = 64 << 10;
 const WINDOW_MAX: u64 = 16 << 20;
-/// A blob would put as many bytes on the link.
+/// Up to this length, inlined files do not count, because a blob would put as many bytes on the link.
 const FREE_BYTES: u64 = 2 << 10;
+
+/// The part of the window that one command gets.
+pub(crate) struct InlineShare {
+    /// The room for files inside its task.
+    pub(crate) room: InlineRoom,
+    /// The bytes to [release](InlineWindow::release) when the command ends.
+    pub(crate) bytes: u64,
+}
 
 /// The bytes of files inside the tasks under way, and inside their results.
 #[derive(Debug)]
@@ -30,17 +38,18 @@ impl Default for InlineWindow {
 }
 
 impl InlineWindow {
-    /// The room for a command whose small files have this length, and the bytes to [return](Self::release) at its end.
-    pub(crate) fn admit(&mut self, input_bytes: u64) -> (InlineRoom, u64) {
+    /// Reserves a share for a command whose small files have this length.
+    pub(crate) fn admit(&mut self, input_bytes: u64) -> InlineShare {
         let bytes = input_bytes.min(self.room.bytes) + self.result_bytes.unwrap_or(self.room.bytes);
         if self.is_alone || bytes <= FREE_BYTES {
-            return (self.room, 0);
+            return InlineShare { room: self.room, bytes: 0 };
         }
         if self.used + bytes > self.limit {
-            return (InlineRoom::default(), 0);
+            return InlineShare { room: InlineRoom::default(), bytes: 0 };
         }
+
         self.used += bytes;
-        (self.room, bytes)
+        InlineShare { room: self.room, bytes }
     }
 
     pub(crate) const fn release(&mut self, bytes: u64) {
@@ -51,8 +60,8 @@ impl InlineWindow {
         self.result_bytes = Some(if bytes <= self.room.bytes { bytes } else { 0 });
     }
 
-    /// A command with so many admitted bytes has ended here. The node waits only briefly for a second disk, so an end on
-    /// one disk shows that the link is behind.
+    /// Adjusts the limit after a command with a share of `bytes` has ended. The node waits only briefly for a second disk,
+    /// so an end that is stored on one disk shows that the link is behind.
     pub(crate) fn note_end(&mut self, bytes: u64, disks: u32) {
         let limit = if disks > 1 { self.limit + 2 * bytes } else { self.limit / 2 };
         self.limit = limit.clamp(WINDOW_MIN, WINDOW_MAX);
@@ -69,21 +78,21 @@ mod tests {
         let mut round = Vec::new();
         for _ in 0..5 {
             round = Vec::from_iter((0..100).map(|_| window.admit(input)));
-            for (_, bytes) in &round {
+            for InlineShare { bytes, .. } in &round {
                 window.release(*bytes);
                 window.note_results(result);
                 window.note_end(*bytes, disks);
             }
         }
-        round.iter().filter(|(room, _)| room.bytes > 0).count()
+        round.iter().filter(|share| share.room.bytes > 0).count()
     }
 
     #[test]
     fn results_count_as_large_until_one_is_known() {
         let mut window = InlineWindow { room: InlineRoom::WHOLE, ..InlineWindow::default() };
-        assert_eq!((0..24).filter(|_| window.admit(0).0.bytes > 0).count(), 2);
+        assert_eq!((0..24).filter(|_| window.admit(0).room.bytes > 0).count(), 2);
         window.note_results(100);
-        assert_eq!(window.admit(0).0.bytes, InlineRoom::WHOLE.bytes);
+        assert_eq!(window.admit(0).room.bytes, InlineRoom::WHOLE.bytes);
     }
 
     #[test]

@@ -27,14 +27,14 @@ const IDLE_MAX: usize = 64;
 /// A file or directory as it was stored.
 #[derive(Debug)]
 pub(crate) struct StoredInput {
-    /// Its path here.
+    /// Its local path.
     pub(crate) source: PathBuf,
     selection: TreeSelection,
-    /// Without a name.
+    /// Its entry for a payload, with an empty path.
     pub(crate) entry: CommandFile,
     /// The content of a directory, by its paths below it.
     pub(crate) listed: BTreeMap<PathBuf, TreeEntry>,
-    /// For the journal: as it was at first, before any command changed it.
+    /// The state that the journal records: the first one, before any command changed the input.
     pub(crate) version: Rc<InputVersion>,
     /// For the folder of `--here`, its field in the payload.
     pub(crate) origin: FolderOrigin,
@@ -59,7 +59,18 @@ pub(crate) struct SentInput {
     is_folder: bool,
 }
 
+/// An input that an earlier process has stored.
+pub(crate) struct RestoredInput {
+    /// For `--in`, the path at which the command finds the input. `None` for `--data`.
+    pub(crate) place: Option<PathBuf>,
+    pub(crate) stored: Rc<StoredInput>,
+}
+
 impl StoredInput {
+    fn is_copy_of(&self, input: &PlacedInput) -> bool {
+        self.source == input.source && self.selection == input.selection
+    }
+
     pub(crate) fn as_sent(&self, here: &Path, place: Option<&PathBuf>) -> SentInput {
         let left_out = match &self.selection {
             TreeSelection::Sources(paths) => Some(paths.iter().map(|path| BytePath(path_bytes(path))).collect()),
@@ -81,15 +92,15 @@ impl StoredInput {
 pub struct InputCache {
     options: SendOptions,
     inputs_in_folder: BTreeSet<PathBuf>,
-    /// The most recently used one is last. The lock lets one command store what all of them need.
+    /// The most recently used input is last. The lock lets one command store an input while the others wait for it.
     known: Mutex<VecDeque<Rc<StoredInput>>>,
     round: Cell<u64>,
     /// The inputs of an earlier process, the newest last.
     restored: Mutex<VecDeque<Rc<StoredInput>>>,
 }
 
-fn open(input: &PlacedInput, place: &LocalNode, options: SendOptions) -> Result<LocalSource, CliError> {
-    Ok(LocalSource::open(place, &input.source, options, input.selection.clone())?)
+fn open(input: &PlacedInput, node: &LocalNode, options: SendOptions) -> Result<LocalSource, CliError> {
+    Ok(LocalSource::open(node, &input.source, options, input.selection.clone())?)
 }
 
 impl InputCache {
@@ -99,16 +110,18 @@ impl InputCache {
 
     /// The state of a directory for `--resume`. In a folder, a changed cache or input outdates no other command.
     fn version_of(&self, source: &Path, selection: &TreeSelection, entries: &[TreeEntry]) -> InputVersion {
-        let path_of = |entry: &TreeEntry| PathBuf::from(file_name(entry.path.clone()));
         let marks = entries.iter().map(path_of).filter(|path| CACHE_MARKS.iter().any(|mark| path.ends_with(mark)));
         let caches: BTreeSet<_> =
             marks.map(|mark| mark.with_file_name("")).filter(|dir| dir.file_name().is_some()).collect();
-        let is_apart = |path: &Path| {
-            self.inputs_in_folder.contains(path) || caches.contains(path) || path.ends_with("__pycache__")
-        };
-        let counted =
-            entries.iter().filter(|entry| !selection.is_folder() || !path_of(entry).ancestors().any(is_apart));
+
+        let counted = entries.iter().filter(|entry| {
+            !selection.is_folder() || !path_of(entry).ancestors().any(|path| self.is_input_or_cache(path, &caches))
+        });
         InputVersion::of_directory(source, selection, &Vec::from_iter(counted.cloned()))
+    }
+
+    fn is_input_or_cache(&self, path: &Path, caches: &BTreeSet<PathBuf>) -> bool {
+        self.inputs_in_folder.contains(path) || caches.contains(path) || path.ends_with("__pycache__")
     }
 
     /// The length of the inputs that are stored.
@@ -116,24 +129,27 @@ impl InputCache {
         self.known.lock().await.iter().filter_map(|stored| stored.entry.bytes).sum()
     }
 
-    /// An input as an earlier process has stored it, and its place if it is one of `--in`.
+    /// Reads back an input that an earlier process has stored.
     pub(crate) async fn restore(
         &self,
         node: &LocalNode,
         here: &Path,
         sent: SentInput,
-    ) -> Result<(Option<PathBuf>, Rc<StoredInput>), CliError> {
+    ) -> Result<RestoredInput, CliError> {
         let full = |path: BytePath| PathBuf::from_iter(here.join(file_name(path.0)).components());
         let place = sent.place.map(full);
         let source = full(sent.source);
+
         let mut restored = self.restored.lock().await;
         if let Some(known) = restored.iter().find(|known| known.source == source && known.entry.blob == sent.entry.blob)
         {
-            return Ok((place, Rc::clone(known)));
+            return Ok(RestoredInput { place, stored: Rc::clone(known) });
         }
 
-        let paths = |paths: Vec<BytePath>| paths.into_iter().map(|path| file_name(path.0).into()).collect();
-        let selection = sent.left_out.map(paths).map_or(TreeSelection::Data, TreeSelection::Sources);
+        let selection = match sent.left_out {
+            Some(paths) => TreeSelection::Sources(paths.into_iter().map(|path| file_name(path.0).into()).collect()),
+            None => TreeSelection::Data,
+        };
         let selection = if sent.is_folder { selection.into_folder() } else { selection };
         let (entries, version) = match sent.version.and_then(|version| serde_json::from_value(version).ok()) {
             Some(version) => (Vec::new(), version),
@@ -144,14 +160,12 @@ impl InputCache {
             }
         };
 
-        let listed = by_path(entries);
-        let version = Rc::new(version);
         let stored = Rc::new(StoredInput {
             source,
             selection,
             entry: sent.entry,
-            listed,
-            version,
+            listed: by_path(entries),
+            version: Rc::new(version),
             origin: FolderOrigin::default(),
             hints: FolderHints::default(),
             ignored: Vec::new(),
@@ -161,7 +175,7 @@ impl InputCache {
         if restored.len() > IDLE_MAX {
             restored.pop_front();
         }
-        Ok((place, stored))
+        Ok(RestoredInput { place, stored })
     }
 
     /// Has each input read again before its next use.
@@ -169,40 +183,41 @@ impl InputCache {
         self.round.set(self.round.get() + 1);
     }
 
-    /// Stores the inputs of all commands. Any question about a directory comes first.
-    pub(crate) async fn prepare(&self, place: &LocalNode, inputs: &[&PlacedInput]) -> Result<(), CliError> {
-        let opened = inputs.iter().map(|input| open(input, place, self.options));
+    /// Stores the inputs of all commands. Opens all of them first, so that any question comes before the first upload.
+    pub(crate) async fn prepare(&self, node: &LocalNode, inputs: &[&PlacedInput]) -> Result<(), CliError> {
+        let opened = inputs.iter().map(|input| open(input, node, self.options));
         for (input, opened) in inputs.iter().zip(opened.collect::<Result<Vec<_>, _>>()?) {
-            if let (true, LocalSource::Directory(tree)) = (input.selection.is_folder(), &opened) {
-                place.user.notice(&folder_summary(&input.source, tree));
+            if input.selection.is_folder()
+                && let LocalSource::Directory(tree) = &opened
+            {
+                node.user.notice(&folder_summary(&input.source, tree));
             }
-            let stored = self.store(place, input, &opened, None).await?;
+            let stored = self.store(node, input, &opened, None).await?;
             self.known.lock().await.push_back(stored);
         }
         Ok(())
     }
 
-    /// An input that the node has. `is_changing`: commands change it, so each needs it as it is now.
+    /// Stores an input, unless the node has it already. `is_changing`: commands change it, so it is always read again.
     pub(crate) async fn get(
         &self,
-        place: &LocalNode,
+        node: &LocalNode,
         input: &PlacedInput,
         is_changing: bool,
     ) -> Result<Rc<StoredInput>, CliError> {
         let mut known = self.known.lock().await;
-        let is_it = |known: &Rc<StoredInput>| known.source == input.source && known.selection == input.selection;
-        let older = known.iter().find(|known| is_it(known)).cloned();
+        let older = known.iter().find(|known| known.is_copy_of(input)).cloned();
         let stored = match older {
-            // The node drops what no open task needs, if it lacks room.
-            Some(older) if !is_changing && older.round == self.round.get() && is_stored(place, &older).await? => older,
+            // If the node lacks room, it evicts the blobs that no open task needs.
+            Some(older) if !is_changing && older.round == self.round.get() && is_stored(node, &older).await? => older,
             older => {
                 let is_confirmed = self.options.is_confirmed || older.is_some();
-                let opened = open(input, place, SendOptions { is_confirmed, ..self.options })?;
-                self.store(place, input, &opened, older.as_deref()).await?
+                let opened = open(input, node, SendOptions { is_confirmed, ..self.options })?;
+                self.store(node, input, &opened, older.as_deref()).await?
             }
         };
 
-        known.retain(|known| !is_it(known));
+        known.retain(|known| !known.is_copy_of(input));
         known.push_back(Rc::clone(&stored));
         if known.len() > IDLE_MAX
             && let Some(idle) = known.iter().position(|known| Rc::strong_count(known) == 1)
@@ -214,35 +229,33 @@ impl InputCache {
 
     async fn store(
         &self,
-        place: &LocalNode,
+        node: &LocalNode,
         PlacedInput { source, selection, .. }: &PlacedInput,
         opened: &LocalSource,
         older: Option<&StoredInput>,
     ) -> Result<Rc<StoredInput>, CliError> {
         let round = self.round.get();
-        let entry = opened.store(place, String::new()).await?;
-        let (entries, about): (_, Option<&Metadata>) = match opened {
-            LocalSource::File(_, _, about) => (Vec::new(), Some(about)),
-            LocalSource::Directory(_) => (find_entries(&NodeBlobs(place), hash_of(&entry)?, |_| true).await?, None),
+        let entry = opened.store(node, String::new()).await?;
+        let (entries, metadata): (_, Option<&Metadata>) = match opened {
+            LocalSource::File(_, _, metadata) => (Vec::new(), Some(metadata)),
+            LocalSource::Directory(_) => (find_entries(&NodeBlobs(node), hash_of(&entry)?, |_| true).await?, None),
         };
-        let first = || match about {
-            Some(about) => InputVersion::of_file(source, about, &entry.blob),
-            None => self.version_of(source, selection, &entries),
+        let version = match (older, metadata) {
+            (Some(older), _) if older.round == round => Rc::clone(&older.version),
+            (_, Some(metadata)) => Rc::new(InputVersion::of_file(source, metadata, &entry.blob)),
+            (_, None) => Rc::new(self.version_of(source, selection, &entries)),
         };
-        let version = older
-            .filter(|older| older.round == round)
-            .map_or_else(|| Rc::new(first()), |older| Rc::clone(&older.version));
         let listed = by_path(entries);
+
         let mut origin = FolderOrigin::default();
         let mut hints = FolderHints::default();
         let mut ignored = Vec::new();
-
         match opened {
             LocalSource::Directory(tree) if selection.is_folder() => {
                 origin = folder_origin(source, Some(tree));
                 hints.links = folder_links(tree);
                 hints.below_home = below_home(&origin);
-                hints.prefers = preferred_platform(&mut ApiClient::new(&place.socket), source, tree, None).await;
+                hints.prefers = preferred_platform(&mut ApiClient::new(&node.socket), source, tree, None).await;
             }
             LocalSource::Directory(tree) => ignored.clone_from(&tree.ignored),
             LocalSource::File(..) => {}
@@ -262,14 +275,18 @@ impl InputCache {
     }
 }
 
+fn path_of(entry: &TreeEntry) -> PathBuf {
+    file_name(entry.path.clone()).into()
+}
+
 fn by_path(entries: Vec<TreeEntry>) -> BTreeMap<PathBuf, TreeEntry> {
-    entries.into_iter().map(|entry| (file_name(entry.path.clone()).into(), entry)).collect()
+    entries.into_iter().map(|entry| (path_of(&entry), entry)).collect()
 }
 
 fn hash_of(entry: &CommandFile) -> Result<BlobHash, CliError> {
     entry.blob.parse().map_err(|_| CliError::usage(format!("{:?} is not the hash of a blob", entry.blob), ""))
 }
 
-async fn is_stored(place: &LocalNode, input: &StoredInput) -> Result<bool, CliError> {
-    Ok(NodeBlobs(place).missing(&[hash_of(&input.entry)?]).await?.is_empty())
+async fn is_stored(node: &LocalNode, input: &StoredInput) -> Result<bool, CliError> {
+    Ok(NodeBlobs(node).missing(&[hash_of(&input.entry)?]).await?.is_empty())
 }

@@ -1,4 +1,5 @@
-//! Runs the command for one file or group: sends the files that it names, waits for the task's end, and has the results written.
+//! Runs the command for one file or group: sends the files that it names, waits for the task's end, and has the results
+//! written.
 
 mod differences;
 mod handover;
@@ -26,43 +27,68 @@ use crate::turns::CommitTurn;
 use crate::work::{JobFiles, MapContext};
 use futures_util::future::{LocalBoxFuture, OptionFuture};
 use rc_node_base::text::strip_os_error_code;
-use rc_node_client::deliver::{ForeignBuilder, OutputFiles, ResultTerms, device_path};
+use rc_node_client::deliver::{FetchedFile, ForeignBuilder, OutputFiles, ResultTerms, device_path};
 use rc_node_client::describe::DevicePath;
 use rc_node_model::api::ResultView;
 use rc_node_model::reasons::Repetition;
 use rc_node_outcome::command_output::{CommandOutput, command_output};
-use rc_node_outcome::task_end::TaskRun;
-use rc_node_outcome::task_end::{end_of, outlast_restart};
+use rc_node_outcome::task_end::{TaskRun, end_of, outlast_restart};
 use rc_scheduler::{RerunCause, Status};
-use std::collections::HashSet;
+use sending::SendError;
+use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
+use std::fmt;
 use std::fs::{self, Metadata};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use tokio::sync::oneshot;
 
-/// How often the command runs again, because its results were lost with their device or build on an older file.
-const AGAIN_MAX: u32 = 3;
-/// `undo` takes back so much of the work of `watch` at a time.
+/// Limit on the reruns of a command whose results were lost with their device, or are based on an outdated file.
+const RERUNS_MAX: u32 = 3;
+/// One `undo` reverts the work that `watch` has done within this time.
 const WATCH_RUN_TIME: Duration = Duration::from_hours(1);
-/// Lines of a failed command's standard error that are shown.
-const LINES: usize = 8;
+/// The number of lines that are shown from the standard error of a failed command.
+const STDERR_LINES: usize = 8;
 
-/// The file at `path`, which must be a regular one.
-pub(crate) fn regular_file(path: &Path) -> Result<Metadata, String> {
-    match fs::metadata(path) {
-        Ok(about) if about.is_file() => Ok(about),
-        Ok(about) if about.is_dir() => Err("is a directory; to send it, add --in '{}'".to_owned()),
-        Ok(_) => Err("not a regular file".to_owned()),
-        Err(_) if DevicePath::parse(path.as_os_str()).is_some() => {
-            Err("no such file here; name the files of another device on the command line".to_owned())
+/// The reason why a file cannot be sent with a command.
+#[derive(Debug)]
+pub(crate) enum UnreadableFile {
+    Directory,
+    NotRegular,
+    /// The file is missing, and its name has the form of a path on another device.
+    OnOtherDevice,
+    /// The [grant](crate::grant::FileGrant) refuses the path, with this message.
+    NotGranted(String),
+    Io(io::Error),
+}
+
+impl fmt::Display for UnreadableFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Directory => f.write_str("is a directory; to send it, add --in '{}'"),
+            Self::NotRegular => f.write_str("not a regular file"),
+            Self::OnOtherDevice => {
+                f.write_str("no such file here; name the files of another device on the command line")
+            }
+            Self::NotGranted(why) => f.write_str(why),
+            Self::Io(error) => f.write_str(&io_reason(error)),
         }
-        Err(error) => Err(reason(&error)),
     }
 }
 
-fn reason(error: &io::Error) -> String {
+/// The metadata of the file at `path`, which must be a regular file.
+pub(crate) fn regular_file(path: &Path) -> Result<Metadata, UnreadableFile> {
+    match fs::metadata(path) {
+        Ok(metadata) if metadata.is_file() => Ok(metadata),
+        Ok(metadata) if metadata.is_dir() => Err(UnreadableFile::Directory),
+        Ok(_) => Err(UnreadableFile::NotRegular),
+        Err(_) if DevicePath::parse(path.as_os_str()).is_some() => Err(UnreadableFile::OnOtherDevice),
+        Err(error) => Err(UnreadableFile::Io(error)),
+    }
+}
+
+fn io_reason(error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::NotFound {
         "no such file".to_owned()
     } else {
@@ -73,12 +99,33 @@ fn reason(error: &io::Error) -> String {
 /// The end of one run of the command.
 enum RunEnd {
     Finished(Box<JobOutcome>),
-    /// It has to run again, for this cause and in these words.
+    /// The command has to run again. The string explains the cause to the user.
     Again(RerunCause, String),
-    /// Its task was cancelled, and it goes into the batch of detached commands.
+    /// The task was cancelled, and the command goes into the batch of detached commands.
     AgainDetached,
-    /// It has missed a program, which the job has now.
+    /// The command lacked a program, which has now been added to the job's software.
     AgainWithProgram,
+}
+
+impl RunEnd {
+    fn finished(outcome: JobOutcome) -> Self {
+        Self::Finished(Box::new(outcome))
+    }
+
+    fn failed(why: String) -> Self {
+        Self::finished(JobOutcome::failed(why))
+    }
+
+    fn postponed() -> Self {
+        Self::finished(JobOutcome { is_postponed: true, ..JobOutcome::default() })
+    }
+}
+
+/// The end of an attempt to write the results of a run.
+enum WriteEnd {
+    Finished(Box<JobOutcome>),
+    /// Nothing was written, because another command has changed this file meanwhile.
+    Conflict(PathBuf),
 }
 
 /// The work on one file or group.
@@ -86,34 +133,37 @@ struct MapJob<'a> {
     work: &'a MapContext,
     client: &'a mut ApiClient,
     number: u64,
-    /// The files as they were typed, and for people.
+    /// The files as they were typed.
     names: &'a [OsString],
+    /// The same files, formatted for messages.
     name: String,
     subject: &'a CommandSubject,
-    /// An earlier process has sent it, and this is still the run of that process.
+    /// An earlier process has sent the command.
     was_sent: bool,
+    /// The current run is still the run that the earlier process started.
     is_adopted: bool,
     layout: JobLayout,
     marks: DirectoryMarks,
     turn: CommitTurn<'a>,
     given: Vec<GivenFile>,
     inputs: JobInputs,
-    /// The software of its latest run, if programs were added to that of the line.
+    /// The software of the latest run, if programs were added to the software that the command line names.
     software: Option<Vec<String>>,
-    /// The blobs that it still uses.
+    /// The blobs that the command still uses.
     held: Vec<String>,
-    /// Its share of the [window](crate::inline_window) for small files.
+    /// The command's share of the [window](crate::inline_window) for small files.
     inline_bytes: u64,
     notices: Vec<PendingNotice>,
-    /// The runs that do not count, and the device of the latest run.
+    /// The runs that were discarded and repeated.
     repeated: Vec<Repetition>,
+    /// The device of the latest run.
     device: String,
     began: SystemTime,
 }
 
 impl MapContext {
     /// Runs the command for these files, unless it was `sent` before. Poll these futures first in the order in
-    /// which they were made. An error concerns all files.
+    /// which they were made. An error ends the whole job.
     #[inline(never)]
     pub fn run<'a>(
         &'a self,
@@ -132,113 +182,141 @@ impl MapContext {
         number: u64,
         names: &[OsString],
         subject: &CommandSubject,
-        mut sent: Option<Box<SentCommand>>,
+        sent: Option<Box<SentCommand>>,
     ) -> Result<JobOutcome, CliError> {
         let command = &self.command;
         let typed = &names[..names.len().min(command.template.group_size())];
         let template = subject.template(&command.template);
-        let failed = |why| {
-            // Its place may be reserved.
-            drop(self.turns.enter(number, Vec::new()));
-            Ok(JobOutcome::failed(why))
-        };
+
         let mut layout = match JobLayout::new(&command.here, typed, number, &template, &command.file_flags) {
             Ok(layout) => layout,
-            Err(error) => return failed(reason(&error)),
+            Err(error) => return Ok(self.fail_before_start(number, io_reason(&error))),
         };
-        let typed = if matches!(subject, CommandSubject::Files) { typed } else { &[] };
-        sent.iter().for_each(|sent| layout.restore(&sent.layout));
+        if let Some(sent) = &sent {
+            layout.restore(&sent.layout);
+        }
         if let Err(error) = self.check_disks(layout.dirs.iter().map(AsRef::as_ref)) {
-            return failed(error.in_one_line());
+            return Ok(self.fail_before_start(number, error.in_one_line()));
         }
 
-        let turn = self.turns.enter(number, self.ordered_paths(&layout));
-        let inputs = JobInputs::default();
-        let name = shown(names);
-        let given = Vec::new();
-        let notices = Vec::new();
-        let marks = if command.watches { DirectoryMarks::new(&layout) } else { DirectoryMarks::default() };
-        let mut job = MapJob {
-            work: self,
+        let typed_files = if matches!(subject, CommandSubject::Files) { typed } else { &[] };
+        let mut job = MapJob::new(self, client, number, names, subject, layout);
+        job.was_sent = sent.is_some();
+        if sent.is_none() {
+            job.note_differences(typed_files);
+        }
+        let mut outcome = job.run_with_reruns(typed_files, sent).await?;
+
+        if outcome.failure.is_none() && !outcome.is_detached {
+            self.begun.note(names, CommandStep::Done);
+        }
+        outcome.repeated = job.repeated;
+        outcome.notices.splice(..0, job.notices);
+        Ok(outcome)
+    }
+
+    /// Fails a command that has not started, and frees the turn that may be reserved for it.
+    fn fail_before_start(&self, number: u64, why: String) -> JobOutcome {
+        drop(self.turns.enter(number, Vec::new()));
+        JobOutcome::failed(why)
+    }
+}
+
+impl<'a> MapJob<'a> {
+    /// Enters the command into the commit order.
+    fn new(
+        work: &'a MapContext,
+        client: &'a mut ApiClient,
+        number: u64,
+        names: &'a [OsString],
+        subject: &'a CommandSubject,
+        layout: JobLayout,
+    ) -> Self {
+        let turn = work.turns.enter(number, work.ordered_paths(&layout));
+        let marks = if work.command.watches { DirectoryMarks::new(&layout) } else { DirectoryMarks::default() };
+        Self {
+            work,
             client,
             number,
             names,
-            name,
+            name: shown(names),
             subject,
-            was_sent: sent.is_some(),
+            was_sent: false,
             is_adopted: false,
             layout,
             marks,
             turn,
-            given,
-            inputs,
+            given: Vec::new(),
+            inputs: JobInputs::default(),
             software: None,
             held: Vec::new(),
             inline_bytes: 0,
-            notices,
+            notices: Vec::new(),
             repeated: Vec::new(),
             device: String::new(),
             began: SystemTime::now(),
-        };
-        if sent.is_none() {
-            job.note_differences(typed);
         }
+    }
 
-        let sent_stamps: Option<HashSet<_>> = sent.as_ref().map(|sent| sent.given.iter().map(|it| it.0).collect());
-        let mut again = 0;
-        let mut finished = loop {
-            job.turn.wait_to_start(|path| job.layout.own_index(path).is_some()).await;
+    /// Runs the command until a run counts, or a further run would be futile.
+    async fn run_with_reruns(
+        &mut self,
+        typed_files: &[OsString],
+        mut sent: Option<Box<SentCommand>>,
+    ) -> Result<JobOutcome, CliError> {
+        let work = self.work;
+        let sent_stamps: Option<HashSet<_>> =
+            sent.as_ref().map(|sent| sent.given.iter().map(|(stamp, ..)| *stamp).collect());
+
+        let mut reruns = 0;
+        loop {
+            self.turn.wait_to_start(|path| self.layout.own_index(path).is_some()).await;
             let end = match sent.take() {
-                Some(sent) => Box::pin(job.adopt(*sent)).await,
-                None => job.run_once().await,
+                Some(sent) => Box::pin(self.adopt(*sent)).await,
+                None => self.run_once().await,
             };
-            self.tasks.borrow_mut().remove(&number);
-            self.inline.borrow_mut().release(std::mem::take(&mut job.inline_bytes));
-            self.uploads.put_back(job.client, job.held.drain(..)).await;
-            job.given.clear();
+
+            work.tasks.borrow_mut().remove(&self.number);
+            work.inline.borrow_mut().release(std::mem::take(&mut self.inline_bytes));
+            work.uploads.put_back(self.client, self.held.drain(..)).await;
+            self.given.clear();
 
             let (cause, why) = match end? {
-                RunEnd::Finished(finished) => break *finished,
+                RunEnd::Finished(outcome) => return Ok(*outcome),
                 RunEnd::AgainDetached | RunEnd::AgainWithProgram => continue,
                 RunEnd::Again(cause, why) => (cause, why),
             };
-
-            // With its key, `watch` would only get the same task again.
-            let is_futile = again == AGAIN_MAX || command.watches && cause == RerunCause::LostDevice;
-            if let Some(done) = sent_stamps.as_ref().and_then(|sent| crate::resume::done_since(self, typed, sent)) {
-                break done;
-            } else if is_futile {
-                break JobOutcome::failed(why);
+            if let Some(stamps) = &sent_stamps
+                && let Some(outcome) = crate::resume::done_since(work, typed_files, stamps)
+            {
+                return Ok(outcome);
+            }
+            // Because of its idempotency key, `watch` would only get the same task again.
+            if reruns == RERUNS_MAX || (work.command.watches && cause == RerunCause::LostDevice) {
+                return Ok(JobOutcome::failed(why));
             }
 
-            again += 1;
-            job.repeated.push(Repetition::new(cause, &std::mem::take(&mut job.device), &why));
-        };
-        if finished.failure.is_none() && !finished.is_detached {
-            self.begun.note(names, CommandStep::Done);
+            reruns += 1;
+            self.repeated.push(Repetition::new(cause, &std::mem::take(&mut self.device), &why));
         }
-        finished.repeated = job.repeated;
-        finished.notices.splice(..0, job.notices);
-        Ok(finished)
     }
-}
 
-impl MapJob<'_> {
     async fn run_once(&mut self) -> Result<RunEnd, CliError> {
         let work = self.work;
-        let failed = |why| Ok(RunEnd::Finished(Box::new(JobOutcome::failed(why))));
         let is_detached = work.hand_over.has_begun();
-        let files = match self.give_all(is_detached).await? {
+        let files = match self.give_all(is_detached).await {
             Ok(_) if is_detached != work.hand_over.has_begun() => return Ok(RunEnd::AgainDetached),
             Ok(files) if is_detached => JobFiles { is_detached, following: Default::default(), ..files },
             Ok(files) => files,
-            Err(why) => return failed(why),
+            Err(SendError::CommandFails(why)) => return Ok(RunEnd::failed(why)),
+            Err(SendError::JobFails(error)) => return Err(error),
         };
-        work.begun.name_earlier_run(self.client, &work.place, self.names).await;
+
+        work.begun.warn_of_earlier_run(self.client, &work.place, self.names).await;
         let body = match work.command.request(&self.layout, &self.name, &files) {
             Ok(task) if is_detached => return Ok(self.detached(None, Some(task))),
             Ok(task) => work.command.tasks.encode(task),
-            Err(error) => return failed(error.in_one_line()),
+            Err(error) => return Ok(RunEnd::failed(error.in_one_line())),
         };
         drop(files);
 
@@ -246,26 +324,35 @@ impl MapJob<'_> {
             work.tasks.borrow_mut().insert(self.number, task.clone());
             return self.follow_to_end(&task, None).await;
         }
-        work.begun.note(self.names, CommandStep::Sent);
-        let SubmittedTask { id: task, end } = loop {
-            let SubmitFailure { error, may_be_accepted } = match work.submitter.submit(body.clone()).await {
-                Ok(task) => break task,
-                Err(failure) => failure,
-            };
-            // With its key, `watch` finds its task again.
-            let may_run_twice = may_be_accepted && !work.command.watches;
-            let cause = RerunCause::Unconfirmed;
-            if error.exit != ExitKind::NoDaemon || may_run_twice && !work.command.may_rerun_anywhere(cause) {
-                return Err(error);
-            }
 
-            self.repeated
-                .extend(may_run_twice.then(|| Repetition::new(cause, "", "the node stopped before it confirmed it")));
-            outlast_restart(self.client, error).await?;
-        };
+        work.begun.note(self.names, CommandStep::Sent);
+        let SubmittedTask { id: task, end } = self.submit(&body).await?;
         work.tasks.borrow_mut().insert(self.number, task.clone());
         work.earlier_tasks.add(&body, &task);
         self.follow_to_end(&task, Some(end)).await
+    }
+
+    /// Submits the task. If the node restarts, submits it again, unless that could repeat the command's effects.
+    async fn submit(&mut self, body: &[u8]) -> Result<SubmittedTask, CliError> {
+        let work = self.work;
+        loop {
+            let SubmitFailure { error, may_be_accepted } = match work.submitter.submit(body.to_vec()).await {
+                Ok(task) => return Ok(task),
+                Err(failure) => failure,
+            };
+
+            // `watch` finds its task again by the idempotency key.
+            let may_run_twice = may_be_accepted && !work.command.watches;
+            let cause = RerunCause::Unconfirmed;
+            if error.exit != ExitKind::NoDaemon || (may_run_twice && !work.command.may_rerun_anywhere(cause)) {
+                return Err(error);
+            }
+
+            if may_run_twice {
+                self.repeated.push(Repetition::new(cause, "", "the node stopped before it confirmed it"));
+            }
+            outlast_restart(self.client, error).await?;
+        }
     }
 
     /// Waits for the end of the task, which may be `streamed`, and writes its results.
@@ -287,7 +374,7 @@ impl MapJob<'_> {
             let view = tokio::select! {
                 view = end => view,
                 () = work.hand_over.begun() => {
-                    // Its request is still under way.
+                    // The old client still has a request in flight.
                     *self.client = work.client();
                     match Box::pin(self.hand_over(task)).await? {
                         Some(end) => return Ok(end),
@@ -321,24 +408,25 @@ impl MapJob<'_> {
         }
     }
 
-    /// Says so if the results would create the folder of their file again. `watch` waits for such a folder.
+    /// The reason to fail if the results would recreate the folder of their file. `watch` waits for such a folder instead.
     fn lost_folder(&self) -> Option<String> {
-        let is_beside = !self.work.command.watches && self.work.command.mirror.is_none();
-        let dir = self.layout.files().filter_map(Path::parent).find(|dir| is_beside && !dir.exists())?;
+        if self.work.command.watches || self.work.command.mirror.is_some() {
+            return None;
+        }
+
+        let dir = self.layout.files().filter_map(Path::parent).find(|dir| !dir.exists())?;
         Some(match self.work.check_disks([dir]) {
             Ok(()) => format!("its folder {} was renamed or removed meanwhile", self.layout.shown(dir).display()),
             Err(error) => error.in_one_line(),
         })
     }
 
-    /// Fetches and writes the results of a task that has ended.
+    /// Handles a task that has ended: judges its output, and delivers its results unless the command has to run again.
     async fn finish(&mut self, view: &ResultView) -> Result<RunEnd, CliError> {
-        let work = self.work;
-        let task = view.task_id.clone();
         self.repeated.extend_from_slice(Repetition::listed(view.cause.as_ref()));
         self.device = view.device.clone().unwrap_or_default();
         if let Some(why) = self.lost_folder() {
-            return Ok(RunEnd::Finished(Box::new(JobOutcome { task, ..JobOutcome::failed(why) })));
+            return Ok(RunEnd::finished(JobOutcome { task: view.task_id.clone(), ..JobOutcome::failed(why) }));
         }
 
         let mut output = match command_output(view) {
@@ -353,27 +441,50 @@ impl MapJob<'_> {
             return Ok(RunEnd::AgainWithProgram);
         }
 
-        let hint = output.as_ref().and_then(|output| self.hint(view, output));
-        let mut failure = (view.status() != Some(Status::Completed)).then(|| {
-            let lines = output.as_mut().map_or_else(String::new, |output| output.take_last_lines(LINES));
-            // A program that could not start has written nothing itself.
-            let repeats = |line: &str| view.error.as_ref().is_some_and(|error| error.message == line);
-            let is_repeated = lines.trim().strip_prefix("rc-node: ").is_some_and(repeats);
-            JobFailure {
-                why: why(work, view),
-                lines: Vec::from_iter(lines.lines().filter(|_| !is_repeated).chain(hint.as_deref())).join("\n"),
-                has_failed_task: true,
-            }
-        });
+        let failure = self.task_failure(view, output.as_mut());
         let left = OutputFiles::of(view.result.as_deref());
         self.note_copies(view, &left);
         self.notices.extend(left.older_device(view.device.as_deref()));
         self.notices.extend(left.withheld_notices().map(|(_, text)| (NoticeKind::Differs, text)));
+
+        self.deliver(view, &left, output, failure).await
+    }
+
+    /// The failure of a task that did not complete. Takes the last lines out of its output.
+    fn task_failure(&self, view: &ResultView, output: Option<&mut CommandOutput>) -> Option<JobFailure> {
+        let hint = output.as_deref().and_then(|output| self.hint(view, output));
+        if view.status() == Some(Status::Completed) {
+            return None;
+        }
+
+        let stderr = output.map_or_else(String::new, |output| output.take_last_lines(STDERR_LINES));
+        // A program that could not start has written nothing itself, so its output only repeats the task's error.
+        let repeats_error =
+            view.error.as_ref().is_some_and(|error| stderr.trim().strip_prefix("rc-node: ") == Some(&error.message));
+        let mut lines = if repeats_error { Vec::new() } else { Vec::from_iter(stderr.lines()) };
+        lines.extend(hint.as_deref());
+
+        Some(JobFailure { why: failure_reason(self.work, view), lines: lines.join("\n"), has_failed_task: true })
+    }
+
+    /// Fetches the results, waits for the command's turn, and writes them.
+    async fn deliver(
+        &mut self,
+        view: &ResultView,
+        left: &OutputFiles,
+        output: Option<CommandOutput>,
+        failure: Option<JobFailure>,
+    ) -> Result<RunEnd, CliError> {
+        let work = self.work;
+        let task = view.task_id.clone();
+        let run = task_run(view);
         let mut commit = ResultCommit::new(
             work,
-            (self.number, &self.name),
+            self.number,
+            &self.name,
             &self.layout,
-            (&self.given, &self.inputs),
+            &self.given,
+            &self.inputs,
             failure.is_none(),
         );
         commit.task = &view.task_id;
@@ -381,13 +492,11 @@ impl MapJob<'_> {
         if self.was_sent {
             commit.mark_as_sent(self.is_adopted);
         }
+
         let away = self.marks.away();
-        let times = [view.started_at.as_ref(), view.finished_at.as_ref()];
-        let run =
-            view.device_id.as_ref().and_then(|device| TaskRun::new(&task, device, times, view.resource_usage.clone()));
         let fetched = tokio::select! {
             biased;
-            fetched = commit.fetch(&left, &away) => fetched,
+            fetched = commit.fetch(left, &away) => fetched,
             never = Box::pin(work.notice_slow_results(&self.name, view)) => match never {},
         };
         match &fetched {
@@ -397,100 +506,145 @@ impl MapJob<'_> {
             Err(error) if error.exit == ExitKind::NoDaemon => return Err(error.clone()),
             _ => {}
         }
-        // A retry needs the files, which give way when their room is needed.
+
+        // A retry needs the input blobs, so they are not released. The node still evicts them when it needs their room.
         let may_be_retried = failure.is_some() && work.command.job.is_some() && work.command.grant.is_none();
-        let as_sent = may_be_retried.then(|| self.as_sent(Some(&task)));
-        work.uploads.put_back(self.client, self.held.drain(..).filter(|_| !may_be_retried)).await;
-        // Files that come back as they were sent are released already, or had no blob.
-        let sent: HashSet<_> = self.given.iter().filter_map(|given| Some(given.sent.as_ref()?.blob.as_str())).collect();
-        let streams = command_output(view).into_iter().flat_map(CommandOutput::blobs);
-        for blob in streams {
+        let sent = may_be_retried.then(|| self.as_sent(Some(&task)));
+        if may_be_retried {
+            self.held.clear();
+        } else {
+            work.uploads.put_back(self.client, self.held.drain(..)).await;
+        }
+        for blob in command_output(view).into_iter().flat_map(CommandOutput::blobs) {
             work.uploads.release(self.client, &blob).await;
         }
-        let blobs: HashSet<_> = left.stored_blobs().filter(|blob| !sent.contains(blob)).map(str::to_owned).collect();
-        let postponed = || Ok(RunEnd::Finished(Box::new(JobOutcome { is_postponed: true, ..JobOutcome::default() })));
+        let blobs = self.new_blobs(left);
+
         let mut arrivals = match fetched {
             Ok(arrivals) => arrivals,
-            Err(_) if !self.marks.away().is_empty() || !away.is_empty() => return postponed(),
+            Err(_) if !self.marks.away().is_empty() || !away.is_empty() => return Ok(RunEnd::postponed()),
             Err(error) => {
-                return Ok(RunEnd::Finished(Box::new(JobOutcome {
-                    task,
-                    output,
-                    ..JobOutcome::failed(work.unwritten(&error))
-                })));
+                return Ok(RunEnd::finished(JobOutcome { task, output, ..JobOutcome::failed(work.unwritten(&error)) }));
             }
         };
-        let mut terms = ResultTerms {
-            are_named: !self.layout.outs.is_empty(),
-            links: self.inputs.folder_hints().links,
-            ..ResultTerms::default()
-        };
+        let mut terms = self.result_terms();
         if self.layout.has_folder() {
             let time = self.began..SystemTime::now();
             work.input_state(&self.inputs).date_results(&mut arrivals, |results| left.date(results, time, None));
-            terms.folder = work.command.mirror.is_none().then(|| work.command.here.clone());
             terms.builder = ForeignBuilder::of(self.client, view, &arrivals).await;
         }
-        let written: HashSet<_> = arrivals.iter().map(|arrival| arrival.path.as_path()).collect();
+
+        let targets: HashSet<_> = arrivals.iter().map(|arrival| arrival.path.as_path()).collect();
         // An earlier command may be waiting for the end of this one.
         work.tasks.borrow_mut().remove(&self.number);
-        self.turn.wait_for(|path| written.contains(path)).await;
-        if commit.touches(&self.marks.away(), &arrivals, &left) {
-            return postponed();
+        self.turn.wait_for(|path| targets.contains(path)).await;
+        if commit.touches(&self.marks.away(), &arrivals, left) {
+            return Ok(RunEnd::postponed());
         }
-        if let Err(error) = work.check_disks(written.iter().filter_map(|path| path.parent())) {
-            return Ok(RunEnd::Finished(Box::new(JobOutcome::failed(error.in_one_line()))));
+        if let Err(error) = work.check_disks(targets.iter().filter_map(|path| path.parent())) {
+            return Ok(RunEnd::failed(error.in_one_line()));
         }
-        let has_output = output.as_ref().is_some_and(|output| output.bytes() > 0) && !work.command.watches;
-        commit.has_stdout = output.as_ref().is_some_and(|output| !output.stdout().is_empty());
+
+        let outcome =
+            JobOutcome { task, output, failure, run, device: view.device.clone(), sent, ..JobOutcome::default() };
+        Ok(match self.write_results(commit, arrivals, left, terms, blobs, outcome)? {
+            WriteEnd::Finished(outcome) => RunEnd::Finished(outcome),
+            WriteEnd::Conflict(path) => self.rerun_after_conflict(&path),
+        })
+    }
+
+    /// Writes the fetched results, and completes `outcome`. The `blobs` are released once the results are on the disk.
+    ///
+    /// This function awaits nothing, so no signal and no other file comes between results, journal and notices.
+    fn write_results(
+        &self,
+        mut commit: ResultCommit<'_>,
+        arrivals: Vec<FetchedFile>,
+        left: &OutputFiles,
+        terms: ResultTerms,
+        blobs: HashSet<String>,
+        mut outcome: JobOutcome,
+    ) -> Result<WriteEnd, CliError> {
+        let work = self.work;
+        let task = &outcome.task;
+        let output = outcome.output.as_ref();
+        let has_output = output.is_some_and(|output| output.bytes() > 0) && !work.command.watches;
+        commit.has_stdout = output.is_some_and(|output| !output.stdout().is_empty());
         let printed = commit.printed_entry();
-        // Nothing is awaited from here on, so no signal and no other file comes between results, journal and notices.
+
         if work.command.watches {
             work.writer.split_after(WATCH_RUN_TIME);
         }
-        let _turn = work.writer.begin(&left, terms);
-        let removed = left.details.iter().flat_map(|details| &details.removed);
-        let removed = removed.filter_map(|name| self.layout.back(&device_path(name).ok()?));
-        let in_trees = self.inputs.given(work, arrivals.iter().map(|arrival| arrival.path.clone()).chain(removed));
-        let notices = match commit.seeing(&in_trees).write(arrivals, &left, has_output.then(|| task.clone()))? {
+        let _turn = work.writer.begin(left, terms);
+        let in_trees = self.touched_in_trees(&arrivals, left);
+        match commit.seeing(&in_trees).write(arrivals, left, has_output.then(|| task.clone()))? {
             CommitOutcome::Stale(path) => {
                 work.unsynced.add([], blobs);
-                let is_named = self.layout.index_of(&path).is_some();
-                work.turns.contend(self.inputs.tree_of(&path).filter(|_| !is_named).unwrap_or(&path));
-                let path = self.layout.shown(&path);
-                let text = format!("several commands change {}, so they run one after the other", path.display());
-                self.notices.push((NoticeKind::Differs, text));
-                return Ok(RunEnd::Again(
-                    RerunCause::Conflict,
-                    format!("other commands kept changing {}", path.display()),
-                ));
+                return Ok(WriteEnd::Conflict(path));
             }
             CommitOutcome::Ended { mut notices, problem, has_unfetched } => {
                 if has_unfetched {
-                    notices.push((
-                        NoticeKind::NotFetched,
-                        format!("{}: to get all results: rc-node result {task} --out DIR", self.name),
-                    ));
+                    let text = format!("{}: to get all results: rc-node result {task} --out DIR", self.name);
+                    notices.push((NoticeKind::NotFetched, text));
                 } else {
                     work.unsynced.add([], blobs);
                 }
-                failure = failure.or(problem.map(|why| JobFailure::new(why + &left.rescue(&task))));
-                notices
+                outcome.failure = outcome.failure.or(problem.map(|why| JobFailure::new(why + &left.rescue(task))));
+                outcome.notices = notices;
             }
-        };
-        let missing = output.as_ref().and_then(|output| output.missing(&task));
-        let failure = failure.or(missing.map(|missing| JobFailure::new(missing.in_one_line())));
-        let when_printed = (has_output && failure.is_none()).then_some(printed);
-        let device = view.device.clone();
-        let sent = as_sent;
-        let outcome =
-            JobOutcome { task, output, failure, notices, when_printed, run, device, sent, ..JobOutcome::default() };
-        Ok(RunEnd::Finished(Box::new(outcome)))
+        }
+
+        let missing = output.and_then(|output| output.missing(task));
+        outcome.failure = outcome.failure.or(missing.map(|missing| JobFailure::new(missing.in_one_line())));
+        outcome.when_printed = (has_output && outcome.failure.is_none()).then_some(printed);
+        Ok(WriteEnd::Finished(Box::new(outcome)))
+    }
+
+    /// The result blobs that have to be released. A file that comes back as it was sent is released already, or had no blob.
+    fn new_blobs(&self, left: &OutputFiles) -> HashSet<String> {
+        let sent: HashSet<_> = self.given.iter().filter_map(|given| Some(given.sent.as_ref()?.blob.as_str())).collect();
+        left.stored_blobs().filter(|blob| !sent.contains(blob)).map(str::to_owned).collect()
+    }
+
+    fn result_terms(&self) -> ResultTerms {
+        let command = &self.work.command;
+        ResultTerms {
+            are_named: !self.layout.outs.is_empty(),
+            links: self.inputs.folder_hints().links,
+            folder: (self.layout.has_folder() && command.mirror.is_none()).then(|| command.here.clone()),
+            ..ResultTerms::default()
+        }
+    }
+
+    /// The files that were sent inside a directory, and that the command has changed or removed.
+    fn touched_in_trees(&self, arrivals: &[FetchedFile], left: &OutputFiles) -> HashMap<PathBuf, GivenFile> {
+        let changed = arrivals.iter().map(|arrival| arrival.path.clone());
+        let removed_names = left.details.iter().flat_map(|details| &details.removed);
+        let removed = removed_names.filter_map(|name| self.layout.back(&device_path(name).ok()?));
+        self.inputs.given(self.work, changed.chain(removed))
+    }
+
+    /// Ends a run because another command has changed `path` meanwhile. From now on, the commands that use it run in order.
+    fn rerun_after_conflict(&mut self, path: &Path) -> RunEnd {
+        let is_named = self.layout.index_of(path).is_some();
+        let contended = if is_named { path } else { self.inputs.tree_of(path).unwrap_or(path) };
+        self.work.turns.contend(contended);
+
+        let path = self.layout.shown(path);
+        let text = format!("several commands change {}, so they run one after the other", path.display());
+        self.notices.push((NoticeKind::Differs, text));
+        RunEnd::Again(RerunCause::Conflict, format!("other commands kept changing {}", path.display()))
     }
 }
 
+/// Where and when a task ran.
+fn task_run(view: &ResultView) -> Option<TaskRun> {
+    let times = [view.started_at.as_ref(), view.finished_at.as_ref()];
+    TaskRun::new(&view.task_id, view.device_id.as_ref()?, times, view.resource_usage.clone())
+}
+
 /// Why a task did not complete.
-fn why(work: &MapContext, view: &ResultView) -> String {
+fn failure_reason(work: &MapContext, view: &ResultView) -> String {
     let on = view.device.as_ref().map_or_else(String::new, |device| format!(" on {device}"));
     let why = view
         .error

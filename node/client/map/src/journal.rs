@@ -10,12 +10,12 @@ mod watched;
 
 pub use changed::ChangedFiles;
 pub use entry::{FileState, FileVersion, GroupMember, JournalEntry, SyncMark, journal_path};
-use rc_node_client::ShortHash;
 pub use undone::note_undo;
 
 use entry::{AnnouncedFiles, SharedResultAddition, json_line};
 use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_details::BytePath;
+use rc_node_client::ShortHash;
 use rc_node_client::describe::MapError;
 use rc_node_client::system::{file_name, hash_of};
 use rc_node_tree::{InputVersion, WalkOptions};
@@ -26,13 +26,17 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
+use undone::UndoneResults;
 
-/// Journals of `map` that nobody has continued for so long are deleted. Those of `watch` stay.
+/// Journals of `map` that nobody has continued for this long are deleted. The journals of `watch` stay.
 const KEPT: Duration = Duration::from_secs(365 * 86_400);
 /// Older versions write this line before the first file of a run that began anew, and a digest for each file.
 const OLD_ANEW: &[u8] = b"-";
 
-/// The journal's verdict on a file that is as it was left.
+/// The content hashes of the files that were read so far; `None` for an unreadable file.
+type HashCache = HashMap<PathBuf, Option<ShortHash>>;
+
+/// The journal's verdict on a file that has not changed since its last entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum JournalVerdict {
     /// The file needs no further run.
@@ -40,20 +44,20 @@ pub enum JournalVerdict {
         /// A result that something else has changed since.
         altered: Option<BytePath>,
     },
-    /// It has only output, which was not printed.
+    /// The command has produced only output, and that was not printed.
     Unfinished,
     /// The command has failed.
     Failed,
     /// `watch` found it at its first start.
     Found,
-    /// It was done, but no longer counts.
+    /// The file was done, but something that its command depends on has changed since.
     Outdated {
         /// The change, in words.
         why: String,
         /// A result to which another run would append once more.
         added_to: Option<BytePath>,
     },
-    /// It was changed in place before the last run began anew.
+    /// The file was changed in place before the last run began anew.
     Superseded,
 }
 
@@ -93,6 +97,15 @@ pub struct ResultOwner {
     pub content: ShortHash,
 }
 
+/// The effect of a missing or altered result on a file that is done.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MissingResults {
+    /// The file is no longer done if a result is gone, and an altered result is reported.
+    Outdate,
+    /// The results are not checked.
+    Ignore,
+}
+
 /// The files that a command has worked on.
 #[derive(Debug)]
 pub struct MapJournal {
@@ -109,20 +122,20 @@ pub struct MapJournal {
     removed: HashSet<PathBuf>,
     /// The files that the user has deleted since they were done.
     deleted: HashSet<ShortHash>,
-    /// The directories and data that it describes, each with how it has changed since.
+    /// The directories and data that the journal describes. If one has changed since, its value says how.
     inputs: HashMap<String, Option<String>>,
     /// The files that an older version has done, by [`ShortHash::old_key`].
     old: HashSet<ShortHash>,
     /// The additions of commands that an earlier run has not finished.
     additions: Vec<SharedResultAddition>,
-    /// The path and the content of each new file of such commands.
+    /// The new files of such commands: the content hash by the path hash.
     unfinished: HashMap<ShortHash, ShortHash>,
     writer: Option<File>,
     /// The mark of the last entry with results.
     mark: SyncMark,
     /// For each run, the number of its confirmed entries.
     confirmed: HashMap<u32, u64>,
-    /// The first entry ends the earlier runs.
+    /// The next line that is written discards the earlier runs.
     is_anew: bool,
 }
 
@@ -134,22 +147,19 @@ impl MapJournal {
             hasher.update(&word.len().to_le_bytes()).update(word);
         }
 
-        let path = dir.join(hasher.finalize().to_hex().as_str());
-        let here = here.to_owned();
-        let (files, results, groups, removed, inputs, old, confirmed) = Default::default();
-        let mark = SyncMark(u32::try_from(RandomState::new().hash_one(()) >> 32).unwrap_or(0), 0);
+        let run = u32::try_from(RandomState::new().hash_one(()) >> 32).unwrap_or(0);
         Ok(Self {
-            path,
-            here,
+            path: dir.join(hasher.finalize().to_hex().as_str()),
+            here: here.to_owned(),
             settings,
-            files,
-            results,
-            groups,
-            removed,
-            inputs,
-            old,
-            mark,
-            confirmed,
+            files: HashMap::new(),
+            results: HashMap::new(),
+            groups: HashMap::new(),
+            removed: HashSet::new(),
+            inputs: HashMap::new(),
+            old: HashSet::new(),
+            mark: SyncMark(run, 0),
+            confirmed: HashMap::new(),
             deleted: HashSet::new(),
             additions: Vec::new(),
             unfinished: HashMap::new(),
@@ -166,11 +176,13 @@ impl MapJournal {
         settings: BTreeMap<String, ShortHash>,
     ) -> Result<Self, MapError> {
         let mut journal = Self::at(&data_dir.join("map"), words, here, settings)?;
-        journal.load(true)?;
+        journal.load(MissingResults::Outdate)?;
+
         for file in fs::read_dir(data_dir.join("map")).into_iter().flatten().flatten() {
-            let age = file.metadata().and_then(|about| about.modified()).ok().and_then(|time| time.elapsed().ok());
+            let age =
+                file.metadata().and_then(|metadata| metadata.modified()).ok().and_then(|time| time.elapsed().ok());
             if file.path() != journal.path && age.is_some_and(|age| age > KEPT) {
-                // It is tried again next time.
+                // If this fails, the next run tries again.
                 drop(fs::remove_file(file.path()));
             }
         }
@@ -184,21 +196,33 @@ impl MapJournal {
 
     /// Calls `each` for each line.
     fn read(path: &Path, mut each: impl FnMut(&[u8])) -> Result<(), MapError> {
-        let read = match File::open(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            file => file
-                .and_then(|file| BufReader::new(file).split(b'\n').try_for_each(|line| line.map(|line| each(&line)))),
+        let unreadable = |error| MapError::file("read", path.display(), error);
+        let file = match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            file => file.map_err(unreadable)?,
         };
-        read.map_err(|error| MapError::file("read", path.display(), error))
+
+        for line in BufReader::new(file).split(b'\n') {
+            each(&line.map_err(unreadable)?);
+        }
+        Ok(())
     }
 
-    /// Reads the journal. With `needs_results`, a file whose result is gone is not done.
-    fn load(&mut self, needs_results: bool) -> Result<(), MapError> {
+    /// Reads the journal in two passes, because a verdict depends on which files are results.
+    fn load(&mut self, missing: MissingResults) -> Result<(), MapError> {
         let path = self.path.clone();
-        let undone = undone::UndoneResults::read(&path)?;
+        let undone = UndoneResults::read(&path)?;
+
+        self.load_results(&path, &undone)?;
+        self.keep_completed_additions();
+        self.load_verdicts(&path, &undone, missing)
+    }
+
+    /// The first pass: reads the results, and the announcements of interrupted commands.
+    fn load_results(&mut self, path: &Path, undone: &UndoneResults) -> Result<(), MapError> {
         let mut announced = HashMap::new();
         // A crash may have cut the last line.
-        Self::read(&path, |line| match JournalEntry::of_line(line) {
+        Self::read(path, |line| match JournalEntry::of_line(line) {
             Some(entry) if undone.has(&entry, &self.here) => {}
             Some(entry) => {
                 let is_gone = |source| self.full(source).symlink_metadata().is_err();
@@ -220,11 +244,17 @@ impl MapJournal {
             }
             None if line == OLD_ANEW => self.old.clear(),
             None if let Ok(SyncMark(run, count)) = serde_json::from_slice(line) => {
-                self.confirmed.extend([(run, count)]);
+                self.confirmed.insert(run, count);
             }
             None => self.old.extend(ShortHash::of_hex(line)),
         })?;
+
         self.unfinished = announced.into_values().flatten().collect();
+        Ok(())
+    }
+
+    /// Keeps only the additions that their files really contain, and counts these files as results.
+    fn keep_completed_additions(&mut self) {
         for addition in std::mem::take(&mut self.additions) {
             let path = self.full(&addition.to.path);
             if let Some(stamp) = ShortHash::stamp_at(&path)
@@ -236,18 +266,25 @@ impl MapJournal {
                 self.additions.push(addition);
             }
         }
+    }
 
-        // Only now is it known which files are results.
-        let mut hashes = HashMap::new();
-        Self::read(&path, |line| {
+    /// The second pass: judges each entry, and each input that entries name.
+    fn load_verdicts(&mut self, path: &Path, undone: &UndoneResults, missing: MissingResults) -> Result<(), MapError> {
+        let mut hashes = HashCache::new();
+        Self::read(path, |line| {
             let Some(mut entry) = JournalEntry::of_line(line) else { return self.judge_input(line) };
             if undone.has(&entry, &self.here) {
                 return;
             }
-            entry.sent_as = entry.sent_as.filter(|_| self.lost_result(&entry).is_none());
+
+            if entry.sent_as.is_some() && self.lost_result(&entry).is_some() {
+                entry.sent_as = None;
+            }
             let is_done = entry.state == FileState::Done;
-            let done = if is_done { self.judge(&entry, needs_results, &mut hashes) } else { JournalVerdict::DONE };
-            entry.others.iter().for_each(|other| self.groups.entry(other.file).or_default().push(entry.file));
+            let done = if is_done { self.judge(&entry, missing, &mut hashes) } else { JournalVerdict::DONE };
+            for other in &entry.others {
+                self.groups.entry(other.file).or_default().push(entry.file);
+            }
             self.note_file(&entry, done);
         })
     }
@@ -255,92 +292,115 @@ impl MapJournal {
     /// Compares a directory or data with the line that describes it. Changes by the command itself do not count.
     fn judge_input(&mut self, line: &[u8]) {
         let Ok(version) = serde_json::from_slice::<InputVersion>(line) else { return };
+
         let mut walk = WalkOptions::default();
         walk.is_confirmed = true;
         walk.home = std::env::home_dir();
         walk.follows_links = true;
         // A journal is in a subdirectory of the data directory.
         walk.data_dir = self.path.ancestors().nth(2).map(Path::to_owned);
-        let is_ours = |path: &Path| self.removed.contains(path) || self.owner(ShortHash::of_path(path)).is_some();
+
         let id = version.input.clone();
-        let why = version.change(walk, is_ours).map(|(path, how)| format!("{} {how}", journal_path(&self.here, &path)));
+        let change = version.change(walk, |path: &Path| self.is_changed_by_command(path));
+        let why = change.map(|(path, how)| format!("{} {how}", journal_path(&self.here, &path)));
         self.inputs.insert(id, why);
+    }
+
+    /// Whether the command itself has written or removed a file.
+    fn is_changed_by_command(&self, path: &Path) -> bool {
+        self.removed.contains(path) || self.owner(ShortHash::of_path(path)).is_some()
     }
 
     fn full(&self, path: &BytePath) -> PathBuf {
         self.here.join(file_name(path.0.clone()))
     }
 
-    /// Whether the work of an entry still counts. `hashes` remembers the contents of files that many entries have read.
-    fn judge(
-        &self,
-        entry: &JournalEntry,
-        needs_results: bool,
-        hashes: &mut HashMap<PathBuf, Option<ShortHash>>,
-    ) -> JournalVerdict {
-        let owner = |path: &Path| self.owner(ShortHash::of_path(path));
-        let mut has_changed = |file: &&FileVersion| {
-            let path = self.full(&file.path);
-            let hash = |path: &PathBuf| hash_of(path).ok().map(|hash| ShortHash::of_blob(&hash));
-            // The command itself changes files that it writes for several others.
-            ShortHash::stamp_at(&path) != Some(file.stamp)
-                && owner(&path).is_none()
-                && !self.removed.contains(&path)
-                && *hashes.entry(path).or_insert_with_key(hash) != Some(file.content)
-        };
-
-        let is_new =
-            |path: &&BytePath| Some(self.full(path)).is_some_and(|path| path.is_file() && owner(&path).is_none());
-        let mut results = entry.wrote.iter().map(|file| &file.path).chain(&entry.made).filter(|_| needs_results);
-        let setting = entry.settings.iter().find(|(name, value)| self.settings.get(*name) != Some(value));
-        let why = setting
-            .map(|(name, _)| format!("{name} has changed"))
-            .or_else(|| entry.read.iter().find(&mut has_changed).map(|file| format!("{} has changed", file.path)))
-            .or_else(|| entry.inputs.iter().find_map(|input| self.inputs.get(input)?.clone()))
-            .or_else(|| entry.absent.iter().find(is_new).map(|path| format!("{path} is new")))
-            .or_else(|| {
-                results.find(|path| self.full(path).symlink_metadata().is_err()).map(|path| format!("{path} is gone"))
-            })
-            .or_else(|| self.lost_result(entry).map(|path| format!("{path} has not reached the disk")));
-
-        if let Some(why) = why {
-            return JournalVerdict::Outdated {
-                why,
-                added_to: entry.added_to.clone().filter(|path| self.full(path).exists()),
-            };
+    /// Decides whether the work of an entry still counts.
+    fn judge(&self, entry: &JournalEntry, missing: MissingResults, hashes: &mut HashCache) -> JournalVerdict {
+        if let Some(why) = self.why_outdated(entry, missing, hashes) {
+            let added_to = entry.added_to.clone().filter(|path| self.full(path).exists());
+            return JournalVerdict::Outdated { why, added_to };
         }
 
-        let is_altered = |file: &&FileVersion| {
-            let path = self.full(&file.path);
-            let (key, last) = (ShortHash::of_path(&path), |key| self.owner(key).filter(|_| needs_results));
-            last(key).is_some_and(|last| ShortHash::stamp_at(&path) != Some(last.stamp))
-                && entry.members().all(|member| member.file != key)
-        };
-
         match &entry.unprinted {
-            // Doing it again does no harm, and does not depend on the task being kept.
+            // Running the command again does no harm, and does not depend on the cluster keeping the task.
             Some(_) if entry.wrote.is_empty() && entry.members().all(|member| !member.is_changed) => {
                 JournalVerdict::Unfinished
             }
-            _ => JournalVerdict::Done { altered: entry.wrote.iter().find(is_altered).map(|file| file.path.clone()) },
+            _ if missing == MissingResults::Ignore => JournalVerdict::DONE,
+            _ => {
+                let altered = entry.wrote.iter().find(|result| self.is_altered(entry, result));
+                JournalVerdict::Done { altered: altered.map(|result| result.path.clone()) }
+            }
         }
     }
 
-    /// A result that a power cut has taken back. Versions up to 0.2.0 synced nothing, and so left empty files.
+    /// The first reason why an entry no longer counts, in words.
+    fn why_outdated(&self, entry: &JournalEntry, missing: MissingResults, hashes: &mut HashCache) -> Option<String> {
+        if let Some((name, _)) = entry.settings.iter().find(|(name, value)| self.settings.get(*name) != Some(value)) {
+            return Some(format!("{name} has changed"));
+        }
+        if let Some(file) = entry.read.iter().find(|file| self.has_changed(file, hashes)) {
+            return Some(format!("{} has changed", file.path));
+        }
+        if let Some(why) = entry.inputs.iter().find_map(|input| self.inputs.get(input)?.clone()) {
+            return Some(why);
+        }
+        if let Some(path) = entry.absent.iter().find(|path| self.has_appeared(path)) {
+            return Some(format!("{path} is new"));
+        }
+
+        let mut results = entry.wrote.iter().map(|file| &file.path).chain(&entry.made);
+        if missing == MissingResults::Outdate
+            && let Some(path) = results.find(|path| self.full(path).symlink_metadata().is_err())
+        {
+            return Some(format!("{path} is gone"));
+        }
+        self.lost_result(entry).map(|path| format!("{path} has not reached the disk"))
+    }
+
+    /// Whether a file that a command has read has changed since. Changes by the command itself do not count, because it
+    /// may write one file for several others.
+    fn has_changed(&self, file: &FileVersion, hashes: &mut HashCache) -> bool {
+        let path = self.full(&file.path);
+        if ShortHash::stamp_at(&path) == Some(file.stamp) || self.is_changed_by_command(&path) {
+            return false;
+        }
+        *hashes.entry(path).or_insert_with_key(|path| content_hash(path)) != Some(file.content)
+    }
+
+    /// Whether a file that was absent exists now, and is not a result.
+    fn has_appeared(&self, path: &BytePath) -> bool {
+        let path = self.full(path);
+        path.is_file() && self.owner(ShortHash::of_path(&path)).is_none()
+    }
+
+    /// Whether something else has changed a result since its last writer. The entry's own files do not count.
+    fn is_altered(&self, entry: &JournalEntry, result: &FileVersion) -> bool {
+        let path = self.full(&result.path);
+        let key = ShortHash::of_path(&path);
+        self.owner(key).is_some_and(|owner| ShortHash::stamp_at(&path) != Some(owner.stamp))
+            && entry.members().all(|member| member.file != key)
+    }
+
+    /// A result that was lost in a power cut. The results of a confirmed entry are safe.
     fn lost_result<'a>(&self, entry: &'a JournalEntry) -> Option<&'a BytePath> {
         if entry.mark.is_some_and(|SyncMark(run, count)| self.confirmed.get(&run) >= Some(&count)) {
             return None;
         }
-        let is_lost = |path: &&BytePath| {
-            let path = self.full(path);
-            let may_be_lost = match (path.metadata(), entry.noted_at) {
-                (Ok(metadata), None) => metadata.len() == 0,
-                (Ok(metadata), noted_at) => metadata.modified().ok().and_then(milliseconds) <= noted_at,
-                (Err(_), noted_at) => noted_at.is_some(),
-            };
-            may_be_lost && self.owner(ShortHash::of_path(&path)).map(|last| last.stamp) != ShortHash::stamp_at(&path)
+        entry.wrote.iter().map(|file| &file.path).find(|path| self.is_lost(path, entry.noted_at))
+    }
+
+    /// Whether an unconfirmed result differs from what was written, although nobody has edited it since `noted_at`.
+    fn is_lost(&self, path: &BytePath, noted_at: Option<u128>) -> bool {
+        let path = self.full(path);
+        let may_be_lost = match (path.metadata(), noted_at) {
+            // Versions up to 0.2.0 synced nothing, so a power cut left empty files.
+            (Ok(metadata), None) => metadata.len() == 0,
+            (Ok(metadata), Some(_)) => metadata.modified().ok().and_then(milliseconds) <= noted_at,
+            (Err(_), _) => noted_at.is_some(),
         };
-        entry.wrote.iter().map(|file| &file.path).find(is_lost)
+        may_be_lost && self.owner(ShortHash::of_path(&path)).map(|owner| owner.stamp) != ShortHash::stamp_at(&path)
     }
 
     fn note_results(&mut self, entry: &JournalEntry, number: u64) {
@@ -404,7 +464,7 @@ impl MapJournal {
         self.is_anew
     }
 
-    /// The file with this path, if it still has the stamp that it was left with; `None` is the stamp of a missing one.
+    /// The file with this path, if it still has the stamp of its last entry. A missing file has the stamp `None`.
     pub fn known(&self, path: ShortHash, stamp: Option<ShortHash>) -> Option<&KnownFile> {
         self.files.get(&path).filter(|known| known.stamp == stamp)
     }
@@ -427,13 +487,13 @@ impl MapJournal {
 
     /// The file at `path`, if the command has changed it in place and it still has that content, whatever its date.
     pub fn still_changed(&self, path: &Path) -> Option<&KnownFile> {
-        let is_same = |content| hash_of(path).is_ok_and(|hash| ShortHash::of_blob(&hash) == content);
-        self.files.get(&ShortHash::of_path(path)).filter(|known| known.content.is_some_and(is_same))
+        let known = self.files.get(&ShortHash::of_path(path))?;
+        (known.content? == content_hash(path)?).then_some(known)
     }
 
     /// Whether an older version has done a file.
-    pub fn was_done_by_older(&self, typed: &OsStr, about: &Metadata) -> bool {
-        self.old.contains(&ShortHash::old_key(typed, about))
+    pub fn was_done_by_older(&self, typed: &OsStr, metadata: &Metadata) -> bool {
+        self.old.contains(&ShortHash::old_key(typed, metadata))
     }
 
     /// The last writer of the result with this path.
@@ -454,7 +514,8 @@ impl MapJournal {
 
     /// The number of this run.
     pub const fn run(&self) -> u32 {
-        self.mark.0
+        let SyncMark(run, _) = self.mark;
+        run
     }
 
     fn writer(&mut self) -> Result<&mut File, MapError> {
@@ -480,10 +541,12 @@ impl MapJournal {
     /// Notes an entry of the file with this number.
     pub fn add(&mut self, mut entry: JournalEntry, number: u64) -> Result<(), MapError> {
         if !entry.wrote.is_empty() || !entry.removed.is_empty() {
-            self.mark.1 += 1;
+            let SyncMark(run, count) = self.mark;
+            self.mark = SyncMark(run, count + 1);
             entry.mark = Some(self.mark);
             entry.noted_at = milliseconds(SystemTime::now());
         }
+
         self.append(&entry.line())?;
         self.remember(entry, number);
         Ok(())
@@ -494,7 +557,7 @@ impl MapJournal {
         self.append(&json_line(&SharedResultAddition { by: by.to_vec(), to, span: None }))
     }
 
-    /// The same before a blob of this length is appended, so that no kill can come between the two.
+    /// Notes an addition before a blob of this length is appended, so that a kill cannot leave it unrecorded.
     pub fn announce_append(&mut self, by: &[GroupMember], path: &Path, blob: &str, bytes: u64) -> Result<(), MapError> {
         let to = FileVersion::new(&self.here, path, ShortHash::default(), blob);
         let start = path.metadata().map_or(0, |metadata| metadata.len());
@@ -506,11 +569,13 @@ impl MapJournal {
         if new.is_empty() { Ok(()) } else { self.append(&json_line(&AnnouncedFiles { of, new })) }
     }
 
-    /// Whether an interrupted run has created this file for a command that has to run again. That must not see it:
-    /// `gzip` would refuse to replace it.
+    /// Whether an interrupted run has created this file for a command that has to run again. The command must not see the
+    /// file: `gzip` would refuse to replace it.
     pub fn is_unfinished(&self, path: &Path) -> bool {
-        let content = (!self.unfinished.is_empty()).then(|| self.unfinished.get(&ShortHash::of_path(path))).flatten();
-        content.is_some_and(|content| hash_of(path).is_ok_and(|hash| ShortHash::of_blob(&hash) == *content))
+        if self.unfinished.is_empty() {
+            return false;
+        }
+        self.unfinished.get(&ShortHash::of_path(path)).is_some_and(|content| content_hash(path) == Some(*content))
     }
 
     /// The number of these files for which an interrupted run has added to this result.
@@ -520,12 +585,12 @@ impl MapJournal {
         files.iter().filter(|member| added.contains(&(member.file, member.stamp))).count()
     }
 
-    /// Its file.
+    /// The journal's file.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Stands for all entries so far.
+    /// The mark that covers all entries so far.
     pub const fn mark(&self) -> SyncMark {
         self.mark
     }
@@ -538,7 +603,7 @@ impl MapJournal {
         self.append(format!("[{run},{count}]\n").as_bytes())
     }
 
-    /// Describes a directory or data that entries name, unless it has done so.
+    /// Describes a directory or data that entries name, unless the journal has that description already.
     pub fn add_input(&mut self, version: &InputVersion) -> Result<(), MapError> {
         if self.inputs.contains_key(&version.input) {
             return Ok(());
@@ -548,32 +613,39 @@ impl MapJournal {
     }
 
     fn append(&mut self, line: &[u8]) -> Result<(), MapError> {
-        let mut lines = Vec::new();
-        let unwritten = self.unwritten();
         if std::mem::take(&mut self.is_anew) {
-            // `--resume` must never change a file twice, whatever has run in between.
-            for (file, known) in self.files.drain().filter(|(_, known)| known.is_changed) {
-                let state = FileState::Superseded;
-                lines.extend(
-                    JournalEntry {
-                        file,
-                        stamp: known.stamp,
-                        content: known.content,
-                        state,
-                        is_changed: true,
-                        ..JournalEntry::default()
-                    }
-                    .line(),
-                );
-            }
-
-            durable::replace(&self.path, &lines, PRIVATE, Survives::PowerCut).map_err(&unwritten)?;
-            self.writer = None;
+            self.discard_earlier_runs()?;
         }
 
-        // One call for each line, so that runs at the same time do not mix theirs.
-        self.writer()?.write_all(line).map_err(unwritten)
+        // Each line is written with one call, so that concurrent runs do not interleave their lines.
+        self.writer()?.write_all(line).map_err(self.unwritten())
     }
+
+    /// Replaces the journal with entries for only the files that were changed in place. `--resume` must never change a
+    /// file twice, whatever has run in between.
+    fn discard_earlier_runs(&mut self) -> Result<(), MapError> {
+        let mut lines = Vec::new();
+        for (file, known) in self.files.drain().filter(|(_, known)| known.is_changed) {
+            let entry = JournalEntry {
+                file,
+                stamp: known.stamp,
+                content: known.content,
+                state: FileState::Superseded,
+                is_changed: true,
+                ..JournalEntry::default()
+            };
+            lines.extend(entry.line());
+        }
+
+        durable::replace(&self.path, &lines, PRIVATE, Survives::PowerCut).map_err(self.unwritten())?;
+        self.writer = None;
+        Ok(())
+    }
+}
+
+/// The hash of a file's content, or `None` if the file cannot be read.
+fn content_hash(path: &Path) -> Option<ShortHash> {
+    hash_of(path).ok().map(|hash| ShortHash::of_blob(&hash))
 }
 
 fn milliseconds(time: SystemTime) -> Option<u128> {

@@ -1,5 +1,5 @@
 //! Places a file, the current directory and all that the command names in the command's work directory, so that the
-//! same paths lead from one to the other there as here. Says where a result belongs here.
+//! same relative paths work on the device as locally. Maps the path of each result back to a local path.
 
 mod stored;
 mod with_here;
@@ -19,7 +19,7 @@ use std::fs::DirEntry;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-/// The directory in the command's work directory that has all of this. Devices up to 0.2.0 make the work directory
+/// The directory in the command's work directory that holds all its files. Devices up to 0.2.0 make the work directory
 /// itself the home directory.
 pub const ROOT: &str = "files";
 /// Most patterns for results in a payload, and the longest one in bytes.
@@ -41,16 +41,34 @@ pub struct NamedFile {
     pub is_common: bool,
 }
 
+impl NamedFile {
+    /// The local file that the command gets at [`Self::path`].
+    pub(crate) fn local_path(&self) -> &PathBuf {
+        self.source.as_ref().unwrap_or(&self.path)
+    }
+
+    /// A file that only this command gets, at its own path.
+    fn own(path: PathBuf) -> Self {
+        Self { source: Some(path.clone()), path, access: FileAccess::Any, is_common: false }
+    }
+
+    /// The write-ahead log that has to be sent with this file, if it is a database that has one.
+    fn database_log(&self) -> Option<Self> {
+        let source = Some(system::database_log(self.local_path())?);
+        Some(Self { path: system::with_suffix(&self.path, "-wal"), source, ..self.clone() })
+    }
+}
+
 /// A directory of `--in`, or a file or directory of `--data`.
 #[derive(Clone, Debug)]
 pub struct PlacedInput {
     /// The path at which the command finds it.
     pub place: PathBuf,
-    /// Its path here.
+    /// Its local path.
     pub source: PathBuf,
-    /// For `--in`, it lacks the paths at which all commands find data instead.
+    /// The part that is sent. For `--in`, it excludes the paths at which all commands find `--data` instead.
     pub selection: TreeSelection,
-    /// For `--data`, where else than in the work directory the command finds it.
+    /// For `--data`, an absolute path at which the command finds it.
     pub outside: Option<OutsidePath>,
 }
 
@@ -65,7 +83,7 @@ pub enum OutsidePath {
 }
 
 impl PlacedInput {
-    /// The command finds it by this path from `here`.
+    /// An input that the command finds by this path from `here`.
     pub fn in_place(here: &Path, path: &Path) -> io::Result<Self> {
         let source = if here.join(path).is_dir() { real(here, path) } else { real_file(here, path) }?;
         let outside = path.starts_with("/").then(|| OutsidePath::Origin(path.to_owned()));
@@ -77,13 +95,13 @@ impl PlacedInput {
         self.outside != Some(OutsidePath::Place)
     }
 
-    /// The same as a directory of `--in`, without this data.
+    /// Turns the input into a directory of `--in` that excludes this data.
     pub fn without(self, data: &[Self]) -> Self {
         Self { selection: without_data(&self.place, data.iter().map(|data| &data.place)), ..self }
     }
 }
 
-/// The files and directories that belong to one command. All paths are those of this device.
+/// The files and directories that belong to one command. All paths are local.
 #[derive(Debug)]
 pub struct JobLayout {
     /// The directory that [`ROOT`] stands for.
@@ -108,13 +126,13 @@ pub struct JobLayout {
     listed: Vec<PathBuf>,
     /// Paths in the command that lead to another place on the device than here.
     pub misleading: Vec<PathBuf>,
-    /// The files that the command names only after `>>`, also those that go along in the folder.
+    /// The files that the command names only after `>>`, including the files that are sent in the folder.
     pub appended: Vec<PathBuf>,
     /// The names of the files for the command.
     pub words: Vec<Vec<u8>>,
     /// The command, with these names.
     command: String,
-    /// The same as a program with arguments, if it needs no shell.
+    /// The command as a program with arguments, if it needs no shell.
     pub argv: Option<Vec<String>>,
     /// The variables that differ for each command.
     pub env: Vec<(String, String)>,
@@ -127,11 +145,11 @@ pub struct JobLayout {
 pub struct FileFlags {
     /// `--in` without replacement strings: the file, and its name for the command.
     pub common_ins: Vec<(PathBuf, String)>,
-    /// The same for directories.
+    /// The directories of `--in` without replacement strings.
     pub common_trees: Vec<PlacedInput>,
     /// The inputs that the folder of `--here` has, by their paths below it.
     pub inputs_in_folder: std::collections::BTreeSet<PathBuf>,
-    /// Some command does not see the input of another one there.
+    /// The folder lacks some inputs, so not every command sees the inputs of the others.
     pub hides_inputs: bool,
     /// `--in` with replacement strings.
     pub own_ins: Vec<String>,
@@ -154,15 +172,15 @@ impl FileFlags {
     }
 }
 
-/// The path between two absolute ones.
-fn way(from: &Path, to: &Path) -> PathBuf {
-    let common = common(from, to);
+/// The relative path between two absolute paths.
+fn relative_path(from: &Path, to: &Path) -> PathBuf {
+    let common = common_ancestor(from, to);
     let ups = from.strip_prefix(&common).map_or(0, |rest| rest.components().count());
     let down = to.strip_prefix(&common).unwrap_or(to);
     std::iter::repeat_n(Path::new(".."), ups).chain([down]).collect()
 }
 
-fn common(one: &Path, other: &Path) -> PathBuf {
+fn common_ancestor(one: &Path, other: &Path) -> PathBuf {
     one.components().zip(other.components()).take_while(|(a, b)| a == b).map(|(part, _)| part).collect()
 }
 
@@ -170,8 +188,8 @@ fn is_below(path: &Path) -> bool {
     path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
 }
 
-/// The path without `.`; where it leads upwards or is absolute, also without links, which the other device does not
-/// have.
+/// The absolute path without `.`. If `path` leads upwards or is absolute, links are resolved as well, because the other
+/// device does not have them.
 pub(crate) fn real(here: &Path, path: &Path) -> io::Result<PathBuf> {
     if !is_below(path) {
         return rc_node_client::system::without_links(&here.join(path));
@@ -187,7 +205,65 @@ pub fn real_file(here: &Path, typed: &Path) -> io::Result<PathBuf> {
 
 /// The name for the command of a file that was typed in `here`.
 pub(crate) fn word_for(here: &Path, typed: &Path) -> io::Result<Vec<u8>> {
-    Ok(if is_below(typed) { path_bytes(typed) } else { path_bytes(&way(here, &real_file(here, typed)?)) })
+    Ok(if is_below(typed) { path_bytes(typed) } else { path_bytes(&relative_path(here, &real_file(here, typed)?)) })
+}
+
+/// Fills in the replacement strings of flags for one command.
+struct FlagFiller<'a> {
+    /// See [`CommandTemplate::positions`].
+    positions: usize,
+    words: &'a [Vec<u8>],
+    number: u64,
+}
+
+impl FlagFiller<'_> {
+    fn fill(&self, texts: &[String]) -> Vec<OsString> {
+        let filled = texts.iter().flat_map(|text| replaced_for_group(text, self.positions, self.words, self.number));
+        filled.map(file_name).collect()
+    }
+
+    /// The files and directories of `--in` or `--data`.
+    fn inputs(&self, here: &Path, texts: &[String]) -> io::Result<Vec<PlacedInput>> {
+        self.fill(texts).iter().map(|path| PlacedInput::in_place(here, path.as_ref())).collect()
+    }
+
+    /// The downloads of `--data`, each once.
+    fn downloads(&self, texts: &[String], command: &str) -> Vec<DataEntry> {
+        let mut urls = self.fill(texts);
+        let mut seen = BTreeSet::new();
+        urls.retain(|url| seen.insert(url.clone()));
+        urls.iter().map(|url| DataEntry::of_url_for(&url.to_string_lossy(), command)).collect()
+    }
+
+    /// The names and values of `--env`.
+    fn variables(&self, texts: &[String]) -> Vec<(String, String)> {
+        let mut variables = Vec::new();
+        for text in self.fill(texts) {
+            if let Some((name, value)) = text.to_string_lossy().split_once('=') {
+                variables.push((name.to_owned(), value.to_owned()));
+            }
+        }
+        variables
+    }
+}
+
+/// A pattern of `--out` for the payload. `None` if it is not UTF-8, or too long.
+fn payload_pattern(out: &[u8]) -> Option<String> {
+    let pattern = format!("{ROOT}/{}", std::str::from_utf8(out).ok()?);
+    (pattern.len() <= PATTERN_BYTES_MAX).then_some(pattern)
+}
+
+/// The inputs of all commands, followed by this command's own. Of several inputs with the same place, the first wins.
+fn merge_inputs(common: &[PlacedInput], own: Vec<PlacedInput>) -> Vec<PlacedInput> {
+    let mut places = BTreeSet::new();
+    common.iter().cloned().chain(own).filter(|input| places.insert(input.place.clone())).collect()
+}
+
+/// The current directory, the directories of `--in`, and the parents of `--data`, as far as they exist.
+fn input_directories(here: &Path, trees: &[PlacedInput], data: &[PlacedInput]) -> BTreeSet<PathBuf> {
+    let above_data = data.iter().filter(|data| data.is_in_work_dir()).filter_map(|data| data.place.parent());
+    let dirs = trees.iter().map(|tree| &*tree.place).chain(above_data);
+    dirs.filter(|dir| dir.is_dir()).chain([here]).map(Path::to_owned).collect()
 }
 
 impl JobLayout {
@@ -199,137 +275,134 @@ impl JobLayout {
         template: &CommandTemplate,
         flags: &FileFlags,
     ) -> io::Result<Self> {
+        let mut words = Vec::new();
+        let mut files = Vec::new();
         let typed = rc_node_client::describe::values::split(typed);
-        let is_file = |typed: &&OsString| !template.has_values() || here.join(typed).is_file();
-        let word = |typed: &OsString| match is_file(&typed) {
-            true => word_for(here, typed.as_ref()),
-            false => Ok(typed.as_encoded_bytes().to_vec()),
-        };
-        let words = typed.iter().map(word).collect::<io::Result<Vec<_>>>()?;
+        let is_file = |typed: &OsString| !template.has_values() || here.join(typed).is_file();
+        for typed in typed.iter() {
+            words.push(if is_file(typed) {
+                word_for(here, typed.as_ref())?
+            } else {
+                typed.as_encoded_bytes().to_vec()
+            });
+        }
+        for typed in typed.iter().filter(|typed| is_file(typed)) {
+            files.push(real_file(here, typed.as_ref())?);
+        }
 
-        let files = typed
-            .iter()
-            .filter(is_file)
-            .map(|typed| real_file(here, typed.as_ref()))
-            .collect::<io::Result<Vec<_>>>()?;
-
-        let size = template.positions();
+        let positions = template.positions();
         let template = template.for_group(words.len());
-        let filled = |texts: &[String]| -> Vec<_> {
-            texts.iter().flat_map(|text| replaced_for_group(text, size, &words, number)).map(file_name).collect()
-        };
-        let own = |texts: &[String]| -> io::Result<Vec<_>> {
-            filled(texts).iter().map(|path| PlacedInput::in_place(here, path.as_ref())).collect()
-        };
-        let (own_trees, own_files): (Vec<_>, _) = own(&flags.own_ins)?.into_iter().partition(|own| own.source.is_dir());
+        let filler = FlagFiller { positions, words: &words, number };
+        let (own_trees, own_files): (Vec<_>, Vec<_>) =
+            filler.inputs(here, &flags.own_ins)?.into_iter().partition(|input| input.source.is_dir());
         let mut own_trees: Vec<_> = own_trees.into_iter().map(|tree| tree.without(&flags.common_data)).collect();
         if flags.has_folder() {
             with_here::add_directories(&mut own_trees, &files);
         }
+        let trees = merge_inputs(&flags.common_trees, own_trees);
+        let data = merge_inputs(&flags.common_data, filler.inputs(here, &flags.own_data)?);
 
-        let [trees, data] =
-            [(&flags.common_trees, own_trees), (&flags.common_data, own(&flags.own_data)?)].map(|(common, own)| {
-                let mut places = BTreeSet::new();
-                common.iter().cloned().chain(own).filter(|input| places.insert(input.place.clone())).collect::<Vec<_>>()
-            });
-
-        let mut urls = filled(&flags.urls);
-        let mut seen = BTreeSet::new();
-        urls.retain(|url| seen.insert(url.clone()));
-        let above_data = data.iter().filter(|data| data.is_in_work_dir()).filter_map(|data| data.place.parent());
-        let around = trees.iter().map(|tree| &*tree.place).chain(above_data);
-        let dirs = around.filter(|dir| dir.is_dir()).chain([here]).map(Path::to_owned).collect();
-        let (named, indexes, listed, misleading, appended, outs) = Default::default();
-        let base = here.to_owned();
         let command = template.script(&words, number);
-        let argv = template.argv(&words, number);
-        let urls = urls.iter().map(|url| DataEntry::of_url_for(&url.to_string_lossy(), &command)).collect();
-        let variable = |text: &OsString| {
-            text.to_string_lossy().split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()))
-        };
-        let env = filled(&flags.own_env).iter().filter_map(variable).collect();
-
         let mut layout = Self {
-            base,
+            base: here.to_owned(),
             here: here.to_owned(),
-            named,
+            named: Vec::new(),
             own_count: 0,
-            indexes,
+            indexes: HashMap::new(),
+            dirs: input_directories(here, &trees, &data),
             trees,
             data,
-            urls,
-            dirs,
-            listed,
-            misleading,
-            appended,
-            words,
+            urls: filler.downloads(&flags.urls, &command),
+            listed: Vec::new(),
+            misleading: Vec::new(),
+            appended: Vec::new(),
             command,
-            argv,
-            env,
-            outs,
+            argv: template.argv(&words, number),
+            env: filler.variables(&flags.own_env),
+            words,
+            outs: Vec::new(),
         };
 
         for file in &files {
-            layout.name(NamedFile {
-                source: Some(file.clone()),
-                path: file.clone(),
-                access: FileAccess::Any,
-                is_common: false,
-            });
+            layout.name(NamedFile::own(file.clone()));
         }
-
         // Several commands may have the same file among their values.
         layout.own_count = if template.has_values() { 0 } else { layout.named.len() };
         for (source, name) in &flags.common_ins {
             let source = Some(real_file(here, source)?);
             layout.name(NamedFile { path: here.join(name), source, access: FileAccess::Any, is_common: true });
         }
-
-        for PlacedInput { place: path, .. } in own_files {
-            layout.name(NamedFile { source: Some(path.clone()), path, access: FileAccess::Any, is_common: false });
+        for input in own_files {
+            layout.name(NamedFile::own(input.place));
         }
 
-        let mentions = template.mentions(&layout.words, number);
-        for mention in if flags.has_folder() { with_here::shared_logs(mentions) } else { mentions } {
-            let own = mention.file.filter(|_| !template.has_values()).map_or(&files[..], |at| &files[at..=at]);
-            layout.mention(mention, own);
+        layout.add_mentions(&template, number, &files, flags);
+        layout.add_database_logs();
+        layout.choose_base()?;
+        layout.add_outs(&flags.outs, positions, number);
+        Ok(layout)
+    }
+
+    /// Adds the paths that the command line mentions. `files` are the files that the command runs for.
+    fn add_mentions(&mut self, template: &CommandTemplate, number: u64, files: &[PathBuf], flags: &FileFlags) {
+        let mentions = template.mentions(&self.words, number);
+        let mentions = if flags.has_folder() { with_here::shared_logs(mentions) } else { mentions };
+        for mention in mentions {
+            let concerned = match mention.file {
+                Some(index) if !template.has_values() => &files[index..=index],
+                _ => files,
+            };
+            self.mention(mention, concerned);
         }
 
-        let appended = layout.named.iter().filter(|named| named.access == FileAccess::Appends);
-        layout.appended = appended.map(|named| named.path.clone()).collect();
-        let logs = layout.named.iter().filter_map(|named| {
-            let source = Some(system::database_log(named.source.as_ref().unwrap_or(&named.path))?);
-            Some(NamedFile { path: system::with_suffix(&named.path, "-wal"), source, ..named.clone() })
-        });
-        logs.collect::<Vec<_>>().into_iter().for_each(|log| layout.name(log));
-        layout.base = layout.dirs.iter().fold(here.to_owned(), |base, dir| common(&base, dir));
+        let appended = self.named.iter().filter(|named| named.access == FileAccess::Appends);
+        self.appended = appended.map(|named| named.path.clone()).collect();
+    }
 
-        if layout.is_data(here) {
+    fn add_database_logs(&mut self) {
+        let logs: Vec<_> = self.named.iter().filter_map(NamedFile::database_log).collect();
+        for log in logs {
+            self.name(log);
+        }
+    }
+
+    /// Sets `base` to the common ancestor of all directories, and then drops the directories that `--data` provides.
+    fn choose_base(&mut self) -> io::Result<()> {
+        self.base = self.dirs.iter().fold(self.here.clone(), |base, dir| common_ancestor(&base, dir));
+        if self.is_data(&self.here) {
             return Err(io::Error::other(
                 "--data has the current directory, so the command could write nothing; use --in",
             ));
         }
 
-        layout.dirs = layout.dirs.iter().filter(|dir| !layout.is_data(dir)).cloned().collect();
-        let escaped: Vec<_> = layout.words.iter().map(|word| glob_escaped(word)).collect();
-        for (flag, out) in flags.outs.iter().enumerate() {
-            let mut patterns: BTreeSet<_> = replaced_for_group(out, size, &escaped, number).into_iter().collect();
-            if patterns.is_empty() {
-                // It needs a file that the group lacks. Without any pattern, all results would come back.
-                patterns.insert(glob_escaped(out.as_bytes()));
-            }
-            let patterns: Vec<_> = patterns.iter().map(|pattern| (flag, layout.pattern(pattern))).collect();
-            layout.outs.extend(patterns);
-        }
-        Ok(layout)
+        self.dirs = self.dirs.iter().filter(|dir| !self.is_data(dir)).cloned().collect();
+        Ok(())
     }
 
+    /// Fills in the patterns of `--out`. Call it once `base` is chosen.
+    fn add_outs(&mut self, outs: &[String], positions: usize, number: u64) {
+        let escaped: Vec<_> = self.words.iter().map(|word| glob_escaped(word)).collect();
+        for (flag, out) in outs.iter().enumerate() {
+            let mut patterns: BTreeSet<_> = replaced_for_group(out, positions, &escaped, number).into_iter().collect();
+            if patterns.is_empty() {
+                // The pattern needs a file that the group lacks. Without any pattern, all results would come back.
+                patterns.insert(glob_escaped(out.as_bytes()));
+            }
+
+            for pattern in &patterns {
+                self.outs.push((flag, self.pattern(pattern)));
+            }
+        }
+    }
+
+    /// Adds a file and its nearest existing directory. If the file is named already, merges the two uses.
     fn name(&mut self, file: NamedFile) {
         let new_dir = file.path.ancestors().skip(1).find(|dir| self.dirs.contains(*dir) || dir.is_dir());
         self.dirs.extend(new_dir.map(Path::to_owned));
+
         match self.index_of(&file.path) {
-            Some(at) => {
-                let known = &mut self.named[at];
+            Some(index) => {
+                let known = &mut self.named[index];
                 known.is_common |= file.is_common;
                 known.access = if known.access == file.access { file.access } else { FileAccess::Any };
             }
@@ -340,7 +413,7 @@ impl JobLayout {
         }
     }
 
-    /// Takes in a word of the command. `own` has the files that it may concern.
+    /// Adds a word of the command that may be a path. `own` has the files that it may concern.
     fn mention(&mut self, PathMention { path, access, is_common, may_list, .. }: PathMention, own: &[PathBuf]) {
         let path = PathBuf::from(file_name(path));
         // The device has a plain directory in place of a link.
@@ -350,13 +423,13 @@ impl JobLayout {
 
         if !path.is_relative() {
             let is_system = SYSTEM_DIRS.iter().any(|dir| path.starts_with(dir));
-            let is_here = |path: &Path| path.parent().is_some() && path.exists();
-            if !is_system && (is_here(&path) || path.parent().is_some_and(is_here)) {
+            let exists_locally = |path: &Path| path.parent().is_some() && path.exists();
+            if !is_system && (exists_locally(&path) || path.parent().is_some_and(exists_locally)) {
                 self.misleading.push(path);
             }
         } else if self.here.join(&path).is_dir() {
             let Ok(dir) = real(&self.here, &path) else { return };
-            // `cp` and its like put a file there under its own name.
+            // `cp` and similar programs put a file there under its own name.
             for name in own.iter().filter_map(|file| file.file_name()) {
                 self.name(NamedFile { path: dir.join(name), source: None, access: FileAccess::Any, is_common: false });
             }
@@ -367,7 +440,7 @@ impl JobLayout {
         } else if let Ok(path) = real_file(&self.here, &path) {
             // `>` fails on a file that cannot be written, so the command has to see it.
             let is_protected =
-                access != FileAccess::Any && path.metadata().is_ok_and(|about| about.permissions().readonly());
+                access != FileAccess::Any && path.metadata().is_ok_and(|metadata| metadata.permissions().readonly());
             self.name(NamedFile {
                 path,
                 source: None,
@@ -377,7 +450,7 @@ impl JobLayout {
         }
     }
 
-    /// A pattern from the current directory as one from `base`.
+    /// Turns a pattern that starts at the current directory into one that starts at `base`.
     fn pattern(&self, out: &[u8]) -> Vec<u8> {
         let here = glob_escaped(&self.below_base(&self.here));
         let mut parts: Vec<&[u8]> = Vec::new();
@@ -415,7 +488,7 @@ impl JobLayout {
 
     /// The index of a path in [`Self::files`].
     pub fn own_index(&self, path: &Path) -> Option<usize> {
-        self.index_of(path).filter(|at| *at < self.own_count)
+        self.index_of(path).filter(|index| *index < self.own_count)
     }
 
     /// The directory that has all files of the command.
@@ -423,9 +496,9 @@ impl JobLayout {
         &self.base
     }
 
-    /// A path for people.
+    /// A path as messages show it: from the current directory.
     pub fn shown(&self, path: &Path) -> PathBuf {
-        if path == self.here { ".".into() } else { way(&self.here, path).components().collect() }
+        if path == self.here { ".".into() } else { relative_path(&self.here, path).components().collect() }
     }
 
     fn below_base(&self, path: &Path) -> Vec<u8> {
@@ -437,33 +510,34 @@ impl JobLayout {
         if path == self.base { ROOT.into() } else { [ROOT.as_bytes(), b"/", &self.below_base(path)].concat() }
     }
 
-    /// The path here of one in the command's work directory.
+    /// The local path for a path in the command's work directory.
     pub fn back(&self, there: &Path) -> Option<PathBuf> {
         Some(self.base.join(there.strip_prefix(ROOT).ok()?))
     }
 
-    /// Whether a directory goes along, without its files.
+    /// Whether a directory is created on the device, without its files.
     pub fn has_directory(&self, dir: &Path) -> bool {
         self.dirs.contains(dir)
     }
 
-    /// The directories that go along, for the payload.
+    /// The directories that are created on the device, for the payload.
     pub fn directories(&self) -> Vec<FileDetails> {
-        let details = |dir: &PathBuf| {
-            let mode = dir.metadata().ok().and_then(|about| system::mode(&about)).map(|mode| mode & MODE_BITS);
-            FileDetails { path: Some(BytePath(self.there(dir))), mode, ..FileDetails::default() }
-        };
-        self.dirs.iter().map(details).collect()
+        self.dirs.iter().map(|dir| self.directory_details(dir)).collect()
     }
 
-    /// The directories that have files here which the command could look for in vain.
+    fn directory_details(&self, dir: &Path) -> FileDetails {
+        let mode = dir.metadata().ok().and_then(|metadata| system::mode(&metadata)).map(|mode| mode & MODE_BITS);
+        FileDetails { path: Some(BytePath(self.there(dir))), mode, ..FileDetails::default() }
+    }
+
+    /// The directories that the command may list, and that have local files which are not sent.
     pub fn incomplete_directories(&self) -> impl Iterator<Item = &PathBuf> {
         let is_unnamed = |entry: DirEntry| self.index_of(&entry.path()).is_none();
         self.listed.iter().filter(move |dir| dir.read_dir().into_iter().flatten().flatten().any(is_unnamed))
     }
 
     /// The script that runs the command in [`ROOT`], without the files at the `hidden` paths. `renamed` has the files
-    /// that go along under a stand-in, with their real names.
+    /// that are sent under a stand-in, with their real names.
     pub fn script<'a>(&self, renamed: impl Iterator<Item = (String, &'a BytePath)>, hidden: &[PathBuf]) -> String {
         let mut script = String::new();
         for path in hidden {
@@ -486,15 +560,14 @@ impl JobLayout {
         script + &self.command
     }
 
-    /// The patterns by which the other device finds the results. Without `--out`, everything comes back. So it
-    /// does if the files `are_packed` into a directory, because a device reports only removals there that match.
+    /// The patterns by which the other device finds the results. Without `--out`, they match everything. They also do if
+    /// the files `are_packed` into a directory, because a device reports only the removals there that match a pattern.
     pub fn patterns(&self, are_packed: bool) -> Vec<String> {
-        let pattern = |(_, out): &(usize, Vec<u8>)| Some(format!("{ROOT}/{}", std::str::from_utf8(out).ok()?));
-        let patterns = self.outs.iter().map(|out| pattern(out).filter(|pattern| pattern.len() <= PATTERN_BYTES_MAX));
-        let patterns = patterns
-            .collect::<Option<Vec<_>>>()
-            .filter(|patterns| !are_packed && (1..=PATTERNS_MAX).contains(&patterns.len()));
-        patterns.unwrap_or_else(|| vec![format!("{ROOT}/**")])
+        let patterns: Option<Vec<_>> = self.outs.iter().map(|(_, out)| payload_pattern(out)).collect();
+        match patterns {
+            Some(patterns) if !are_packed && (1..=PATTERNS_MAX).contains(&patterns.len()) => patterns,
+            _ => vec![format!("{ROOT}/**")],
+        }
     }
 
     /// For each pattern of [`Self::outs`], whether it matches a path.
@@ -503,8 +576,9 @@ impl JobLayout {
         self.outs.iter().map(move |(_, out)| out_matches(out, &path))
     }
 
-    /// Whether a result comes back. Without `--out`, not if a command would hardly have written it on purpose: hidden
-    /// files right in the directories that it was given, and all outside of those.
+    /// Whether a result is fetched. Without `--out`, two kinds of files are not, because a command would hardly have
+    /// written them on purpose: hidden files directly in the directories that it was given, and files outside of these
+    /// directories.
     pub fn is_wanted(&self, path: &Path) -> bool {
         if !self.outs.is_empty() {
             return self.matches(path).any(|matches| matches);
@@ -512,13 +586,17 @@ impl JobLayout {
         if self.has_folder() && path.starts_with(&self.here) {
             return true;
         }
-        // The results of a hidden file are hidden, too.
-        let is_own = |part: &[u8]| {
-            self.files().any(|own| part.starts_with(own.file_stem().unwrap_or_default().as_encoded_bytes()))
-        };
-        let is_hidden = |part: &OsStr| part.as_encoded_bytes().starts_with(b".") && !is_own(part.as_encoded_bytes());
+
         let given = path.ancestors().filter(|above| self.dirs.contains(*above) || self.index_of(above).is_some());
-        given.filter_map(|given| path.strip_prefix(given).ok()).any(|rest| !rest.iter().take(1).any(is_hidden))
+        let mut below_given = given.filter_map(|given| path.strip_prefix(given).ok());
+        below_given.any(|rest| !rest.iter().next().is_some_and(|name| self.is_unrelated_hidden(name)))
+    }
+
+    /// Whether a name is hidden, and not derived from one of the command's files. A hidden file has hidden results.
+    fn is_unrelated_hidden(&self, name: &OsStr) -> bool {
+        let name = name.as_encoded_bytes();
+        name.starts_with(b".")
+            && !self.files().any(|own| name.starts_with(own.file_stem().unwrap_or_default().as_encoded_bytes()))
     }
 }
 

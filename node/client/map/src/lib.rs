@@ -37,7 +37,7 @@ use rc_node_client::{client, notices, stored, system};
 use rc_node_outcome::error;
 use std::ffi::OsString;
 
-/// The files of a command, for people.
+/// Formats the files of a command for a message: the first name, and the number of the others.
 pub fn shown(names: &[OsString]) -> String {
     let first = names.first().map(|name| name.to_string_lossy().replace('\0', " ")).unwrap_or_default();
     if names.len() > 1 { format!("{first} and {} more", names.len() - 1) } else { first }

@@ -14,10 +14,10 @@ use std::path::PathBuf;
 pub const AHEAD_MAX: usize = 1_000;
 /// Shorter files count as this long.
 const BYTES_MIN: u64 = 16 << 10;
-/// A command overtakes the first one only if it is larger by more than this part, so similar files keep their order.
+/// A command overtakes the first one only if it is larger by more than 1/`LARGER_PART`, so similar files keep their order.
 const LARGER_PART: u64 = 2;
 
-/// A command that is about to start, or under way.
+/// A command that is about to start, or is running.
 pub struct PlannedCommand {
     /// Its place among the groups, from 1.
     pub number: u64,
@@ -33,11 +33,12 @@ pub struct PlannedCommand {
     pub sent: Option<Box<SentCommand>>,
 }
 
-/// The commands that start after one. Slow devices get work only while enough of it is left.
+/// The work that starts after a given command. Slow devices get work only while enough of it is left.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FollowingWork {
-    /// The number of the command that they follow.
+    /// The number of the given command.
     pub(crate) number: u64,
+    /// How many commands start after it.
     pub(crate) commands: u64,
     /// The bytes by which their files are smaller, on average; 0 unless they are clearly smaller.
     pub(crate) smaller_by: u64,
@@ -85,19 +86,21 @@ impl CommandLineup {
     pub fn next(&mut self, work: &MapContext, admits: impl FnOnce(u64) -> bool) -> Option<PlannedCommand> {
         // The commands share a file, so a result that is early would only wait.
         self.keeps_order |= work.turns.held_up() > 0;
+
         let first = self.planned.front()?.bytes;
         let compared = self.planned.iter().enumerate().take(if self.keeps_order { 1 } else { AHEAD_MAX });
-        let (at, largest) = compared.rev().max_by_key(|(_, planned)| planned.bytes)?;
-        let at = if is_clearly_larger(largest.bytes, first) { at } else { 0 };
-        if !admits(self.planned[at].bytes) {
+        let (index, largest) = compared.rev().max_by_key(|(_, planned)| planned.bytes)?;
+        let index = if is_clearly_larger(largest.bytes, first) { index } else { 0 };
+        if !admits(self.planned[index].bytes) {
             return None;
         }
 
-        for overtaken in self.planned.range(..at) {
+        for overtaken in self.planned.range(..index) {
             work.turns.reserve(overtaken.number, || work.paths_of(overtaken));
         }
-        let next = self.planned.remove(at)?;
+        let next = self.planned.remove(index)?;
         self.bytes = self.bytes.saturating_sub(next.bytes);
+
         let mean = self.bytes.checked_div(self.planned.len() as u64).unwrap_or(next.bytes);
         let smaller_by = if is_clearly_larger(next.bytes, mean) { next.bytes - mean } else { 0 };
         let commands = self.planned.len() as u64 + self.unplanned;
@@ -114,12 +117,16 @@ impl MapContext {
         layout.map(|layout| self.ordered_paths(&layout)).unwrap_or_default()
     }
 
-    /// The paths for which later commands wait for this one.
+    /// The paths that a later command may write only after this command has ended.
     pub(crate) fn ordered_paths(&self, layout: &JobLayout) -> Vec<PathBuf> {
         let command = &self.command;
         let ordered = layout.named.iter().filter(|named| command.keeps_order || named.access != FileAccess::Appends);
         let ordered = ordered.map(|named| &named.path).chain(layout.trees.iter().map(|tree| &tree.place));
-        let targets = ordered.clone().filter(|_| command.mirror.is_some()).map(|path| command.target(layout, path));
-        ordered.cloned().chain(targets).collect()
+
+        let mut paths = Vec::from_iter(ordered.clone().cloned());
+        if command.mirror.is_some() {
+            paths.extend(ordered.map(|path| command.target(layout, path)));
+        }
+        paths
     }
 }

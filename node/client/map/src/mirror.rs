@@ -1,4 +1,4 @@
-//! `--to`: moves the place of a result from the tree of the files into another one.
+//! `--to`: maps the path of a result from the tree of the input files into another tree.
 
 use crate::layout::real;
 use std::io;
@@ -9,32 +9,39 @@ use std::path::{Path, PathBuf};
 pub struct ResultMirror {
     /// The directory for the results.
     pub to: PathBuf,
-    /// Each directory with the one that stands for it.
+    /// Each source directory, and the directory to which its results go.
     pub pairs: Vec<(PathBuf, PathBuf)>,
 }
 
 impl ResultMirror {
-    /// `to` stands for the one directory of `walked`; it has several under their names, as after `cp -r`. For all other
-    /// results it stands for `here`.
+    /// If one directory was `walked`, its results go directly into `to`. Several directories appear in `to` under their
+    /// names, as after `cp -r`. All other results keep their path from `here`.
     pub fn new(here: &Path, to: &Path, walked: &[PathBuf]) -> io::Result<Self> {
         let to = real(here, to)?;
         let mut pairs = vec![(here.to_owned(), to.clone()), (to.clone(), to.clone())];
         for dir in walked {
             let dir = real(here, dir)?;
-            let name = dir.file_name().filter(|_| walked.len() > 1);
-            let image = name.map_or_else(|| to.clone(), |name| to.join(name));
+            let image = match dir.file_name() {
+                Some(name) if walked.len() > 1 => to.join(name),
+                _ => to.clone(),
+            };
             pairs.push((dir, image));
         }
         Ok(Self { to, pairs })
     }
 
-    /// The place of a result that a command for `file` has written to `path`.
+    /// The path for a result that a command for `file` has written to `path`.
     pub fn target(&self, path: &Path, file: Option<&Path>) -> PathBuf {
         let beside = file.and_then(Path::parent).map(|dir| (dir, self.to.as_path()));
         let pairs = self.pairs.iter().map(|(dir, image)| (dir.as_path(), image.as_path()));
         let deepest = pairs.filter(|(dir, _)| path.starts_with(dir)).max_by_key(|(dir, _)| dir.as_os_str().len());
-        let moved = |(dir, image): (&Path, &Path)| Some(image.iter().chain(path.strip_prefix(dir).ok()?).collect());
-        deepest.or(beside).and_then(moved).unwrap_or_else(|| path.to_owned())
+
+        if let Some((dir, image)) = deepest.or(beside)
+            && let Ok(rest) = path.strip_prefix(dir)
+        {
+            return image.iter().chain(rest).collect();
+        }
+        path.to_owned()
     }
 }
 

@@ -5,27 +5,42 @@ use super::layout::JobLayout;
 use rc_node_client::system::{FileId, file_id};
 use std::path::{Path, PathBuf};
 
-/// The directories of a command as they were at its start; that of its file comes first.
+/// A directory as it was when the command started.
+#[derive(Debug)]
+struct DirectoryMark {
+    path: PathBuf,
+    id: Option<FileId>,
+}
+
+impl DirectoryMark {
+    fn new(path: &Path) -> Self {
+        Self { path: path.to_owned(), id: path.metadata().ok().and_then(|metadata| file_id(&metadata)) }
+    }
+
+    /// Whether the directory is missing, or an empty one is in its place.
+    fn is_away(&self) -> bool {
+        let is_same = self.path.metadata().is_ok_and(|metadata| file_id(&metadata) == self.id);
+        // Another id alone proves nothing, because a share gets a new id each time that it is mounted.
+        !is_same && !self.path.read_dir().is_ok_and(|mut names| names.next().is_some())
+    }
+}
+
+/// The directories of a command as they were at its start. The directory of its file comes first.
 #[derive(Debug, Default)]
-pub struct DirectoryMarks(Vec<(PathBuf, Option<FileId>)>);
+pub struct DirectoryMarks(Vec<DirectoryMark>);
 
 impl DirectoryMarks {
     /// Looks at the directories now.
     pub fn new(layout: &JobLayout) -> Self {
         let dirs = layout.files().filter_map(Path::parent).chain(layout.dirs.iter().map(PathBuf::as_path));
-        Self(dirs.map(|dir| (dir.to_owned(), dir.metadata().ok().and_then(|about| file_id(&about)))).collect())
+        Self(dirs.map(DirectoryMark::new).collect())
     }
 
-    /// The directories that are missing, or have an empty one in their place. None, if that of the file is there.
+    /// The directories that are missing, or have an empty one in their place. Empty while the file's directory is there.
     pub fn away(&self) -> Vec<&Path> {
-        let is_away = |(dir, id): &&(PathBuf, Option<FileId>)| {
-            // A share gets another id each time that it is mounted.
-            let is_same = dir.metadata().is_ok_and(|about| file_id(&about) == *id);
-            !is_same && !dir.read_dir().is_ok_and(|mut names| names.next().is_some())
-        };
-        if self.0.first().is_none_or(|own| !is_away(&own)) {
+        if !self.0.first().is_some_and(DirectoryMark::is_away) {
             return Vec::new();
         }
-        self.0.iter().filter(is_away).map(|(dir, _)| dir.as_path()).collect()
+        self.0.iter().filter(|mark| mark.is_away()).map(|mark| mark.path.as_path()).collect()
     }
 }

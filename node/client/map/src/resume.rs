@@ -1,8 +1,8 @@
 //! Decides for which files of a group the command of `map` has to run.
 
 use crate::client::ApiClient;
-use crate::job::{JobOutcome, regular_file};
-use crate::journal::{FileState, JournalEntry, JournalVerdict, KnownFile};
+use crate::job::{JobOutcome, UnreadableFile, regular_file};
+use crate::journal::{FileState, GroupMember, JournalEntry, JournalVerdict, KnownFile};
 use crate::layout::real_file;
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::sent::SentCommand;
@@ -16,6 +16,7 @@ use rc_node_outcome::command_output::command_output;
 use rc_node_tree::LocalTree;
 use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
+use std::fs::Metadata;
 use std::path::Path;
 
 /// The advice for a file that the command would change a second time.
@@ -29,15 +30,32 @@ enum FilePlan {
     Fail(String),
 }
 
+/// The journal's record of a file.
+struct JournalRecord {
+    key: ShortHash,
+    known: KnownFile,
+}
+
 /// A file of a group.
 struct PlannedFile {
     name: OsString,
-    /// Its key in the journal, and what that has, if earlier runs count.
-    known: Option<(ShortHash, KnownFile)>,
+    /// `None` if the journal does not have the file, or earlier runs do not count.
+    record: Option<JournalRecord>,
     /// The command has changed it in place under another path.
     is_moved: bool,
     plan: FilePlan,
     bytes: u64,
+}
+
+impl PlannedFile {
+    /// Whether an earlier run has done the file, and did so in this very group if the journal has the file.
+    fn is_done_in(&self, group: Option<ShortHash>) -> bool {
+        matches!(self.plan, FilePlan::Skip) && self.record.as_ref().is_none_or(|record| record.known.group == group)
+    }
+
+    fn is_changed_in_place(&self) -> bool {
+        self.is_moved || self.record.as_ref().is_some_and(|record| record.known.is_changed)
+    }
 }
 
 /// The next steps for a group.
@@ -64,19 +82,18 @@ impl GroupPlan {
     }
 
     /// Adds a file that is done, with its output if that was not printed.
-    async fn skip(
-        &mut self,
-        work: &MapContext,
-        client: &mut ApiClient,
-        name: OsString,
-        known: Option<(ShortHash, KnownFile)>,
-    ) {
-        match known.and_then(|(file, known)| Some((file, known.unprinted?))) {
-            None => self.skipped.push(JobOutcome::default()),
-            Some((file, task)) => match with_output(work, client, file, task).await {
-                Ok(outcome) => self.skipped.push(outcome),
-                Err(why) => self.failed.push((name, JobOutcome::failed(why))),
-            },
+    async fn skip(&mut self, work: &MapContext, client: &mut ApiClient, name: OsString, record: Option<JournalRecord>) {
+        let outcome = match record {
+            Some(JournalRecord { key, known: KnownFile { unprinted: Some(task), .. } }) => {
+                recover_output(work, client, key, task).await
+            }
+            _ => JobOutcome::default(),
+        };
+
+        if outcome.failure.is_some() {
+            self.failed.push((name, outcome));
+        } else {
+            self.skipped.push(outcome);
         }
     }
 }
@@ -101,14 +118,14 @@ pub async fn plan_sent(work: &MapContext, client: &mut ApiClient, sent: &SentCom
         };
 
         let known = work.journal.borrow().collected(key, work.sent_as(sent.number)).cloned();
-        let is_written =
-            |known: &KnownFile| !matches!(known.verdict, JournalVerdict::Failed | JournalVerdict::Unfinished);
-        match known.filter(is_written) {
-            Some(known) => group.skip(work, client, name.clone(), Some((key, known))).await,
-            None if sent.is_cancelled => {
+        match known {
+            Some(known) if !matches!(known.verdict, JournalVerdict::Failed | JournalVerdict::Unfinished) => {
+                group.skip(work, client, name.clone(), Some(JournalRecord { key, known })).await;
+            }
+            _ if sent.is_cancelled => {
                 group.failed.push((name.clone(), JobOutcome { is_cancelled: true, ..JobOutcome::default() }))
             }
-            None => return GroupPlan { names: sent.names.clone(), subject: group.subject, ..GroupPlan::default() },
+            _ => return GroupPlan { names: sent.names.clone(), subject: group.subject, ..GroupPlan::default() },
         }
     }
     group
@@ -141,8 +158,10 @@ pub async fn plan(
 ) -> GroupPlan {
     let values = &work.command.values;
     let was_undecided = values.rule.get() == ValueRule::ByFirst;
-    let sort = || values.sort(&names, |key| work.journal.borrow().known(key, None).is_some());
-    let subject = block.map_or_else(sort, CommandSubject::Block);
+    let subject = match block {
+        Some(block) => CommandSubject::Block(block),
+        None => values.sort(&names, |key| work.journal.borrow().known(key, None).is_some()),
+    };
     let member = subject.member(number);
     let mut group = GroupPlan { bytes: subject.bytes(), subject, ..GroupPlan::default() };
     if was_undecided && member.is_some() {
@@ -150,24 +169,25 @@ pub async fn plan(
         group.notices.push((NoticeKind::Differs, text));
     }
 
-    let plan_name = |name: OsString| {
-        let Some(member) = member else { return plan_file(work, &mut group.notices, (number, name), resumes) };
-        let known = work.journal.borrow().known(member.file, member.stamp).filter(|_| resumes).cloned();
-        let plan = known.as_ref().map_or(FilePlan::Run, |known| plan_known(&mut group.notices, &name, known));
-        PlannedFile { name, known: known.map(|known| (member.file, known)), is_moved: false, plan, bytes: 0 }
-    };
-    let mut files: Vec<_> = names.into_iter().map(plan_name).collect();
-    if work.command.counts_places() {
+    let mut files = Vec::with_capacity(names.len());
+    for name in names {
+        files.push(match member {
+            Some(member) => plan_value(work, &mut group.notices, member, name, resumes),
+            None => plan_file(work, &mut group.notices, number, name, resumes),
+        });
+    }
+    if work.command.uses_positions() {
         keep_together(&mut files);
     }
-    for PlannedFile { name, known, plan, bytes, .. } in files {
+
+    for PlannedFile { name, record, plan, bytes, .. } in files {
         match plan {
             FilePlan::Run => {
                 group.names.push(name);
                 group.bytes += bytes;
             }
             FilePlan::Fail(why) => group.failed.push((name, JobOutcome::failed(why))),
-            FilePlan::Skip => group.skip(work, client, name, known).await,
+            FilePlan::Skip => group.skip(work, client, name, record).await,
         }
     }
     group
@@ -176,21 +196,14 @@ pub async fn plan(
 /// Makes the command run for all files of a group or for none: with fewer, `{2}` would be another file, and
 /// `tar cf {#}.tar {}` would replace its result with a part of it.
 fn keep_together(files: &mut [PlannedFile]) {
-    let group = ShortHash::of_group(files.iter().filter_map(|file| Some(file.known.as_ref()?.0)));
-    let is_done = |file: &PlannedFile| {
-        matches!(file.plan, FilePlan::Skip) && file.known.as_ref().is_none_or(|(_, known)| known.group == group)
-    };
-    if files.iter().all(is_done) {
+    let group = ShortHash::of_group(files.iter().filter_map(|file| Some(file.record.as_ref()?.key)));
+    if files.iter().all(|file| file.is_done_in(group)) {
         return;
     }
 
     for file in files.iter_mut().filter(|file| matches!(file.plan, FilePlan::Skip)) {
-        file.plan = match &file.known {
-            known if file.is_moved || known.as_ref().is_some_and(|(_, known)| known.is_changed) => {
-                refusal(", and its group has to run again")
-            }
-            _ => FilePlan::Run,
-        };
+        file.plan =
+            if file.is_changed_in_place() { refusal(", and its group has to run again") } else { FilePlan::Run };
     }
 
     let Some(failed) = files.iter().find(|file| matches!(file.plan, FilePlan::Fail(_))) else { return };
@@ -204,53 +217,81 @@ fn refusal(more: &str) -> FilePlan {
     FilePlan::Fail(format!("an earlier run has changed it in place{more}; {AGAIN}"))
 }
 
+/// Plans a value or a block, which `member` stands for in the journal.
+fn plan_value(
+    work: &MapContext,
+    notices: &mut Vec<PendingNotice>,
+    member: GroupMember,
+    name: OsString,
+    resumes: bool,
+) -> PlannedFile {
+    let known = if resumes { work.journal.borrow().known(member.file, member.stamp).cloned() } else { None };
+    let plan = known.as_ref().map_or(FilePlan::Run, |known| plan_known(notices, &name, known));
+    let record = known.map(|known| JournalRecord { key: member.file, known });
+    PlannedFile { name, record, is_moved: false, plan, bytes: 0 }
+}
+
+/// Looks a file up in the journal. `metadata` is `None` if the command takes no files; then its number is the key.
+fn find_record(
+    work: &MapContext,
+    number: u64,
+    typed: &Path,
+    metadata: Option<&Result<Metadata, UnreadableFile>>,
+) -> Option<JournalRecord> {
+    let journal = work.journal.borrow();
+    let Some(metadata) = metadata else {
+        let key = ShortHash::of_number(number);
+        return Some(JournalRecord { key, known: journal.known(key, None)?.clone() });
+    };
+
+    let path = real_file(&work.command.here, typed).unwrap_or_default();
+    let key = ShortHash::of_path(&path);
+    let stamp = metadata.as_ref().ok().map(ShortHash::stamp);
+    let known = journal.known(key, stamp).or_else(|| journal.still_changed(&path))?;
+    Some(JournalRecord { key, known: known.clone() })
+}
+
 fn plan_file(
     work: &MapContext,
     notices: &mut Vec<PendingNotice>,
-    (number, name): (u64, OsString),
+    number: u64,
+    name: OsString,
     resumes: bool,
 ) -> PlannedFile {
-    let (journal, typed) = (work.journal.borrow(), Path::new(&name));
-    let about = (work.command.template.group_size() > 0).then(|| regular_file(typed));
-    let known = resumes.then(|| {
-        let Some(about) = &about else {
-            let key = ShortHash::of_number(number);
-            return Some((key, journal.known(key, None)?.clone()));
-        };
-        let path = real_file(&work.command.here, typed).unwrap_or_default();
-        let key = ShortHash::of_path(&path);
-        let stamp = about.as_ref().ok().map(ShortHash::stamp);
-        Some((key, journal.known(key, stamp).or_else(|| journal.still_changed(&path))?.clone()))
-    });
+    let typed = Path::new(&name);
+    let metadata = (work.command.template.group_size() > 0).then(|| regular_file(typed));
+    let record = if resumes { find_record(work, number, typed, metadata.as_ref()) } else { None };
 
-    let known = known.flatten();
-    let mut bytes = 0;
-    let mut plan = known.as_ref().map_or(FilePlan::Run, |(_, known)| plan_known(notices, &name, known));
+    let mut plan = record.as_ref().map_or(FilePlan::Run, |record| plan_known(notices, &name, &record.known));
     if resumes
-        && known.is_none()
-        && about.is_some()
+        && record.is_none()
+        && metadata.is_some()
         && let Some(text) = why_done_elsewhere(work, typed)
     {
         notices.push((NoticeKind::Resumed, text));
         plan = FilePlan::Skip;
     }
+    let is_moved = record.is_none() && matches!(plan, FilePlan::Skip);
 
-    let is_moved = known.is_none() && matches!(plan, FilePlan::Skip);
-    match about {
-        Some(Ok(about)) if resumes && matches!(plan, FilePlan::Run) && journal.was_done_by_older(&name, &about) => {
+    let journal = work.journal.borrow();
+    let mut bytes = 0;
+    match metadata {
+        Some(Ok(metadata))
+            if resumes && matches!(plan, FilePlan::Run) && journal.was_done_by_older(&name, &metadata) =>
+        {
             plan = FilePlan::Skip;
         }
-        Some(Ok(about)) => bytes = about.len(),
+        Some(Ok(metadata)) => bytes = metadata.len(),
         _ if !matches!(plan, FilePlan::Run) => {}
         Some(Err(_)) if typed.is_dir() => {
             let walked = LocalTree::walk(typed, &SendOptions::default().walk(&work.place.data_dir));
             bytes = walked.map_or(0, |tree| tree.file_bytes());
         }
-        Some(Err(why)) => plan = FilePlan::Fail(why),
+        Some(Err(why)) => plan = FilePlan::Fail(why.to_string()),
         None => {}
     }
 
-    PlannedFile { name, known, is_moved, plan, bytes }
+    PlannedFile { name, record, is_moved, plan, bytes }
 }
 
 /// The notice for a file or directory that the command has changed in place under another path, or from another directory.
@@ -261,20 +302,18 @@ pub fn why_done_elsewhere(work: &MapContext, typed: &Path) -> Option<String> {
     }
 
     let path = real_file(&work.command.here, typed).ok()?;
-    let former = match path.is_dir() {
-        true => {
-            let tree = LocalTree::walk(&path, &SendOptions::default().walk(&work.place.data_dir)).ok()?;
-            tree.entries().iter().find_map(|entry| changed.former_path(&path.join(file_name(entry.path.clone()))))
-        }
-        false => changed.former_path(&path),
+    let former = if path.is_dir() {
+        let tree = LocalTree::walk(&path, &SendOptions::default().walk(&work.place.data_dir)).ok()?;
+        tree.entries().iter().find_map(|entry| changed.former_path(&path.join(file_name(entry.path.clone()))))?
+    } else {
+        changed.former_path(&path)?
     };
-    // `touch` has `watch` do a file again.
-    let former = former.filter(|former| !work.command.watches || *former != path);
-    Some(format!(
-        "{} is skipped, because the command has changed it in place as {}",
-        typed.display(),
-        former?.display()
-    ))
+    // After `touch`, `watch` does a file again.
+    if work.command.watches && former == path {
+        return None;
+    }
+
+    Some(format!("{} is skipped, because the command has changed it in place as {}", typed.display(), former.display()))
 }
 
 /// The plan for a file that is as an earlier run has left it.
@@ -282,9 +321,9 @@ fn plan_known(notices: &mut Vec<PendingNotice>, name: &OsStr, known: &KnownFile)
     let mut tell = |text: String| notices.push((NoticeKind::Resumed, text));
     match &known.verdict {
         JournalVerdict::Done { altered } => {
-            altered
-                .iter()
-                .for_each(|path| tell(format!("{path} stays, although it was changed after the command wrote it")));
+            if let Some(path) = altered {
+                tell(format!("{path} stays, although it was changed after the command wrote it"));
+            }
             FilePlan::Skip
         }
         JournalVerdict::Superseded => {
@@ -303,28 +342,22 @@ fn plan_known(notices: &mut Vec<PendingNotice>, name: &OsStr, known: &KnownFile)
     }
 }
 
-/// The outcome for a file whose results are here, while its output is still with its task.
-async fn with_output(
-    work: &MapContext,
-    client: &mut ApiClient,
-    file: ShortHash,
-    task: String,
-) -> Result<JobOutcome, String> {
+/// Fetches the unprinted output for a file whose results are written. The file fails if that output is lost.
+async fn recover_output(work: &MapContext, client: &mut ApiClient, file: ShortHash, task: String) -> JobOutcome {
     let when_printed = Some(JournalEntry { file, state: FileState::Printed, ..JournalEntry::default() });
     // The files of a group share their task.
     if work.recovered.borrow().contains(&task) {
-        return Ok(JobOutcome { when_printed, ..JobOutcome::default() });
+        return JobOutcome { when_printed, ..JobOutcome::default() };
     }
 
     let Some(output) = client.call(RESULT.of(&task)).await.ok().as_ref().and_then(command_output) else {
-        return Err(format!("its results are here, but its output is gone; {AGAIN}"));
+        return JobOutcome::failed(format!("its results are here, but its output is gone; {AGAIN}"));
     };
-
     let output = output.complete(client).await;
     if let Some(missing) = output.missing(&task) {
-        return Err(missing.in_one_line());
+        return JobOutcome::failed(missing.in_one_line());
     }
 
     work.recovered.borrow_mut().insert(task.clone());
-    Ok(JobOutcome { task, output: Some(output), when_printed, ..JobOutcome::default() })
+    JobOutcome { task, output: Some(output), when_printed, ..JobOutcome::default() }
 }

@@ -1,5 +1,5 @@
-//! Remembers what went with the commands whose results a later `attach` writes: the detached ones, and the failed ones,
-//! which any device may retry. The journal alone says what is done.
+//! Records what was sent with each command whose results a later `attach` writes: the detached commands, and the failed
+//! commands, which any device may retry. The journal alone says what is done.
 //!
 //! A job's file is in the data directory. It has a [`JobHeader`], and then a line of JSON for each command.
 
@@ -28,10 +28,10 @@ use std::time::Duration;
 
 /// The extension of a job's file while its results have not all been fetched once.
 const DETACHED: &str = "detached";
-/// As long as a journal.
+/// A job's file is kept as long as a journal.
 const KEPT: Duration = Duration::from_secs(365 * 86_400);
 
-/// All that a later process needs to be the same `map`.
+/// Everything that a later process needs to continue the same `map`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct JobHeader {
     /// The current directory.
@@ -69,7 +69,7 @@ pub struct SentCommand {
     #[serde(skip)]
     pub is_cancelled: bool,
     pub(crate) layout: StoredLayout,
-    /// For each named file, its stamp, its copy, and whether that was in the common directory.
+    /// For each named file, its stamp, its copy, and whether that was packed. The job's file stores them as an array.
     pub(crate) given: Vec<(Option<ShortHash>, Option<SentFile>, bool)>,
     pub(crate) inputs: Vec<SentInput>,
     pub(crate) hidden: Vec<BytePath>,
@@ -80,17 +80,15 @@ pub fn json(value: &impl serde::Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("all keys are strings")
 }
 
-/// The directory with the files of jobs, without those that have expired.
-pub fn jobs_dir(place: &LocalNode) -> io::Result<PathBuf> {
-    let dir = place.data_dir.join(JOBS_DIR);
+/// Creates the directory with the files of jobs, removes the expired files, and returns its path.
+pub fn jobs_dir(node: &LocalNode) -> io::Result<PathBuf> {
+    let dir = node.data_dir.join(JOBS_DIR);
     fs::create_dir_all(&dir)?;
+
     for file in fs::read_dir(&dir)?.flatten() {
-        if file
-            .metadata()
-            .and_then(|metadata| metadata.modified())
-            .is_ok_and(|at| at.elapsed().is_ok_and(|age| age > KEPT))
-        {
-            // It is tried again next time.
+        let modified = file.metadata().and_then(|metadata| metadata.modified());
+        if modified.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > KEPT)) {
+            // If this fails, the next call tries again.
             drop(fs::remove_file(file.path()));
         }
     }
@@ -99,7 +97,7 @@ pub fn jobs_dir(place: &LocalNode) -> io::Result<PathBuf> {
 
 /// Writes the file of a job, which exists from its first command on.
 pub struct JobFile {
-    place: LocalNode,
+    node: LocalNode,
     path: PathBuf,
     header: JobHeader,
     file: Option<File>,
@@ -107,7 +105,7 @@ pub struct JobFile {
 
 impl JobFile {
     /// `args` has the flags of the [header](JobHeader::args).
-    pub fn new(place: &LocalNode, job: BatchId, args: Value, command: &FileCommand) -> Self {
+    pub fn new(node: &LocalNode, job: BatchId, args: Value, command: &FileCommand) -> Self {
         let header = JobHeader {
             here: BytePath(path_bytes(&command.here)),
             args,
@@ -116,7 +114,7 @@ impl JobFile {
             mends: command.mends.clone(),
             inputs_in_folder: command.file_flags.inputs_in_folder.iter().map(|path| BytePath::of(path)).collect(),
         };
-        Self { place: place.clone(), path: place.data_dir.join(JOBS_DIR).join(job.to_string()), header, file: None }
+        Self { node: node.clone(), path: node.data_dir.join(JOBS_DIR).join(job.to_string()), header, file: None }
     }
 
     fn unwritten(&self) -> impl Fn(io::Error) -> CliError + use<> {
@@ -132,12 +130,13 @@ impl JobFile {
             Some(file) => file,
             none => {
                 lines = [json(&self.header), b"\n".to_vec()].concat();
-                let file = jobs_dir(&self.place).and_then(|_| create_private(&self.path)).map_err(&unwritten)?;
+                let file = jobs_dir(&self.node).and_then(|_| create_private(&self.path)).map_err(&unwritten)?;
                 // `attach` leaves the job alone while this process has it.
                 drop(FileLock::try_lock(&file));
                 none.insert(file)
             }
         };
+
         lines.extend(json(command).into_iter().chain(*b"\n"));
         file.write_all(&lines).map_err(unwritten)
     }
@@ -146,12 +145,14 @@ impl JobFile {
     pub fn mark_detached(&mut self) -> Result<(), CliError> {
         let path = self.path.with_extension(DETACHED);
         let unwritten = self.unwritten();
-        self.file.iter().try_for_each(File::sync_all).map_err(&unwritten)?;
+        if let Some(file) = &self.file {
+            file.sync_all().map_err(&unwritten)?;
+        }
         fs::rename(&self.path, &path).and_then(|()| durable::sync_names([path])).map_err(unwritten)
     }
 }
 
-/// The file of a job, which no other process has.
+/// The file of a job, locked against other processes.
 pub struct StoredJob {
     /// The job.
     pub id: BatchId,
@@ -161,33 +162,47 @@ pub struct StoredJob {
     lines: BufReader<File>,
 }
 
+/// The id in the name of a detached job's file.
+fn detached_id(path: &Path) -> Option<BatchId> {
+    path.file_name()?.to_str()?.strip_suffix(DETACHED)?.strip_suffix('.')?.parse().ok()
+}
+
+fn read_command(lines: &mut BufReader<File>, offset: u64) -> io::Result<SentCommand> {
+    let mut line = Vec::new();
+    lines.seek(SeekFrom::Start(offset))?;
+    lines.read_until(b'\n', &mut line)?;
+    Ok(serde_json::from_slice(&line)?)
+}
+
 impl StoredJob {
     /// `None` if this device has no file of the job, or another process has it.
-    pub fn open(place: &LocalNode, id: BatchId) -> Result<Option<Self>, CliError> {
-        let plain = place.data_dir.join(JOBS_DIR).join(id.to_string());
+    pub fn open(node: &LocalNode, id: BatchId) -> Result<Option<Self>, CliError> {
+        let plain = node.data_dir.join(JOBS_DIR).join(id.to_string());
         let Some(path) = [plain.with_extension(DETACHED), plain].into_iter().find(|path| path.exists()) else {
             return Ok(None);
         };
-        let open = || {
-            let file = File::open(&path)?;
-            if matches!(FileLock::try_lock(&file), Err(TryLockError::WouldBlock)) {
-                return Ok(None);
-            }
-            let mut lines = BufReader::new(file);
-            let mut header = Vec::new();
-            lines.read_until(b'\n', &mut header)?;
-            Ok(Some(Self { id, header: serde_json::from_slice(&header)?, path: path.clone(), lines }))
-        };
-        open().map_err(|error: io::Error| CliError::file("read", path.display(), &error))
+        Self::lock_and_read_header(id, &path).map_err(|error| CliError::file("read", path.display(), &error))
+    }
+
+    /// Returns `None` if another process holds the lock.
+    fn lock_and_read_header(id: BatchId, path: &Path) -> io::Result<Option<Self>> {
+        let file = File::open(path)?;
+        if matches!(FileLock::try_lock(&file), Err(TryLockError::WouldBlock)) {
+            return Ok(None);
+        }
+
+        let mut lines = BufReader::new(file);
+        let mut header = Vec::new();
+        lines.read_until(b'\n', &mut header)?;
+        Ok(Some(Self { id, header: serde_json::from_slice(&header)?, path: path.to_owned(), lines }))
     }
 
     /// The detached jobs whose results have not been fetched, the oldest first.
-    pub fn detached(place: &LocalNode) -> Vec<Self> {
-        let files = fs::read_dir(place.data_dir.join(JOBS_DIR)).into_iter().flatten().flatten().map(|file| file.path());
-        let id = |path: PathBuf| path.file_name()?.to_str()?.strip_suffix(DETACHED)?.strip_suffix('.')?.parse().ok();
-        let mut ids: Vec<BatchId> = files.filter_map(id).collect();
+    pub fn detached(node: &LocalNode) -> Vec<Self> {
+        let files = fs::read_dir(node.data_dir.join(JOBS_DIR)).into_iter().flatten().flatten().map(|file| file.path());
+        let mut ids: Vec<_> = files.filter_map(|path| detached_id(&path)).collect();
         ids.sort_unstable();
-        ids.into_iter().filter_map(|id| Self::open(place, id).ok()?).collect()
+        ids.into_iter().filter_map(|id| Self::open(node, id).ok()?).collect()
     }
 
     /// The commands in the order of their numbers, and the number of their files. Reads each when it is asked for.
@@ -207,12 +222,7 @@ impl StoredJob {
         }
 
         let mut lines = BufReader::new(self.lines.get_ref().try_clone()?);
-        let read = move |offset| {
-            let mut line = Vec::new();
-            lines.seek(SeekFrom::Start(offset)).and_then(|_| lines.read_until(b'\n', &mut line))?;
-            Ok(serde_json::from_slice(&line)?)
-        };
-        Ok((offsets.into_values().map(read), files))
+        Ok((offsets.into_values().map(move |offset| read_command(&mut lines, offset)), files))
     }
 
     /// Its file.
@@ -222,7 +232,7 @@ impl StoredJob {
 
     /// Notes that all results were fetched. The file stays for a retry if a command has failed.
     pub fn close(self, has_failures: bool) {
-        // Fetching them again does no harm.
+        // If this fails, the results are fetched again, which does no harm.
         drop(if has_failures {
             fs::rename(&self.path, self.path.with_extension(""))
         } else {

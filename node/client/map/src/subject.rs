@@ -36,14 +36,17 @@ impl CommandSubject {
         if matches!(self, Self::Values(_)) { Cow::Owned(template.for_values()) } else { Cow::Borrowed(template) }
     }
 
-    /// Takes the place of a file in the journal, for the command with this number.
+    /// The stand-in for a file in the journal, for the command with this number. `None` if the command has real files.
     pub(crate) fn member(&self, number: u64) -> Option<GroupMember> {
-        let (file, stamp) = match self {
-            Self::Files => return None,
-            Self::Values(key) => (*key, None),
-            Self::Block(block) => (ShortHash::of_number(number), Some(block.hash)),
-        };
-        Some(GroupMember { file, stamp, ..GroupMember::default() })
+        match self {
+            Self::Files => None,
+            Self::Values(key) => Some(GroupMember { file: *key, ..GroupMember::default() }),
+            Self::Block(block) => Some(GroupMember {
+                file: ShortHash::of_number(number),
+                stamp: Some(block.hash),
+                ..GroupMember::default()
+            }),
+        }
     }
 
     /// The length of the block, if any.
@@ -55,7 +58,7 @@ impl CommandSubject {
 /// Says which names of a run are values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ValueRule {
-    /// None: a missing file is an error.
+    /// No name is a value, so a missing file is an error.
     #[default]
     Never,
     /// The first names decide between `Never` and `UnlessFiles`.
@@ -84,22 +87,35 @@ impl ValueSorter {
         let joined = names.join(OsStr::new("\0")).into_encoded_bytes();
         let count = *self.seen.borrow_mut().entry(ShortHash::of(&joined)).and_modify(|count| *count += 1).or_default();
         let key = ShortHash::of(&[&count.to_be_bytes()[..], &joined].concat());
-        let is_file = |name: &OsString| {
-            Path::new(name).is_file() || std::path::absolute(name).is_ok_and(|path| knows(ShortHash::of_path(&path)))
-        };
 
         if self.rule.get() == ValueRule::ByFirst {
-            let is_path = |name: &OsString| {
-                is_file(name) || Path::new(name).symlink_metadata().is_ok() || DevicePath::parse(name).is_some()
-            };
-            if !knows(key) && names.iter().any(is_path) {
+            if !knows(key) && names.iter().any(|name| is_file(name, &knows) || is_other_path(name)) {
                 self.rule.set(ValueRule::Never);
                 return CommandSubject::Files;
             }
             self.rule.set(ValueRule::UnlessFiles);
         }
-        if !knows(key) && names.iter().all(is_file) { CommandSubject::Files } else { CommandSubject::Values(key) }
+
+        let are_files = !knows(key) && names.iter().all(|name| is_file(name, &knows));
+        if are_files { CommandSubject::Files } else { CommandSubject::Values(key) }
     }
+}
+
+/// Whether a name is a file now, or the journal `knows` it as a file.
+fn is_file(name: &OsStr, knows: impl Fn(ShortHash) -> bool) -> bool {
+    Path::new(name).is_file() || std::path::absolute(name).is_ok_and(|path| knows(ShortHash::of_path(&path)))
+}
+
+/// Whether a name is any other local entry, such as a directory, or a path on another device.
+fn is_other_path(name: &OsStr) -> bool {
+    Path::new(name).symlink_metadata().is_ok() || DevicePath::parse(name).is_some()
+}
+
+/// An offset in one of the spool's temporary files.
+#[derive(Clone, Debug)]
+struct SpoolPosition {
+    file: Arc<Mutex<File>>,
+    offset: u64,
 }
 
 /// The standard input of one command of `--pipe`.
@@ -107,15 +123,16 @@ impl ValueSorter {
 pub struct InputBlock {
     hash: ShortHash,
     bytes: usize,
-    /// Its temporary file and its offset. Only the process that has read the stream has them.
+    /// The start of the block. Only the process that has read the stream has it.
     #[serde(skip)]
-    stored: Option<(Arc<Mutex<File>>, u64)>,
+    stored: Option<SpoolPosition>,
 }
 
 impl InputBlock {
     pub(crate) fn read(&self) -> io::Result<Vec<u8>> {
-        let gone = || io::Error::other("the cluster has lost it; run the same map again with --resume");
-        let (file, offset) = self.stored.as_ref().ok_or_else(gone)?;
+        let Some(SpoolPosition { file, offset }) = &self.stored else {
+            return Err(io::Error::other("the cluster has lost it; run the same map again with --resume"));
+        };
 
         let mut file = locked(file);
         let mut content = vec![0; self.bytes];
@@ -128,22 +145,25 @@ impl InputBlock {
 #[derive(Debug)]
 pub struct BlockSpool {
     dir: PathBuf,
-    /// The newest file, and its length.
-    last: Option<(Arc<Mutex<File>>, u64)>,
+    /// The end of the newest file.
+    end: Option<SpoolPosition>,
 }
 
 impl BlockSpool {
     /// `dir` is on a disk, which the temporary directory may not be.
     pub const fn new(dir: PathBuf) -> Self {
-        Self { dir, last: None }
+        Self { dir, end: None }
     }
 
     /// Stores a block.
     pub fn add(&mut self, content: &[u8]) -> io::Result<InputBlock> {
-        let (file, offset) = match self.last.take().filter(|(_, length)| *length < SPOOL_BYTES) {
-            Some(last) => last,
-            // A device that has never run a node has no data directory.
-            None => (Arc::new(Mutex::new(tempfile::tempfile_in(&self.dir).or_else(|_| tempfile::tempfile())?)), 0),
+        let SpoolPosition { file, offset } = match self.end.take().filter(|end| end.offset < SPOOL_BYTES) {
+            Some(end) => end,
+            None => {
+                // A device that has never run a node has no data directory.
+                let file = tempfile::tempfile_in(&self.dir).or_else(|_| tempfile::tempfile())?;
+                SpoolPosition { file: Arc::new(Mutex::new(file)), offset: 0 }
+            }
         };
 
         let mut writer = locked(&file);
@@ -151,7 +171,11 @@ impl BlockSpool {
         writer.write_all(content)?;
         drop(writer);
 
-        self.last = Some((Arc::clone(&file), offset + content.len() as u64));
-        Ok(InputBlock { hash: ShortHash::of(content), bytes: content.len(), stored: Some((file, offset)) })
+        self.end = Some(SpoolPosition { file: Arc::clone(&file), offset: offset + content.len() as u64 });
+        Ok(InputBlock {
+            hash: ShortHash::of(content),
+            bytes: content.len(),
+            stored: Some(SpoolPosition { file, offset }),
+        })
     }
 }

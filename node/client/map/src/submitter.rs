@@ -55,7 +55,7 @@ impl SubmitterState {
     }
 }
 
-/// The way to the node for all tasks of a run. It holds no more tasks than there are commands under way.
+/// Submits all tasks of a run to the node. Its queue holds no more tasks than there are commands in flight.
 pub struct TaskSubmitter {
     ready: mpsc::UnboundedSender<ReadyTask>,
     state: Arc<SubmitterState>,
@@ -86,10 +86,13 @@ impl TaskSubmitter {
     /// Submits the task with this request.
     pub(crate) async fn submit(&self, body: Vec<u8>) -> Result<SubmittedTask, SubmitFailure> {
         let (answer, answered) = oneshot::channel();
-        // Both fail only if the other side has panicked.
+        // Sending and receiving fail only if the background task has panicked.
         drop(self.ready.send(ReadyTask { body, answer }));
-        let error = || CliError::new(ExitKind::Failed, "cannot submit the task", "", "");
-        let task = answered.await.map_err(|_| SubmitFailure { error: error(), may_be_accepted: true })??;
+        let task = answered.await.map_err(|_| SubmitFailure {
+            error: CliError::new(ExitKind::Failed, "cannot submit the task", "", ""),
+            may_be_accepted: true,
+        })??;
+
         self.state.unclaimed().remove(&task.id);
         Ok(task)
     }
@@ -107,6 +110,7 @@ async fn request(client: &mut ApiClient, group: &[ReadyTask]) -> Result<Vec<Acce
     if let [single] = group {
         return Ok(vec![client.call(call.body(single.body.clone())).await?]);
     }
+
     let bodies: Vec<_> = group.iter().map(|task| &task.body[..]).collect();
     let body = [&b"["[..], &bodies.join(&b','), b"]"].concat();
     client.request(call.method, &call.uri, Some(body)).await?.json()
@@ -124,8 +128,8 @@ async fn submit_group(client: &mut ApiClient, group: Vec<ReadyTask>, state: &Sub
             Ok(accepted) => {
                 let mut ends = HashMap::new();
                 for (task, AcceptedView { task_id: id, .. }) in group.into_iter().zip(accepted) {
-                    let (tell, end) = oneshot::channel();
-                    ends.insert(id.clone(), tell);
+                    let (sender, end) = oneshot::channel();
+                    ends.insert(id.clone(), sender);
                     state.unclaimed().insert(id.clone());
                     drop(task.answer.send(Ok(SubmittedTask { id, end })));
                 }
@@ -133,14 +137,17 @@ async fn submit_group(client: &mut ApiClient, group: Vec<ReadyTask>, state: &Sub
                     boxed::spawn(pass_on_results(client.another(), ends));
                 }
             }
-            // The node takes all or none, and may have a low limit for the length of a request.
+            // The node accepts all tasks or none, and may have a low limit on the length of a request. So each half is
+            // tried on its own.
             Err(ClientError::Problem(_)) if group.len() > 1 => {
                 let later = group.split_off(group.len() / 2);
                 parts.extend([later, group]);
             }
             Err(error) => {
                 let failure = SubmitFailure::from(error);
-                group.into_iter().for_each(|task| drop(task.answer.send(Err(failure.clone()))));
+                for task in group {
+                    drop(task.answer.send(Err(failure.clone())));
+                }
             }
         }
     }
@@ -149,15 +156,17 @@ async fn submit_group(client: &mut ApiClient, group: Vec<ReadyTask>, state: &Sub
 /// Passes on each result as soon as it comes. After any problem, the receiver asks for itself and learns the reason.
 async fn pass_on_results(mut client: ApiClient, mut ends: HashMap<String, oneshot::Sender<ResultView>>) {
     let body = serde_json::to_vec(&WaitRequest { ids: ends.keys().cloned().collect() }).unwrap_or_default();
-    let line = |line: &[u8]| {
-        let Ok(view) = serde_json::from_slice::<ResultView>(line) else { return false };
-        if let Some(end) = ends.remove(&view.task_id)
-            && is_end(view.status())
-            && view.result.is_some()
-        {
-            drop(end.send(view));
-        }
-        true
-    };
-    drop(client.post_lines(&WAIT.call().uri, body, line).await);
+    drop(client.post_lines(&WAIT.call().uri, body, |line: &[u8]| pass_on_result(line, &mut ends)).await);
+}
+
+/// Passes on the result in one line of the response. Returns `false` if the line is not a result.
+fn pass_on_result(line: &[u8], ends: &mut HashMap<String, oneshot::Sender<ResultView>>) -> bool {
+    let Ok(view) = serde_json::from_slice::<ResultView>(line) else { return false };
+    if let Some(end) = ends.remove(&view.task_id)
+        && is_end(view.status())
+        && view.result.is_some()
+    {
+        drop(end.send(view));
+    }
+    true
 }

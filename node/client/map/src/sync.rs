@@ -1,5 +1,5 @@
-//! Brings the names of written results to the disk, for many commands at once. Their contents were synced before they got
-//! these names. Only afterwards the journal confirms them, and the cluster's copies go.
+//! Syncs the directory entries of written results, for many commands at once. The contents were synced before the files
+//! got their names. Only after this sync does the journal confirm the results, and the cluster's copies are released.
 
 use crate::error::CliError;
 use crate::work::MapContext;
@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::Notify;
 
-/// Results of this long a time share one sync.
+/// Results that are written within this time share one sync.
 const GROUP_TIME: Duration = Duration::from_secs(1);
 
 /// The results that were written since the last sync.
@@ -49,6 +49,7 @@ impl MapContext {
             // A second try could succeed although the system has dropped the data.
             failed = groups => return failed,
         };
+
         self.sync().await?;
         done
     }
@@ -60,7 +61,9 @@ impl MapContext {
         let count = paths.len();
         let mark = self.journal.borrow().mark();
         paths.push(self.journal.borrow().path().to_owned());
-        paths.extend((count > 0).then(|| self.writer.journal().path()));
+        if count > 0 {
+            paths.push(self.writer.journal().path());
+        }
 
         let synced = tokio::task::spawn_blocking(move || durable::sync_names(paths)).await;
         synced.map_err(io::Error::other).flatten().map_err(|error| not_synced(&error))?;

@@ -6,17 +6,17 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use tokio::sync::Notify;
 
-/// The commands under way.
+/// The order in which the commands in flight write their results.
 #[derive(Debug, Default)]
 pub struct CommitOrder {
-    /// The files that each one names, by its number.
+    /// The files that each command names, by its number.
     named: RefCell<BTreeMap<u64, Vec<PathBuf>>>,
     /// Files that more than one command changes.
     contended: RefCell<HashSet<PathBuf>>,
     ended: Notify,
     /// The commands in `named` that were overtaken, and have not started.
     overtaken: RefCell<BTreeSet<u64>>,
-    /// The commands behind those that have been waiting since the last end.
+    /// The commands that have had to wait since the last command ended, while an earlier command had not started.
     held_up: RefCell<BTreeSet<u64>>,
     more_held_up: Notify,
 }
@@ -66,9 +66,7 @@ impl CommitOrder {
 impl CommitTurn<'_> {
     /// Waits until no earlier command names a file that `matters`.
     pub async fn wait_for(&self, matters: impl Fn(&Path) -> bool) {
-        let must_wait =
-            || self.turns.named.borrow().range(..self.number).flat_map(|(_, named)| named).any(|path| matters(path));
-        while must_wait() {
+        while self.is_named_earlier(&matters) {
             if self.turns.overtaken.borrow().first().is_some_and(|first| *first < self.number) {
                 self.turns.held_up.borrow_mut().insert(self.number);
                 self.turns.more_held_up.notify_one();
@@ -77,12 +75,15 @@ impl CommitTurn<'_> {
         }
     }
 
-    /// Waits until the command may start. `is_own` tells the files that it runs for.
+    fn is_named_earlier(&self, matters: impl Fn(&Path) -> bool) -> bool {
+        self.turns.named.borrow().range(..self.number).flat_map(|(_, named)| named).any(|path| matters(path))
+    }
+
+    /// Waits until the command may start. `is_own` recognises the files that it runs for.
     pub async fn wait_to_start(&self, is_own: impl Fn(&Path) -> bool) {
-        let own = self.turns.named.borrow().get(&self.number).cloned().unwrap_or_default();
-        let is_contended =
-            |path: &Path| self.turns.contended.borrow().contains(path) && own.iter().any(|own| own == path);
-        self.wait_for(|path| is_own(path) || is_contended(path)).await;
+        let named = self.turns.named.borrow().get(&self.number).cloned().unwrap_or_default();
+        let needs_contended = |path: &Path| self.turns.is_contended(path) && named.iter().any(|named| named == path);
+        self.wait_for(|path| is_own(path) || needs_contended(path)).await;
     }
 }
 

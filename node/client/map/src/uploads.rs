@@ -17,20 +17,33 @@ use tokio::sync::Mutex;
 
 /// From this length on, storing a file takes longer than the requests around it.
 const LARGE_BYTES: u64 = 1 << 20;
-/// From this length on, it takes longer than the start of a command.
+/// From this length on, storing a file takes longer than the start of a command.
 const HEAVY_BYTES: u64 = 16 << 20;
 
-/// The state of a file: its stamp if it exists, and the number of the last command that wrote it. Dates alone move too
-/// slowly to tell two writers apart.
-pub(crate) type FileSnapshot = (Option<ShortHash>, Option<u64>);
+/// The state of a local file at one moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FileSnapshot {
+    /// `None` if the file does not exist.
+    pub(crate) stamp: Option<ShortHash>,
+    /// The number of the last command that wrote the file. Timestamps alone are too coarse to tell two writers apart.
+    pub(crate) writer: Option<u64>,
+}
+
+/// The stored version of a file that all commands name.
+#[derive(Debug)]
+struct CommonUpload {
+    snapshot: FileSnapshot,
+    blob: String,
+}
 
 /// The blobs in use.
 #[derive(Debug, Default)]
 pub struct UploadTracker {
-    /// The number of users of each. Two files may have the same content.
+    /// The number of users of each blob. Two files may have the same content.
     users: RefCell<HashMap<String, usize>>,
     /// The files that all commands name. Each counts as a user of its blob.
-    common: Mutex<HashMap<PathBuf, (FileSnapshot, String)>>,
+    common: Mutex<HashMap<PathBuf, CommonUpload>>,
+    /// Lets only one large file or block upload at a time.
     turn: Mutex<()>,
 }
 
@@ -44,49 +57,53 @@ impl UploadTracker {
     /// Stores a file for one command, and returns its blob.
     pub(crate) async fn store(
         &self,
-        place: &LocalNode,
+        node: &LocalNode,
         path: &Path,
         file: &File,
-        about: &Metadata,
+        metadata: &Metadata,
     ) -> Result<String, TransferError> {
-        Ok(self.hold(&store(place, path, file, about).await?.blob))
+        Ok(self.hold(&store(node, path, file, metadata).await?.blob))
     }
 
-    /// The same for a task that ends with this program. Large files take turns, so that the first commands start early.
+    /// Stores a file for a task that ends with this process. Large files take turns, so that the first commands start early.
     pub(crate) async fn store_transient(
         &self,
-        place: &LocalNode,
+        node: &LocalNode,
         path: &Path,
         file: &File,
-        about: &Metadata,
+        metadata: &Metadata,
     ) -> Result<String, TransferError> {
-        // This file follows the end of a command, and many others are ready to run.
-        if about.len() >= HEAVY_BYTES && self.users.borrow().len() > JOBS_MIN {
+        // A command has just ended, and many others are ready to run. The delay lets the next command start first.
+        if metadata.len() >= HEAVY_BYTES && self.users.borrow().len() > JOBS_MIN {
             tokio::time::sleep(COMMAND_START_TIME).await;
         }
-        let _turn = if about.len() >= LARGE_BYTES { Some(self.turn.lock().await) } else { None };
-        Ok(self.hold(&store_transient(place, path, file, about).await?.blob))
+
+        let _turn = if metadata.len() >= LARGE_BYTES { Some(self.turn.lock().await) } else { None };
+        Ok(self.hold(&store_transient(node, path, file, metadata).await?.blob))
     }
 
-    /// The same for a file that all commands name: it is stored once for each of its states.
+    /// Stores a file that all commands name, once for each of its states.
     pub(crate) async fn store_common(
         &self,
-        (place, client): (&LocalNode, &mut ApiClient),
-        (path, snapshot): (&Path, FileSnapshot),
+        node: &LocalNode,
+        client: &mut ApiClient,
+        path: &Path,
+        snapshot: FileSnapshot,
         file: &File,
-        about: &Metadata,
+        metadata: &Metadata,
     ) -> Result<String, TransferError> {
         let mut common = self.common.lock().await;
-        // The node may drop it whenever no command is open.
-        if let Some((_, blob)) = common.get(path).filter(|(was, _)| *was == snapshot)
+        // The node may evict the blob whenever no command is open.
+        if let Some(CommonUpload { blob, .. }) = common.get(path).filter(|upload| upload.snapshot == snapshot)
             && let Ok(hash) = blob.parse()
-            && NodeBlobs(place).missing(&[hash]).await.is_ok_and(|missing| missing.is_empty())
+            && NodeBlobs(node).missing(&[hash]).await.is_ok_and(|missing| missing.is_empty())
         {
             return Ok(self.hold(blob));
         }
-        let blob = self.store(place, path, file, about).await?;
-        if let Some((_, older)) = common.insert(path.to_owned(), (snapshot, self.hold(&blob))) {
-            self.put_back(client, [older]).await;
+
+        let blob = self.store(node, path, file, metadata).await?;
+        if let Some(older) = common.insert(path.to_owned(), CommonUpload { snapshot, blob: self.hold(&blob) }) {
+            self.put_back(client, [older.blob]).await;
         }
         Ok(blob)
     }
@@ -94,18 +111,18 @@ impl UploadTracker {
     /// Stores a block for one command. Blocks take turns, so that only one is in memory.
     pub(crate) async fn store_block(
         &self,
-        place: &LocalNode,
+        node: &LocalNode,
         block: &InputBlock,
         is_transient: bool,
     ) -> Result<String, TransferError> {
         let _turn = self.turn.lock().await;
-        Ok(self.hold(&store_bytes(place, block.read().map_err(TransferError::Local)?, is_transient).await?.blob))
+        Ok(self.hold(&store_bytes(node, block.read().map_err(TransferError::Local)?, is_transient).await?.blob))
     }
 
     /// Ends the use of the files that all commands name.
     pub async fn release_common(&self, client: &mut ApiClient) {
         let common = std::mem::take(&mut *self.common.lock().await);
-        self.put_back(client, common.into_values().map(|(_, blob)| blob)).await;
+        self.put_back(client, common.into_values().map(|upload| upload.blob)).await;
     }
 
     /// Ends one use of each blob.
@@ -119,7 +136,7 @@ impl UploadTracker {
         }
     }
 
-    /// Tells the node that a blob is not needed, unless it is in use. It goes by itself, only later, if that fails.
+    /// Tells the node that a blob is not needed, unless it is in use. If the request fails, the node drops the blob later.
     pub(crate) async fn release(&self, client: &mut ApiClient, blob: &str) {
         if !self.users.borrow().contains_key(blob) {
             let call = RELEASE_BLOB.of(blob);

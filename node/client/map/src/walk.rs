@@ -4,13 +4,12 @@ use crate::watch::NameFilter;
 use rc_node_client::deliver::KnownDisks;
 use rc_node_client::describe::MapError;
 use rc_node_client::system::{FileId, file_id};
-use std::ffi::OsString;
 use std::fs::{self, FileType};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// A finding, with its path as it follows from that of the top directory.
+/// An entry that a walk has found. Its path begins with the path of the top directory.
 #[derive(Debug)]
 pub enum WalkedEntry {
     /// A file, or a link to one.
@@ -31,7 +30,7 @@ pub enum WalkedEntry {
 pub enum WalkOmission {
     /// Its name begins with a dot.
     HiddenFile,
-    /// The same, or a NAS keeps it for itself.
+    /// Its name begins with a dot, or it is a system folder of a NAS.
     HiddenFolder,
     /// It does not fit `--include` or `--exclude`.
     UnmatchedFile,
@@ -46,7 +45,7 @@ pub enum WalkOmission {
 }
 
 impl WalkOmission {
-    /// So many of them in words, with the way to include them.
+    /// Describes `count` omissions of this kind, and how to include them.
     pub fn counted(self, count: usize) -> String {
         let (noun, rest) = match self {
             Self::HiddenFile => ("hidden file", " (see --hidden)"),
@@ -70,8 +69,9 @@ pub struct FileWalk {
     /// Files and directories that rc-node itself writes.
     own: Vec<FileId>,
     disks: Arc<KnownDisks>,
-    /// The directories that are still to be listed, the next one last; and the same for the files of the latest one.
+    /// The directories that are still to be listed, the next one last.
     dirs: Vec<PathBuf>,
+    /// The remaining entries of the latest directory, the next one last.
     files: Vec<(PathBuf, FileType)>,
 }
 
@@ -106,11 +106,14 @@ impl FileWalk {
 
     /// Reads all names at once, so that no result of a command is among them.
     fn list(&mut self, dir: &Path) -> io::Result<()> {
-        let entry = |entry: io::Result<fs::DirEntry>| entry.and_then(|it| Ok((it.file_name(), it.file_type()?)));
-        let mut entries: Vec<(OsString, _)> = fs::read_dir(self.top.join(dir))?.map(entry).collect::<Result<_, _>>()?;
+        let mut entries = Vec::new();
+        for entry in fs::read_dir(self.top.join(dir))? {
+            let entry = entry?;
+            entries.push((entry.file_name(), entry.file_type()?));
+        }
         entries.sort_unstable_by(|(one, _), (other, _)| other.cmp(one));
 
-        // Backups, and results that are still arriving.
+        // Names with this prefix are backups, or results that are still being written.
         for (name, kind) in entries.into_iter().filter(|(name, _)| !name.as_encoded_bytes().starts_with(b".rc-node-")) {
             let path = dir.join(name);
             if !kind.is_dir() || self.omission(&path, true).is_some() {

@@ -8,8 +8,8 @@ use tokio::time::Instant;
 pub const JOBS_MIN: usize = 4;
 /// See [`JOBS_MIN`].
 pub const JOBS_MAX: usize = 256;
-/// As many further commands may be under way as have ended within this time. For short commands, the way to a device and
-/// back takes longer than the work.
+/// As many further commands may be under way as have ended within this time. For short commands, the round trip to a
+/// device takes longer than the work.
 const RESERVE_TIME: Duration = Duration::from_millis(400);
 
 /// The limits on commands under way.
@@ -24,6 +24,7 @@ pub struct InFlightLimits {
     pub bytes_max: u64,
     /// The latest ends of commands.
     ends: VecDeque<Instant>,
+    /// Commands start until the upper limit is reached. After that, none start until their number is below the lower limit.
     is_filling: bool,
 }
 
@@ -38,13 +39,17 @@ impl InFlightLimits {
         while self.ends.front().is_some_and(|end| end.elapsed() > RESERVE_TIME) {
             self.ends.pop_front();
         }
+
         // The last end alone says nothing about the pace.
         let reserve = self.ends.len().saturating_sub(1).min(JOBS_MAX.saturating_sub(self.usual));
         // The reserve is filled when half of it is used, so that its tasks share a request and a sync.
-        let (low, high) = self.chosen.map_or((self.usual + reserve / 2, self.usual + reserve), |jobs| (jobs, jobs));
-        self.is_filling = under_way < if self.is_filling { high } else { low };
+        let default_limit = self.usual + if self.is_filling { reserve } else { reserve / 2 };
+        self.is_filling = under_way < self.chosen.unwrap_or(default_limit);
+
         let admits = under_way == 0 || (self.is_filling && self.bytes.saturating_add(bytes) <= self.bytes_max);
-        self.bytes += if admits { bytes } else { 0 };
+        if admits {
+            self.bytes += bytes;
+        }
         admits
     }
 

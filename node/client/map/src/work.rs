@@ -45,7 +45,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// From this length on, files go only to devices with room for them.
+/// A command whose files have at least this length runs only on a device with room for them.
 const LARGE_BYTES: u64 = 64 << 20;
 /// Longest name of a task in characters.
 pub const NAME_CHARS_MAX: usize = 60;
@@ -56,7 +56,7 @@ pub struct FailedCommand<'a> {
     pub command: &'a FileCommand,
     /// The entries of its software.
     pub with: Vec<String>,
-    /// Its end.
+    /// The result of its task.
     pub view: &'a ResultView,
     /// Its standard error.
     pub stderr: &'a [u8],
@@ -74,9 +74,9 @@ pub trait TaskSettings {
     fn set_trace(&self, client: &mut ApiClient);
     /// The message of a task's error, with advice.
     fn error_words(&self, view: &ResultView, message: &str) -> String;
-    /// Whether it sees files of its device.
+    /// Whether the command sees files of the device that runs it.
     fn uses_granted_paths(&self) -> bool;
-    /// The software of a failed command together with the program of this shell that it has missed, if that can help.
+    /// Adds the local program that a failed command lacked to its software. `None` if that cannot help.
     fn with_missed_program<'a>(&'a self, failed: FailedCommand<'a>) -> LocalBoxFuture<'a, Option<Vec<String>>>;
 }
 
@@ -108,8 +108,8 @@ pub struct FileCommand {
     pub backs_up: bool,
     /// `-k`: `>>` appends in the order of the files.
     pub keeps_order: bool,
-    /// It runs for `watch`: the cluster keeps the files with the task, so that it ends without this program, and the
-    /// newest result counts.
+    /// The command runs for `watch`. The cluster keeps the files with the task, so that the task can end without this
+    /// process, and the newest result wins.
     pub watches: bool,
     /// The parts that make two runs the same: directory, command, and the flags that change what it does.
     pub identity: Vec<Vec<u8>>,
@@ -135,7 +135,7 @@ pub struct FileCommand {
     pub sent_settings: Option<BTreeMap<String, ShortHash>>,
 }
 
-/// All that goes with the command for one file.
+/// Everything that is sent with one command.
 #[derive(Debug, Default)]
 pub(crate) struct JobFiles {
     pub(crate) sent: Vec<SentFile>,
@@ -143,20 +143,20 @@ pub(crate) struct JobFiles {
     pub(crate) data_origins: Vec<FileLink>,
     pub(crate) folder: Option<FolderOrigin>,
     pub(crate) hints: FolderHints,
-    /// The hash of its block.
+    /// The hash of the block of `--pipe`.
     pub(crate) block: Option<String>,
-    /// The content of small ones among `sent`.
+    /// The content of the small files in `sent`.
     pub inline: InlineInputs,
-    /// The task takes files inside, so it goes to no device with version 0.1.0.
+    /// The task may have inlined files, so it never goes to a device with version 0.1.0.
     pub(crate) is_for_new_devices: bool,
     /// Files that the command names may be inside a directory of `sent`.
     pub(crate) are_packed: bool,
-    /// The length of `sent`.
+    /// The total length of the files in `sent`.
     pub(crate) bytes: u64,
-    /// The paths at which the command must not find the file that a directory brings.
+    /// Files inside the sent directories that the command must not see.
     pub(crate) hidden: Vec<PathBuf>,
     pub(crate) following: FollowingWork,
-    /// Its software, if programs were added to that of the line.
+    /// The software, if programs were added to the software that the command line names.
     pub(crate) software: Option<Vec<String>>,
     /// The task goes into the batch of detached commands.
     pub(crate) is_detached: bool,
@@ -187,11 +187,11 @@ pub struct MapContext {
     pub inline: RefCell<InlineWindow>,
     /// The tasks that have not ended, by the number of their command.
     pub tasks: RefCell<BTreeMap<u64, String>>,
-    /// The work behind each command under way, by its number.
+    /// For each running command, by its number, the work that starts after it.
     pub following: RefCell<BTreeMap<u64, FollowingWork>>,
     /// The devices whose slow results were reported already.
     pub(crate) slow_senders: RefCell<BTreeSet<String>>,
-    /// The software of the line together with the programs that its commands have missed, once there is one.
+    /// The software of the command line plus the programs that commands have lacked. `None` until a program is added.
     pub(crate) software: tokio::sync::Mutex<Option<Vec<String>>>,
     /// Begins when the job is detached.
     pub hand_over: HandOver,
@@ -208,36 +208,37 @@ pub struct MapContext {
 impl MapContext {
     /// Needs a tokio runtime.
     pub fn new(
-        place: &LocalNode,
+        node: &LocalNode,
         command: FileCommand,
         inputs: InputCache,
         journal: MapJournal,
     ) -> Result<Self, CliError> {
         let changed = RefCell::new(ChangedFiles::open(&journal, &command.identity[1], &command.variables())?);
-        let mut client = ApiClient::new(&place.socket);
+        let mut client = ApiClient::new(&node.socket);
         command.tasks.set_trace(&mut client);
         client.set_takes_inline(true);
 
-        let writer = ResultWriter::new(place, &command.here, command.backs_up);
+        let writer = ResultWriter::new(node, &command.here, command.backs_up);
         writer.journal().header.job =
             command.job.map_or_else(|| format!("watch-{:08x}", journal.run()), |job| job.to_string());
         writer.journal().header.mends.clone_from(&command.mends);
         let journal_path = std::path::absolute(journal.path()).unwrap_or_default();
         writer.journal().header.resumed_from = Some((BytePath::of(&journal_path), journal.run()));
 
-        // The keys of `watch` find its tasks again.
+        // `watch` needs no record, because it finds its tasks again by their idempotency keys.
         let begun = if command.watches || command.may_rerun_anywhere(RerunCause::Detached) {
             BegunCommands::default()
         } else {
-            let opened = BegunCommands::open(place, journal.path(), !journal.begins_anew());
-            opened.map_err(|error| CliError::file("write to", place.data_dir.display(), &error))?
+            let opened = BegunCommands::open(node, journal.path(), !journal.begins_anew());
+            opened.map_err(|error| CliError::file("write to", node.data_dir.display(), &error))?
         };
+
         Ok(Self {
             writer,
             begun,
             changed,
             edit_search: Cell::default(),
-            place: place.clone(),
+            place: node.clone(),
             command,
             journal: RefCell::new(journal),
             turns: CommitOrder::default(),
@@ -268,7 +269,7 @@ impl MapContext {
         detached_batch_name(self.command.job.unwrap_or_default())
     }
 
-    /// Stands for the command with this number of the job, in the journal.
+    /// The hash by which the journal identifies the job's command with this number.
     pub(crate) fn sent_as(&self, number: u64) -> ShortHash {
         ShortHash::of(format!("{}/{number}", self.job_id()).as_bytes())
     }
@@ -304,66 +305,70 @@ pub fn task_name(files: &str) -> Option<String> {
     Some(name.trim().to_owned()).filter(|name| !name.is_empty())
 }
 
+/// A file without content, for checking a request.
+fn placeholder_file(name: BytePath) -> SentFile {
+    SentFile { name, blob: NO_HASH.to_owned(), executable: false, details: FileDetails::default(), tree_bytes: None }
+}
+
 impl FileCommand {
     /// Makes the directory of `--to`, and checks that it takes files.
     pub fn create_destination(&self) -> Result<(), CliError> {
         let Some(ResultMirror { to, .. }) = &self.mirror else { return Ok(()) };
         self.check_write(to).map_err(|why| CliError::usage(format!("cannot write to {}: {why}", to.display()), ""))?;
         self.disks.check(to)?;
+
         std::fs::create_dir_all(to).map_err(|error| CliError::file("create", to.display(), &error))?;
         // Otherwise a whole night's results would fail one after the other.
         tempfile::tempfile_in(to).map(drop).map_err(|error| CliError::file("write to", to.display(), &error))
     }
 
-    /// The place here of what a command has written to a path.
+    /// The local path for a result that a command has written to `path`.
     pub fn target(&self, layout: &JobLayout, path: &Path) -> PathBuf {
         self.mirror.as_ref().map_or_else(|| path.to_owned(), |mirror| mirror.target(path, layout.files().next()))
     }
 
-    /// Says why a path must not go along.
+    /// Fails if the grant does not allow sending this path.
     pub(crate) fn check_read(&self, path: &Path) -> Result<(), String> {
         self.grant.as_ref().map_or(Ok(()), |grant| grant.check_read(path))
     }
 
-    /// Says why a path must not be changed.
+    /// Fails if the grant does not allow changing this path.
     pub(crate) fn check_write(&self, path: &Path) -> Result<(), String> {
         self.grant.as_ref().map_or(Ok(()), |grant| grant.check_write(path))
     }
 
-    /// The values of `--env`, each with its value.
+    /// The variables of `--env`, as `NAME=value`.
     pub fn variables(&self) -> Vec<String> {
         self.spec.env.iter().map(|(name, value)| format!("{name}={value}")).collect()
     }
 
-    /// Stores the directories and the data that all commands get. Any question about a directory comes first.
-    pub async fn store_common_inputs(&self, place: &LocalNode) -> Result<InputCache, CliError> {
+    /// Stores the directories and the data that all commands get. Asks any question about a directory before the first
+    /// upload.
+    pub async fn store_common_inputs(&self, node: &LocalNode) -> Result<InputCache, CliError> {
         let inputs = InputCache::new(self.options, self.file_flags.inputs_in_folder.clone());
         let flags = &self.file_flags;
         // `attach` needs the folder only if a command has to run again.
         let trees =
             flags.common_trees.iter().filter(|tree| self.sent_settings.is_none() || !tree.selection.is_folder());
-        inputs.prepare(place, &trees.chain(&flags.common_data).collect::<Vec<_>>()).await?;
+        inputs.prepare(node, &trees.chain(&flags.common_data).collect::<Vec<_>>()).await?;
+
         if flags.hides_inputs {
-            place.user.notice(
+            node.user.notice(
                 "rc-node: the inputs are large or many, so each command gets only its own inputs, and those of --in",
             );
         }
         Ok(inputs)
     }
 
-    /// Checks the request for some file.
+    /// Checks the request that a sample file would get.
     pub fn check(&self) -> Result<(), CliError> {
         // The directories of `--in '{}…'` depend on the file.
         let Ok(layout) = JobLayout::new(&self.here, &["rc-file".into()], 1, &self.template, &self.file_flags) else {
             return Ok(());
         };
-        let file = |path| {
-            let name = BytePath(layout.there(path));
-            let details = FileDetails::default();
-            SentFile { name, blob: NO_HASH.to_owned(), executable: false, details, tree_bytes: None }
-        };
-        let sent: Vec<_> =
-            layout.named.iter().filter(|named| named.source.is_some()).map(|named| file(&named.path)).collect();
+
+        let sources = layout.named.iter().filter(|named| named.source.is_some());
+        let sent = sources.map(|named| placeholder_file(BytePath(layout.there(&named.path)))).collect();
         self.request(&layout, "file", &JobFiles { sent, data: layout.downloads(), ..JobFiles::default() }).map(drop)
     }
 
@@ -383,7 +388,7 @@ impl FileCommand {
     }
 
     /// Whether the command or its flags use the number of a group, or the position of a file in it.
-    pub(crate) fn counts_places(&self) -> bool {
+    pub(crate) fn uses_positions(&self) -> bool {
         let flags = &self.file_flags;
         let size = self.template.positions();
         let texts = [&flags.own_ins, &flags.own_data, &flags.urls, &flags.outs, &flags.own_env].into_iter().flatten();
@@ -408,76 +413,111 @@ impl FileCommand {
         }
     }
 
-    /// The request for one command.
-    pub(crate) fn request(&self, layout: &JobLayout, name: &str, files: &JobFiles) -> Result<TaskRequest, CliError> {
-        let sent = &files.sent[..];
-        let bytes = files.bytes;
-        let renamed = sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none());
-        let renamed = renamed.map(|(at, file)| (stand_in(at), &file.name));
-        let script = || layout.script(renamed.clone(), &files.hidden);
+    /// A payload that has only the command, as a program with arguments or as a script, and its working directory.
+    fn bare_payload<'p>(&self, layout: &JobLayout, files: &JobFiles) -> (CommandPayload<'p>, String) {
         // The script prepares the directory for older devices, and removes hidden files.
-        let argv = if files.is_for_new_devices && files.hidden.is_empty() { layout.argv.clone() } else { None };
-        let (mut payload, cwd) = match argv.zip(String::from_utf8(layout.there(&self.here)).ok()) {
-            Some((argv, cwd)) => (CommandPayload::of_argv(argv), cwd),
-            None if self.template.needs_bash() => {
-                (CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script()]), ROOT.to_owned())
-            }
-            None => (CommandPayload::of_line(script()), ROOT.to_owned()),
+        let needs_script = !files.is_for_new_devices || !files.hidden.is_empty();
+        if !needs_script
+            && let Some(argv) = &layout.argv
+            && let Ok(cwd) = String::from_utf8(layout.there(&self.here))
+        {
+            return (CommandPayload::of_argv(argv.clone()), cwd);
+        }
+
+        let unlisted = files.sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none());
+        let renamed = unlisted.map(|(index, file)| (stand_in(index), &file.name));
+        let script = layout.script(renamed, &files.hidden);
+        let payload = if self.template.needs_bash() {
+            CommandPayload::of_argv(vec!["bash".to_owned(), "-c".to_owned(), script])
+        } else {
+            CommandPayload::of_line(script)
         };
+        (payload, ROOT.to_owned())
+    }
+
+    /// The payload for one command, without the inlined files.
+    fn payload(&self, layout: &JobLayout, files: &JobFiles) -> CommandPayload<'_> {
+        let (mut payload, cwd) = self.bare_payload(layout, files);
         self.spec.fill(&self.stager, &mut payload, false);
         if let Some(software) = &files.software {
             payload.with.set(software.clone());
         }
-        files.block.iter().for_each(|block| payload.stdin_blob.set(block.clone()));
+        if let Some(block) = &files.block {
+            payload.stdin_blob.set(block.clone());
+        }
         if !layout.env.is_empty() {
             payload.set_env(self.spec.env.clone().into_iter().chain(layout.env.clone()).collect());
         }
+
         payload.data = Some(files.data.clone()).filter(|data| !data.is_empty()).into();
         self.place_directories(&mut payload, &String::from_utf8_lossy(&layout.there(&self.here)));
         payload.cwd.set(cwd);
         payload.here = files.folder.clone().into();
         payload.out.set(layout.patterns(files.are_packed));
-        list_files(&mut payload, sent, layout.directories(), false);
+        list_files(&mut payload, &files.sent, layout.directories(), false);
+
         if (files.hints != FolderHints::default() || !files.data_origins.is_empty()) && !self.watches {
             let mut details = payload.details();
             details.data_origins.clone_from(&files.data_origins);
             details.folder.clone_from(&files.hints);
             payload.set_details(&details);
         }
-        let is_attended = !self.watches && !files.is_detached;
-        let mut task = self.tasks.new_task(&payload, is_attended);
-        task.name = task_name(name);
-        // They are there twice, as blobs and in the work directory, and the results need room, too.
-        task.requirements.min_storage_gb = (bytes >= LARGE_BYTES).then(|| 3.0 * bytes as f64 / GB_BYTES);
-        // An attached `map` has the files, and fetches the results at once.
-        task.keep_files = is_attended.then_some(false);
-        // The tasks of `watch` have keys, and must stay the same in every version.
-        task.labels.extend((!self.watches).then(|| (MAP_LABEL.to_owned(), self.label.clone())));
-        task.labels.extend(self.job.map(|job| (JOB_LABEL.to_owned(), job.to_string())));
-        for (label, number) in [
-            (NUMBER_LABEL, files.following.number),
-            (FOLLOWING_LABEL, files.following.commands),
-            (SMALLER_LABEL, files.following.smaller_by),
-        ] {
-            task.labels.extend((number > 0).then(|| (label.to_owned(), number.to_string())));
+        payload
+    }
+
+    /// Adds the labels that describe the job, and the command's position in it.
+    fn add_labels(&self, task: &mut TaskRequest, following: FollowingWork) {
+        // The tasks of `watch` have idempotency keys, and must stay the same in every version.
+        if !self.watches {
+            task.labels.insert(MAP_LABEL.to_owned(), self.label.clone());
         }
+        if let Some(job) = self.job {
+            task.labels.insert(JOB_LABEL.to_owned(), job.to_string());
+        }
+
+        for (label, number) in [
+            (NUMBER_LABEL, following.number),
+            (FOLLOWING_LABEL, following.commands),
+            (SMALLER_LABEL, following.smaller_by),
+        ] {
+            if number > 0 {
+                task.labels.insert(label.to_owned(), number.to_string());
+            }
+        }
+
         if !self.watches && !self.file_flags.urls.is_empty() {
             task.labels.insert(BEGAN_LABEL.to_owned(), self.began_ms.to_string());
         }
+    }
+
+    /// The request for one command.
+    pub(crate) fn request(&self, layout: &JobLayout, name: &str, files: &JobFiles) -> Result<TaskRequest, CliError> {
+        let mut payload = self.payload(layout, files);
+        let is_attended = !self.watches && !files.is_detached;
+        let mut task = self.tasks.new_task(&payload, is_attended);
+        task.name = task_name(name);
+        // The device has the files twice, as blobs and in the work directory, and the results need room, too.
+        task.requirements.min_storage_gb = (files.bytes >= LARGE_BYTES).then(|| 3.0 * files.bytes as f64 / GB_BYTES);
+        // An attached `map` has the files, and fetches the results at once.
+        task.keep_files = is_attended.then_some(false);
+        self.add_labels(&mut task, files.following);
+
         self.traits.set(Some(self.tasks.apply(&mut task)?));
+        // If the user's options have renamed the task, a label keeps the name of its files.
         let displaced = task_name(name).filter(|name| is_attended && task.name.as_ref() != Some(name));
         task.labels.extend(displaced.map(|name| (FILES_LABEL.to_owned(), name)));
+
         if self.watches {
-            // After a restart the same request finds its task again; if anything has changed, it is another one.
+            // After a restart, the same request finds its task again. If anything has changed, it gets a new task.
             let mut request = self.tasks.encode(task.clone());
             request.extend(layout.files().flat_map(|file| file.as_os_str().as_encoded_bytes()));
             task.idempotency_key = Some(format!("{WATCH_KEY_PREFIX}{}", String::from(ShortHash::of(&request))));
         }
 
-        // The check would decode and hash these files once more.
+        // The inlined files are added last, because the check in `apply` would decode and hash them once more.
         files.inline.apply(&mut payload, is_attended);
         if payload.inline_out.clone().read() == Some(true) || (files.is_detached && files.is_for_new_devices) {
-            // The files that went along are here, and would take the room of the results.
+            // This device has the files that it sent. Returning them would take the room of the results.
             payload.out_changed.set(true);
             task.payload = TaskRequest::command(&payload).payload;
         }

@@ -1,31 +1,64 @@
 //! Looks at the disk and the journal for the facts that the plan for a file needs.
 
-use super::{GivenFile, ResultCommit};
-use crate::journal::ResultOwner;
+use super::{GivenFile, PlannedResult, ResultCommit};
 use rc_node_client::ShortHash;
-use rc_node_client::deliver::{FetchedFile, FilePlan, FileRecord, LocalContent, OverwriteBasis};
+use rc_node_client::deliver::{FetchedFile, FileRecord, LocalContent, OverwriteBasis};
 use rc_node_client::describe::NO_HASH;
 use rc_node_client::describe::template::FileAccess;
 use rc_node_client::system::hash_of;
 use std::path::Path;
 
-/// A result, and the file whose place it is to take.
+/// The state of the local file that a result would replace.
 #[derive(Clone, Copy)]
-pub(super) struct ResultPlace<'a> {
+pub(super) struct TargetState<'a> {
     pub(super) content: LocalContent,
     pub(super) basis: OverwriteBasis<'a>,
+}
+
+impl<'a> TargetState<'a> {
+    const fn unsent(basis: OverwriteBasis<'a>) -> Self {
+        Self { content: LocalContent::Unsent, basis }
+    }
+
+    const fn unseen(content: LocalContent) -> Self {
+        Self { content, basis: OverwriteBasis::Unseen }
+    }
+}
+
+/// A fetched result, and the state of the local file that it would replace.
+pub(super) struct ComparedResult<'a> {
+    pub(super) target: TargetState<'a>,
+    pub(super) arrival: FetchedFile,
+}
+
+impl ComparedResult<'_> {
+    /// Whether the local file has changed while the command ran.
+    pub(super) const fn is_in_conflict(&self) -> bool {
+        matches!(self.target.content, LocalContent::Stale | LocalContent::Edited)
+    }
+
+    /// Whether a local file exists that the command did not get.
+    pub(super) fn replaces_unseen_file(&self) -> bool {
+        matches!((self.target.content, self.target.basis), (LocalContent::Unsent, OverwriteBasis::Unseen))
+            && self.arrival.path.is_file()
+    }
+
+    /// Whether the result is a shared or empty log, which says no more than the command's output does.
+    pub(super) fn is_log(&self) -> bool {
+        matches!(self.target.basis, OverwriteBasis::Appended) || self.arrival.content.bytes() == Some(0)
+    }
 }
 
 impl<'a> ResultCommit<'a> {
     /// Compares a file that the command has named with its state when the command started.
     pub(super) fn content_of(&self, given: &GivenFile, path: &Path) -> LocalContent {
         let now = self.work.snapshot(path);
-        let writer = self.owner(path).filter(|owner| Some(owner.stamp) == now.0);
+        let writer = self.owner(path).filter(|owner| Some(owner.stamp) == now.stamp);
         match &given.sent {
             _ if now != given.before && writer.is_some() => LocalContent::Stale,
             _ if now != given.before => LocalContent::Edited,
             None => LocalContent::Unsent,
-            // An editor of tags keeps length and date. A link has no hash.
+            // A tag editor keeps the length and the date of a file. A link has no hash.
             Some(sent) if sent.blob != NO_HASH && !hash_of(path).is_ok_and(|hash| hash == sent.blob) => {
                 LocalContent::Edited
             }
@@ -33,72 +66,85 @@ impl<'a> ResultCommit<'a> {
         }
     }
 
-    pub(super) fn place_of(&self, arrival: &FetchedFile) -> ResultPlace<'a> {
+    pub(super) fn compare(&self, arrival: FetchedFile) -> ComparedResult<'a> {
+        ComparedResult { target: self.target_state(&arrival), arrival }
+    }
+
+    fn target_state(&self, arrival: &FetchedFile) -> TargetState<'a> {
         let path = &arrival.path;
         let command = &self.work.command;
-        let unsent = |basis| ResultPlace { content: LocalContent::Unsent, basis };
-        let unseen = |content| ResultPlace { content, basis: OverwriteBasis::Unseen };
         let access = self.access_to(arrival);
         if access == Some(FileAccess::Appends) {
-            return unsent(OverwriteBasis::Appended);
+            return TargetState::unsent(OverwriteBasis::Appended);
         }
 
         let given = self.given_at(path).filter(|given| given.is_in_place());
         let now = self.work.snapshot(path);
-        let owner = now.0.and_then(|_| self.owner(path));
+        let owner = now.stamp.and_then(|_| self.owner(path));
         let is_own = self.layout.own_index(path).is_some();
-        // Such as the archive that each command adds to.
+        // An example of a shared file is an archive that each command adds to.
         let is_shared = given.is_some_and(|given| given.named.is_common && given.named.access == FileAccess::Any);
-        // It was not fetched, because the file here had this content. Only another run can bring it back.
+        // The result was not fetched, because the local file had this content. Only another run can bring it back.
         let is_gone = arrival.content.bytes().is_none() && given.is_some_and(|given| now != given.before);
+
         match owner.filter(|owner| !is_own && !is_shared && self.is_foreign(*owner)) {
             Some(owner) if owner.content == ShortHash::of_blob(&arrival.content.blob) => {
-                return unseen(LocalContent::Unsent);
+                return TargetState::unseen(LocalContent::Unsent);
             }
             Some(_)
                 if !command.watches && is_gone && command.may_rerun_anywhere(rc_scheduler::RerunCause::Conflict) =>
             {
-                return unseen(LocalContent::Stale);
+                return TargetState::unseen(LocalContent::Stale);
             }
-            Some(owner) if self.work.journal.borrow().is_orphan(owner) => return unseen(LocalContent::Unsent),
-            Some(_) if !command.watches => return unseen(LocalContent::OtherResult),
-            Some(owner) if owner.number > self.number => return unseen(LocalContent::NewerResult),
+            Some(owner) if self.work.journal.borrow().is_orphan(owner) => {
+                return TargetState::unseen(LocalContent::Unsent);
+            }
+            Some(_) if !command.watches => return TargetState::unseen(LocalContent::OtherResult),
+            Some(owner) if owner.number > self.number => return TargetState::unseen(LocalContent::NewerResult),
             _ => {}
         }
 
         let truncates = access == Some(FileAccess::Truncates);
-        let Some(given) = given.filter(|_| now.0.is_some() || is_own) else {
+        let Some(given) = given.filter(|_| now.stamp.is_some() || is_own) else {
             // With `--to`, `>` replaces an earlier result, as in a loop. With `--delete`, that result is all that is left of
             // another file with this name.
-            let is_earlier = owner.is_some_and(|owner| Some(owner.stamp) == now.0) && !command.deletes;
-            return unsent(if truncates && is_earlier { OverwriteBasis::Truncated } else { OverwriteBasis::Unseen });
+            let is_earlier = owner.is_some_and(|owner| Some(owner.stamp) == now.stamp) && !command.deletes;
+            return TargetState::unsent(if truncates && is_earlier {
+                OverwriteBasis::Truncated
+            } else {
+                OverwriteBasis::Unseen
+            });
         };
         match (self.content_of(given, path), &given.sent) {
-            (content, Some(sent)) => ResultPlace { content, basis: OverwriteBasis::Seen(sent) },
-            (LocalContent::Unsent | LocalContent::Stale, None) if truncates => unsent(OverwriteBasis::Truncated),
-            (content, None) => unseen(content),
+            (content, Some(sent)) => TargetState { content, basis: OverwriteBasis::Seen(sent) },
+            (LocalContent::Unsent | LocalContent::Stale, None) if truncates => {
+                TargetState::unsent(OverwriteBasis::Truncated)
+            }
+            (content, None) => TargetState::unseen(content),
         }
     }
 
     /// Has the writer decide about a result, with the disk as it is now.
-    pub(super) fn plan<'p>(&self, place: ResultPlace<'p>, arrival: &mut FetchedFile) -> FilePlan<'p> {
-        let mut record = FileRecord::compared(place.content, place.basis, self.is_earlier_result(&arrival.path));
-        if self.is_edited_after_delivery(place, arrival) {
+    pub(super) fn plan<'p>(&self, ComparedResult { target, mut arrival }: ComparedResult<'p>) -> PlannedResult<'p> {
+        let mut record = FileRecord::compared(target.content, target.basis, self.is_earlier_result(&arrival.path));
+        if self.is_edited_after_delivery(target, &arrival) {
             record = record.into_edited_after_delivery();
-        } else if matches!(place.basis, OverwriteBasis::Seen(_)) && self.layout.appended.contains(&arrival.path) {
+        } else if matches!(target.basis, OverwriteBasis::Seen(_)) && self.layout.appended.contains(&arrival.path) {
             record = record.into_log();
         }
-        self.work.writer.plan(arrival, &record)
+
+        let plan = self.work.writer.plan(&mut arrival, &record);
+        PlannedResult { plan, arrival }
     }
 
     /// Whether an earlier process has written this result, and the file has changed since.
-    fn is_edited_after_delivery(&self, place: ResultPlace<'_>, arrival: &FetchedFile) -> bool {
-        let is_edited = |owner: ResultOwner| {
-            owner.content == ShortHash::of_blob(&arrival.content.blob)
-                && ShortHash::stamp_at(&arrival.path).is_some_and(|now| now != owner.stamp)
-        };
-        self.is_repeated
-            && !matches!(place.basis, OverwriteBasis::Appended)
-            && self.owner(&arrival.path).is_some_and(is_edited)
+    fn is_edited_after_delivery(&self, target: TargetState<'_>, arrival: &FetchedFile) -> bool {
+        if !self.is_repeated || matches!(target.basis, OverwriteBasis::Appended) {
+            return false;
+        }
+
+        let Some(owner) = self.owner(&arrival.path) else { return false };
+        owner.content == ShortHash::of_blob(&arrival.content.blob)
+            && ShortHash::stamp_at(&arrival.path).is_some_and(|now| now != owner.stamp)
     }
 }

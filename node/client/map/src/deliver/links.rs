@@ -19,9 +19,9 @@ impl ResultCommit<'_> {
         let files: HashSet<_> = self.written().collect();
         let command = &self.work.command;
         let top = command.mirror.as_ref().map_or(layout.base(), |mirror| &mirror.to);
-        let written = |name: &Path| {
-            layout.back(name).map(|path| command.target(layout, &path)).filter(|path| files.contains(path))
-        };
+        let written_path =
+            |name: &Path| Some(command.target(layout, &layout.back(name)?)).filter(|path| files.contains(path));
+
         for link in left.links() {
             let name = device_path(&link.path)?;
             let path = layout.back(&name).ok_or_else(|| not_requested(&name))?;
@@ -30,7 +30,7 @@ impl ResultCommit<'_> {
             }
 
             let path = self.target(&path)?;
-            match write_link(&self.work.writer, link, &path, top, written) {
+            match write_link(&self.work.writer, link, &path, top, written_path) {
                 Err(error) => self.lacks(&error.to_string()),
                 Ok(Some(backup)) => {
                     let text = backup_notice(&layout.shown(&path), &layout.shown(&backup), OverwriteBasis::Truncated);
@@ -39,7 +39,9 @@ impl ResultCommit<'_> {
                 Ok(None) => {}
             }
 
-            self.entry.made.extend((!link.hard).then(|| journal_path(&self.work.command.here, &path)));
+            if !link.hard {
+                self.entry.made.push(journal_path(&self.work.command.here, &path));
+            }
         }
         Ok(())
     }

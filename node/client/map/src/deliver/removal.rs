@@ -1,4 +1,4 @@
-//! Removes here what the command has removed on its device.
+//! Removes the local copies of the files that the command has removed on its device.
 
 use super::ResultCommit;
 use crate::error::CliError;
@@ -13,6 +13,15 @@ use rc_node_client::ShortHash;
 use rc_node_client::deliver::{FetchedFile, PathAliases, RemovalOutcome, RemovalRecord, RemovedPaths, removal_notice};
 use rc_node_client::deliver::{LocalContent, OutputFiles, device_path, is_database_part, move_rights};
 use std::path::{Path, PathBuf};
+
+/// The two passes in which paths are removed from the folder of `--here`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RemovalStage {
+    /// Removes the paths that are in the way of results.
+    BeforeResults,
+    /// Removes the other paths.
+    AfterResults,
+}
 
 impl ResultCommit<'_> {
     /// The paths that the command has removed. `None` without `--here`, and with `--to`, which leaves the folder alone.
@@ -31,8 +40,9 @@ impl ResultCommit<'_> {
         Some(RemovedPaths::new(&self.work.command.here, removed.collect(), files, made))
     }
 
-    /// Has the writer remove the paths that are in the way of results, or else the others.
-    pub(super) fn remove_from_folder(&mut self, removed: &RemovedPaths, are_in_the_way: bool) -> Result<(), CliError> {
+    /// Has the writer remove the paths that belong to this stage.
+    pub(super) fn remove_from_folder(&mut self, removed: &RemovedPaths, stage: RemovalStage) -> Result<(), CliError> {
+        let are_in_the_way = stage == RemovalStage::BeforeResults;
         let is_complete = !are_in_the_way && self.has_succeeded && self.problem.is_none();
         if !self.work.command.backs_up && removed.paths(false).next().is_some() {
             durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
@@ -81,7 +91,7 @@ impl ResultCommit<'_> {
             self.announce_removal(&removed)?;
         }
 
-        // The command has seen a directory in place of a link. Here `rm -r` would have left its files alone.
+        // The command has seen a directory in place of a link. A local `rm -r` would have left the files behind it alone.
         let links: Vec<_> = removed.iter().filter(|path| path.is_symlink() && path.is_dir()).cloned().collect();
         let results = PathAliases::new(self.written());
         for path in removed {
@@ -92,6 +102,7 @@ impl ResultCommit<'_> {
 
             let shown = self.layout.shown(&path);
             let given = self.given_at(&path).filter(|given| given.is_in_place());
+            // The arms that `continue` need no notice. The others give the reason why the path stays.
             let why = match given.and_then(|given| Some((given, given.sent.as_ref()?))) {
                 _ if !self.work.command.deletes => {
                     self.entry.settings.extend([delete_setting(false)]);
@@ -129,13 +140,13 @@ impl ResultCommit<'_> {
         Ok(())
     }
 
-    /// Notes the command as done before its own files go, so that a later run does not miss them. If a file stays, its
-    /// stamp does not fit.
+    /// Notes the command as done before its own files are removed, so that a later run does not fail on the missing
+    /// files. If a file stays after all, its stamp does not match the entry.
     fn announce_removal(&self, removed: &[PathBuf]) -> Result<(), CliError> {
         let mut members = self.members.clone();
-        for at in removed.iter().filter(|path| path.is_file()).filter_map(|path| self.layout.own_index(path)) {
-            members[at].stamp = None;
-            members[at].is_changed = true;
+        for index in removed.iter().filter(|path| path.is_file()).filter_map(|path| self.layout.own_index(path)) {
+            members[index].stamp = None;
+            members[index].is_changed = true;
         }
         if members != self.members {
             self.work.journal.borrow_mut().add(self.final_entry().with_members(&members), self.number)?;
@@ -143,12 +154,13 @@ impl ResultCommit<'_> {
         Ok(())
     }
 
-    /// Removes a file that went along as this blob.
+    /// Removes a file that was sent as this blob. If the command has moved the file, the new file gets its access rights.
     fn remove_file(&mut self, path: &Path, blob: &str) -> Result<(), CliError> {
         if let Some(moved) = self.entry.wrote.iter().find(|file| file.content == ShortHash::of_blob(blob)) {
-            // Another disk may have no such lists.
+            // Another disk may not support access control lists.
             drop(move_rights(path, &self.local(&moved.path)));
         }
+
         let removed = self.work.writer.journal().remove(path);
         removed.map_err(|error| CliError::file("remove", self.layout.shown(path).display(), &error))?;
         self.note_removed(path);
@@ -156,9 +168,9 @@ impl ResultCommit<'_> {
     }
 
     fn note_removed(&mut self, path: &Path) {
-        if let Some(at) = self.layout.own_index(path) {
-            self.members[at].stamp = None;
-            self.members[at].is_changed = true;
+        if let Some(index) = self.layout.own_index(path) {
+            self.members[index].stamp = None;
+            self.members[index].is_changed = true;
         }
         self.entry.removed.push(journal_path(&self.work.command.here, path));
     }

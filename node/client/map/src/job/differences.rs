@@ -7,37 +7,37 @@ use std::ffi::OsString;
 use std::path::Path;
 
 impl MapJob<'_> {
-    /// Notes what looks different to the command than it does here.
+    /// Adds a notice for each file that looks different on the device than it does locally.
     pub(super) fn note_differences(&mut self, typed: &[OsString]) {
         let layout = &self.layout;
-        let mut all = Vec::new();
+        let mut texts = Vec::new();
         for (typed, word) in typed.iter().map(Path::new).zip(&layout.words) {
             if *word != path_bytes(typed) {
-                all.push(
+                texts.push(
                     "the command gets each file by its path from the current directory, not as it was typed".to_owned(),
                 );
             }
 
             if word.starts_with(b"-") {
-                all.push("the command gets ./ before a name that begins with -".to_owned());
+                texts.push("the command gets ./ before a name that begins with -".to_owned());
             }
 
             let stays_link = self.work.command.file_flags.inputs_in_folder.contains(typed);
-            if typed
-                .metadata()
-                .is_ok_and(|about| about.is_file() && (typed.is_symlink() && !stays_link || has_other_names(&about)))
+            if let Ok(metadata) = typed.metadata()
+                && metadata.is_file()
+                && ((typed.is_symlink() && !stays_link) || has_other_names(&metadata))
             {
-                all.push(format!("{} is a link; the command sees a plain file", typed.display()));
+                texts.push(format!("{} is a link; the command sees a plain file", typed.display()));
             }
         }
 
         if !self.work.command.tasks.uses_granted_paths() {
-            let paths = layout.misleading.iter().map(|path| path.display());
-            all.extend(paths.map(|path| {
-                format!("{path} leads to another place on the device than here; use a plain relative path")
-            }));
+            for path in &layout.misleading {
+                let path = path.display();
+                texts.push(format!("{path} leads to another place on the device than here; use a plain relative path"));
+            }
         }
 
-        self.notices.extend(all.into_iter().map(|text| (NoticeKind::Differs, text)));
+        self.notices.extend(texts.into_iter().map(|text| (NoticeKind::Differs, text)));
     }
 }

@@ -1,13 +1,15 @@
-//! Passes a command from one process to a later one: notes what went with it, and takes it up again from those notes.
+//! Passes a command from one process to a later one: records what was sent with it, and resumes it from that record.
 
 use super::{JobOutcome, MapJob, RunEnd};
 use crate::client::ApiClient;
 use crate::deliver::GivenFile;
 use crate::error::{CliError, ExitKind};
+use crate::inputs::RestoredInput;
 use crate::journal::journal_path;
 use crate::sent::SentCommand;
 use crate::system::file_name;
-use crate::trees::JobInputs;
+use crate::trees::{JobInputs, PlacedTree};
+use crate::uploads::FileSnapshot;
 use crate::work::MapContext;
 use rc_node_client::ShortHash;
 use rc_node_model::request::TaskRequest;
@@ -18,7 +20,7 @@ impl MapJob<'_> {
     /// The command as it was sent.
     pub(super) fn as_sent(&self, task: Option<&str>) -> Box<SentCommand> {
         let here = &self.work.command.here;
-        let trees = self.inputs.trees.iter().map(|(place, stored)| stored.as_sent(here, Some(place)));
+        let trees = self.inputs.trees.iter().map(|tree| tree.stored.as_sent(here, Some(&tree.place)));
         Box::new(SentCommand {
             number: self.number,
             names: self.names.to_vec(),
@@ -27,7 +29,7 @@ impl MapJob<'_> {
             place: None,
             is_cancelled: false,
             layout: self.layout.stored(),
-            given: self.given.iter().map(|given| (given.before.0, given.sent.clone(), given.is_packed)).collect(),
+            given: self.given.iter().map(|given| (given.before.stamp, given.sent.clone(), given.is_packed)).collect(),
             inputs: trees.chain(self.inputs.data.iter().map(|stored| stored.as_sent(here, None))).collect(),
             hidden: self.inputs.hidden.iter().map(|path| journal_path(here, path)).collect(),
         })
@@ -35,15 +37,16 @@ impl MapJob<'_> {
 
     /// Leaves the command to the cluster: with its task, or as a request for the batch.
     pub(super) fn detached(&mut self, task: Option<&str>, request: Option<TaskRequest>) -> RunEnd {
-        // Its blobs have to stay.
+        // The cluster still needs the command's blobs, so they must not be released.
         self.held.clear();
+
         let sent = Some(self.as_sent(task));
         let task = task.unwrap_or_default().to_owned();
-        RunEnd::Finished(Box::new(JobOutcome { task, sent, request, is_detached: true, ..JobOutcome::default() }))
+        RunEnd::finished(JobOutcome { task, sent, request, is_detached: true, ..JobOutcome::default() })
     }
 
-    /// Decides about a task under way when the job is detached: it stays if another device runs it. `None` if it has
-    /// ended, or has to end first.
+    /// Decides what happens to an unfinished task when the job is detached: it keeps running if another device runs it.
+    /// Returns `None` if the task has ended, or has to end first.
     pub(super) async fn hand_over(&mut self, id: &str) -> Result<Option<RunEnd>, CliError> {
         let task = self.client.call(TASK.of(id).query(&NOT_LIVE)).await?;
         let peers = self.client.call(PEERS.call()).await?;
@@ -54,13 +57,13 @@ impl MapJob<'_> {
             Some(Status::Running) if is_elsewhere && self.work.hand_over.admits_running() => {
                 Some(self.detached(Some(id), None))
             }
-            // It may start at any moment.
+            // The task may start at any moment, and must not run twice.
             Some(status)
                 if status != Status::Pending && !self.work.command.may_rerun_anywhere(RerunCause::Detached) =>
             {
                 None
             }
-            // It may end meanwhile.
+            // The task may end before the cancellation arrives.
             _ => self.client.call(CANCEL.of(id)).await.ok().map(|_| RunEnd::AgainDetached),
         })
     }
@@ -77,8 +80,10 @@ impl MapJob<'_> {
         self.inputs.hidden = sent.hidden.into_iter().map(|path| here.join(file_name(path.0))).collect();
         for input in sent.inputs {
             match work.inputs.restore(&work.place, here, input).await {
-                Ok((Some(place), stored)) => self.inputs.trees.push((place, stored)),
-                Ok((None, stored)) => self.inputs.data.push(stored),
+                Ok(RestoredInput { place: Some(place), stored }) => {
+                    self.inputs.trees.push(PlacedTree { place, stored })
+                }
+                Ok(RestoredInput { place: None, stored }) => self.inputs.data.push(stored),
                 Err(error) if error.exit == ExitKind::NotFound => {
                     return Ok(without_files(work, self.client, &task, &error).await);
                 }
@@ -86,10 +91,11 @@ impl MapJob<'_> {
             }
         }
 
-        // For this process, all results of the earlier one have the number 0.
-        let writer = |path: &std::path::PathBuf| work.journal.borrow().owner(ShortHash::of_path(path)).map(|_| 0);
         for (named, (stamp, sent, is_packed)) in self.layout.named.iter().zip(sent.given) {
-            let before = (stamp, stamp.and_then(|_| writer(named.source.as_ref().unwrap_or(&named.path))));
+            let is_result =
+                stamp.is_some() && work.journal.borrow().owner(ShortHash::of_path(named.local_path())).is_some();
+            // For this process, all results of the earlier process have the command number 0.
+            let before = FileSnapshot { stamp, writer: is_result.then_some(0) };
             self.given.push(GivenFile { named: named.clone(), before, sent, is_packed });
         }
 
@@ -107,7 +113,7 @@ pub(super) async fn without_files(work: &MapContext, client: &mut ApiClient, tas
         && client.call(RESULT.of(task)).await.is_ok_and(|view| view.are_files_removed())
     {
         let why = "its results were deleted with `rc-node rm`, and another run would repeat its effects";
-        return RunEnd::Finished(Box::new(JobOutcome::failed(why.to_owned())));
+        return RunEnd::failed(why.to_owned());
     }
     RunEnd::Again(RerunCause::LostDevice, error.in_one_line())
 }

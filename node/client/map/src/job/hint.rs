@@ -1,4 +1,4 @@
-//! Tells the shared remarks which files went with a command.
+//! Finds a hint for a failed command, by telling [`failure_hint`] which files were sent with it.
 
 use super::MapJob;
 use rc_node_client::deliver::{GivenFlags, SentInputs, failure_hint};

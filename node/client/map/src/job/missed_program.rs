@@ -1,5 +1,5 @@
-//! Gives the commands of a job a program of the user's shell that one of them has failed to start, as `make` and Python do
-//! with programs that no line names.
+//! Adds a program of the user's shell to the software of a job, after one of its commands has failed to start that program.
+//! `make` and Python, for example, start programs that the command line does not name.
 
 use super::MapJob;
 use crate::work::FailedCommand;
@@ -12,7 +12,7 @@ impl MapJob<'_> {
     /// Whether the command has failed, and runs again because the job has more software now.
     pub(super) async fn gets_missed_program(&self, view: &ResultView, output: &CommandOutput) -> bool {
         let command = &self.work.command;
-        // An agent has no shell of the user.
+        // An agent has no access to the user's shell.
         if view.status() != Some(Status::Failed)
             || command.grant.is_some()
             || !command.traits.get().is_some_and(|traits| may_start_again_with_program(&traits))

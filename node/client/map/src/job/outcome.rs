@@ -12,9 +12,9 @@ use rc_node_outcome::task_end::TaskRun;
 pub struct JobFailure {
     /// The reason, in one line.
     pub why: String,
-    /// The last lines that the command wrote about it.
+    /// The last lines that the command wrote to standard error, and a hint.
     pub lines: String,
-    /// A retry of its task may mend it.
+    /// The task itself has failed, so a retry of the task may fix the failure.
     pub has_failed_task: bool,
 }
 
@@ -39,25 +39,25 @@ pub struct JobOutcome {
     pub output: Option<CommandOutput>,
     /// `None` if the file is done.
     pub failure: Option<JobFailure>,
-    /// The differences from a local loop.
+    /// Notices about the differences from a loop in the local shell.
     pub notices: Vec<PendingNotice>,
     /// The entry for the journal once the output is printed.
     pub when_printed: Option<JournalEntry>,
-    /// Its results wait with its task, because their directory is away.
+    /// The results stay with the task, because their directory is missing.
     pub is_postponed: bool,
     /// Where and when it ran.
     pub run: Option<TaskRun>,
     /// The name of the device that ran it.
     pub device: Option<String>,
-    /// Its runs that do not count.
+    /// The runs that were discarded and repeated.
     pub repeated: Vec<rc_node_model::reasons::Repetition>,
-    /// It was left to the cluster: with its task, or else with a `request` for the batch.
+    /// The command was left to the cluster: with its task, or else with a `request` for the batch.
     pub is_detached: bool,
     /// See `is_detached`.
     pub request: Option<TaskRequest>,
     /// The command, if a later `attach` may have to write its results.
     pub sent: Option<Box<SentCommand>>,
-    /// It was detached, and then cancelled.
+    /// The command was detached, and then cancelled.
     pub is_cancelled: bool,
 }
 

@@ -1,17 +1,16 @@
 //! Stores the files, directories and data of one command, or puts them into its task.
-//!
-//! In each result here, the inner error concerns only this command.
 
-use super::{MapJob, reason, regular_file};
+use super::{MapJob, UnreadableFile, io_reason, regular_file};
 use crate::client::{ApiClient, ClientError, TransferError};
 use crate::deliver::GivenFile;
 use crate::error::{CliError, ExitKind};
+use crate::inline_window::InlineShare;
 use crate::layout::{NamedFile, OutsidePath};
 use crate::notices::NoticeKind;
 use crate::stored::{HASHES_DIR, NodeBlobs};
 use crate::subject::CommandSubject;
 use crate::system::{open_current, path_bytes};
-use crate::trees::JobInputs;
+use crate::trees::{JobInputs, PlacedTree};
 use crate::work::{JobFiles, MapContext};
 use rc_node_base::file_details::SINGLE_FILES_MAX;
 use rc_node_client::ShortHash;
@@ -28,15 +27,33 @@ use std::io::Seek;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The files of a larger group go along as one directory, because each blob costs syncs and a round trip.
+/// The files of a larger group are packed into one directory, because each blob costs syncs and a round trip.
 const UNPACKED_GROUP_MAX: usize = 8;
-/// Most links and files for all commands that still go one by one then. The rest of `in` is for files that have to.
+/// Limit on the links and common files that are still sent singly when the other files are packed. The rest of `in` is
+/// reserved for files that cannot be packed.
 const PREFERRED_SINGLES_MAX: usize = 32;
-/// Longest file for all commands that goes inside each task. A longer one is a blob, which a device fetches once.
+/// Longest common file that is inlined into each task. A longer file is a blob, which a device fetches once.
 const COMMON_INLINE_BYTES_MAX: u64 = 4 << 10;
-/// Time for the files of a command that has ended to leave the store, and how often a file waits so long without a cause.
+/// The time that the files of an ended command need to leave the store.
 const ROOM_PAUSE: Duration = Duration::from_millis(500);
+/// How often an upload waits for room although no command is running that could free any.
 const ROOM_TRIES_MAX: u32 = 3;
+
+/// The reason why the inputs of a command were not sent.
+pub(super) enum SendError {
+    /// Only this command fails. The string becomes [`JobFailure::why`](super::JobFailure::why).
+    CommandFails(String),
+    /// The whole job ends.
+    JobFails(CliError),
+}
+
+/// Waits for the node if it is restarting. Any other error fails the command.
+async fn wait_for_node(client: &mut ApiClient, error: CliError) -> Result<(), SendError> {
+    if error.exit != ExitKind::NoDaemon {
+        return Err(SendError::CommandFails(error.in_one_line()));
+    }
+    outlast_restart(client, error).await.map_err(SendError::JobFails)
+}
 
 fn lacks_room(error: &ClientError) -> bool {
     matches!(error, ClientError::Problem(problem) if *problem.code == *ErrorCode::BlobsFull.word())
@@ -49,24 +66,21 @@ impl MapContext {
         client: &mut ApiClient,
         error: ClientError,
         idle_tries: &mut u32,
-    ) -> Result<Result<(), String>, CliError> {
-        if lacks_room(&error) && self.may_get_room(idle_tries).await {
-            return Ok(Ok(()));
+    ) -> Result<(), SendError> {
+        if lacks_room(&error) && self.wait_for_room(idle_tries).await {
+            return Ok(());
         }
-        match CliError::from(error) {
-            error if error.exit == ExitKind::NoDaemon => outlast_restart(client, error).await.map(Ok),
-            // The node has no room for this one.
-            error => Ok(Err(error.in_one_line())),
-        }
+        wait_for_node(client, error.into()).await
     }
 
-    /// Waits until one of the commands under way has made room in the store. `false` if there are none.
-    async fn may_get_room(&self, idle_tries: &mut u32) -> bool {
+    /// Waits until one of the running commands has made room in the store. Returns `false` if waiting is futile.
+    async fn wait_for_room(&self, idle_tries: &mut u32) -> bool {
         let under_way = Vec::from_iter(self.tasks.borrow().keys().copied());
         *idle_tries = if under_way.is_empty() { *idle_tries + 1 } else { 0 };
         if *idle_tries > ROOM_TRIES_MAX || self.hand_over.has_begun() {
             return false;
         }
+
         while !under_way.is_empty() && under_way.iter().all(|number| self.tasks.borrow().contains_key(number)) {
             tokio::time::sleep(ROOM_PAUSE).await;
         }
@@ -75,19 +89,12 @@ impl MapContext {
     }
 }
 
-fn source_of(named: &NamedFile) -> &PathBuf {
-    named.source.as_ref().unwrap_or(&named.path)
-}
-
 impl MapJob<'_> {
-    /// Prepares all that goes with the command.
-    pub(super) async fn give_all(&mut self, is_detached: bool) -> Result<Result<JobFiles, String>, CliError> {
-        let mut files = match self.give_inputs().await? {
-            Ok(files) => files,
-            Err(why) => return Ok(Err(why)),
-        };
+    /// Stores or inlines all inputs of the command.
+    pub(super) async fn give_all(&mut self, is_detached: bool) -> Result<JobFiles, SendError> {
+        let mut files = self.give_inputs().await?;
         if self.layout.has_folder() {
-            files.folder = self.inputs.trees.first().map(|(_, folder)| folder.origin.clone());
+            files.folder = self.inputs.trees.first().map(|folder| folder.stored.origin.clone());
             files.hints = self.inputs.folder_hints();
             self.layout.forget_logs(|path| self.inputs.has_file(path));
         }
@@ -95,121 +102,134 @@ impl MapJob<'_> {
         files.inline = InlineInputs::new(self.admit_inline(is_detached));
         files.is_for_new_devices = self.work.inline.borrow().room.bytes > 0;
         files.inline.reserve(self.work.command.spec.text_bytes());
-        if let Err(why) = self.give_block(&mut files).await? {
-            return Ok(Err(why));
-        }
+        self.give_block(&mut files).await?;
 
-        let named = self.layout.named.clone();
-        let room = SINGLE_FILES_MAX.saturating_sub(files.sent.len());
-        let goes = |named: &&NamedFile| named.access == FileAccess::Any && source_of(named).is_file();
-        files.are_packed = (self.layout.files().len() > UNPACKED_GROUP_MAX && files.is_for_new_devices)
-            || (named.len() > room && named.iter().filter(goes).count() > room);
-        for named in named {
-            if let Err(why) = self.give(named, &mut files).await? {
-                return Ok(Err(why));
-            }
+        files.are_packed = self.needs_packing(&files);
+        for named in self.layout.named.clone() {
+            self.give(named, &mut files).await?;
         }
-
-        if let Err(why) = self.give_packed(&mut files).await? {
-            return Ok(Err(why));
-        }
+        self.give_packed(&mut files).await?;
         if files.sent.len() > SINGLE_FILES_MAX {
-            return Ok(Err(format!(
+            return Err(SendError::CommandFails(format!(
                 "a command takes at most {SINGLE_FILES_MAX} directories, and links or changed files in them; choose a smaller -N"
             )));
         }
 
-        // A file after `>>` has to be empty, and a link to a directory that stays here must not be in the way.
-        let is_unsent = |given: &&GivenFile| {
-            let is_gone = |path| self.inputs.tree_of(path).is_some() && Path::symlink_metadata(path).is_err();
-            given.named.access != FileAccess::Any || is_gone(&given.named.path)
-        };
-        let unsent = self.given.iter().filter(is_unsent).map(|given| given.named.path.as_path());
-        let hidden = self.layout.dirs.iter().flat_map(|dir| dir.ancestors()).chain(unsent);
-        files.hidden = hidden.filter(|path| self.inputs.has_file(path)).map(Path::to_owned).collect();
+        files.hidden = self.paths_to_hide();
         self.inputs.hidden.clone_from(&files.hidden);
         files.following = self.work.following.borrow().get(&self.number).copied().unwrap_or_default();
         self.software.clone_from(&*self.work.software.lock().await);
         files.software.clone_from(&self.software);
-        Ok(Ok(files))
+        Ok(files)
+    }
+
+    /// Whether the command names too many files to send them singly.
+    fn needs_packing(&self, files: &JobFiles) -> bool {
+        if self.layout.files().len() > UNPACKED_GROUP_MAX && files.is_for_new_devices {
+            return true;
+        }
+
+        let named = &self.layout.named;
+        let room = SINGLE_FILES_MAX.saturating_sub(files.sent.len());
+        let to_send = named.iter().filter(|named| named.access == FileAccess::Any && named.local_path().is_file());
+        named.len() > room && to_send.count() > room
+    }
+
+    /// The files inside sent directories that the command must not see. A file after `>>` has to be empty, and a link to
+    /// a directory that is not sent must not be in the way.
+    fn paths_to_hide(&self) -> Vec<PathBuf> {
+        let is_gone = |path: &Path| self.inputs.tree_of(path).is_some() && path.symlink_metadata().is_err();
+        let named = self.given.iter().map(|given| &given.named);
+        let unsent = named.filter(|named| named.access != FileAccess::Any || is_gone(&named.path));
+
+        let dirs = self.layout.dirs.iter().flat_map(|dir| dir.ancestors());
+        let candidates = dirs.chain(unsent.map(|named| named.path.as_path()));
+        candidates.filter(|path| self.inputs.has_file(path)).map(Path::to_owned).collect()
     }
 
     /// The room for files inside the task.
     fn admit_inline(&mut self, is_detached: bool) -> InlineRoom {
-        // Each device that stores a task gets these, and the files of an agent go only where they are needed.
+        // Every replica of a task gets its inlined files, and the files of an agent may go only where they are needed.
         if self.work.command.grant.is_some() {
             return InlineRoom::default();
         }
+
         let mut window = self.work.inline.borrow_mut();
         let lengths = self.layout.files().filter_map(|file| Some(file.metadata().ok()?.len()));
-        let small = lengths.chain([self.subject.bytes()]).filter(|bytes| *bytes <= window.room.bytes).sum();
+        let small_bytes = lengths.chain([self.subject.bytes()]).filter(|bytes| *bytes <= window.room.bytes).sum();
         if is_detached {
-            return self.work.hand_over.admit_inline(window.room, small);
+            return self.work.hand_over.admit_inline(window.room, small_bytes);
         }
 
-        let (room, bytes) = window.admit(small);
+        let InlineShare { room, bytes } = window.admit(small_bytes);
         self.inline_bytes = bytes;
         room
     }
 
-    /// Adds a file that the command names to `files`, if it has to go along; or marks it for the common directory.
-    async fn give(&mut self, named: NamedFile, files: &mut JobFiles) -> Result<Result<(), String>, CliError> {
-        let source = source_of(&named).clone();
+    /// Adds a file that the command names to `files` if it has to be sent, or marks it for the packed directory.
+    async fn give(&mut self, named: NamedFile, files: &mut JobFiles) -> Result<(), SendError> {
+        let source = named.local_path().clone();
         let is_needed = named.source.is_some();
-        // A directory from elsewhere may have a file of this name.
+        // A directory that is sent from another path may have a file of this name.
         let is_foreign = !is_needed && self.inputs.has_file(&named.path) && self.inputs.tree_of(&named.path).is_none();
-        let is_there = is_foreign || self.layout.is_data(&named.path) || self.inputs.has_directory(&named.path);
+        let is_provided = is_foreign || self.layout.is_data(&named.path) || self.inputs.has_directory(&named.path);
         let before = self.work.snapshot(&source);
-        let exists = before.0.is_some() && !self.work.journal.borrow().is_unfinished(&source);
-        let goes = named.access == FileAccess::Any && !is_there && (is_needed || exists);
+        let exists = before.stamp.is_some() && !self.work.journal.borrow().is_unfinished(&source);
+        let must_send = named.access == FileAccess::Any && !is_provided && (is_needed || exists);
+
         let mut given = GivenFile { named, before, sent: None, is_packed: false };
+        if !must_send {
+            self.given.push(given);
+            return Ok(());
+        }
 
-        // Opening a pipe would wait for its writer.
-        let is_granted = || self.work.command.check_read(&source);
-        let open = || {
-            is_granted()
-                .and_then(|()| regular_file(&source))
-                .and_then(|_| open_current(&source).map_err(|error| reason(&error)))
-        };
-
-        let shown = || self.layout.shown(&source).display().to_string();
-        let (file, about) = match goes.then(open) {
-            Some(Ok(opened)) => opened,
-            Some(Err(why)) if self.given.is_empty() && self.layout.words.len() == 1 => return Ok(Err(why)),
-            Some(Err(why)) if is_needed => return Ok(Err(format!("cannot read {}: {why}", shown()))),
-            unsent => {
-                let text = unsent.and_then(Result::err).map(|why| format!("{} does not go along: {why}", shown()));
-                self.notices.extend(text.map(|text| (NoticeKind::Differs, text)));
+        let (file, metadata) = match self.open_input(&source) {
+            Ok(opened) => opened,
+            Err(why) if self.given.is_empty() && self.layout.words.len() == 1 => {
+                return Err(SendError::CommandFails(why.to_string()));
+            }
+            Err(why) if is_needed => return Err(self.cannot_read(&source, &why)),
+            Err(why) => {
+                let text = format!("{} does not go along: {why}", self.layout.shown(&source).display());
+                self.notices.push((NoticeKind::Differs, text));
                 self.given.push(given);
-                return Ok(Ok(()));
+                return Ok(());
             }
         };
 
-        given.before.0 = Some(ShortHash::stamp(&about));
+        given.before.stamp = Some(ShortHash::stamp(&metadata));
         let path = &given.named.path;
-        let sent = SentFile::new(self.layout.there(&given.named.path), &source, &about);
-        // On the device, a directory of `--in` wins over the common one.
+        let sent = SentFile::new(self.layout.there(&given.named.path), &source, &metadata);
+        // On the device, a directory of `--in` wins over the packed directory.
         let is_covered = files.are_packed && path.ancestors().any(|above| self.inputs.has_file(above));
-        let may_be_there = *path == source && (is_covered && !sent.details.linked || self.is_link_in_folder(path));
-        let there = may_be_there.then(|| self.inputs.given_at(self.work, path.clone())).flatten();
+        let may_be_in_tree = *path == source && ((is_covered && !sent.details.linked) || self.is_link_in_folder(path));
+        let in_tree = if may_be_in_tree { self.inputs.given_at(self.work, path.clone()) } else { None };
         let is_preferred = (given.named.is_common || sent.details.linked) && files.sent.len() < PREFERRED_SINGLES_MAX;
 
-        if let Some(there) = there.filter(|there| there.before == given.before) {
-            given.sent = there.sent;
+        if let Some(in_tree) = in_tree.filter(|in_tree| in_tree.before == given.before) {
+            given.sent = in_tree.sent;
         } else if files.are_packed && !is_covered && !is_preferred {
             given.is_packed = true;
         } else {
-            let blob = match self.store(&given, (&file, &about), &mut files.inline).await? {
-                Ok(blob) => blob,
-                Err(why) => return Ok(Err(why)),
-            };
+            let blob = self.store(&given, &file, &metadata, &mut files.inline).await?;
             given.sent = Some(SentFile { blob, ..sent });
             files.sent.extend(given.sent.clone());
-            files.bytes += about.len();
+            files.bytes += metadata.len();
         }
 
         self.given.push(given);
-        Ok(Ok(()))
+        Ok(())
+    }
+
+    /// Opens a regular file that the grant allows. Checks its type first, because opening a pipe would wait for a writer.
+    fn open_input(&self, source: &Path) -> Result<(File, Metadata), UnreadableFile> {
+        self.work.command.check_read(source).map_err(UnreadableFile::NotGranted)?;
+        regular_file(source)?;
+        open_current(source).map_err(UnreadableFile::Io)
+    }
+
+    fn cannot_read(&self, source: &Path, why: &UnreadableFile) -> SendError {
+        SendError::CommandFails(format!("cannot read {}: {why}", self.layout.shown(source).display()))
     }
 
     /// Whether an input is a link that works in the folder of `--here`.
@@ -223,19 +243,18 @@ impl MapJob<'_> {
     async fn store(
         &mut self,
         given: &GivenFile,
-        (mut file, about): (&File, &Metadata),
+        mut file: &File,
+        metadata: &Metadata,
         inline: &mut InlineInputs,
-    ) -> Result<Result<String, String>, CliError> {
+    ) -> Result<String, SendError> {
         let work = self.work;
-        let source = source_of(&given.named);
+        let source = given.named.local_path();
         let is_common = given.named.is_common;
-        let unread =
-            |error| Ok(Err(format!("cannot read {}: {}", self.layout.shown(source).display(), reason(&error))));
-        if !is_common || about.len() <= COMMON_INLINE_BYTES_MAX {
-            match rc_node_client::prepare::read_inline(inline, file, about) {
-                Ok(Some(hash)) => return Ok(Ok(hash)),
+        if !is_common || metadata.len() <= COMMON_INLINE_BYTES_MAX {
+            match rc_node_client::prepare::read_inline(inline, file, metadata) {
+                Ok(Some(hash)) => return Ok(hash),
                 Ok(None) => {}
-                Err(error) => return unread(error),
+                Err(error) => return Err(self.cannot_read(source, &UnreadableFile::Io(error))),
             }
         }
 
@@ -244,31 +263,27 @@ impl MapJob<'_> {
             let stored = match file.rewind() {
                 Err(error) => Err(TransferError::Local(error)),
                 Ok(()) if is_common => {
-                    work.uploads.store_common((&work.place, self.client), (source, given.before), file, about).await
+                    work.uploads.store_common(&work.place, self.client, source, given.before, file, metadata).await
                 }
                 Ok(()) if work.command.watches || work.hand_over.has_begun() => {
-                    work.uploads.store(&work.place, source, file, about).await
+                    work.uploads.store(&work.place, source, file, metadata).await
                 }
-                Ok(()) => work.uploads.store_transient(&work.place, source, file, about).await,
+                Ok(()) => work.uploads.store_transient(&work.place, source, file, metadata).await,
             };
             match stored {
                 Ok(blob) => break blob,
-                Err(TransferError::Local(error)) => return unread(error),
-                Err(TransferError::Node(error)) => {
-                    if let Err(why) = work.wait_to_store(self.client, error, &mut tries).await? {
-                        return Ok(Err(why));
-                    }
-                }
+                Err(TransferError::Local(error)) => return Err(self.cannot_read(source, &UnreadableFile::Io(error))),
+                Err(TransferError::Node(error)) => work.wait_to_store(self.client, error, &mut tries).await?,
             }
         };
 
         self.held.push(blob.clone());
-        Ok(Ok(blob))
+        Ok(blob)
     }
 
     /// Puts the block of `--pipe` into the task, or else stores it as a blob.
-    async fn give_block(&mut self, files: &mut JobFiles) -> Result<Result<(), String>, CliError> {
-        let CommandSubject::Block(block) = self.subject else { return Ok(Ok(())) };
+    async fn give_block(&mut self, files: &mut JobFiles) -> Result<(), SendError> {
+        let CommandSubject::Block(block) = self.subject else { return Ok(()) };
         let work = self.work;
         files.bytes += self.subject.bytes();
         if files.inline.fits(self.subject.bytes()) {
@@ -279,86 +294,79 @@ impl MapJob<'_> {
         while files.block.is_none() {
             match work.uploads.store_block(&work.place, block, !work.hand_over.has_begun()).await {
                 Ok(blob) => self.held.push(files.block.insert(blob).clone()),
-                Err(TransferError::Local(error)) => return Ok(Err(reason(&error))),
-                Err(TransferError::Node(error)) => {
-                    if let Err(why) = work.wait_to_store(self.client, error, &mut tries).await? {
-                        return Ok(Err(why));
-                    }
-                }
+                Err(TransferError::Local(error)) => return Err(SendError::CommandFails(io_reason(&error))),
+                Err(TransferError::Node(error)) => work.wait_to_store(self.client, error, &mut tries).await?,
             }
         }
-        Ok(Ok(()))
+        Ok(())
     }
 
     /// Stores the marked files as one directory, which becomes the work directory.
-    async fn give_packed(&mut self, files: &mut JobFiles) -> Result<Result<(), String>, CliError> {
+    async fn give_packed(&mut self, files: &mut JobFiles) -> Result<(), SendError> {
         let work = self.work;
-        let mut list = FileList::default();
         if !self.given.iter().any(|given| given.is_packed) {
-            return Ok(Ok(()));
+            return Ok(());
         }
 
+        let mut list = FileList::default();
         for GivenFile { named, .. } in self.given.iter().filter(|given| given.is_packed) {
-            list.add(self.layout.there(&named.path), source_of(named).clone(), &named.path);
+            list.add(self.layout.there(&named.path), named.local_path().clone(), &named.path);
         }
 
         let (tree, contents) = loop {
-            match list
-                .store(&NodeBlobs(&work.place), &work.place.data_dir.join(HASHES_DIR))
-                .await
-                .map_err(CliError::from)
-            {
+            match list.store(&NodeBlobs(&work.place), &work.place.data_dir.join(HASHES_DIR)).await {
                 Ok(stored) => break stored,
-                Err(error) if error.exit == ExitKind::NoDaemon => outlast_restart(self.client, error).await?,
-                Err(error) => return Ok(Err(error.in_one_line())),
+                Err(error) => wait_for_node(self.client, error.into()).await?,
             }
         };
 
-        for (given, (blob, about)) in self.given.iter_mut().filter(|given| given.is_packed).zip(contents) {
-            let sent = SentFile::new(self.layout.there(&given.named.path), source_of(&given.named), &about);
-            given.before.0 = Some(ShortHash::stamp(&about));
+        for (given, (blob, metadata)) in self.given.iter_mut().filter(|given| given.is_packed).zip(contents) {
+            let sent = SentFile::new(self.layout.there(&given.named.path), given.named.local_path(), &metadata);
+            given.before.stamp = Some(ShortHash::stamp(&metadata));
             given.sent = Some(SentFile { blob: blob.hash.to_string(), ..sent });
         }
 
         let blobs = [&tree.root].into_iter().chain(&tree.members);
         self.held.extend(blobs.map(|blob| work.uploads.hold(&blob.hash.to_string())));
+
         let blob = tree.root.hash.to_string();
         let tree_bytes = Some(tree.bytes);
         files.sent.push(SentFile { blob, tree_bytes, ..SentFile::directory(b".".to_vec()) });
         files.bytes += tree.bytes;
-        Ok(Ok(()))
+        Ok(())
     }
 
     /// Stores the directories and the data.
-    async fn give_inputs(&mut self) -> Result<Result<JobFiles, String>, CliError> {
+    async fn give_inputs(&mut self) -> Result<JobFiles, SendError> {
         let work = self.work;
         let layout = &self.layout;
         let mut files = JobFiles { data: layout.downloads(), ..JobFiles::default() };
         self.inputs = JobInputs::default();
-        for (at, input) in layout.trees.iter().chain(&layout.data).enumerate() {
+
+        for (index, input) in layout.trees.iter().chain(&layout.data).enumerate() {
             let path = if input.is_in_work_dir() { layout.there(&input.place) } else { path_bytes(&input.place) };
             let Ok(path) = String::from_utf8(path) else {
-                return Ok(Err(format!("the name of {} is not UTF-8 text", layout.shown(&input.place).display())));
+                let why = format!("the name of {} is not UTF-8 text", layout.shown(&input.place).display());
+                return Err(SendError::CommandFails(why));
             };
             if let Err(why) = work.command.check_read(&input.source) {
-                return Ok(Err(format!("cannot read {}: {why}", layout.shown(&input.source).display())));
+                return Err(self.cannot_read(&input.source, &UnreadableFile::NotGranted(why)));
             }
 
             let stored = loop {
                 match work.inputs.get(&work.place, input, work.turns.is_contended(&input.place)).await {
                     Ok(stored) => break stored,
-                    Err(error) if error.exit == ExitKind::NoDaemon => outlast_restart(self.client, error).await?,
-                    Err(error) => return Ok(Err(error.in_one_line())),
+                    Err(error) => wait_for_node(self.client, error).await?,
                 }
             };
 
             let CommandFile { blob, bytes, .. } = stored.entry.clone();
-            if at < layout.trees.len() {
+            if index < layout.trees.len() {
                 files.sent.push(SentFile { blob, tree_bytes: bytes, ..SentFile::directory(path.into_bytes()) });
                 files.bytes += bytes.unwrap_or(0);
-                self.inputs.trees.push((input.place.clone(), stored));
+                self.inputs.trees.push(PlacedTree { place: input.place.clone(), stored });
             } else {
-                // It is never put back: a file or a result with the same content must not release it.
+                // The blob is held for good: a file or a result with the same content must not release it.
                 work.uploads.hold(&blob);
                 if let Some(OutsidePath::Origin(origin)) = &input.outside {
                     files.data_origins.push(data_origin(&path, origin));
@@ -368,14 +376,23 @@ impl MapJob<'_> {
             }
         }
 
-        for dir in layout.incomplete_directories().filter(|dir| !self.inputs.has_directory(dir) && !layout.is_data(dir))
-        {
+        self.note_incomplete_directories();
+        Ok(files)
+    }
+
+    /// Adds a notice for each directory in which the command sees only some of the local files.
+    fn note_incomplete_directories(&mut self) {
+        let layout = &self.layout;
+        for dir in layout.incomplete_directories() {
+            if self.inputs.has_directory(dir) || layout.is_data(dir) {
+                continue;
+            }
+
             let dir = layout.shown(dir);
             let advice = format!("to send all of it, add --in {}", shell_word(&dir.to_string_lossy()));
             let text =
                 format!("in the directory {}, the command sees only files that it names; {advice}", dir.display());
             self.notices.push((NoticeKind::Differs, text));
         }
-        Ok(Ok(files))
     }
 }

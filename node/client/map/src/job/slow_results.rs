@@ -1,5 +1,5 @@
-//! Tells the user about results that take long to fetch. A command that may be repeated brings its results home before
-//! it ends, so these are mostly results that no other device may make again.
+//! Tells the user about results that take long to fetch. A command that may be repeated transfers its results before it
+//! ends, so the slow results are mostly from commands that must not run again on another device.
 
 use crate::work::MapContext;
 use rc_node_base::units::show_duration;

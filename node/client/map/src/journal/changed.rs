@@ -2,6 +2,7 @@
 //! it knows files by their paths, and belongs to one current directory.
 
 use super::entry::json_line;
+use super::undone::UndoneResults;
 use super::{JournalEntry, MapJournal};
 use rc_node_base::file_details::BytePath;
 use rc_node_client::ShortHash;
@@ -24,19 +25,26 @@ struct ChangedFile {
     marks: [ShortHash; 2],
 }
 
+/// The path and the stamp with which the command has left a file.
+#[derive(Debug)]
+struct FormerFile {
+    path: PathBuf,
+    stamp: ShortHash,
+}
+
 /// The files that one command line has changed, in any directory.
 #[derive(Debug, Default)]
 pub struct ChangedFiles {
     list: PathBuf,
-    /// Only a file with one of these is read.
+    /// The [marks](marks_of) of all listed files. Only a file with one of these marks is hashed.
     marks: HashSet<ShortHash>,
-    /// For each content, the paths and stamps of the files that were left with it.
-    places: HashMap<ShortHash, Vec<(PathBuf, ShortHash)>>,
+    /// For each content, the files that were left with it.
+    by_content: HashMap<ShortHash, Vec<FormerFile>>,
 }
 
 /// The stamp, which a renamed file keeps, and a hash of the length, which a copy keeps, too.
-fn marks_of(about: &Metadata) -> [ShortHash; 2] {
-    [ShortHash::stamp(about), ShortHash::of_number(about.len())]
+fn marks_of(metadata: &Metadata) -> [ShortHash; 2] {
+    [ShortHash::stamp(metadata), ShortHash::of_number(metadata.len())]
 }
 
 impl ChangedFiles {
@@ -44,35 +52,53 @@ impl ChangedFiles {
     pub fn open(journal: &MapJournal, line: &[u8], variables: &[String]) -> Result<Self, MapError> {
         let name = String::from(ShortHash::of(&json_line(&(line, variables))));
         let list = journal.path.with_file_name(name).with_extension("changed");
-        let mut all = Self::default();
-        MapJournal::read(&list, |line| serde_json::from_slice(line).into_iter().for_each(|file| all.remember(file)))?;
-        all.list = list;
 
-        // Versions up to 0.3.0 have only the journal.
-        if all.is_empty() {
-            let undone = super::undone::UndoneResults::read(&journal.path)?;
-            MapJournal::read(&journal.path, |line| {
-                let Some(entry) = JournalEntry::of_line(line).filter(|entry| !undone.has(entry, &journal.here)) else {
-                    return;
-                };
-                for file in
-                    entry.wrote.iter().filter(|file| entry.members().any(|own| own.content == Some(file.content)))
-                {
-                    let path = BytePath(path_bytes(&journal.full(&file.path)));
-                    // It stays in memory if it cannot be written.
-                    drop(all.append(ChangedFile { path, content: file.content, before: None, marks: [file.stamp; 2] }));
-                }
-            })?;
+        let mut changed = Self::default();
+        MapJournal::read(&list, |line| {
+            if let Ok(file) = serde_json::from_slice(line) {
+                changed.remember(file);
+            }
+        })?;
+        changed.list = list;
+
+        if changed.is_empty() {
+            changed.import_journal(journal)?;
         }
-        if !all.is_empty() {
-            all.follow_other_commands()?;
+        if !changed.is_empty() {
+            changed.follow_other_commands()?;
         }
-        Ok(all)
+        Ok(changed)
     }
 
-    /// Adds what other commands have made of these files. Otherwise two nightly jobs would give each other work for ever.
+    /// Fills the list from the journal, because versions up to 0.3.0 wrote no list.
+    fn import_journal(&mut self, journal: &MapJournal) -> Result<(), MapError> {
+        let undone = UndoneResults::read(&journal.path)?;
+        MapJournal::read(&journal.path, |line| {
+            let Some(entry) = JournalEntry::of_line(line) else { return };
+            if undone.has(&entry, &journal.here) {
+                return;
+            }
+
+            for file in &entry.wrote {
+                if entry.members().any(|member| member.content == Some(file.content)) {
+                    let path = BytePath(path_bytes(&journal.full(&file.path)));
+                    // The line stays in memory if it cannot be written.
+                    drop(self.append(ChangedFile {
+                        path,
+                        content: file.content,
+                        before: None,
+                        marks: [file.stamp; 2],
+                    }));
+                }
+            }
+        })
+    }
+
+    /// Adds the files into which other commands have changed the listed files. Otherwise two nightly jobs would give each
+    /// other work for ever.
     fn follow_other_commands(&mut self) -> Result<(), MapError> {
-        let beside = self.list.parent().into_iter().flat_map(Path::read_dir).flatten().flatten().map(|it| it.path());
+        let entries = self.list.parent().into_iter().flat_map(Path::read_dir).flatten().flatten();
+        let beside = entries.map(|entry| entry.path());
         let mut made_of: HashMap<_, Vec<_>> = HashMap::new();
         for list in beside.filter(|list| list.extension() == self.list.extension() && *list != self.list) {
             MapJournal::read(&list, |line| {
@@ -82,7 +108,7 @@ impl ChangedFiles {
             })?;
         }
 
-        let mut contents = Vec::from_iter(self.places.keys().copied());
+        let mut contents = Vec::from_iter(self.by_content.keys().copied());
         while let Some(content) = contents.pop() {
             for file in made_of.remove(&content).unwrap_or_default() {
                 contents.push(file.content);
@@ -94,13 +120,14 @@ impl ChangedFiles {
 
     fn remember(&mut self, ChangedFile { path, content, marks, .. }: ChangedFile) {
         self.marks.extend(marks);
-        self.places.entry(content).or_default().push((file_name(path.0).into(), marks[0]));
+        let [stamp, _] = marks;
+        self.by_content.entry(content).or_default().push(FormerFile { path: file_name(path.0).into(), stamp });
     }
 
     /// Notes that the command has left a file with this content in place of its own.
     pub fn add(&mut self, path: &Path, before: Option<ShortHash>, content: ShortHash) -> Result<(), MapError> {
-        let Ok(about) = path.metadata() else { return Ok(()) };
-        self.append(ChangedFile { path: BytePath(path_bytes(path)), content, before, marks: marks_of(&about) })
+        let Ok(metadata) = path.metadata() else { return Ok(()) };
+        self.append(ChangedFile { path: BytePath(path_bytes(path)), content, before, marks: marks_of(&metadata) })
     }
 
     fn append(&mut self, file: ChangedFile) -> Result<(), MapError> {
@@ -114,17 +141,18 @@ impl ChangedFiles {
 
     /// Whether it has no file.
     pub fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.by_content.is_empty()
     }
 
     /// The path under which the command has changed a file. A copy of a file that is still there has none.
     pub fn former_path(&self, path: &Path) -> Option<&Path> {
-        let about = path.metadata().ok().filter(Metadata::is_file)?;
-        marks_of(&about).iter().find(|mark| self.marks.contains(mark))?;
+        let metadata = path.metadata().ok().filter(Metadata::is_file)?;
+        marks_of(&metadata).iter().find(|mark| self.marks.contains(mark))?;
 
-        let places = self.places.get(&ShortHash::of_blob(&hash_of(path).ok()?))?;
-        let (former, _) =
-            places.iter().find(|(former, stamp)| former == path || ShortHash::stamp_at(former) != Some(*stamp))?;
-        Some(former)
+        let candidates = self.by_content.get(&ShortHash::of_blob(&hash_of(path).ok()?))?;
+        let former = candidates
+            .iter()
+            .find(|former| former.path == path || ShortHash::stamp_at(&former.path) != Some(former.stamp))?;
+        Some(&former.path)
     }
 }

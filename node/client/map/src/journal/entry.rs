@@ -6,7 +6,7 @@ use rc_node_client::system::{hash_of_content, path_bytes};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::Path;
 
@@ -16,8 +16,8 @@ use std::path::Path;
 pub enum FileState {
     /// The command has succeeded, and its results are here.
     Done,
-    #[default]
     /// The command has failed, or a result is missing.
+    #[default]
     Failed,
     /// `watch` found it at its first start.
     Found,
@@ -66,12 +66,12 @@ pub struct GroupMember {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncMark(pub(super) u32, pub(super) u64);
 
-/// The new files of a command, ahead of their writing. Its entry follows, unless this program is killed.
+/// Announces the new files of a command before they are written. Its entry follows, unless this process is killed.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct AnnouncedFiles {
     /// The command's first file.
     pub(super) of: ShortHash,
-    /// The path and the content of each.
+    /// The path hash and the content hash of each file.
     pub(super) new: Vec<(ShortHash, ShortHash)>,
 }
 
@@ -81,7 +81,7 @@ pub(super) struct SharedResultAddition {
     /// The command's files, as they were before it.
     pub(super) by: Vec<GroupMember>,
     pub(super) to: FileVersion,
-    /// For `>>`, the line comes first, and this is the place that the content of `to` is about to get.
+    /// For `>>`, this line is written before the addition, and names the byte range that the content of `to` will get.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) span: Option<Range<u64>>,
 }
@@ -93,16 +93,17 @@ impl SharedResultAddition {
         self.to.path == earlier.to.path && spans.is_some_and(|(own, other)| own.start < other.end)
     }
 
-    /// Whether the file has the addition. A power cut may have taken it back.
+    /// Whether the file has the addition. It may have been lost in a power cut.
     pub(super) fn is_in(&self, path: &Path) -> bool {
         let Some(span) = &self.span else { return ShortHash::stamp_at(path) == Some(self.to.stamp) };
-        let hash = || {
-            let mut file = File::open(path)?;
-            file.seek(SeekFrom::Start(span.start))?;
-            hash_of_content(file.take(span.end.saturating_sub(span.start)))
-        };
-        path.is_file() && hash().is_ok_and(|hash| ShortHash::of_blob(&hash) == self.to.content)
+        path.is_file() && hash_of_span(path, span).is_ok_and(|hash| ShortHash::of_blob(&hash) == self.to.content)
     }
+}
+
+fn hash_of_span(path: &Path, span: &Range<u64>) -> io::Result<String> {
+    let mut file = File::open(path)?;
+    file.seek(SeekFrom::Start(span.start))?;
+    hash_of_content(file.take(span.end.saturating_sub(span.start)))
 }
 
 /// The work of a command on one file, or on a group. A later entry of a file replaces it for that file.
@@ -113,7 +114,7 @@ pub struct JournalEntry {
     /// Its path, if it is the only file of a command with results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<BytePath>,
-    /// After the command; `None` if the file is gone.
+    /// Its stamp after the command; `None` if the file is gone.
     pub stamp: Option<ShortHash>,
     /// The outcome.
     pub state: FileState,
@@ -129,7 +130,7 @@ pub struct JournalEntry {
     /// The variables and the input of the command.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub settings: BTreeMap<String, ShortHash>,
-    /// The other files that went along.
+    /// The other files that were sent with the command.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub read: Vec<FileVersion>,
     /// The results.
@@ -144,7 +145,7 @@ pub struct JournalEntry {
     /// The files that were removed here because the command has removed them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<BytePath>,
-    /// The directories and the data that went along, which earlier lines describe.
+    /// The directories and the data that were sent with the command, which earlier lines describe.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inputs: Vec<String>,
     /// A result that the commands for other files add to as well.
@@ -153,7 +154,7 @@ pub struct JournalEntry {
     /// The task, if it has output that has to be printed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unprinted: Option<String>,
-    /// Stands for the command, if an earlier process has sent it.
+    /// Identifies the command, if an earlier process has sent it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent_as: Option<ShortHash>,
     /// The names of its results may not be on the disk, unless a later line confirms this mark.
@@ -181,10 +182,10 @@ impl JournalEntry {
 
     /// Whether all is written. An entry that only announces a change lacks the new content, or the removed path.
     pub(super) fn is_finished(&self) -> bool {
-        let is_announced = |member: GroupMember| {
+        let is_only_announced = self.members().any(|member| {
             member.is_changed && member.content.is_none() && (member.stamp.is_some() || self.removed.is_empty())
-        };
-        self.state == FileState::Done && !self.members().any(is_announced)
+        });
+        self.state == FileState::Done && !is_only_announced
     }
 
     /// All files that the command has run for.

@@ -19,8 +19,15 @@ struct UndoLine {
     paths: Vec<ShortHash>,
 }
 
-/// The results that were taken back, each with its run.
-pub(super) struct UndoneResults(HashSet<(u32, ShortHash)>);
+/// A result of one run.
+#[derive(PartialEq, Eq, Hash)]
+struct RunResult {
+    run: u32,
+    path: ShortHash,
+}
+
+/// The results that were undone.
+pub(super) struct UndoneResults(HashSet<RunResult>);
 
 /// Notes that the results of a [run](MapJournal::run) at these real paths were taken back, or are back again.
 pub fn note_undo(journal: &Path, run: u32, paths: &[&Path], is_undone: bool) -> io::Result<()> {
@@ -32,17 +39,21 @@ pub fn note_undo(journal: &Path, run: u32, paths: &[&Path], is_undone: bool) -> 
 
 impl UndoneResults {
     pub(super) fn read(journal: &Path) -> Result<Self, MapError> {
-        let mut all = HashSet::new();
+        let mut results = HashSet::new();
         MapJournal::read(journal, |line| {
             if line.starts_with(b"{\"is_undone\"")
                 && let Ok(UndoLine { is_undone, run, paths }) = serde_json::from_slice(line)
             {
                 for path in paths {
-                    _ = if is_undone { all.insert((run, path)) } else { all.remove(&(run, path)) };
+                    if is_undone {
+                        results.insert(RunResult { run, path });
+                    } else {
+                        results.remove(&RunResult { run, path });
+                    }
                 }
             }
         })?;
-        Ok(Self(all))
+        Ok(Self(results))
     }
 
     /// Whether an entry no longer counts.
@@ -51,10 +62,11 @@ impl UndoneResults {
         if self.0.is_empty() {
             return false;
         }
+
         let paths =
             entry.wrote.iter().map(|file| &file.path).chain(&entry.removed).map(|path| here.join(path.to_path()));
         // The result may have been written through a link.
         let mut paths = paths.flat_map(|path| path.canonicalize().into_iter().chain([path]));
-        paths.any(|path| self.0.contains(&(run, ShortHash::of_path(&path))))
+        paths.any(|path| self.0.contains(&RunResult { run, path: ShortHash::of_path(&path) }))
     }
 }

@@ -1,6 +1,6 @@
 //! Opens the journal of a watched directory.
 
-use super::{FileState, JournalEntry, JournalVerdict, MapJournal};
+use super::{FileState, JournalEntry, JournalVerdict, MapJournal, MissingResults};
 use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_lock::{FileLock, TryLockError};
 use rc_node_client::ShortHash;
@@ -23,32 +23,15 @@ impl MapJournal {
         settings: BTreeMap<String, ShortHash>,
         found: impl FnOnce() -> Vec<(PathBuf, ShortHash)>,
     ) -> Result<Self, MapError> {
-        let own = [words, &[dir.as_os_str().as_encoded_bytes().to_vec()]].concat();
-        let mut journal = Self::at(&data_dir.join("watch"), &own, here, settings)?;
+        let identity = [words, &[dir.as_os_str().as_encoded_bytes().to_vec()]].concat();
+        let mut journal = Self::at(&data_dir.join("watch"), &identity, here, settings)?;
         let is_first = !journal.path.exists();
         if is_first {
-            // Older versions keep it with those of `map`.
+            // Older versions keep the journal of `watch` with the journals of `map`.
             let mut older = Self::at(&data_dir.join("map"), words, here, BTreeMap::new())?;
-            older.load(false)?;
+            older.load(MissingResults::Ignore)?;
             let continues = older.path.exists() && older.files.is_empty();
-            let mut lines = Vec::new();
-            let was_done = |file: &Path| {
-                dir.join(file)
-                    .metadata()
-                    .is_ok_and(|about| older.was_done_by_older(typed.join(file).as_os_str(), &about))
-            };
-
-            for (file, stamp) in found().into_iter().filter(|(file, _)| !is_in_subdirectory(file)) {
-                if !continues || was_done(&file) {
-                    let state = if continues { FileState::Done } else { FileState::Found };
-                    let entry = JournalEntry::of_real_path(&dir.join(file), Some(stamp), state);
-                    lines.append(&mut entry.line());
-                    journal.note_file(&entry, JournalVerdict::DONE);
-                }
-            }
-
-            // With only some of them, the others would be new.
-            durable::replace(&journal.path, &lines, PRIVATE, Survives::PowerCut).map_err(journal.unwritten())?;
+            journal.write_first_entries(typed, dir, found(), continues.then_some(&older))?;
         }
 
         if let Err(TryLockError::WouldBlock) = FileLock::try_lock(journal.writer()?) {
@@ -64,11 +47,41 @@ impl MapJournal {
             // On Windows, a lock also keeps this process from reading.
             #[cfg(windows)]
             FileLock::unlock(journal.writer()?).map_err(journal.unwritten())?;
-            journal.load(false)?;
+            journal.load(MissingResults::Ignore)?;
             #[cfg(windows)]
             FileLock::lock(journal.writer()?).map_err(journal.unwritten())?;
         }
         Ok(journal)
+    }
+
+    /// Notes the files at the top of `dir` as not new. If the journal of an `older` version is continued, notes only the
+    /// files that it has done.
+    fn write_first_entries(
+        &mut self,
+        typed: &Path,
+        dir: &Path,
+        found: Vec<(PathBuf, ShortHash)>,
+        older: Option<&Self>,
+    ) -> Result<(), MapError> {
+        let mut lines = Vec::new();
+        for (file, stamp) in found.into_iter().filter(|(file, _)| !is_in_subdirectory(file)) {
+            let path = dir.join(&file);
+            if let Some(older) = older
+                && !path
+                    .metadata()
+                    .is_ok_and(|metadata| older.was_done_by_older(typed.join(&file).as_os_str(), &metadata))
+            {
+                continue;
+            }
+
+            let state = if older.is_some() { FileState::Done } else { FileState::Found };
+            let entry = JournalEntry::of_real_path(&path, Some(stamp), state);
+            lines.append(&mut entry.line());
+            self.note_file(&entry, JournalVerdict::DONE);
+        }
+
+        // The lines are written atomically. If only some of them were on the disk, the other files would count as new.
+        durable::replace(&self.path, &lines, PRIVATE, Survives::PowerCut).map_err(self.unwritten())
     }
 
     /// At the first start with `--recursive`, notes that the files in the subdirectories of `dir` are not new. An entry
@@ -81,6 +94,7 @@ impl MapJournal {
         if self.known(ShortHash::of_real_path(dir), None).is_some() {
             return Ok(());
         }
+
         for (file, stamp) in found().into_iter().filter(|(file, _)| is_in_subdirectory(file)) {
             self.add(JournalEntry::of_real_path(&dir.join(file), Some(stamp), FileState::Found), 0)?;
         }

@@ -12,22 +12,25 @@ use serde::{Deserialize, Serialize};
 pub struct StoredLayout {
     base: BytePath,
     dirs: Vec<BytePath>,
-    /// The fields of each [`NamedFile`].
+    /// The path, source, access and `is_common` of each [`NamedFile`]. The job's file stores them as an array.
     named: Vec<(BytePath, Option<BytePath>, FileAccess, bool)>,
     own_count: usize,
     outs: Vec<(usize, BytePath)>,
 }
 
 impl JobLayout {
-    /// Its present state.
+    /// The current state of the layout, for the job's file.
     pub fn stored(&self) -> StoredLayout {
-        let short = |path: &std::path::PathBuf| journal_path(&self.here, path);
-        let named =
-            |file: &NamedFile| (short(&file.path), file.source.as_ref().map(short), file.access, file.is_common);
+        let relative = |path: &std::path::PathBuf| journal_path(&self.here, path);
+        let named = self
+            .named
+            .iter()
+            .map(|file| (relative(&file.path), file.source.as_ref().map(relative), file.access, file.is_common));
+
         StoredLayout {
-            base: short(&self.base),
-            dirs: self.dirs.iter().map(short).collect(),
-            named: self.named.iter().map(named).collect(),
+            base: relative(&self.base),
+            dirs: self.dirs.iter().map(relative).collect(),
+            named: named.collect(),
             own_count: self.own_count,
             outs: self.outs.iter().map(|(flag, out)| (*flag, BytePath(out.clone()))).collect(),
         }
@@ -35,19 +38,19 @@ impl JobLayout {
 
     /// Gives a layout for the same command the state that it had.
     pub fn restore(&mut self, stored: &StoredLayout) {
-        let full = |path: &BytePath| self.here.join(file_name(path.0.clone())).components().collect();
-        let named = |(path, source, access, is_common): &(_, Option<_>, _, _)| NamedFile {
-            path: full(path),
-            source: source.as_ref().map(full),
+        let absolute = |path: &BytePath| self.here.join(file_name(path.0.clone())).components().collect();
+        let named = stored.named.iter().map(|(path, source, access, is_common)| NamedFile {
+            path: absolute(path),
+            source: source.as_ref().map(absolute),
             access: *access,
             is_common: *is_common,
-        };
+        });
 
-        self.base = full(&stored.base);
-        self.dirs = stored.dirs.iter().map(full).collect();
-        self.named = stored.named.iter().map(named).collect();
+        self.base = absolute(&stored.base);
+        self.dirs = stored.dirs.iter().map(absolute).collect();
+        self.named = named.collect();
         self.own_count = stored.own_count.min(self.named.len());
-        self.indexes = self.named.iter().enumerate().map(|(at, named)| (named.path.clone(), at)).collect();
+        self.indexes = self.named.iter().enumerate().map(|(index, named)| (named.path.clone(), index)).collect();
         self.outs = stored.outs.iter().map(|(flag, out)| (*flag, out.0.clone())).collect();
     }
 }

@@ -1,4 +1,4 @@
-//! The layout with `--here`: the folder without the large inputs of all commands, and in it those of one command.
+//! The layout with `--here`. The shared folder lacks the large inputs, and each command gets its own large inputs in it.
 
 use super::{FileFlags, JobLayout, PlacedInput};
 use rc_node_client::describe::template::{FileAccess, PathMention};
@@ -7,37 +7,60 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Most inputs that the folder has, and their length. Each device fetches them, and each command's end looks at them.
+/// Limits on the number and the total length of the inputs in the folder. Each device fetches these files, and checks
+/// them at the end of each command.
 const SHARED_FILES_MAX: usize = 1_000;
 const SHARED_BYTES_MAX: u64 = 16 << 20;
-/// If all inputs are too much, those up to this length may still fit.
+/// If the inputs exceed these limits, the inputs up to this length may still fit.
 const SMALL_BYTES_MAX: u64 = 256 << 10;
 
-/// The number of files of an input, and their length.
-fn size_of(input: &Path) -> (usize, u64) {
-    if !input.is_dir() {
-        return (1, input.metadata().map_or(0, |file| file.len()));
+/// A file or directory that a command runs for, with its size.
+struct SizedInput {
+    path: PathBuf,
+    files: usize,
+    bytes: u64,
+}
+
+impl SizedInput {
+    /// A directory that cannot be walked counts as too large to share.
+    fn measure(path: PathBuf) -> Self {
+        if !path.is_dir() {
+            let bytes = path.metadata().map_or(0, |metadata| metadata.len());
+            return Self { path, files: 1, bytes };
+        }
+
+        let mut options = WalkOptions::default();
+        options.selection = TreeSelection::Data.into_folder();
+        match LocalTree::walk(&path, &options) {
+            Ok(tree) => Self { path, files: tree.entries().len(), bytes: tree.file_bytes() },
+            Err(_) => Self { path, files: 1, bytes: SHARED_BYTES_MAX + 1 },
+        }
     }
-    let mut options = WalkOptions::default();
-    options.selection = TreeSelection::Data.into_folder();
-    LocalTree::walk(input, &options).map_or((1, SHARED_BYTES_MAX + 1), |tree| (tree.entries().len(), tree.file_bytes()))
+}
+
+/// Whether the folder has room for all inputs of up to `bytes_max` each.
+fn fit_into_folder(inputs: &[SizedInput], bytes_max: u64) -> bool {
+    let shared = inputs.iter().filter(|input| input.bytes <= bytes_max);
+    shared.clone().map(|input| input.files).sum::<usize>() <= SHARED_FILES_MAX
+        && shared.map(|input| input.bytes).sum::<u64>() <= SHARED_BYTES_MAX
 }
 
 /// Sends the directories among a command's inputs by the rules of the folder.
 pub(super) fn add_directories(trees: &mut Vec<PlacedInput>, inputs: &[PathBuf]) {
-    let tree = |dir: &PathBuf| PlacedInput {
+    let directories = inputs.iter().filter(|input| input.is_dir()).map(|dir| PlacedInput {
         outside: None,
         place: dir.clone(),
         source: dir.clone(),
         selection: TreeSelection::Data.into_folder(),
-    };
-    trees.splice(..0, inputs.iter().filter(|input| input.is_dir()).map(tree));
+    });
+    trees.splice(..0, directories);
 }
 
 /// The files that the shell of each command opens only with `>>`. If such a file is new, nothing else tells that the
 /// commands add to it.
 pub(super) fn shared_logs(mentions: Vec<PathMention>) -> Vec<PathMention> {
-    let (mut logs, others): (Vec<_>, Vec<_>) = mentions.into_iter().partition(|it| it.access == FileAccess::Appends);
+    let (mut logs, others): (Vec<_>, Vec<_>) =
+        mentions.into_iter().partition(|mention| mention.access == FileAccess::Appends);
     logs.retain(|log| {
         log.is_common && !log.path.starts_with(b"/") && others.iter().all(|other| other.path != log.path)
     });
@@ -50,21 +73,16 @@ impl FileFlags {
         let sized: Vec<_> = inputs
             .into_iter()
             .filter(|input| input.starts_with(here) && input != here)
-            .map(|input| (size_of(&input), input))
+            .map(SizedInput::measure)
             .collect();
-        let fits = |bytes_max: &u64| {
-            let sizes = sized.iter().map(|(size, _)| size).filter(|(_, bytes)| bytes <= bytes_max);
-            sizes.clone().map(|size| size.0).sum::<usize>() <= SHARED_FILES_MAX
-                && sizes.map(|size| size.1).sum::<u64>() <= SHARED_BYTES_MAX
-        };
-        let bytes_max = [SHARED_BYTES_MAX, SMALL_BYTES_MAX].into_iter().find(fits);
-
+        let bytes_max = [SHARED_BYTES_MAX, SMALL_BYTES_MAX].into_iter().find(|max| fit_into_folder(&sized, *max));
         let (shared, large): (Vec<_>, Vec<_>) =
-            sized.into_iter().partition(|((_, bytes), _)| Some(*bytes) <= bytes_max);
+            sized.into_iter().partition(|input| bytes_max.is_some_and(|max| input.bytes <= max));
+
         self.inputs_in_folder =
-            shared.iter().filter_map(|(_, input)| Some(input.strip_prefix(here).ok()?.to_owned())).collect();
+            shared.iter().filter_map(|input| Some(input.path.strip_prefix(here).ok()?.to_owned())).collect();
         self.hides_inputs = !large.is_empty() && large.len() + shared.len() > 1;
-        self.keep_home(large.into_iter().map(|(_, input)| input));
+        self.keep_home(large.into_iter().map(|input| input.path));
     }
 
     /// Leaves these files and directories out of the folder.
@@ -86,6 +104,6 @@ impl JobLayout {
     /// Lets the command see the files after `>>` that the folder has.
     pub fn forget_logs(&mut self, is_in_folder: impl Fn(&Path) -> bool) {
         self.named.retain(|named| named.source.is_some() || !is_in_folder(&named.path));
-        self.indexes = self.named.iter().enumerate().map(|(at, named)| (named.path.clone(), at)).collect();
+        self.indexes = self.named.iter().enumerate().map(|(index, named)| (named.path.clone(), index)).collect();
     }
 }

@@ -30,7 +30,7 @@ pub struct NameFilter {
 }
 
 /// Turns a pattern as typed into one for whole paths, by the rules of `.gitignore`.
-fn whole(flag: &str, typed: &str, is_recursive: bool) -> Result<String, MapError> {
+fn whole_path_pattern(flag: &str, typed: &str, is_recursive: bool) -> Result<String, MapError> {
     let refuse = |why: &str, hint: &str| Err(MapError::usage(format!("{flag} '{typed}' {why}"), hint));
     let name = typed.trim_end_matches('/');
     let path = name.strip_prefix("./").unwrap_or(name);
@@ -53,6 +53,10 @@ fn whole(flag: &str, typed: &str, is_recursive: bool) -> Result<String, MapError
     Ok(format!("{}{}{below}", if name.contains('/') { "" } else { "**/" }, composed(path)))
 }
 
+fn whole_path_patterns(flag: &str, typed: &[String], is_recursive: bool) -> Result<Vec<String>, MapError> {
+    typed.iter().map(|typed| whole_path_pattern(flag, typed, is_recursive)).collect()
+}
+
 /// Compares a path in its composed form, because macOS may store `ü` as `u` and a mark.
 fn path_matches(pattern: &str, path: &Path) -> bool {
     let bytes = path_bytes(path);
@@ -62,13 +66,14 @@ fn path_matches(pattern: &str, path: &Path) -> bool {
 impl NameFilter {
     /// Checks the patterns.
     pub fn new(is_recursive: bool, includes: &[String], excludes: &[String]) -> Result<Self, MapError> {
-        let all = |flag, typed: &[String]| -> Result<_, _> {
-            typed.iter().map(|typed| whole(flag, typed, is_recursive)).collect()
-        };
-        Ok(Self { is_recursive, includes: all("--include", includes)?, excludes: all("--exclude", excludes)? })
+        Ok(Self {
+            is_recursive,
+            includes: whole_path_patterns("--include", includes, is_recursive)?,
+            excludes: whole_path_patterns("--exclude", excludes, is_recursive)?,
+        })
     }
 
-    /// The same without its patterns, if it has any.
+    /// The same filter without patterns. `None` if it has no patterns anyway.
     pub(super) fn without_patterns(&self) -> Option<Self> {
         let has_any = !self.includes.is_empty() || !self.excludes.is_empty();
         has_any.then(|| Self { is_recursive: self.is_recursive, ..Self::default() })
@@ -92,8 +97,7 @@ impl NameFilter {
 
     /// Whether `--exclude` names a subdirectory.
     pub(crate) fn excludes_all_of(&self, dir: &Path) -> bool {
-        let matches = |pattern: &String| path_matches(pattern.strip_suffix("/**").unwrap_or(pattern), dir);
-        self.excludes.iter().any(matches)
+        self.excludes.iter().any(|pattern| path_matches(pattern.strip_suffix("/**").unwrap_or(pattern), dir))
     }
 }
 
@@ -128,8 +132,8 @@ mod tests {
     #[test]
     fn a_pattern_that_can_match_nothing_is_refused() {
         for typed in ["", "*.{jpg", "[a", "!a", "/in/*.jpg", "../a", "in/*.jpg", "done/", "*.jpg,*.txt"] {
-            assert!(whole("--include", typed, false).is_err(), "{typed}");
+            assert!(whole_path_pattern("--include", typed, false).is_err(), "{typed}");
         }
-        assert!(whole("--include", "**/*.jpg", false).is_ok());
+        assert!(whole_path_pattern("--include", "**/*.jpg", false).is_ok());
     }
 }

@@ -1,6 +1,6 @@
 //! Decides which files of the watched directory are new and complete, and in which order they are worked on.
 
-use super::tree::WatchedTree;
+use super::tree::{OutageChange, WatchedTree};
 use crate::journal::{JournalVerdict, MapJournal};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_client::ShortHash;
@@ -10,6 +10,15 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// A new file that may still be written to.
+#[derive(Debug)]
+struct WaitingFile {
+    path: PathBuf,
+    stamp: ShortHash,
+    /// The time at which the file was first seen with this stamp.
+    since: Instant,
+}
 
 /// The watched directory. The paths of files start from it.
 #[derive(Debug)]
@@ -21,9 +30,10 @@ pub struct WatchInbox {
     tree: WatchedTree,
     /// `--existing`.
     takes_old: bool,
+    /// A file is complete when it has not changed for this long.
     quiet: Duration,
-    /// The new files, each with its stamp and the time when that was first seen, the earliest first.
-    waiting: VecDeque<(PathBuf, ShortHash, Instant)>,
+    /// The new files, the earliest first.
+    waiting: VecDeque<WaitingFile>,
     /// The files that are worked on, and whether each was due once more meanwhile.
     under_way: HashMap<PathBuf, bool>,
 }
@@ -34,10 +44,11 @@ fn is_unchanged(path: &Path, stamp: ShortHash) -> io::Result<bool> {
     if ShortHash::stamp_at(path) != Some(stamp) {
         return Ok(false);
     }
-    let (mut file, about) = open_current(path)?;
+
+    let (mut file, metadata) = open_current(path)?;
     // Some shares give an old length even for an open file, but let it be read beyond that.
-    file.seek(SeekFrom::Start(about.len()))?;
-    Ok(ShortHash::stamp(&about) == stamp && file.read(&mut [0])? == 0)
+    file.seek(SeekFrom::Start(metadata.len()))?;
+    Ok(ShortHash::stamp(&metadata) == stamp && file.read(&mut [0])? == 0)
 }
 
 impl WatchInbox {
@@ -46,11 +57,11 @@ impl WatchInbox {
         Self { typed, real, tree, takes_old, quiet, waiting: VecDeque::new(), under_way: HashMap::new() }
     }
 
-    /// Why a file is not new.
+    /// The reason why a file is not new. `None` if it is new.
     fn verdict(&self, journal: &MapJournal, file: &Path, stamp: ShortHash) -> Option<JournalVerdict> {
         let path = ShortHash::of_real_path(&self.real.join(file));
         match journal.known(path, Some(stamp)) {
-            // A result.
+            // The file is a result of the command.
             _ if journal.owner(path).is_some_and(|owner| owner.stamp == stamp) => Some(JournalVerdict::DONE),
             Some(known)
                 if self.takes_old
@@ -70,7 +81,7 @@ impl WatchInbox {
         for (file, stamp) in changes {
             match self.verdict(journal, &file, stamp) {
                 Some(verdict) => skipped(verdict),
-                None => self.waiting.push_back((file, stamp, now)),
+                None => self.waiting.push_back(WaitingFile { path: file, stamp, since: now }),
             }
         }
     }
@@ -89,6 +100,7 @@ impl WatchInbox {
             };
             *counts.entry(why).or_default() += 1;
         });
+
         counts.insert("are left out by --include or --exclude".to_owned(), self.tree.filtered);
         counts.retain(|_, count| *count > 0);
         counts.iter().map(|(why, count)| format!("skipping {count} of the files: they {why}")).collect()
@@ -105,26 +117,28 @@ impl WatchInbox {
         }
 
         self.queue(journal, drop);
-        let notice = |(dir, outage): (PathBuf, io::Result<()>)| {
-            let dir: PathBuf = self.typed.join(dir).components().collect();
-            match outage.map_err(|error| strip_os_error_code(&error).to_lowercase()) {
-                Ok(()) => format!("{} is back", dir.display()),
-                Err(why) => format!("cannot read {}: {why}; waiting for it", dir.display()),
-            }
-        };
-        self.tree.outages.drain(..).map(notice).collect()
+        let outages = std::mem::take(&mut self.tree.outages);
+        outages.into_iter().map(|change| self.outage_notice(change)).collect()
+    }
+
+    fn outage_notice(&self, OutageChange { dir, error }: OutageChange) -> String {
+        let dir: PathBuf = self.typed.join(dir).components().collect();
+        match error.map(|error| strip_os_error_code(&error).to_lowercase()) {
+            None => format!("{} is back", dir.display()),
+            Some(why) => format!("cannot read {}: {why}; waiting for it", dir.display()),
+        }
     }
 
     /// Whether a file may be complete.
     pub fn has_due(&self) -> bool {
-        self.waiting.front().is_some_and(|(_, _, since)| since.elapsed() >= self.quiet)
+        self.waiting.front().is_some_and(|file| file.since.elapsed() >= self.quiet)
     }
 
     /// The next new, complete file with its stamp. It is under way until [`Self::put_back`].
     pub fn take(&mut self, journal: &MapJournal) -> Option<(PathBuf, ShortHash)> {
         while self.has_due() {
-            let (file, stamp, _) = self.waiting.pop_front()?;
-            // With another stamp, it is further back in the queue.
+            let WaitingFile { path: file, stamp, .. } = self.waiting.pop_front()?;
+            // A file that has another stamp by now is queued again further back.
             if self.tree.stamp(&file) != Some(stamp) || self.verdict(journal, &file, stamp).is_some() {
                 continue;
             }
@@ -138,15 +152,16 @@ impl WatchInbox {
                     self.under_way.insert(file.clone(), false);
                     return Some((file, stamp));
                 }
-                Ok(false) => self.begin_again(&file),
-                // It may be unreadable until its writer is done.
+                Ok(false) => self.requeue(&file),
+                // The file may be unreadable until its writer is done.
                 Err(_) => self.tree.forget(&file),
             }
         }
         None
     }
 
-    fn begin_again(&mut self, file: &Path) {
+    /// Makes a file count as changed now, so that it is queued again.
+    fn requeue(&mut self, file: &Path) {
         self.tree.forget(file);
         self.tree.visit(file);
     }
@@ -154,7 +169,7 @@ impl WatchInbox {
     /// The work on a file has ended. If it `is_still_new`, it is taken again as soon as it is there.
     pub fn put_back(&mut self, file: &Path, is_still_new: bool) {
         if self.under_way.remove(file) == Some(true) || is_still_new {
-            self.begin_again(file);
+            self.requeue(file);
         }
     }
 }

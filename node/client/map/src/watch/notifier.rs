@@ -50,19 +50,24 @@ mod inotify {
             }
         }
 
-        /// The paths that have changed since the last call; `None` if the kernel has lost count.
+        /// The paths that have changed since the last call; `None` if the kernel's queue has overflowed.
         pub(in crate::watch) fn changed(&self) -> Option<BTreeSet<PathBuf>> {
             let mut paths = BTreeSet::new();
-            let mut buffer = [MaybeUninit::uninit(); 4_096];
             let Some(inotify) = &self.inotify else { return Some(paths) };
+
+            let mut buffer = [MaybeUninit::uninit(); 4_096];
             let mut reader = Reader::new(inotify, &mut buffer);
             for read in 1.. {
                 let Ok(event) = reader.next() else { break };
                 if event.events().contains(ReadFlags::QUEUE_OVERFLOW) {
                     return None;
                 }
-                let named = self.dirs.get(&event.wd()).zip(event.file_name());
-                paths.extend(named.map(|(dir, name)| dir.join(OsStr::from_bytes(name.to_bytes()))));
+
+                if let Some(dir) = self.dirs.get(&event.wd())
+                    && let Some(name) = event.file_name()
+                {
+                    paths.insert(dir.join(OsStr::from_bytes(name.to_bytes())));
+                }
                 if read >= READ_MAX && reader.is_buffer_empty() {
                     break;
                 }

@@ -1,7 +1,8 @@
 //! Finds the files of a directory that are new or have changed, at a bounded cost. Knows nothing of the journal.
 //!
-//! Three sources tell of changes, from the fastest to the surest: notifications; a round over the directories, which
-//! lists those whose date has changed; and a sweep over all names and files. Both rounds go on a little at each look.
+//! Three sources report changes, from the fastest to the most reliable: notifications; a round over the directories, which
+//! lists each directory whose date has changed; and a sweep over all names and files. The round and the sweep advance a
+//! little at each look.
 //! Nothing stays open in between, so the directory can be unmounted.
 
 use super::budget::{CostMeter, IDLE_PAUSE, PollBudget};
@@ -19,7 +20,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// A directory that keeps getting new files is listed again after a pause this many times as long as the listing.
 const BUSY_PAUSE: u32 = 10;
-/// The steps in which dates move, on file systems with fractions of seconds and without.
+/// The resolution of timestamps, on file systems with and without fractions of seconds.
 const FINE_STEP: Duration = Duration::from_millis(20);
 const COARSE_STEP: Duration = Duration::from_secs(2);
 
@@ -33,30 +34,67 @@ struct DirectoryStamp {
 
 impl DirectoryStamp {
     fn at(path: &Path) -> io::Result<Self> {
-        // With the dot, nothing but a directory is opened. Windows opens none.
-        let about = open_current(&path.join(".")).map(|(_, about)| about).or_else(|_| fs::metadata(path))?;
-        Ok(Self { id: file_id(&about), stamp: ShortHash::stamp(&about), changed: changed_at(&about) })
+        // With the dot, only a directory can be opened. Windows opens no directories, and uses the fallback.
+        let metadata = open_current(&path.join(".")).map(|(_, metadata)| metadata).or_else(|_| fs::metadata(path))?;
+        Ok(Self { id: file_id(&metadata), stamp: ShortHash::stamp(&metadata), changed: changed_at(&metadata) })
     }
 
     /// Whether a further change might get the same date.
     fn is_recent(&self) -> bool {
         let is_coarse = self.changed.duration_since(SystemTime::UNIX_EPOCH).is_ok_and(|time| time.subsec_nanos() == 0);
-        self.changed.elapsed().unwrap_or_else(|ahead| ahead.duration())
-            < if is_coarse { COARSE_STEP } else { FINE_STEP }
+        let step = if is_coarse { COARSE_STEP } else { FINE_STEP };
+        self.changed.elapsed().unwrap_or_else(|ahead| ahead.duration()) < step
     }
+}
+
+#[derive(Debug)]
+struct WatchedFile {
+    stamp: ShortHash,
+    /// The listing that is in progress has named the file.
+    is_listed: bool,
+}
+
+/// A finished listing of a directory.
+#[derive(Clone, Copy, Debug)]
+struct Listing {
+    ended_at: Instant,
+    cost: Duration,
+}
+
+/// The progress of the round over the directories.
+#[derive(Debug, Default)]
+struct DirectoryRound {
+    last_dir: Option<PathBuf>,
+    budget: PollBudget,
+}
+
+/// The progress of the sweep over all files.
+#[derive(Debug, Default)]
+struct FileSweep {
+    dir: PathBuf,
+    /// The last file that was visited in `dir`.
+    last_file: Option<OsString>,
+    budget: PollBudget,
+}
+
+/// A directory that has become unreadable, or readable again.
+#[derive(Debug)]
+pub(super) struct OutageChange {
+    pub(super) dir: PathBuf,
+    /// `None` if the directory is readable again.
+    pub(super) error: Option<io::Error>,
 }
 
 #[derive(Debug, Default)]
 struct WatchedDirectory {
-    /// The stamp of each file, and whether the listing under way has named it.
-    files: BTreeMap<OsString, (ShortHash, bool)>,
-    /// Before the last listing; `None` if that has failed.
+    files: BTreeMap<OsString, WatchedFile>,
+    /// The directory's stamp before the last listing; `None` if that has failed.
     stamp: Option<DirectoryStamp>,
     /// The last listing may lack a name although the stamp fits.
     is_doubtful: bool,
     is_unreadable: bool,
-    /// The end and the cost of the last listing.
-    listed: Option<(Instant, Duration)>,
+    /// The last listing. Without one, the next listing does not wait for a pause.
+    listed: Option<Listing>,
     /// The pause after a listing, in multiples of its cost. It grows while listings find nothing.
     pause: u32,
     watch: Option<WatchId>,
@@ -75,42 +113,42 @@ pub struct WatchedTree {
     dirs: BTreeMap<PathBuf, WatchedDirectory>,
     /// The directories that have to be listed.
     stale: BTreeSet<PathBuf>,
-    /// The last directory of the round.
-    round: (Option<PathBuf>, PollBudget),
-    /// The directory of the sweep, and its last file there.
-    sweep: (PathBuf, Option<OsString>, PollBudget),
+    round: DirectoryRound,
+    sweep: FileSweep,
     /// The files that are new or have changed, with their stamps. The caller takes them.
     pub(super) changes: Vec<(PathBuf, ShortHash)>,
     /// The directories that have become unreadable, or readable again. The caller takes them.
-    pub(super) outages: Vec<(PathBuf, io::Result<()>)>,
+    pub(super) outages: Vec<OutageChange>,
     /// How often a listing has named a file that the filter does not take.
     pub(super) filtered: usize,
 }
 
-/// Programs write under a hidden name what is not complete.
+/// Hidden files are ignored, because programs give incomplete files hidden names.
 fn is_hidden(name: &OsStr) -> bool {
     name.as_encoded_bytes().starts_with(b".")
+}
+
+/// Whether the error of a listing shows that the directory no longer exists.
+fn is_gone(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
 impl WatchedTree {
     /// Reads the whole tree: all its files are changes.
     pub fn new(root: PathBuf, filter: NameFilter, own: Vec<FileId>, notifier: ChangeNotifier) -> Self {
-        let dirs = [Default::default()].into();
-        let stale = [PathBuf::new()].into();
-        let (round, sweep, changes, outages, filtered, has_spare_watches) = Default::default();
         let mut tree = Self {
             root,
             filter,
             own,
             notifier,
-            has_spare_watches,
-            dirs,
-            stale,
-            round,
-            sweep,
-            changes,
-            outages,
-            filtered,
+            has_spare_watches: false,
+            dirs: BTreeMap::from([(PathBuf::new(), WatchedDirectory::default())]),
+            stale: BTreeSet::from([PathBuf::new()]),
+            round: DirectoryRound::default(),
+            sweep: FileSweep::default(),
+            changes: Vec::new(),
+            outages: Vec::new(),
+            filtered: 0,
         };
 
         tree.list_stale();
@@ -122,14 +160,20 @@ impl WatchedTree {
         match self.notifier.changed() {
             Some(paths) => paths.iter().for_each(|path| self.notified(path)),
             None => {
-                self.dirs.values_mut().for_each(|dir| (dir.stamp, dir.listed) = (None, None));
+                // Notifications were lost, so every directory is listed anew.
+                for dir in self.dirs.values_mut() {
+                    dir.stamp = None;
+                    dir.listed = None;
+                }
                 self.stale.extend(self.dirs.keys().cloned());
             }
         }
+
         self.check(Path::new(""));
-        self.round.1 = self.round.1.spend(|| self.continue_round());
+        self.round.budget = self.round.budget.spend(|| self.continue_round());
         self.list_stale();
-        self.sweep.2 = self.sweep.2.spend(|| self.continue_sweep());
+        self.sweep.budget = self.sweep.budget.spend(|| self.continue_sweep());
+
         if std::mem::take(&mut self.has_spare_watches) {
             self.notifier.retain(|id, dir| self.dirs.get(dir).is_some_and(|dir| dir.watch == Some(id)));
         }
@@ -137,14 +181,14 @@ impl WatchedTree {
 
     /// The last known stamp of a file.
     pub(super) fn stamp(&self, path: &Path) -> Option<ShortHash> {
-        Some(self.dirs.get(path.parent()?)?.files.get(path.file_name()?)?.0)
+        Some(self.dirs.get(path.parent()?)?.files.get(path.file_name()?)?.stamp)
     }
 
     /// Makes a file count as changed when it is seen next.
     pub(super) fn forget(&mut self, path: &Path) {
         let dir = path.parent().and_then(|dir| self.dirs.get_mut(dir));
-        if let Some((stamp, _)) = dir.zip(path.file_name()).and_then(|(dir, name)| dir.files.get_mut(name)) {
-            *stamp = ShortHash::default();
+        if let Some(file) = dir.zip(path.file_name()).and_then(|(dir, name)| dir.files.get_mut(name)) {
+            file.stamp = ShortHash::default();
         }
     }
 
@@ -157,10 +201,12 @@ impl WatchedTree {
         }
 
         let full = self.root.join(path);
-        let about = fs::metadata(&full).ok().filter(|about| file_id(about).is_none_or(|id| !self.own.contains(&id)));
-        if let Some(about) = about.as_ref().filter(|about| about.is_file() && self.filter.takes(path)) {
-            let stamp = ShortHash::stamp(about);
-            if dir.files.insert(name.to_owned(), (stamp, false)).is_none_or(|(before, _)| before != stamp) {
+        let metadata =
+            fs::metadata(&full).ok().filter(|metadata| file_id(metadata).is_none_or(|id| !self.own.contains(&id)));
+        if let Some(metadata) = metadata.as_ref().filter(|metadata| metadata.is_file() && self.filter.takes(path)) {
+            let stamp = ShortHash::stamp(metadata);
+            let before = dir.files.insert(name.to_owned(), WatchedFile { stamp, is_listed: false });
+            if before.is_none_or(|before| before.stamp != stamp) {
                 self.changes.push((path.to_owned(), stamp));
             }
             return;
@@ -172,7 +218,7 @@ impl WatchedTree {
         }
 
         // A link may lead in a circle, or to files that have another name here as well.
-        if about.is_some_and(|about| about.is_dir()) && self.filter.enters(path) && !full.is_symlink() {
+        if metadata.is_some_and(|metadata| metadata.is_dir()) && self.filter.enters(path) && !full.is_symlink() {
             self.dirs.entry(path.to_owned()).or_default();
         }
         self.check(path);
@@ -180,7 +226,7 @@ impl WatchedTree {
 
     fn notified(&mut self, path: &Path) {
         if let Some(dir) = path.parent().and_then(|dir| self.dirs.get_mut(dir)) {
-            // This probably explains the change of its date.
+            // The notification probably explains the directory's new date, so listing it is not urgent.
             dir.pause = IDLE_PAUSE;
         }
         self.visit(path);
@@ -205,24 +251,27 @@ impl WatchedTree {
 
     /// Checks the next subdirectory. Returns `false` at the end of the round.
     fn continue_round(&mut self) -> bool {
-        self.round.0 = self.after(self.round.0.as_deref().unwrap_or(Path::new("")));
-        self.round.0.clone().inspect(|dir| self.check(dir)).is_some()
+        self.round.last_dir = self.after(self.round.last_dir.as_deref().unwrap_or(Path::new("")));
+        let Some(dir) = self.round.last_dir.clone() else { return false };
+        self.check(&dir);
+        true
     }
 
     /// Visits the next file, or lists a directory after its last one. Returns `false` at the end of the sweep.
     fn continue_sweep(&mut self) -> bool {
-        let dir = self.sweep.0.clone();
-        let last = self.sweep.1.take();
+        let dir = self.sweep.dir.clone();
+        let last = self.sweep.last_file.take();
         let rest = (last.as_deref().map_or(Unbounded, Excluded), Unbounded);
         let next = self.dirs.get(&dir).and_then(|dir| dir.files.range::<OsStr, _>(rest).next());
         if let Some(name) = next.map(|(name, _)| name.clone()) {
             self.visit(&dir.join(&name));
-            self.sweep.1 = Some(name);
+            self.sweep.last_file = Some(name);
             return true;
         }
+
         self.list(&dir);
-        self.sweep.0 = self.after(&dir).unwrap_or_default();
-        !self.sweep.0.as_os_str().is_empty()
+        self.sweep.dir = self.after(&dir).unwrap_or_default();
+        !self.sweep.dir.as_os_str().is_empty()
     }
 
     /// Lists the stale directories whose pause is over, and the new ones in them.
@@ -231,10 +280,11 @@ impl WatchedTree {
         let mut later = BTreeSet::new();
         while let Some(path) = self.stale.pop_first() {
             let Some(dir) = self.dirs.get(&path) else { continue };
-            if dir.listed.is_some_and(|(end, cost)| end + cost * dir.pause >= now) {
+            if dir.listed.is_some_and(|listing| listing.ended_at + listing.cost * dir.pause >= now) {
                 later.insert(path);
                 continue;
             }
+
             let before = self.changes.len();
             self.list(&path);
             if let Some(dir) = self.dirs.get_mut(&path) {
@@ -250,14 +300,12 @@ impl WatchedTree {
         let Some(mut dir) = self.dirs.remove(path) else { return };
         self.stale.remove(path);
         let meter = CostMeter::start();
-        // Before the names are read, so that no change falls in between.
+        // The watch is added before the names are read, so that no change falls in between.
         let watch = self.notifier.add(&self.root.join(path), path);
         self.has_spare_watches |= std::mem::replace(&mut dir.watch, watch).is_some_and(|before| Some(before) != watch);
 
         let names = self.new_names(path, &mut dir);
-        dir.listed = Some((Instant::now(), meter.cost()));
-        let is_gone =
-            |error: &io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
+        dir.listed = Some(Listing { ended_at: Instant::now(), cost: meter.cost() });
         if let Some(parent) = path.parent()
             && names.as_ref().is_err_and(is_gone)
         {
@@ -268,9 +316,11 @@ impl WatchedTree {
 
         let was_unreadable = std::mem::replace(&mut dir.is_unreadable, names.is_err());
         self.dirs.insert(path.to_owned(), dir);
-        let visited = names.map(|names| names.iter().for_each(|name| self.visit(&path.join(name))));
-        if was_unreadable != visited.is_err() {
-            self.outages.push((path.to_owned(), visited));
+        for name in names.iter().flatten() {
+            self.visit(&path.join(name));
+        }
+        if was_unreadable != names.is_err() {
+            self.outages.push(OutageChange { dir: path.to_owned(), error: names.err() });
         }
     }
 
@@ -291,8 +341,8 @@ impl WatchedTree {
             let entry = entry?;
             let name = entry.file_name();
             let is_wanted = match dir.files.get_mut(&name) {
-                Some((_, is_named)) => {
-                    *is_named = true;
+                Some(file) => {
+                    file.is_listed = true;
                     !is_same
                 }
                 None if is_hidden(&name) => false,
@@ -307,16 +357,18 @@ impl WatchedTree {
                     _ => true,
                 },
             };
-            names.extend(is_wanted.then_some(name));
+            if is_wanted {
+                names.push(name);
+            }
         }
 
-        dir.files.retain(|_, (_, is_named)| std::mem::take(is_named));
+        dir.files.retain(|_, file| std::mem::take(&mut file.is_listed));
         dir.stamp = Some(stamp);
         dir.is_doubtful = is_recent;
         Ok(names)
     }
 
-    /// All files with their stamps, also those that the patterns of the filter leave out.
+    /// All files with their stamps, including the files that the patterns of the filter leave out.
     pub fn unfiltered(&self) -> Vec<(PathBuf, ShortHash)> {
         if let Some(filter) = self.filter.without_patterns() {
             return Self::new(self.root.clone(), filter, self.own.clone(), ChangeNotifier::default()).changes;
@@ -327,7 +379,7 @@ impl WatchedTree {
     /// The files that the filter takes, with their stamps.
     pub fn files(&self) -> Vec<(PathBuf, ShortHash)> {
         let dirs = self.dirs.iter();
-        dirs.flat_map(|(path, dir)| dir.files.iter().map(|(name, (stamp, _))| (path.join(name), *stamp))).collect()
+        dirs.flat_map(|(path, dir)| dir.files.iter().map(|(name, file)| (path.join(name), file.stamp))).collect()
     }
 }
 

@@ -19,7 +19,8 @@ fn found(root: &Path) -> BTreeMap<PathBuf, ShortHash> {
 
 /// Looks, without the pauses that the budget asks for.
 fn look(tree: &mut WatchedTree) {
-    (tree.round.1, tree.sweep.2) = Default::default();
+    tree.round.budget = PollBudget::default();
+    tree.sweep.budget = PollBudget::default();
     tree.dirs.values_mut().for_each(|dir| dir.listed = None);
     tree.look();
 }
