@@ -1,6 +1,8 @@
-//! The last stage of a command. [`OutputFiles`] fetches its results. A [`ResultWriter`] gathers the facts about each, has
-//! `plan` decide, and changes the user's files. The client supplies its records: a [`FileSaver`] from the task and its
-//! receipt, `map` from its journal.
+//! Delivers the results of a command, which is its last stage.
+//!
+//! [`OutputFiles`] fetches the results. A [`ResultWriter`] gathers the facts about each result, lets `plan` decide what to
+//! do with it, and changes the user's files. The client supplies its records of those files: a [`FileSaver`] takes them
+//! from the task and its receipt, and `map` takes them from its journal.
 
 mod aliases;
 mod arrival;

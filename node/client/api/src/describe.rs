@@ -1,5 +1,7 @@
-//! The first stage of a command: its line, files, variables and software as plain values. A client fills a
-//! [`CommandSpec`], and [`CommandSpec::fill`] writes it into a payload. Needs no node.
+//! Describes a command as plain values: its line, files, variables and software. This is the first stage of a command,
+//! and needs no node.
+//!
+//! A client fills a [`CommandSpec`], and [`CommandSpec::fill`] writes it into a payload.
 
 mod device_path;
 pub mod env_file;

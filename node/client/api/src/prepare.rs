@@ -1,5 +1,7 @@
-//! The second stage of a command, once for each job: lists and stores its inputs, chooses the device that its folder
-//! prefers, and tells the node the programs of the user's shell. Small inputs travel inside the task, all others as blobs.
+//! Prepares the inputs of a job, which is the second stage of a command and runs once for each job.
+//!
+//! Lists and stores the inputs, chooses the device that the job's folder prefers, and tells the node the programs of the
+//! user's shell. Small inputs travel inside the task, all others as blobs.
 
 mod here_summary;
 mod inline;
@@ -39,14 +41,14 @@ pub struct JobOutline {
     pub has_folder: bool,
     /// It asks for files.
     pub has_results: bool,
-    /// The users of the room inside a task.
+    /// How the inputs share the room for files inside a task.
     pub share: InlineShare,
     /// The part of that room that standard input takes.
     pub text_bytes: u64,
 }
 
 impl JobOutline {
-    /// For commands that all have this spec.
+    /// The outline of a job whose commands all have this spec.
     pub const fn of(spec: &CommandSpec, is_keyed: bool) -> Self {
         Self {
             is_keyed,
@@ -58,7 +60,7 @@ impl JobOutline {
     }
 }
 
-/// A job whose inputs are with the node.
+/// A job whose inputs are stored in the node.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct PreparedJob {
@@ -84,7 +86,8 @@ impl PreparedJob {
     }
 }
 
-/// Sends all that the commands of a job need before they are submitted. `client` is the one that submits them.
+/// Sends everything that the commands of a job need before they are submitted. `client` must be the client that will
+/// submit them.
 pub async fn prepare(
     node: &LocalNode,
     client: &mut ApiClient,
@@ -129,7 +132,7 @@ async fn send_shell_programs(node: &LocalNode) {
         SHELL_PROGRAMS.call().body(serde_json::to_vec(&programs).unwrap_or_default())
     };
 
-    // An older node does not know the route.
+    // The names are listed only if the node does not know this version of them. An older node lacks the route.
     let mut client = ApiClient::new(&node.socket);
     if client.call(call(None)).await.is_ok_and(|is_known| !is_known) {
         drop(client.call(call(Some(programs_in(&dirs)))).await);

@@ -5,7 +5,7 @@ use rc_node_base::disk_names::{self, DiskNames};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-/// Existing files without the links in their paths, by the spelling that all their names could have in common.
+/// The canonical paths of existing files, grouped by their folded spelling, which all aliases of a path share.
 #[derive(Debug, Default)]
 pub struct PathAliases(HashMap<Vec<String>, Vec<PathBuf>>);
 
@@ -13,8 +13,21 @@ fn folded(path: &Path) -> Vec<String> {
     path.iter().map(disk_names::folded).collect()
 }
 
+/// Resolves the links in a path, except in its last component.
+fn with_canonical_parent(path: &Path) -> Option<PathBuf> {
+    let name = path.file_name()?;
+    Some(path.parent()?.canonicalize().ok()?.join(name))
+}
+
+/// Whether the disk takes two paths with the same folded spelling for the same file.
+fn are_aliases(names: &mut DiskNames, one: &Path, other: &Path) -> bool {
+    one.ancestors().zip(other.ancestors()).all(|(one, other)| {
+        one.file_name() == other.file_name() || names.is_other_spelling(one) || names.is_other_spelling(other)
+    })
+}
+
 impl PathAliases {
-    /// Looks at these files.
+    /// Indexes these files, and skips any that do not exist.
     pub fn new(files: impl Iterator<Item = PathBuf>) -> Self {
         let mut all = Self::default();
         for real in files.flat_map(|file| file.canonicalize()) {
@@ -25,17 +38,10 @@ impl PathAliases {
 
     /// Whether removing a path would remove one of the files.
     pub fn contains(&self, path: &Path) -> bool {
-        let real =
-            path.parent().zip(path.file_name()).and_then(|(dir, name)| Some(dir.canonicalize().ok()?.join(name)));
-        let Some(real) = real else { return false };
+        let Some(real) = with_canonical_parent(path) else { return false };
+        let Some(candidates) = self.0.get(&folded(&real)) else { return false };
+
         let mut names = DiskNames::default();
-        let mut are_apart = |(own, other): (&Path, &Path)| {
-            own.file_name() != other.file_name() && !names.is_other_spelling(own) && !names.is_other_spelling(other)
-        };
-        self.0
-            .get(&folded(&real))
-            .into_iter()
-            .flatten()
-            .any(|other| !real.ancestors().zip(other.ancestors()).any(&mut are_apart))
+        candidates.iter().any(|candidate| are_aliases(&mut names, &real, candidate))
     }
 }

@@ -10,15 +10,18 @@ use crate::system::{database_log, hash_of};
 use rc_node_base::file_details::{BytePath, MODE_BITS};
 use rc_node_undo::{FileChange, RunJournal};
 use std::io::{BufRead, Read};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
+
+/// Limit on one line of a file that a command has appended to, and on all appended lines together.
+const LINES_BYTES_MAX: u64 = 64 << 20;
 
 /// The content of a fetched file.
 #[derive(Debug)]
 pub struct FetchedContent {
     /// Its hash.
     pub blob: String,
-    /// `None` if the file here has it already.
+    /// `None` if the local file already has this content.
     pub(crate) draft: Option<TempDownload>,
 }
 
@@ -34,68 +37,73 @@ impl FetchedContent {
 pub struct FetchedFile {
     /// Its path on the device.
     pub name: BytePath,
-    /// Its path here.
+    /// Its local path.
     pub path: PathBuf,
     /// Its content.
     pub content: FetchedContent,
     pub(crate) device_mode: Option<u32>,
     pub(crate) device_date_ns: Option<i64>,
-    /// For a new file.
+    /// The mode and the date that it gets if no local file exists.
     pub attributes: FileAttributes,
-    /// It went with the command, which has not touched it.
+    /// It was sent with the command, and the command has not touched it.
     pub is_unchanged: bool,
-    /// It went with the command, which has put another file in its place.
+    /// It was sent with the command, and the command has put another file in its place.
     pub is_replaced: bool,
 }
 
-/// The command's knowledge of the file that its result takes the place of.
+/// Says how much the command knew about the local file that its result replaces.
 #[derive(Clone, Copy, Debug)]
 pub enum OverwriteBasis<'a> {
-    /// The file went along, and has not changed here since.
+    /// The file was sent with the command, and has not changed locally since.
     Seen(&'a SentFile),
     /// The command line names it only after `>`.
     Truncated,
-    /// The command line names it only after `>>`, so the result is what has to be added.
+    /// The command line names it only after `>>`, so the result has to be appended.
     Appended,
-    /// None.
+    /// The command knew nothing about the file.
     Unseen,
 }
 
 impl FetchedFile {
     /// Whether the command has left the file as it was sent.
     pub fn is_as_sent(&self, sent: &SentFile) -> bool {
-        // An older device tells only the content, and whether it is a program.
+        // An older device reports only the content, and whether the file is executable.
         let is_program = self.attributes.mode.is_some_and(|mode| mode & 0o100 != 0);
-        let looks_so = self.device_mode.is_none() && self.content.blob == sent.blob && (sent.executable || !is_program);
-        self.is_unchanged || looks_so
+        let looks_unchanged =
+            self.device_mode.is_none() && self.content.blob == sent.blob && (sent.executable || !is_program);
+        self.is_unchanged || looks_unchanged
     }
 
-    /// Whether it belongs to a database that is open here, and has no change of its rows.
+    /// Whether the result is only the side effect of a query: it belongs to a database that is open locally, and changes
+    /// no rows.
     pub(crate) fn is_query_trace(&self) -> bool {
-        open_database(&self.path).is_some_and(|database| match &self.content.draft {
-            Some(draft) if database == self.path => has_same_rows(&database, &draft.0).unwrap_or(false),
+        let Some(database) = open_database(&self.path) else { return false };
+        match &self.content.draft {
+            Some(draft) if database == self.path => has_same_rows(&database, &draft.path).unwrap_or(false),
             Some(_) => self.name.0.ends_with(b"-shm") || self.content.bytes() == Some(0),
             None => true,
-        })
+        }
     }
 
     pub(crate) fn native_platform(&self) -> Option<NativePlatform> {
-        NativePlatform::of(&self.content.draft.as_ref()?.0)
+        NativePlatform::of(&self.content.draft.as_ref()?.path)
     }
 
-    /// Whether it is empty, and the file here is not.
+    /// Whether the result is empty, and the local file is not.
     pub(crate) fn empties(&self) -> bool {
-        self.path.metadata().is_ok_and(|here| here.is_file() && here.len() > 0) && self.content.bytes() == Some(0)
+        self.path.metadata().is_ok_and(|local| local.is_file() && local.len() > 0) && self.content.bytes() == Some(0)
     }
 
-    /// The mode for a file that has the mode `old` now.
+    /// The mode for the result if it replaces a file with the mode `old`.
     fn mode_over(&self, old: u32, basis: OverwriteBasis<'_>) -> u32 {
-        if let (OverwriteBasis::Seen(SentFile { details, .. }), Some(now)) = (basis, self.device_mode)
-            && let Some(given) = details.mode
+        if let OverwriteBasis::Seen(sent) = basis
+            && let Some(device_mode) = self.device_mode
+            && let Some(sent_mode) = sent.details.mode
         {
             // The device makes every file readable.
-            return if now == given & MODE_BITS | 0o400 { old } else { now };
+            return if device_mode == sent_mode & MODE_BITS | 0o400 { old } else { device_mode };
         }
+
         // Writing to a file leaves its mode alone. So only an unusual mode can be the command's choice, and it must not
         // show the file to more users.
         let Some(new) = self.attributes.mode.filter(|new| *new != 0o666 & !system::umask()) else { return old };
@@ -103,7 +111,7 @@ impl FetchedFile {
         if new & 0o100 == 0 { narrowed } else { narrowed | (narrowed & 0o444) >> 2 }
     }
 
-    /// Writes the file. With `backs_up`, other content that it replaces is kept; returns where.
+    /// Writes the file. With `backs_up`, a local file with other content gets a backup, whose path is returned.
     pub(crate) fn write(
         self,
         journal: &mut RunJournal,
@@ -112,17 +120,16 @@ impl FetchedFile {
     ) -> Result<Option<PathBuf>, FilesError> {
         let path = self.path.clone();
         let is_new = !matches!(basis, OverwriteBasis::Seen(sent) if sent.blob == self.content.blob);
+
         if let Some(database) = open_database(&path) {
             if !is_new {
                 return Ok(None);
             }
-            let kept = format!("the result is in {}", self.set_aside()?.unwrap_or_default().display());
-            return Err(FilesError::failed(
-                format!("a program here has the database {} open", database.display()),
-                kept,
-                "",
-            ));
+            let kept = self.set_aside()?.unwrap_or_default();
+            let what = format!("a program here has the database {} open", database.display());
+            return Err(FilesError::failed(what, format!("the result is in {}", kept.display()), ""));
         }
+
         if is_new && let Some(log) = database_log(&path) {
             // SQLite would apply the old log to the new database.
             let moved = hash_of(&log).and_then(|hash| back_up(journal, &log, backup_path(&log, &hash)?));
@@ -130,6 +137,20 @@ impl FetchedFile {
         }
 
         self.try_write(journal, basis, backs_up).map_err(|error| FilesError::file("write", path.display(), &error))
+    }
+
+    /// Chooses how the result takes its place; `None` if there is nothing to write.
+    fn write_method(&self, basis: OverwriteBasis<'_>) -> Option<WriteMethod> {
+        Some(match basis {
+            OverwriteBasis::Seen(sent) if self.is_as_sent(sent) => return None,
+            OverwriteBasis::Seen(_) if self.is_replaced => WriteMethod::Rename,
+            // An earlier result may have made this link.
+            _ if leads_into_system(&self.path) => WriteMethod::Rename,
+            OverwriteBasis::Appended => WriteMethod::Append,
+            // A link without a target has no content to compare, and writing through it would create the target.
+            _ if self.is_replaced && !self.path.exists() => WriteMethod::Rename,
+            _ => WriteMethod::Overwrite,
+        })
     }
 
     fn try_write(
@@ -143,29 +164,28 @@ impl FetchedFile {
         if let Some(existing) = &existing {
             attributes.mode = system::mode(existing).map(|old| self.mode_over(old, basis));
         }
-        let method = match basis {
-            OverwriteBasis::Seen(sent) if self.is_as_sent(sent) => return Ok(None),
-            OverwriteBasis::Seen(_) if self.is_replaced => WriteMethod::Rename,
-            // An earlier result may have made this link.
-            _ if leads_into_system(&self.path) => WriteMethod::Rename,
-            OverwriteBasis::Appended => WriteMethod::Append,
-            // A link without a target has no content to compare, and writing through it would create the target.
-            _ if self.is_replaced && !self.path.exists() => WriteMethod::Rename,
-            _ => WriteMethod::Overwrite,
-        };
+
+        let Some(method) = self.write_method(basis) else { return Ok(None) };
         let Some(draft) = self.content.draft else {
             return attributes.apply_undoably(journal, &self.path).map(|()| None);
         };
+
         let is_at_risk =
             backs_up && method != WriteMethod::Append && existing.is_some_and(|existing| existing.len() > 0);
-        let old = is_at_risk.then(|| hash_of(&self.path)).transpose()?.filter(|old| *old != self.content.blob);
-        let backup = old.map(|old| backup_path(&self.path, &old)).transpose()?;
+        let mut backup = None;
+        if is_at_risk {
+            let old_hash = hash_of(&self.path)?;
+            if old_hash != self.content.blob {
+                backup = Some(backup_path(&self.path, &old_hash)?);
+            }
+        }
 
         let placement = draft.prepare(&self.path, method)?;
         let place = || draft.place_as(&placement, attributes, backup.as_deref());
         let Some(mut change) = placement.effect.map(FileChange::from) else { return place().map(|()| None) };
         change.blob = (method != WriteMethod::Append).then_some(&self.content.blob);
         change.backup = backup.as_deref();
+
         journal.create_dirs(directory_of(&placement.target))?;
         journal.change(&placement.target, change, place)?;
         Ok(backup)
@@ -187,36 +207,44 @@ impl FetchedFile {
         Some((blake3::hash(&lines).to_hex().to_string(), lines.len() as u64))
     }
 
-    /// The lines that the command has added to the file with this hash, if it has done nothing else, and if the file here
-    /// still begins as that one.
+    /// The lines that the command has appended to the file with the hash `sent`. Returns `None` if the command has made
+    /// other changes, or if the local file no longer begins with the content that was sent.
     pub(super) fn added_lines(&self, sent: &str) -> Option<Vec<u8>> {
-        const LINES_BYTES_MAX: u64 = 64 << 20;
         let sent: blake3::Hash = sent.parse().ok()?;
         let draft = self.content.draft.as_ref()?;
         if self.is_replaced {
             return None;
         }
-        let after_sent = |path: &PathBuf| {
-            let mut file = io::BufReader::new(fs::File::open(path).ok()?);
-            let mut hasher = blake3::Hasher::new();
-            while hasher.finalize() != sent {
-                let mut line = Vec::new();
-                (&mut file).take(LINES_BYTES_MAX).read_until(b'\n', &mut line).ok()?;
-                hasher.update(line.ends_with(b"\n").then_some(&line)?);
-            }
-            Some(file.take(LINES_BYTES_MAX))
-        };
 
-        let mut rest = after_sent(&self.path).and(after_sent(&draft.0))?;
+        let local_rest = skip_lines_with_hash(&self.path, sent);
+        let result_rest = skip_lines_with_hash(&draft.path, sent);
+        let mut rest = local_rest.and(result_rest)?.take(LINES_BYTES_MAX);
+
         let mut lines = Vec::new();
         rest.read_to_end(&mut lines).ok()?;
         (rest.limit() > 0 && lines.ends_with(b"\n") && !lines.contains(&0)).then_some(lines)
     }
 
-    /// Leaves the file here as it is, and keeps the result as a backup. Returns its path, if there is anything to keep.
+    /// Leaves the local file as it is, and keeps the result as a backup. Returns its path, if there is anything to keep.
     pub(crate) fn set_aside(self) -> Result<Option<PathBuf>, FilesError> {
         let FetchedContent { blob, draft } = self.content;
         let kept = draft.map(|draft| draft.set_aside(&self.path, &blob, self.attributes)).transpose();
         kept.map_err(|error| FilesError::file("keep the result for", self.path.display(), &error))
     }
+}
+
+/// Opens a file, and reads past the whole lines at its start that together have this hash. Returns `None` if the file does
+/// not begin with such lines.
+fn skip_lines_with_hash(path: &Path, hash: blake3::Hash) -> Option<io::BufReader<fs::File>> {
+    let mut file = io::BufReader::new(fs::File::open(path).ok()?);
+    let mut hasher = blake3::Hasher::new();
+    while hasher.finalize() != hash {
+        let mut line = Vec::new();
+        (&mut file).take(LINES_BYTES_MAX).read_until(b'\n', &mut line).ok()?;
+        if !line.ends_with(b"\n") {
+            return None;
+        }
+        hasher.update(&line);
+    }
+    Some(file)
 }

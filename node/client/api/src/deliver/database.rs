@@ -7,12 +7,15 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// The database that a file is or belongs to, if a program here has that open. The program would not notice a new file
-/// in its place, and its further changes would be lost.
+/// The database that a file is or belongs to, if a local program has the database open. The program would not notice a
+/// new file in its place, and its further changes would be lost.
 pub(crate) fn open_database(path: &Path) -> Option<PathBuf> {
     let stem = path.to_str().and_then(|text| text.strip_suffix("-wal").or_else(|| text.strip_suffix("-shm")));
     let database = stem.map_or(path, Path::new);
-    let index = Some(with_suffix(database, "-shm")).filter(|index| index.is_file())?;
+    let index = with_suffix(database, "-shm");
+    if !index.is_file() {
+        return None;
+    }
     is_locked(&File::open(index).ok()?).then(|| database.to_owned())
 }
 
@@ -27,31 +30,35 @@ fn is_locked(file: &File) -> bool {
     rc_node_base::file_lock::FileLock::try_lock(file).is_err()
 }
 
-/// Whether a result has just what a database and its log have together.
+/// Whether a result equals the database with its write-ahead log applied.
 pub(crate) fn has_same_rows(database: &Path, result: &Path) -> io::Result<bool> {
     has_same_pages(File::open(database)?, File::open(with_suffix(database, "-wal"))?, File::open(result)?)
 }
 
-/// A log has a header of 32 bytes with the size of a page at 8 and a salt at 16. Each frame has a page's number, at 8
-/// the salt, and at 24 the page. Frames with another salt are outdated.
+/// The big-endian number in the first four bytes.
+fn leading_u32(bytes: &[u8]) -> u32 {
+    bytes.first_chunk().map_or(0, |bytes| u32::from_be_bytes(*bytes))
+}
+
+/// A log has a header of 32 bytes, with the page size at offset 8 and a salt at offset 16. Each frame has the page number
+/// at offset 0, the salt at offset 8, and the page at offset 24. Frames with another salt are outdated.
 fn has_same_pages(mut database: impl Read, mut log: impl Read, mut result: impl Read) -> io::Result<bool> {
-    let number = |bytes: &[u8]| bytes.first_chunk().map_or(0, |bytes| u32::from_be_bytes(*bytes));
     let mut header = [0; 32];
     log.read_exact(&mut header)?;
-    let mut page = vec![0; number(&header[8..]).clamp(512, 65_536) as usize];
-    let mut next_page = |source: &mut dyn Read| source.read_exact(&mut page).ok().map(|()| blake3::hash(&page));
+    let mut page = vec![0; leading_u32(&header[8..]).clamp(512, 65_536) as usize];
+    let mut hash_next_page = |source: &mut dyn Read| source.read_exact(&mut page).ok().map(|()| blake3::hash(&page));
 
     let mut logged = HashMap::new();
     let mut frame = [0; 24];
     while log.read_exact(&mut frame).is_ok() && frame[8..16] == header[16..24] {
-        logged.insert(number(&frame), next_page(&mut log));
+        logged.insert(leading_u32(&frame), hash_next_page(&mut log));
     }
 
-    let mut number = 0;
+    let mut page_number = 0;
     loop {
-        number += 1;
-        let expected = logged.remove(&number).flatten().or(next_page(&mut database));
-        let found = next_page(&mut result);
+        page_number += 1;
+        let expected = logged.remove(&page_number).flatten().or(hash_next_page(&mut database));
+        let found = hash_next_page(&mut result);
         if found != expected || found.is_none() {
             return Ok(found == expected);
         }

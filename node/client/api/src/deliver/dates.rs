@@ -9,13 +9,13 @@ use std::time::SystemTime;
 /// An earlier correction was measured over the network, and may be too large by this much.
 const TOLERANCE_NS: i64 = 1_000_000_000;
 
-/// Whether the inputs here are still those that a command has got.
+/// Whether the local inputs are still the ones that a command has received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum InputState {
-    /// None was edited.
+    /// No input was edited.
     AsSent,
-    /// One was edited after they were read at this time.
+    /// An input was edited after the inputs were read at this time.
     EditedSince(SystemTime),
 }
 
@@ -26,7 +26,8 @@ impl InputState {
         if is_edited { Self::EditedSince(read_at) } else { Self::AsSent }
     }
 
-    /// Dates new results before an edit, or `make` would take them for current. `date` gives all others their dates.
+    /// Lets `date` give the results their dates. If an input was edited, new results are then backdated to before the
+    /// edit, or `make` would take them for up to date.
     pub fn date_results<T>(self, results: &mut [FetchedFile], date: impl FnOnce(&mut [FetchedFile]) -> T) -> T {
         let are_new = Vec::from_iter(results.iter().map(|file| file.attributes.modified.is_none()));
         let dated = date(results);
@@ -40,8 +41,11 @@ impl InputState {
     }
 }
 
-/// The nanoseconds to add to the device's dates: none or the `earlier` ones if possible, so that the device finds its own
-/// dates again. `there` is the time from the first result to the command's end, which lies within `here`.
+/// The nanoseconds to add to the device's dates. Prefers the `earlier` correction or none, so that the device finds its own
+/// dates again.
+///
+/// `there` is the time from the first result to the command's end by the device's clock. After the correction it has to lie
+/// within `here`, which is the time of the command by the local clock.
 fn correction(here: &Range<i64>, there: Range<i64>, earlier: Option<i64>) -> i64 {
     let least = here.start.saturating_sub(there.start);
     let most = here.end.saturating_sub(there.end);
@@ -54,7 +58,7 @@ fn correction(here: &Range<i64>, there: Range<i64>, earlier: Option<i64>) -> i64
 
 impl OutputFiles {
     /// Dates the results of a command that has run within this time, on a device that has applied `lag`. Returns by how
-    /// many nanoseconds its clock is behind, if any result tells.
+    /// many nanoseconds its clock is behind, if any result shows that.
     pub fn date(&self, results: &mut [FetchedFile], time: Range<SystemTime>, lag: Option<&ClockLag>) -> Option<i64> {
         let (_, ended) = self.details.as_ref()?.ran_ns;
         let here = to_nanoseconds(time.start)?..to_nanoseconds(time.end)?;
@@ -67,12 +71,12 @@ impl OutputFiles {
 
         for file in results {
             let Some(date) = file.device_date_ns else { continue };
-            let own = match (file.attributes.modified, lag) {
+            let local_date = match (file.attributes.modified, lag) {
                 (None, _) => date.saturating_add(behind.unwrap_or(0)).min(here.end),
                 (Some(_), Some(lag)) if date <= ended => lag.own_date(date),
                 _ => date,
             };
-            file.attributes.modified = Some(from_nanoseconds(own));
+            file.attributes.modified = Some(from_nanoseconds(local_date));
         }
         behind
     }

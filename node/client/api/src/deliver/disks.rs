@@ -16,7 +16,7 @@ use std::sync::Mutex;
 #[derive(Debug)]
 pub struct KnownDisks {
     notes_dir: PathBuf,
-    /// Each with the id of its directory, once that is known to be mounted and noted.
+    /// Each mount point has the id of its directory once it has passed [`Self::check`] and needs no further note.
     points: Mutex<HashMap<PathBuf, Option<FileId>>>,
 }
 
@@ -24,21 +24,38 @@ fn id_of(path: &Path) -> Option<FileId> {
     file_id(&path.metadata().ok()?)
 }
 
-/// The fields of each line of a table of the system.
+/// The fields of each line of a system table such as `/etc/fstab`.
 fn rows(table: &str) -> Vec<Vec<PathBuf>> {
     let text = String::from_utf8_lossy(&fs::read(table).unwrap_or_default()).into_owned();
     let row = |line: &str| line.split_ascii_whitespace().map(|field| field.replace("\\040", " ").into()).collect();
     text.lines().filter(|line| !line.trim_start().starts_with('#')).map(row).collect()
 }
 
-/// The places where a disk is mounted now.
+/// The mount point in a row of `/proc/self/mountinfo`.
+fn mount_point(row: Vec<PathBuf>) -> Option<PathBuf> {
+    let [_, _, _, root, point, ..] = &row[..] else { return None };
+    // A sandbox mounts a granted directory under its own name, even if that directory is an empty mount point.
+    (point.file_name() != root.file_name()).then(|| point.clone())
+}
+
+/// Whether an entry of `/Volumes` on macOS lies on another file system than `/Volumes` itself.
+fn is_mounted_volume(path: &Path) -> bool {
+    match (id_of(path), id_of("/Volumes".as_ref())) {
+        (Some((device, _)), Some((parent_device, _))) => device != parent_device,
+        _ => false,
+    }
+}
+
+/// The mount points that have a disk now.
 fn mounted() -> HashSet<PathBuf> {
-    // A sandbox mounts a granted directory under its own name, also if it is a bare mount point.
-    let point = |row: Vec<PathBuf>| row.get(4).filter(|point| point.file_name() != row[3].file_name()).cloned();
-    let of_mac = fs::read_dir("/Volumes").into_iter().flatten().flatten().map(|entry| entry.path());
-    let of_mac =
-        of_mac.filter(|path| id_of(path).zip(id_of("/Volumes".as_ref())).is_some_and(|(own, above)| own.0 != above.0));
-    rows("/proc/self/mountinfo").into_iter().filter_map(point).chain(of_mac).collect()
+    let volumes = fs::read_dir("/Volumes").into_iter().flatten().flatten().map(|entry| entry.path());
+    let on_macos = volumes.filter(|path| is_mounted_volume(path));
+    let on_linux = rows("/proc/self/mountinfo").into_iter().filter_map(mount_point);
+    on_linux.chain(on_macos).collect()
+}
+
+fn has_entries(dir: &Path) -> bool {
+    dir.read_dir().is_ok_and(|mut entries| entries.next().is_some())
 }
 
 impl KnownDisks {
@@ -48,6 +65,7 @@ impl KnownDisks {
         let noted = notes_dir.read_dir().into_iter().flatten().flatten().flat_map(|note| fs::read(note.path()));
         let listed = rows("/etc/fstab").into_iter().filter_map(|row| row.into_iter().nth(1));
         let all = noted.map(|path| file_name(path).into()).chain(listed).chain(mounted());
+
         // `/tmp` is a file system of its own in some sandboxes and after some boots.
         let points = all.filter(|point| point.parent().is_some() && point != Path::new("/tmp"));
         Self { points: Mutex::new(points.map(|point| (point, None)).collect()), notes_dir }
@@ -66,13 +84,12 @@ impl KnownDisks {
         }
 
         let note = self.notes_dir.join(String::from(ShortHash::of_real_path(point)));
-        let is_bare = || !point.read_dir().is_ok_and(|mut names| names.next().is_some());
         if mounted().contains(point) {
             // Before the first start of a node, there is no data directory.
             drop(fs::create_dir(&self.notes_dir));
-            points
-                .insert(point.to_owned(), id.filter(|_| note.exists() || fs::write(&note, path_bytes(point)).is_ok()));
-        } else if note.exists() || is_bare() {
+            let is_noted = id.is_some() && (note.exists() || fs::write(&note, path_bytes(point)).is_ok());
+            points.insert(point.to_owned(), if is_noted { id } else { None });
+        } else if note.exists() || !has_entries(point) {
             let record =
                 if note.exists() { note.display().to_string() } else { "any line for it in /etc/fstab".to_owned() };
             let hint = format!("mount it; if it is an ordinary folder now, delete {record}");

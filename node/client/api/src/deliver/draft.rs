@@ -19,9 +19,9 @@ use std::sync::{LazyLock, Mutex, OnceLock};
 use std::time::SystemTime;
 use tokio::io::{AsyncWriteExt, BufWriter};
 
-/// Most symbolic links that lead to a file, as on Linux.
+/// Limit on the length of a chain of symbolic links, as on Linux.
 const LINKS_MAX: usize = 40;
-/// Most bytes of a file's name in that of its backup, which must fit the usual limit of 255.
+/// Limit on the bytes of a file's name that go into its backup's name, which must fit the usual limit of 255.
 const NAME_BYTES_MAX: usize = 200;
 
 /// A file that is being fetched.
@@ -50,14 +50,14 @@ pub(crate) struct DraftPlacement {
 /// The mode and the date to give a file.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FileAttributes {
-    /// `None` for that of the existing file, or else the usual one.
+    /// `None` for the mode of the existing file, or else the default mode.
     pub mode: Option<u32>,
     /// `None` for now.
     pub modified: Option<SystemTime>,
 }
 
 impl FileAttributes {
-    /// Some file systems, such as FAT, refuse both; the content matters more.
+    /// Sets the date and the mode, and ignores errors: some file systems, such as FAT, refuse both.
     pub fn apply(self, path: &Path) {
         drop(system::set_modified(path, self.modified.unwrap_or_else(SystemTime::now)));
         if let Some(mode) = self.mode {
@@ -65,7 +65,7 @@ impl FileAttributes {
         }
     }
 
-    /// The same for a file or directory of the user.
+    /// Applies the attributes to a file or directory of the user, and records the change for `undo`.
     pub(crate) fn apply_undoably(self, journal: &mut RunJournal, path: &Path) -> io::Result<()> {
         journal.change(&resolved(path), ChangeMethod::Preserves, || {
             self.apply(path);
@@ -76,12 +76,15 @@ impl FileAttributes {
 
 /// A complete file under a temporary name, which only its owner can read. Dropping it removes the file.
 #[derive(Debug)]
-pub struct TempDownload(pub(crate) PathBuf);
+pub struct TempDownload {
+    /// Empty once the file has been renamed.
+    pub(crate) path: PathBuf,
+}
 
 impl Drop for TempDownload {
     fn drop(&mut self) {
-        if !self.0.as_os_str().is_empty() {
-            drop(fs::remove_file(&self.0));
+        if !self.path.as_os_str().is_empty() {
+            drop(fs::remove_file(&self.path));
         }
     }
 }
@@ -92,10 +95,10 @@ pub(crate) fn resolved(path: &Path) -> PathBuf {
     std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
 }
 
-/// Whether a path is a link to a program or library of the system, from outside of these. A result replaces such a link.
+/// Whether a path outside the system's directories is a link to a system program or library. A result replaces such a link.
 pub(crate) fn leads_into_system(path: &Path) -> bool {
-    let is_inside = || std::path::absolute(path).is_ok_and(|path| is_system_path(&path));
-    path.is_symlink() && !is_stream(path) && is_system_path(&resolved(path)) && !is_inside()
+    let is_itself_in_system = || std::path::absolute(path).is_ok_and(|path| is_system_path(&path));
+    path.is_symlink() && !is_stream(path) && is_system_path(&resolved(path)) && !is_itself_in_system()
 }
 
 pub(crate) fn directory_of(path: &Path) -> &Path {
@@ -105,7 +108,7 @@ pub(crate) fn directory_of(path: &Path) -> &Path {
 /// Whether a path is a device, a pipe or an open file of this process, such as `/dev/stdout`.
 pub fn is_stream(path: &Path) -> bool {
     let is_descriptor = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"].iter().any(|top| path.starts_with(top));
-    is_descriptor || fs::metadata(path).is_ok_and(|about| !about.is_file() && !about.is_dir())
+    is_descriptor || fs::metadata(path).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
 }
 
 /// The name for a version of the file at `path`. It depends on the content, so that no version is kept twice.
@@ -125,7 +128,7 @@ pub fn move_to_backup(path: &Path, hash: &str) -> io::Result<PathBuf> {
     Ok(backup)
 }
 
-/// The same as a change of a run, for a backup at this path.
+/// Moves the file at `path` to `backup`, and records the change for `undo`.
 pub(crate) fn back_up(journal: &mut RunJournal, path: &Path, backup: PathBuf) -> io::Result<PathBuf> {
     let mut change = FileChange::from(ChangeMethod::Unlinks);
     change.backup = Some(&backup);
@@ -134,36 +137,50 @@ pub(crate) fn back_up(journal: &mut RunJournal, path: &Path, backup: PathBuf) ->
     Ok(backup)
 }
 
-/// The task and the epoch of this process, if it is an agent.
-static ATTEMPT: OnceLock<(String, u64)> = OnceLock::new();
+struct AgentAttempt {
+    task: String,
+    epoch: u64,
+}
+
+/// The attempt that this process runs in, if it is an agent.
+static ATTEMPT: OnceLock<AgentAttempt> = OnceLock::new();
 
 /// Names drafts after an attempt instead of this process: in a sandbox, all attempts have the same process id.
 #[doc(hidden)]
 pub fn name_drafts_after(task: &str, epoch: u64) {
-    ATTEMPT.get_or_init(|| (task.to_owned(), epoch));
+    ATTEMPT.get_or_init(|| AgentAttempt { task: task.to_owned(), epoch });
 }
 
 /// The beginning of the names of drafts.
 static PREFIX: LazyLock<String> = LazyLock::new(|| {
     // Other machines may write to the same share.
-    let owner = ATTEMPT.get().map(|(task, _)| task.clone()).or_else(system::host_name).unwrap_or_default();
+    let owner = ATTEMPT.get().map(|attempt| attempt.task.clone()).or_else(system::host_name).unwrap_or_default();
     format!(".rc-node-{}-", &blake3::hash(owner.as_bytes()).to_hex()[..8])
 });
 
-/// Removes the drafts that killed processes have left in a directory, at the first call for it.
+/// The process id or the epoch in the name of a draft, which is `PREFIX`, `WRITER-NUMBER` and `.part`.
+fn writer_of(name: &OsStr) -> Option<u64> {
+    let stem = name.to_str()?.strip_prefix(&*PREFIX)?.strip_suffix(".part")?;
+    let (writer, _number) = stem.split_once('-')?;
+    writer.parse().ok()
+}
+
+fn has_writer_ended(writer: u64) -> bool {
+    match ATTEMPT.get() {
+        Some(attempt) => writer != attempt.epoch,
+        None => writer.try_into().is_ok_and(system::has_ended),
+    }
+}
+
+/// Removes the drafts that killed processes have left in a directory. Each directory is searched only once.
 pub fn remove_stale_drafts(dir: &Path) {
     static SEARCHED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
     if !SEARCHED.lock().is_ok_and(|mut searched| searched.insert(dir.to_owned())) {
         return;
     }
-    let writer =
-        |name: &OsStr| name.to_str()?.strip_prefix(&*PREFIX)?.strip_suffix(".part")?.split_once('-')?.0.parse().ok();
-    let has_ended = |writer: u64| match ATTEMPT.get() {
-        Some((_, epoch)) => writer != *epoch,
-        None => writer.try_into().is_ok_and(system::has_ended),
-    };
+
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-        if writer(&entry.file_name()).is_some_and(has_ended) {
+        if writer_of(&entry.file_name()).is_some_and(has_writer_ended) {
             drop(fs::remove_file(entry.path()));
         }
     }
@@ -173,14 +190,15 @@ impl TempDownload {
     fn create_in(dir: &Path) -> io::Result<(Self, File)> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         remove_stale_drafts(dir);
-        let writer = ATTEMPT.get().map_or_else(|| std::process::id().into(), |(_, epoch)| *epoch);
+
+        let writer = ATTEMPT.get().map_or_else(|| std::process::id().into(), |attempt| attempt.epoch);
         loop {
             let number = NEXT.fetch_add(1, Ordering::Relaxed);
             let path = dir.join(format!("{}{writer}-{number}.part", *PREFIX));
             match system::create_private(&path) {
                 // An earlier process with the same number has left it.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-                file => return file.map(|file| (Self(path), file)),
+                file => return file.map(|file| (Self { path }, file)),
             }
         }
     }
@@ -190,17 +208,18 @@ impl TempDownload {
         let target = if leads_into_system(path) { path.to_owned() } else { resolved(path) };
         let dir = target.ancestors().skip(1).find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
         let beside = if is_stream(path) { Err(io::ErrorKind::PermissionDenied.into()) } else { Self::create_in(dir) };
-        let closed = [io::ErrorKind::PermissionDenied, io::ErrorKind::ReadOnlyFilesystem];
+
+        let not_writable = [io::ErrorKind::PermissionDenied, io::ErrorKind::ReadOnlyFilesystem];
         match beside {
             // A file can be writable although its directory is not, and a link may be replaced instead.
-            Err(error) if closed.contains(&error.kind()) && path.symlink_metadata().is_ok() => {
+            Err(error) if not_writable.contains(&error.kind()) && path.symlink_metadata().is_ok() => {
                 Self::create_in(&std::env::temp_dir())
             }
             beside => beside,
         }
     }
 
-    /// Writes a short content for `path`, which takes less time than waking another thread.
+    /// Writes a short draft for `path`. It blocks, because that takes less time than waking another thread.
     pub(crate) fn write(path: &Path, content: &[u8]) -> Result<Self, FilesError> {
         let written = Self::create_for(path).and_then(|(draft, mut file)| file.write_all(content).map(|()| draft));
         written.map_err(|error| FilesError::file("write", path.display(), &error))
@@ -218,17 +237,18 @@ impl TempDownload {
             sink.shutdown().await.map_err(TransferError::Local)?;
             Ok(draft)
         };
-        let unwritten = |error: &io::Error| FilesError::file("write", path.display(), error);
-        fetched.await.map_err(|error| FilesError::transfer(error, unwritten))
+
+        let write_error = |error: &io::Error| FilesError::file("write", path.display(), error);
+        fetched.await.map_err(|error| FilesError::transfer(error, write_error))
     }
 
     pub(crate) fn bytes(&self) -> Option<u64> {
-        fs::metadata(&self.0).ok().map(|about| about.len())
+        fs::metadata(&self.path).ok().map(|metadata| metadata.len())
     }
 
-    /// Makes this the file at `path` as `>` would, and waits until it is on the disk.
+    /// Makes the draft the file at `path` as `>` would, and waits until it is on the disk.
     pub fn place_durably(self, path: &Path) -> io::Result<()> {
-        durable::sync(&self.0)?;
+        durable::sync(&self.path)?;
         self.place(path, WriteMethod::Overwrite, FileAttributes::default())?;
         durable::sync_names([path])
     }
@@ -239,7 +259,8 @@ impl TempDownload {
         self.place_as(&placement, attributes, None)
     }
 
-    /// Decides how this becomes the file at `path`, and gives it that file's rights. Changes no file of the user.
+    /// Decides how the draft becomes the file at `path`, and gives the draft that file's owner and extended attributes.
+    /// Changes no file of the user.
     pub(crate) fn prepare(&self, path: &Path, method: WriteMethod) -> io::Result<DraftPlacement> {
         let target = if method == WriteMethod::Rename { path.to_owned() } else { resolved(path) };
         let existing = match fs::metadata(path) {
@@ -255,8 +276,8 @@ impl TempDownload {
             Some(_) if method == WriteMethod::Append => ChangeMethod::Preserves,
             Some(found) => {
                 let keeps_rights =
-                    system::give_owner(&self.0, found).and(extended_attributes::copy(path, &self.0)).is_ok();
-                let is_beside = directory_of(&self.0) == directory_of(&target);
+                    system::give_owner(&self.path, found).and(extended_attributes::copy(path, &self.path)).is_ok();
+                let is_beside = directory_of(&self.path) == directory_of(&target);
                 let renames =
                     method == WriteMethod::Rename || (is_beside && keeps_rights && !system::has_other_names(found));
                 if renames { ChangeMethod::Unlinks } else { ChangeMethod::Overwrites }
@@ -265,7 +286,8 @@ impl TempDownload {
         Ok(DraftPlacement { target, effect: Some(effect), existing })
     }
 
-    /// Makes this the file, whose directory exists. The caller syncs the draft before, and the path afterwards.
+    /// Moves or copies the draft to its target, whose directory must exist. The caller syncs the draft before, and the
+    /// path afterwards.
     pub(crate) fn place_as(
         self,
         placement: &DraftPlacement,
@@ -278,19 +300,20 @@ impl TempDownload {
             return self.rename(target, FileAttributes { mode, ..attributes });
         };
 
-        let may_link =
-            || *effect == Some(ChangeMethod::Unlinks) && !target.is_symlink() && !system::has_other_names(existing);
-        if let Some(backup) = backup
-            && !(may_link() && fs::hard_link(target, backup).is_ok())
-        {
-            Self::copy(target, backup, FileAttributes { mode: None, modified: existing.modified().ok() })?;
+        if let Some(backup) = backup {
+            let may_link =
+                *effect == Some(ChangeMethod::Unlinks) && !target.is_symlink() && !system::has_other_names(existing);
+            let is_linked = may_link && fs::hard_link(target, backup).is_ok();
+            if !is_linked {
+                Self::copy(target, backup, FileAttributes { mode: None, modified: existing.modified().ok() })?;
+            }
         }
         durable::sync_names(backup)?;
 
         match effect {
-            None => io::copy(&mut File::open(&self.0)?, &mut File::options().write(true).open(target)?).map(drop),
+            None => io::copy(&mut File::open(&self.path)?, &mut File::options().write(true).open(target)?).map(drop),
             Some(ChangeMethod::Preserves) => {
-                append(&mut File::open(&self.0)?, &mut File::options().append(true).open(target)?)
+                append(&mut File::open(&self.path)?, &mut File::options().append(true).open(target)?)
             }
             Some(ChangeMethod::Overwrites) => self.copy_into(target, existing).map(|()| attributes.apply(target)),
             Some(_) => {
@@ -299,7 +322,7 @@ impl TempDownload {
         }
     }
 
-    /// Keeps this as a version of the file at `path` that has not taken its place. Returns where.
+    /// Keeps the draft among the backups of `path`, and leaves the file at `path` alone. Returns the backup's path.
     pub(crate) fn set_aside(self, path: &Path, hash: &str, attributes: FileAttributes) -> io::Result<PathBuf> {
         let backup = backup_path(path, hash)?;
         self.place(&backup, WriteMethod::Rename, attributes)?;
@@ -308,38 +331,41 @@ impl TempDownload {
     }
 
     fn rename(mut self, target: &Path, attributes: FileAttributes) -> io::Result<()> {
-        attributes.apply(&self.0);
-        match fs::rename(&self.0, target) {
+        attributes.apply(&self.path);
+        match fs::rename(&self.path, target) {
             // The link that it replaces leads to another file system.
-            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => Self::copy(&self.0, target, attributes),
-            renamed => renamed.map(|()| self.0.clear()),
+            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => Self::copy(&self.path, target, attributes),
+            renamed => renamed.map(|()| self.path.clear()),
         }
     }
 
     /// Copies a file, with its mode. The copy gets its name once it is complete.
     fn copy(from: &Path, to: &Path, attributes: FileAttributes) -> io::Result<()> {
         let (draft, _) = Self::create_in(directory_of(to))?;
-        fs::copy(from, &draft.0)?;
-        // Some file systems have none.
-        drop(extended_attributes::copy(from, &draft.0));
-        durable::sync(&draft.0)?;
-        attributes.apply(&draft.0);
-        fs::rename(&draft.0, to)
+        fs::copy(from, &draft.path)?;
+        // Some file systems have no extended attributes.
+        drop(extended_attributes::copy(from, &draft.path));
+        durable::sync(&draft.path)?;
+        attributes.apply(&draft.path);
+        fs::rename(&draft.path, to)
     }
 
     /// Writes the content into the existing file. The part that needs more room comes first, so that a full disk leaves
     /// the file as it was.
     fn copy_into(&self, path: &Path, existing: &Metadata) -> io::Result<()> {
-        let mut source = File::open(&self.0)?;
+        let mut source = File::open(&self.path)?;
         let mut file = File::options().write(true).open(path)?;
+
         source.seek(SeekFrom::Start(existing.len()))?;
         file.seek(SeekFrom::End(0))?;
         append(&mut source, &mut file)?;
+
         source.rewind()?;
         file.rewind()?;
         io::copy(&mut (&source).take(existing.len()), &mut file)?;
         file.set_len(source.metadata()?.len())?;
-        // The draft is the only other copy.
+
+        // The draft is the only other copy, and it is about to be removed.
         durable::sync(path)
     }
 }
@@ -347,8 +373,11 @@ impl TempDownload {
 /// Writes the rest of `source` to the end of `file`: all of it or nothing.
 fn append(source: &mut File, file: &mut File) -> io::Result<()> {
     let before = file.metadata()?;
-    let undo = |file: &File| file.set_len(before.len()).and_then(|()| file.set_modified(before.modified()?));
-    io::copy(source, file).map(drop).inspect_err(|_| drop(undo(file)))
+    if let Err(error) = io::copy(source, file) {
+        drop(file.set_len(before.len()).and_then(|()| file.set_modified(before.modified()?)));
+        return Err(error);
+    }
+    Ok(())
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -365,7 +394,7 @@ mod tests {
             let link = dir.path().join(name);
             std::os::unix::fs::symlink(target, &link).unwrap();
             let draft = TempDownload::write(&link, b"new").unwrap();
-            assert_eq!(directory_of(&draft.0), draft_dir);
+            assert_eq!(directory_of(&draft.path), draft_dir);
 
             draft.place(&link, WriteMethod::Rename, FileAttributes::default()).unwrap();
             assert_eq!((link.is_symlink(), fs::read(&link).unwrap()), (false, b"new".to_vec()));

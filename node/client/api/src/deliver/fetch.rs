@@ -22,7 +22,7 @@ use rc_node_model::routes::{FREE_DISK, FreeDiskQuery};
 use rc_node_model::task_types::folder::repository_of;
 use rc_node_undo::{RunJournal, UndoStore};
 use serde_json::value::RawValue;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -35,15 +35,19 @@ const SHORT_BYTES_MAX: u64 = 64 * 1024;
 /// The room that a file may take beyond its length.
 const FILE_SLACK_BYTES: u64 = 32 * 1024;
 
-/// The files that a command left, as its result lists them, and the reasons for which this system cannot have some.
+/// The files that a command left, as its result lists them.
 #[derive(Debug, Default)]
-pub struct OutputFiles(ResultFiles, Mutex<Vec<String>>);
+pub struct OutputFiles {
+    listing: ResultFiles,
+    /// A message for each result whose name this system does not allow.
+    refusals: Mutex<Vec<String>>,
+}
 
 impl std::ops::Deref for OutputFiles {
     type Target = ResultFiles;
 
     fn deref(&self) -> &ResultFiles {
-        &self.0
+        &self.listing
     }
 }
 
@@ -54,7 +58,7 @@ pub enum FileDestination {
     Nowhere,
     /// It goes to this path.
     At(PathBuf),
-    /// The same, but this path has its content already.
+    /// It goes to this path, which already has its content.
     Known(PathBuf),
 }
 
@@ -67,17 +71,19 @@ pub fn not_requested(name: &Path) -> FilesError {
     FilesError::failed("refused to save a file", why, "")
 }
 
-/// A path of the other device, which must be below its work directory.
+/// Converts a path from the other device, and checks that it lies below the work directory.
 pub fn device_path(path: &BytePath) -> Result<PathBuf, FilesError> {
-    let unwritten = |error| FilesError::failed(format!("cannot write {path}"), strip_os_error_code(&error), "");
-    check_name(&path.0).map_err(unwritten)?;
+    let write_error = |error| FilesError::failed(format!("cannot write {path}"), strip_os_error_code(&error), "");
+    check_name(&path.0).map_err(write_error)?;
     let path = PathBuf::from(system::file_name(path.0.clone()));
     if is_below(&path) { Ok(path) } else { Err(not_requested(&path)) }
 }
 
-/// Whether this system allows the name of a result. Another name costs only its own file.
+/// Whether this system allows the name of a result. If not, adds a message to `refused`, and only that file is skipped.
 fn is_allowed(name: &BytePath, refused: &mut Vec<String>) -> bool {
-    check_name(&name.0).map_err(|why| refused.push(format!("cannot write {:?}: {why}", name.to_string()))).is_ok()
+    let Err(why) = check_name(&name.0) else { return true };
+    refused.push(format!("cannot write {:?}: {why}", name.to_string()));
+    false
 }
 
 fn damaged(error: io::Error) -> FilesError {
@@ -95,21 +101,22 @@ impl OutputFiles {
             // With a directory there may be thousands, and each file is looked up.
             details.replaced.sort_unstable();
         }
-        Self(files, refused.into())
+        Self { listing: files, refusals: refused.into() }
     }
 
     /// Whether the device has looked for files.
     pub const fn are_listed(&self) -> bool {
-        self.0.listed.is_some()
+        self.listing.listed.is_some()
     }
 
-    /// The limit because of which files are missing.
+    /// Describes the limit that has kept files from coming back, if any has.
     fn limit(&self) -> Option<&str> {
-        let old = "the device runs a version that returns only the first files; update it, or pack the files with tar";
-        self.limit.as_deref().or(self.lacks_archive().then_some(old))
+        let outdated =
+            "the device runs a version that returns only the first files; update it, or pack the files with tar";
+        self.limit.as_deref().or(self.lacks_archive().then_some(outdated))
     }
 
-    /// Says so if the device that ran the command has sent no details.
+    /// The notice for a device that has sent no details about the files, because it runs an older version.
     pub fn older_device(&self, device: Option<&str>) -> Option<PendingNotice> {
         let device = device?;
         if !self.are_listed() || self.details.is_some() {
@@ -126,11 +133,14 @@ impl OutputFiles {
         // Programs leave temporary files all the time.
         let outside = details.visible_outside().filter(|name| name.0.starts_with(b"~"));
         let names: Vec<_> = details.left.iter().chain(outside).map(ToString::to_string).collect();
-        let more = details.left_count.saturating_sub(details.left.len());
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        if names.is_empty() {
+            return None;
+        }
+
+        let unnamed = details.left_count.saturating_sub(details.left.len());
+        let more = if unnamed > 0 { format!(" and {unnamed} more") } else { String::new() };
         let rescue = self.rescue(&view.task_id);
-        (!names.is_empty())
-            .then(|| format!("not fetched, because no --out matches: {}{more}{rescue}", names.join(", ")))
+        Some(format!("not fetched, because no --out matches: {}{more}{rescue}", names.join(", ")))
     }
 
     /// Names the directories of the folder of `--here` whose changes do not come back.
@@ -144,20 +154,21 @@ impl OutputFiles {
         })
     }
 
-    /// The end of a message about files that stayed on the device of this task, if that keeps them.
+    /// The end of a message about files that stayed on the device of this task, if the device keeps them.
     pub fn rescue(&self, task: &str) -> String {
         if self.is_kept { format!("; to get the files: rc-node workdir get {task}") } else { String::new() }
     }
 
     /// The reasons for which results that were asked for are missing.
     pub fn gaps(&self) -> impl Iterator<Item = String> {
-        self.lost().map(String::as_str).chain(self.limit()).map(str::to_owned).chain(locked(&self.1).clone())
+        self.lost().map(String::as_str).chain(self.limit()).map(str::to_owned).chain(locked(&self.refusals).clone())
     }
 
-    /// The length of the files.
+    /// The total length of the files.
     pub fn bytes(&self) -> u64 {
-        let lengths = self.single().iter().filter_map(|file| file.bytes).chain(self.archive.iter().map(|it| it.bytes));
-        lengths.fold(0, u64::saturating_add)
+        let of_single_files = self.single().iter().filter_map(|file| file.bytes);
+        let of_archive = self.archive.as_ref().map(|archive| archive.bytes);
+        of_single_files.chain(of_archive).fold(0, u64::saturating_add)
     }
 
     /// The room that the files take in the user's folder.
@@ -171,7 +182,7 @@ impl OutputFiles {
         if self.stored_blobs().next().is_some() { self.bytes().saturating_add(BLOB_SPARE_BYTES) } else { 0 }
     }
 
-    /// Lets the node drop cached data if its disk is short, so that no original gives way for that.
+    /// Asks the node to drop cached data if the originals that `undo` keeps would otherwise be evicted for the results.
     async fn drop_caches(&self, node: &LocalNode) {
         let mut query = FreeDiskQuery::default();
         query.bytes = self.room_in_node().saturating_add(self.room_in_folder());
@@ -182,11 +193,13 @@ impl OutputFiles {
         }
     }
 
-    /// Lets originals give way: on the node's disk, which gets the files first, and on that of a result.
+    /// Evicts originals that `undo` keeps if space is short: on the node's disk, which gets the files first, and on the
+    /// disk of `result`.
     fn make_room(&self, node: &LocalNode, result: &Path) {
         let store = UndoStore::new(&node.data_dir);
         let dir = result.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
         let both = self.room_in_node().saturating_add(self.room_in_folder());
+
         if store.is_short_of(both) {
             store.give_way(None, if store.shares_disk_with(dir) { both } else { self.room_in_node() });
         }
@@ -199,7 +212,7 @@ impl OutputFiles {
         name: &BytePath,
         blob: Option<&str>,
     ) -> Result<FileDestination, FilesError> {
-        let is_allowed = is_allowed(name, &mut locked(&self.1));
+        let is_allowed = is_allowed(name, &mut locked(&self.refusals));
         if is_allowed { router(&device_path(name)?, blob) } else { Ok(FileDestination::Nowhere) }
     }
 
@@ -210,14 +223,16 @@ impl OutputFiles {
         router: &mut DestinationChooser<'_>,
     ) -> Result<Vec<FetchedFile>, FilesError> {
         self.drop_caches(node).await;
+
         let mut all = self.download(node, router).await?;
         all.retain(|file| !file.is_query_trace());
         if self.withheld.is_some() {
-            // If the writing is interrupted, no result is here before those that it was made from.
+            // If the writing is interrupted, no result has arrived before the results that it was made from.
             all.sort_by_key(|file| file.device_date_ns);
         }
 
-        let drafts: BTreeSet<_> = all.iter().filter_map(|file| Some(file.content.draft.as_ref()?.0.clone())).collect();
+        let drafts: BTreeSet<_> =
+            all.iter().filter_map(|file| Some(file.content.draft.as_ref()?.path.clone())).collect();
         if let Some(first) = all.first() {
             let synced = tokio::task::spawn_blocking(move || durable::sync_in_company(drafts)).await;
             synced
@@ -228,27 +243,48 @@ impl OutputFiles {
         Ok(all)
     }
 
+    /// On Windows, refuses a result whose path differs only in case from an earlier one.
+    fn refuse_case_clash(
+        &self,
+        destination: FileDestination,
+        uppercase_paths: &mut HashSet<String>,
+    ) -> FileDestination {
+        if cfg!(windows)
+            && let FileDestination::At(path) | FileDestination::Known(path) = &destination
+            && !uppercase_paths.insert(path.to_string_lossy().to_uppercase())
+        {
+            let why = "the name of another result differs only in case, which Windows takes for the same";
+            locked(&self.refusals).push(format!("cannot write {}: {why}", path.display()));
+            return FileDestination::Nowhere;
+        }
+        destination
+    }
+
+    /// Makes the blob of a single file the draft for `path`.
+    async fn download_one(&self, node: &LocalNode, blob: &str, path: &Path) -> Result<TempDownload, FilesError> {
+        match self.inline.get(blob) {
+            Some(content) => TempDownload::write(path, &content),
+            None => TempDownload::fetch(path, async |sink| download(&node.socket, blob, sink).await).await,
+        }
+    }
+
     async fn download(
         &self,
         node: &LocalNode,
         router: &mut DestinationChooser<'_>,
     ) -> Result<Vec<FetchedFile>, FilesError> {
         let mut all = Vec::new();
-        let mut taken = std::collections::HashSet::new();
-        let mut has_room = false;
-        let router = &mut |name: &Path, blob: Option<&str>| match router(name, blob)? {
-            FileDestination::At(path) | FileDestination::Known(path)
-                if cfg!(windows) && !taken.insert(path.to_string_lossy().to_uppercase()) =>
+        let mut uppercase_paths = HashSet::new();
+        let mut has_made_room = false;
+        let router = &mut |name: &Path, blob: Option<&str>| {
+            let destination = self.refuse_case_clash(router(name, blob)?, &mut uppercase_paths);
+            if let FileDestination::At(path) = &destination
+                && !has_made_room
             {
-                let why = "the name of another result differs only in case, which Windows takes for the same";
-                locked(&self.1).push(format!("cannot write {}: {why}", path.display()));
-                Ok(FileDestination::Nowhere)
+                has_made_room = true;
+                self.make_room(node, path);
             }
-            FileDestination::At(path) if !std::mem::replace(&mut has_room, true) => {
-                self.make_room(node, &path);
-                Ok(FileDestination::At(path))
-            }
-            destination => Ok(destination),
+            Ok(destination)
         };
 
         for (at, CommandFile { path: name, blob, executable, .. }) in self.single().iter().enumerate() {
@@ -257,24 +293,14 @@ impl OutputFiles {
                 FileDestination::Nowhere => continue,
                 FileDestination::Known(path) => (path, None),
                 FileDestination::At(path) => {
-                    let draft = match self.inline.get(blob) {
-                        Some(content) => TempDownload::write(&path, &content)?,
-                        None => {
-                            TempDownload::fetch(&path, async |sink| download(&node.socket, blob, sink).await).await?
-                        }
-                    };
+                    let draft = self.download_one(node, blob, &path).await?;
                     (path, Some(draft))
                 }
             };
 
             let details = self.details.as_ref().and_then(|details| details.files.get(at)).cloned().unwrap_or_default();
-            all.push(self.arrival(
-                name,
-                path,
-                FetchedContent { blob: blob.clone(), draft },
-                *executable == Some(true),
-                &details,
-            ));
+            let content = FetchedContent { blob: blob.clone(), draft };
+            all.push(self.arrival(name, path, content, *executable == Some(true), &details));
         }
 
         let Some(ResultArchive { blob, .. }) = &self.archive else { return Ok(all) };
@@ -309,6 +335,7 @@ impl OutputFiles {
             }
             archive::skip_padding(&mut source, bytes).await.map_err(damaged)?;
         }
+
         // The rest is empty, and the node waits until it is read.
         tokio::io::copy(&mut source, &mut tokio::io::sink()).await.map(drop).map_err(damaged)
     }
@@ -339,6 +366,7 @@ impl OutputFiles {
     fn attributes(&self, file: &FileDetails, usual: u32) -> FileAttributes {
         let umask = system::umask();
         let Some(details) = &self.details else { return FileAttributes { mode: Some(usual & !umask), modified: None } };
+
         let mode = match file.mode.map(|mode| mode & MODE_BITS) {
             Some(mode) if details.umask == umask => mode,
             Some(mode) if mode != usual & !details.umask => mode & !umask,
@@ -350,41 +378,46 @@ impl OutputFiles {
 
     /// The directories that the command has made or changed, the deepest first, by their paths on the device.
     pub fn directories(&self) -> Result<Vec<(PathBuf, FileAttributes)>, FilesError> {
-        let listed = self.details.iter().flat_map(|details| &details.directories);
-        let one =
-            |dir: &FileDetails| Ok((device_path(&dir.path.clone().unwrap_or_default())?, self.attributes(dir, 0o777)));
-        listed.map(one).collect()
+        let mut all = Vec::new();
+        for dir in self.details.iter().flat_map(|details| &details.directories) {
+            let path = device_path(&dir.path.clone().unwrap_or_default())?;
+            all.push((path, self.attributes(dir, 0o777)));
+        }
+        Ok(all)
     }
 }
 
 /// A directory that a command has made or changed.
 #[derive(Debug)]
 pub struct ArrivedDirectory {
-    /// Its path here.
+    /// Its local path.
     pub path: PathBuf,
-    /// `None` if it was here before, and the command has not seen it.
+    /// `None` if it existed locally before, and the command has not seen it.
     attributes: Option<FileAttributes>,
 }
 
 impl ArrivedDirectory {
-    /// Call it before the files are written.
+    /// Decides which attributes the directory gets. Call it before the files are written.
     pub fn new(path: PathBuf, mut attributes: FileAttributes, is_seen: bool) -> Self {
         if let Some(above) = path.ancestors().find(|above| above.exists()).filter(|above| *above != path) {
             attributes.mode = attributes.mode.map(|mode| super::rights::new_mode(above, mode));
         }
-        Self { attributes: Some(attributes).filter(|_| is_seen || !path.exists()), path }
+
+        let gets_attributes = is_seen || !path.exists();
+        Self { path, attributes: gets_attributes.then_some(attributes) }
     }
 
-    /// Call it after the files are written, because they change its date and its mode may forbid them.
+    /// Creates the directory and sets its attributes. Call it after the files are written, because writing them changes
+    /// the directory's date, and its mode may forbid writing.
     pub fn make(&self, journal: &mut RunJournal) -> Result<(), FilesError> {
-        let unmade = |error| FilesError::file("create", self.path.display(), &error);
-        journal.create_dirs(&self.path).map_err(unmade)?;
+        let create_error = |error| FilesError::file("create", self.path.display(), &error);
+        journal.create_dirs(&self.path).map_err(create_error)?;
+
         // A shared folder passes its group on by the set-group-ID bit.
-        let special = self.path.metadata().ok().and_then(|about| system::mode(&about)).unwrap_or(0) & 0o3000;
+        let special_bits = self.path.metadata().ok().and_then(|metadata| system::mode(&metadata)).unwrap_or(0) & 0o3000;
         let Some(given) = self.attributes else { return Ok(()) };
-        FileAttributes { mode: given.mode.map(|mode| mode | special), ..given }
-            .apply_undoably(journal, &self.path)
-            .map_err(unmade)
+        let attributes = FileAttributes { mode: given.mode.map(|mode| mode | special_bits), ..given };
+        attributes.apply_undoably(journal, &self.path).map_err(create_error)
     }
 }
 

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// Makes a link once the files are written. `top` is the directory that the command has seen, and `written` gives the
-/// path here of a result that was just written. Returns the backup of a file that the link replaces.
+/// local path of a result that was just written. Returns the backup of a file that the link replaces.
 pub fn write_link(
     writer: &ResultWriter,
     link: &FileLink,
@@ -24,7 +24,11 @@ pub fn write_link(
 ) -> Result<Option<PathBuf>, FilesError> {
     let journal = &mut *writer.journal();
     if link.hard {
-        if let Some((first, _)) = written(&device_path(&link.target)?).zip(written(&device_path(&link.path)?)) {
+        let first = written(&device_path(&link.target)?);
+        let is_copy_written = written(&device_path(&link.path)?).is_some();
+        if let Some(first) = first
+            && is_copy_written
+        {
             // Where the file system has no hard links, the copy stays.
             drop(join_names(journal, &first, path));
         }
@@ -35,14 +39,15 @@ pub fn write_link(
     if path.read_link().is_ok_and(|present| present == target) {
         return Ok(None);
     }
-    let unwritten = |error| FilesError::file("write", path.display(), &error);
-    journal.create_dirs(directory_of(path)).map_err(unwritten)?;
-    if !is_harmless(path, &target, top).map_err(unwritten)? && !writer.is_known_target(path, &target) {
+
+    let write_error = |error| FilesError::file("write", path.display(), &error);
+    journal.create_dirs(directory_of(path)).map_err(write_error)?;
+    if !is_harmless(path, &target, top).map_err(write_error)? && !writer.is_known_target(path, &target) {
         let [target, path] = [&target, path].map(|path| shell_word(&path.to_string_lossy()).to_string());
         let why = format!("it leads out of the command's files; if you want it: ln -s {target} {path}");
         return Err(FilesError::failed(format!("refused to make the link {path}"), why, ""));
     }
-    replace_with_link(journal, path, &target).map_err(unwritten)
+    replace_with_link(journal, path, &target).map_err(write_error)
 }
 
 /// Makes `path` a further name of `first`, if both are plain files with the same content.
@@ -52,8 +57,10 @@ fn join_names(journal: &mut RunJournal, first: &Path, path: &Path) -> io::Result
     if !are_plain || hash_of(first)? != hash_of(path)? {
         return Ok(());
     }
+
     let draft = path.with_file_name(format!(".rc-node-link-{}.part", std::process::id()));
-    fs::hard_link(first, &draft).and_then(|()| journal.change(path, ChangeMethod::Unlinks, || fs::rename(&draft, path)))
+    fs::hard_link(first, &draft)?;
+    journal.change(path, ChangeMethod::Unlinks, || fs::rename(&draft, path))
 }
 
 /// Whether a link stays below `top` and leads to none of its hidden files, or leads to a program of the system, which

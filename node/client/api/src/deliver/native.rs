@@ -21,6 +21,8 @@ pub(crate) struct NativePlatform {
 }
 
 impl NativePlatform {
+    /// Recognises the platform from the first bytes of a file.
+    ///
     /// The numbers are `e_machine` of ELF, `cputype` of Mach-O, and `Machine` of PE and COFF.
     pub(crate) fn of_head(head: &[u8]) -> Option<Self> {
         let number = |at: usize| head.get(at..)?.first_chunk().map(|bytes| u16::from_le_bytes(*bytes));
@@ -29,7 +31,7 @@ impl NativePlatform {
             [0x7f, b'E', b'L', b'F', ..] if has(b"Android\0") || has(b"/system/bin/linker") => ("android", number(18)?),
             [0x7f, b'E', b'L', b'F', ..] => ("linux", number(18)?),
             [0xcf, 0xfa, 0xed, 0xfe, ..] => ("macos", number(4)?),
-            // In a class of Java, a higher number follows.
+            // A universal binary. A Java class file has the same magic, but a higher number follows it.
             [0xca, 0xfe, 0xba, 0xbe, 0, 0, 0, 1..16, ..] => return Some(Self { system: "macos", arch: "" }),
             [b'M', b'Z', ..] if head.get(number(60)?.into()..)?.starts_with(b"PE\0\0") => {
                 ("windows", number(usize::from(number(60)?) + 4)?)
@@ -50,14 +52,7 @@ impl NativePlatform {
     }
 
     fn read(mut file: impl Read + Seek) -> Option<Self> {
-        let mut head_at = |offset| {
-            let mut head = Vec::new();
-            file.seek(SeekFrom::Start(offset))
-                .and_then(|_| (&mut file).take(HEAD_BYTES).read_to_end(&mut head))
-                .ok()
-                .map(|_| head)
-        };
-        let head = head_at(0)?;
+        let head = read_head(&mut file, 0)?;
         if !head.starts_with(b"!<arch>\n") {
             return Self::of_head(&head);
         }
@@ -65,7 +60,7 @@ impl NativePlatform {
         // A static library has up to three tables before its first object. A Mac puts a member's name after its header.
         let mut offset = 8;
         (0..4).find_map(|_| {
-            let member = head_at(offset)?;
+            let member = read_head(&mut file, offset)?;
             let field = |range| str::from_utf8(member.get(range)?).ok()?.trim().parse::<u32>().ok();
             offset += 60 + u64::from(field(48..58)?).next_multiple_of(2);
             let name_bytes = if member.starts_with(b"#1/") { field(3..16)? } else { 0 };
@@ -74,7 +69,10 @@ impl NativePlatform {
     }
 
     pub(crate) fn of(path: &Path) -> Option<Self> {
-        Self::read(path.is_file().then(|| File::open(path).ok())??)
+        if !path.is_file() {
+            return None;
+        }
+        Self::read(File::open(path).ok()?)
     }
 
     pub(crate) fn suits(self, device: &PeerView) -> bool {
@@ -82,6 +80,14 @@ impl NativePlatform {
         // The objects and static programs of Android look like those of Linux.
         (system == self.system || (system, self.system) == ("android", "linux")) && arch.starts_with(self.arch)
     }
+}
+
+/// Reads up to [`HEAD_BYTES`] from this offset.
+fn read_head(file: &mut (impl Read + Seek), offset: u64) -> Option<Vec<u8>> {
+    let mut head = Vec::new();
+    file.seek(SeekFrom::Start(offset)).ok()?;
+    file.take(HEAD_BYTES).read_to_end(&mut head).ok()?;
+    Some(head)
 }
 
 /// The fuzz target: reads bytes as machine code.
@@ -97,6 +103,7 @@ pub(crate) fn platform_of(device: &PeerView) -> (&str, &str) {
 /// A device of another platform that has returned machine code.
 #[derive(Debug)]
 pub struct ForeignBuilder {
+    /// The local device.
     pub(crate) own: PeerView,
     /// Its name and its platform, for people.
     pub(crate) shown: String,
@@ -105,22 +112,22 @@ pub struct ForeignBuilder {
 }
 
 impl ForeignBuilder {
-    /// Asks the node only if there is machine code among the results.
+    /// Finds out whether the results were built on another platform. Asks the node only if they contain machine code.
     pub async fn of(client: &mut ApiClient, view: &ResultView, results: &[FetchedFile]) -> Option<Self> {
         results.iter().find_map(FetchedFile::native_platform)?;
+
         let mut peers = client.call(PEERS.call()).await.ok()?;
         let own = peers.swap_remove(peers.iter().position(|peer| peer.me)?);
         let builder = peers.iter().find(|peer| Some(&peer.id) == view.device_id.as_ref())?;
-        let (system, arch) = Some(platform_of(builder)).filter(|platform| *platform != platform_of(&own))?;
+        let (system, arch) = platform_of(builder);
+        if (system, arch) == platform_of(&own) {
+            return None;
+        }
 
-        let asked = client
-            .call(TASK.of(&view.task_id).query(&NOT_LIVE))
-            .await
-            .map(|task| task.requirements)
-            .unwrap_or_default();
-        let is_named = [&asked["required_arch"], &asked["required_platform"], &asked["only_devices"][0]]
-            .iter()
-            .any(|it| !it.is_null());
+        let task = client.call(TASK.of(&view.task_id).query(&NOT_LIVE)).await;
+        let asked = task.map(|task| task.requirements).unwrap_or_default();
+        let choices = [&asked["required_arch"], &asked["required_platform"], &asked["only_devices"][0]];
+        let is_named = choices.iter().any(|choice| !choice.is_null());
         Some(Self { shown: format!("{} ({system}, {arch})", builder.name), own, is_named })
     }
 }

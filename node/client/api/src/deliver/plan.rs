@@ -28,9 +28,9 @@ pub(super) enum EarlierDelivery {
 /// A client's record of the file at the path of a result.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum FileHistory<'a> {
-    /// It has none, so only hashes tell.
+    /// The client has no record, so only the hashes can be compared.
     Unrecorded,
-    /// The same delivery has written another command's result with this hash, which this command has not got.
+    /// The same delivery has written another command's result with this hash, and this command has not received it.
     OtherResult(&'a str),
     /// The journal of `map` has compared the file with its state at the command's start.
     Compared(LocalContent),
@@ -40,16 +40,16 @@ pub(super) enum FileHistory<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct FileRecord<'a> {
     pub(super) history: FileHistory<'a>,
-    /// [`OverwriteBasis::Seen`] only says that the file went along.
+    /// [`OverwriteBasis::Seen`] only says that the file was sent with the command.
     pub(super) basis: OverwriteBasis<'a>,
     pub(super) earlier: EarlierDelivery,
     /// The command's line names it only after `>>`.
     pub(super) is_log: bool,
     /// The file has changed in any way since the job's files were read.
     pub(super) is_edited: bool,
-    /// The same for its content. `undo` restores a file's date, and so does not count.
+    /// Its content has changed since then. A change by `undo` does not count, because `undo` restores the file's date.
     pub(super) is_rewritten: bool,
-    /// The user has asked for this very directory, and so for the result in place of an edited copy of it.
+    /// The user has named this directory explicitly, and so wants the result even in place of an edited copy of it.
     pub(super) is_asked_again: bool,
     /// `watch` has written it for an earlier file, as when a scanner uses a name again.
     pub(super) is_earlier_result: bool,
@@ -70,7 +70,7 @@ impl<'a> FileRecord<'a> {
         }
     }
 
-    /// The same record for a file that went along, and that the command's line names only after `>>`.
+    /// The same record for a file that was sent, and that the command's line names only after `>>`.
     #[must_use]
     pub const fn into_log(self) -> Self {
         Self { is_log: true, is_edited: matches!(self.history, FileHistory::Compared(LocalContent::Edited)), ..self }
@@ -97,7 +97,7 @@ pub(super) struct CommandFacts {
     pub(super) are_named: bool,
     /// The command has made commits, branches, tags or stashes, which do not come back.
     pub(super) changes_references: bool,
-    /// It has looked for a file in `/tmp` in vain.
+    /// The command has looked for a file in `/tmp` and not found it.
     pub(super) has_missed_tmp: bool,
 }
 
@@ -106,7 +106,7 @@ pub(super) struct CommandFacts {
 pub(super) enum DiskFact {
     /// A regular file is there.
     Exists,
-    /// The result is the file that was sent with further lines, and the file here still begins as that one.
+    /// The result is the file that was sent with further lines, and the local file still begins with the sent content.
     AddsLines,
     /// The result is empty, and the file is not.
     Empties,
@@ -118,7 +118,7 @@ pub(super) enum DiskFact {
     OtherSpelling,
     /// `.rcignore` keeps the file from commands.
     Ignored,
-    /// It would do so with any file in that directory.
+    /// `.rcignore` would keep any file in the same directory from commands.
     InIgnoredDirectory,
     /// An earlier command has written the ignored file.
     FromCommand,
@@ -133,7 +133,7 @@ pub(super) trait DiskFacts {
     fn has(&self, fact: DiskFact) -> bool;
     /// The hash of the result.
     fn result(&self) -> &str;
-    /// The hash of the file, if it can be read.
+    /// The hash of the local file, if it can be read.
     fn here(&self) -> Option<&str>;
 }
 
@@ -141,17 +141,17 @@ pub(super) trait DiskFacts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LeaveReason {
-    /// It brings nothing new.
+    /// The result brings nothing new.
     Known,
     /// Any version of a file in a cache will do.
     Cached,
-    /// It has arrived before, and the user has edited it since.
+    /// The result has arrived before, and the user has edited it since.
     EditedAfterDelivery,
     /// The file is a log that has got the command's lines before.
     LinesAdded,
-    /// The command has not changed the file, and somebody here has.
+    /// The command has not changed the file, but it has changed locally.
     ChangedOnlyHere,
-    /// Another command has made the same change, as two do that count up.
+    /// Another command has made the same change, as when both increment a counter.
     SameChange,
 }
 
@@ -181,16 +181,16 @@ impl LeaveReason {
     }
 }
 
-/// The fate of a file and of the result for its path.
+/// The decision about a local file and the result for its path.
 #[derive(Clone, Copy, Debug)]
 pub enum FilePlan<'a> {
-    /// The result takes the place.
+    /// The result replaces the file.
     Write(OverwriteBasis<'a>),
-    /// The same, and the old content becomes a backup.
+    /// The result replaces the file, and the old content becomes a backup.
     BackUp(OverwriteBasis<'a>),
-    /// The result is added to the file.
+    /// The result is appended to the file.
     Append,
-    /// The same for the lines that the result has beyond those of the file that was sent.
+    /// Only the lines that the command has added to the sent file are appended.
     AppendNewLines,
     /// The file stays because of this content, and the result becomes a backup.
     SetAside(LocalContent),
@@ -199,7 +199,7 @@ pub enum FilePlan<'a> {
 }
 
 impl<'a> FilePlan<'a> {
-    /// The command's knowledge of the file, if the plan changes that file.
+    /// Says how much the command knew about the file; `None` if the plan does not change the file.
     pub const fn basis(self) -> Option<OverwriteBasis<'a>> {
         match self {
             Self::Write(basis) | Self::BackUp(basis) => Some(basis),
@@ -251,15 +251,17 @@ fn plan_log<'a>(record: &FileRecord<'a>, command: CommandFacts, disk: &impl Disk
 
     let is_first_time = record.earlier == EarlierDelivery::Never;
     if record.sent().is_some() {
-        return (is_first_time && record.is_edited && disk.has(DiskFact::AddsLines))
-            .then_some(FilePlan::AppendNewLines);
+        let has_lines_to_merge = is_first_time && record.is_edited && disk.has(DiskFact::AddsLines);
+        return has_lines_to_merge.then_some(FilePlan::AppendNewLines);
     }
+
     let has_other_lines = record.is_edited || (command.has_folder && disk.has(DiskFact::Exists));
     let is_from_other_command = matches!(record.history, FileHistory::OtherResult(_));
     (is_from_other_command || (is_first_time && has_other_lines)).then_some(FilePlan::Append)
 }
 
-/// The rule for a file of the folder that another command has changed. Each has seen it as it was at the start.
+/// The rule for a file of the folder that another command has changed. Each command has seen the file as it was at
+/// the start.
 fn plan_shared_file<'a>(record: &FileRecord<'a>, command: CommandFacts, disk: &impl DiskFacts) -> Option<FilePlan<'a>> {
     let sent = record.sent()?;
     let is_shared = matches!(record.history, FileHistory::OtherResult(_) | FileHistory::Compared(LocalContent::Stale));
@@ -291,7 +293,7 @@ fn compare_versions<'a>(record: &FileRecord<'a>, disk: &impl DiskFacts) -> (Loca
     (LocalContent::of_versions(sent, here, disk.result(), record.is_edited), basis)
 }
 
-/// Looks for the files that deserve less or more care than their versions tell.
+/// Refines `content` for special files, which need less or more care than a comparison of versions suggests.
 fn examine(content: LocalContent, command: CommandFacts, disk: &impl DiskFacts) -> LocalContent {
     if !matches!(content, LocalContent::Sent | LocalContent::Unsent) {
         return if !command.are_named && disk.has(DiskFact::InCache) { LocalContent::Cached } else { content };

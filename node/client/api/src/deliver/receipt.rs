@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const DIR: &str = "receipts";
-/// Longer than the cluster usually keeps results.
-const KEPT: Duration = Duration::from_hours(90 * 24);
+/// The lifetime of a receipt, which is longer than the cluster usually keeps results.
+const RETENTION: Duration = Duration::from_hours(90 * 24);
 
 /// The deliveries of one job to the current directory. Holds a lock, so that two deliveries do not both add a line.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(crate) struct JobReceipt {
     path: PathBuf,
     file: File,
     lines: HashSet<String>,
-    /// It has existed before this process, so an attempt that it lacks has not arrived.
+    /// The receipt had events when it was opened, so an attempt that it does not list has not arrived.
     has_history: bool,
 }
 
@@ -43,7 +43,7 @@ impl JobReceipt {
         drop(Self::open(node, job).and_then(|mut receipt| receipt.add("submitted".to_owned())));
     }
 
-    /// Waits while another process delivers the same job.
+    /// Opens and locks the receipt. Waits while another process delivers the same job.
     pub(super) fn open(node: &LocalNode, job: &str) -> io::Result<Self> {
         let here = Path::new(".").canonicalize().unwrap_or_default();
         let name = blake3::hash(&[job.as_bytes(), here.as_os_str().as_encoded_bytes()].concat());
@@ -67,20 +67,20 @@ impl JobReceipt {
         }
     }
 
-    /// Call it before the first file changes.
+    /// Records that a delivery begins. Call it before the first file changes.
     pub(super) fn note_beginning(&mut self, view: &ResultView) {
         if self.add(event("begun", view)).is_err() {
-            // It would claim that nothing has arrived.
+            // The receipt would claim that nothing has arrived.
             drop(fs::remove_file(&self.path));
         }
     }
 
     pub(super) fn note_completion(&mut self, view: &ResultView) {
-        // The next delivery then counts this one as unknown.
+        // If this fails, the next delivery counts this one as unknown.
         drop(self.add(event("complete", view)));
     }
 
-    /// For a delivery that is not complete: the results that have arrived nevertheless.
+    /// Records the results that an incomplete delivery has written.
     pub(super) fn note_files(&mut self, view: &ResultView, names: &[BytePath]) {
         drop(names.iter().try_for_each(|name| self.add(file_event(view, name))));
     }
@@ -97,7 +97,7 @@ impl JobReceipt {
         Ok(())
     }
 
-    /// One receipt in 256 removes the expired ones.
+    /// Creates the directory of the receipts. For one receipt in 256, also removes the expired ones.
     fn prepare_directory(path: &Path) -> io::Result<()> {
         let dir = path.with_file_name("");
         fs::create_dir_all(&dir)?;
@@ -107,7 +107,7 @@ impl JobReceipt {
 
         for file in dir.read_dir()?.flatten() {
             let written = file.metadata().and_then(|metadata| metadata.modified());
-            if written.is_ok_and(|at| at.elapsed().is_ok_and(|age| age > KEPT)) {
+            if written.is_ok_and(|at| at.elapsed().is_ok_and(|age| age > RETENTION)) {
                 drop(fs::remove_file(file.path()));
             }
         }

@@ -29,7 +29,7 @@ impl fmt::Display for CommandRemark {
     }
 }
 
-/// The knowledge of a client about the files that went with a command.
+/// A client's record of the files that were sent with a command.
 pub trait SentInputs {
     /// The flags that a hint must not advise again.
     fn flags(&self) -> GivenFlags;
@@ -49,7 +49,7 @@ pub fn repetitions(view: &ResultView) -> impl Iterator<Item = CommandRemark> {
     Repetition::listed(view.cause.as_ref()).iter().cloned().map(CommandRemark::Repeated)
 }
 
-/// The best hint for a command that has failed with these outputs, the most telling one first.
+/// The best hint for a command that has failed with these outputs. Pass the most informative output first.
 pub fn failure_hint(view: &ResultView, outputs: &[&[u8]], sent: &dyn SentInputs) -> Option<CommandRemark> {
     if view.status() == Some(Status::Completed) {
         return None;

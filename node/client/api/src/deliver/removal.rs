@@ -2,7 +2,7 @@
 
 use super::FetchedFile;
 use super::PathAliases;
-use super::draft::{back_up, backup_name};
+use super::draft::{TempDownload, back_up, backup_name};
 use crate::system::path_bytes;
 use rc_node_base::disk_names::{DiskNames, folded};
 use rc_node_base::file_system::file_id;
@@ -12,14 +12,14 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// The paths here of all that one command has removed.
+/// The local paths of everything that one command has removed.
 #[derive(Debug, Default)]
 pub struct RemovedPaths {
     folder: PathBuf,
     all: BTreeSet<PathBuf>,
-    /// The paths that are links here. The command has seen a copy of their targets.
+    /// The paths that are links locally. The command has seen a copy of their targets.
     links: BTreeSet<PathBuf>,
-    /// The paths at which it has made something of another kind.
+    /// The paths at which the command has made something of another kind.
     replaced: BTreeSet<PathBuf>,
     /// The paths in caches, which need no backups.
     cached: BTreeSet<PathBuf>,
@@ -27,14 +27,14 @@ pub struct RemovedPaths {
     moved: Vec<PathBuf>,
 }
 
-/// Whether a file belongs to an SQLite database here. SQLite removes the log of its copy, but the database here may
-/// not have those rows.
+/// Whether a file belongs to a local SQLite database. SQLite removes the log of the command's copy, but the local
+/// database may not have the rows in that log yet.
 pub fn is_database_part(path: &Path) -> bool {
     let database = path.to_str().and_then(|path| path.strip_suffix("-wal").or_else(|| path.strip_suffix("-shm")));
     database.is_some_and(|database| Path::new(database).is_file())
 }
 
-/// Backups with one name have the same content.
+/// Merges a directory of backups into another one. Overwriting is safe: backups with one name have the same content.
 fn move_all(from: &Path, to: &Path) -> io::Result<()> {
     if !from.symlink_metadata()?.is_dir() {
         return fs::rename(from, to).map(|()| drop(fs::remove_file(from)));
@@ -48,8 +48,67 @@ fn move_all(from: &Path, to: &Path) -> io::Result<()> {
     fs::remove_dir(from)
 }
 
+fn drafts_of(files: &mut [FetchedFile]) -> impl Iterator<Item = &mut TempDownload> {
+    files.iter_mut().filter_map(|file| file.content.draft.as_mut())
+}
+
+/// Gives the drafts behind these links their canonical paths, which stay valid once the links are removed.
+fn resolve_drafts_behind(links: &BTreeSet<PathBuf>, files: &mut [FetchedFile]) {
+    for draft in drafts_of(files) {
+        if draft.path.ancestors().any(|above| links.contains(above))
+            && let Ok(real) = draft.path.canonicalize()
+        {
+            draft.path = real;
+        }
+    }
+}
+
+/// Moves the drafts out of these directories, which have to be empty to be removed.
+fn move_drafts_out_of(dirs: &BTreeSet<&Path>, files: &mut [FetchedFile]) {
+    for draft in drafts_of(files) {
+        let Some(outermost) = draft.path.ancestors().filter(|above| dirs.contains(above)).last() else { continue };
+        let Some(name) = draft.path.file_name() else { continue };
+        let beside = outermost.with_file_name(name);
+        if fs::rename(&draft.path, &beside).is_ok() {
+            draft.path = beside;
+        }
+    }
+}
+
+/// The removed paths that are hard links of a file that a result is written to. The result would change them, too.
+fn hard_links_of_results(removed: &BTreeSet<PathBuf>, files: &[FetchedFile]) -> Vec<PathBuf> {
+    let id_of = |path: &PathBuf| file_id(&path.symlink_metadata().ok()?);
+    let written: BTreeSet<_> = files.iter().filter_map(|file| id_of(&file.path)).collect();
+    removed.iter().filter(|path| id_of(path).is_some_and(|id| written.contains(&id))).cloned().collect()
+}
+
+/// The results, and the directories above them, that the disk has under the spelling of a removed path. On a disk that
+/// ignores case, `a.JPG` is in the way of `a.jpg`, and `Docs` is in the way of `docs/a`.
+fn respelled_paths<'a>(removed: &BTreeSet<PathBuf>, results: &'a [PathBuf]) -> BTreeSet<&'a Path> {
+    let removed: BTreeSet<_> = removed.iter().map(|path| folded(path.as_ref())).collect();
+    let mut names = DiskNames::default();
+    let mut respelled: BTreeSet<_> = results.iter().flat_map(|path| path.ancestors()).collect();
+    respelled.retain(|path| removed.contains(&folded(path.as_ref())) && names.is_other_spelling(path));
+    respelled
+}
+
+/// The place of `path` among the backups of the directory `top`. Creates the directories above that place.
+fn create_backup_place(top: &Path, path: &Path) -> io::Result<PathBuf> {
+    let below = path.strip_prefix(top).ok().filter(|below| below.is_relative() && !below.starts_with(".."));
+    let below = below.ok_or(io::ErrorKind::InvalidInput)?;
+
+    let backups = create_backup_dir(top)?;
+    let mut builder = fs::DirBuilder::new();
+    // The file may come from a private directory.
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.recursive(true).create(backups.join(below.parent().unwrap_or(below)))?;
+    Ok(backups.join(below))
+}
+
 impl RemovedPaths {
-    /// `made` has the links and directories among the results. Call it before anything is removed.
+    /// Finds out which of the removed paths are in the way of results, and moves drafts to where they survive the
+    /// removal. `made` has the links and directories among the results. Call it before anything is removed.
     pub fn new(
         folder: &Path,
         mut all: BTreeSet<PathBuf>,
@@ -62,37 +121,18 @@ impl RemovedPaths {
         }
 
         let links: BTreeSet<_> = all.iter().filter(|path| path.is_symlink()).cloned().collect();
-        for draft in files.iter_mut().filter_map(|file| file.content.draft.as_mut()) {
-            if draft.0.ancestors().any(|above| links.contains(above))
-                && let Ok(real) = draft.0.canonicalize()
-            {
-                draft.0 = real;
-            }
-        }
+        resolve_drafts_behind(&links, files);
 
         let results: Vec<_> = files.iter().map(|file| file.path.clone()).chain(made).collect();
         let mut replaced: BTreeSet<_> =
             results.iter().filter_map(|path| path.ancestors().find_map(|above| all.get(above)).cloned()).collect();
-        // A result would change the other names of its file.
-        let id_of = |path: &PathBuf| file_id(&path.symlink_metadata().ok()?);
-        let written: BTreeSet<_> = files.iter().filter_map(|file| id_of(&file.path)).collect();
-        replaced.extend(all.iter().filter(|path| id_of(path).is_some_and(|id| written.contains(&id))).cloned());
-        // On a disk that ignores case, `a.JPG` is in the way of `a.jpg`, and `Docs` in that of `docs/a`.
-        let mut names = DiskNames::default();
-        let mut respelled: BTreeSet<_> = results.iter().flat_map(|path| path.ancestors()).collect();
-        let gone: BTreeSet<_> = all.iter().map(|path| folded(path.as_ref())).collect();
-        respelled.retain(|path| gone.contains(&folded(path.as_ref())) && names.is_other_spelling(path));
+        replaced.extend(hard_links_of_results(&all, files));
+
+        let respelled = respelled_paths(&all, &results);
         let aliases =
             PathAliases::new(files.iter().map(|file| &*file.path).chain(respelled.iter().copied()).map(Path::to_owned));
         replaced.extend(all.iter().filter(|path| aliases.contains(&Path::new(".").join(path))).cloned());
-        for draft in files.iter_mut().filter_map(|file| file.content.draft.as_mut()) {
-            // Such a directory has to be empty.
-            let dir = draft.0.ancestors().filter(|above| respelled.contains(above)).last();
-            let beside = dir.zip(draft.0.file_name()).map(|(dir, name)| dir.with_file_name(name));
-            if let Some(beside) = beside.filter(|beside| fs::rename(&draft.0, beside).is_ok()) {
-                draft.0 = beside;
-            }
-        }
+        move_drafts_out_of(&respelled, files);
 
         let folder = if folder == Path::new(".") { PathBuf::new() } else { folder.to_owned() };
         let is_cached = |path: &&PathBuf| path.strip_prefix(&folder).is_ok_and(|below| is_cache(&folder, below));
@@ -101,8 +141,18 @@ impl RemovedPaths {
         Self { cached: all.iter().filter(is_cached).cloned().collect(), folder, all, links, replaced, moved }
     }
 
-    /// The paths that have to go before the results are written, or else the others; the deepest first. The files
-    /// behind a link are not among them: here, `rm -r` would have left them alone.
+    /// The paths that have to be removed before the results are written.
+    pub(super) fn in_the_way(&self) -> impl Iterator<Item = &PathBuf> {
+        self.paths(true)
+    }
+
+    /// The paths that are removed after the results are written.
+    pub(super) fn not_in_the_way(&self) -> impl Iterator<Item = &PathBuf> {
+        self.paths(false)
+    }
+
+    /// The paths that have to be removed before the results are written, or else the others; the deepest first. The files
+    /// behind a link are not among them, because a local `rm -r` would have left them alone.
     pub fn paths(&self, are_in_the_way: bool) -> impl Iterator<Item = &PathBuf> {
         self.all.iter().rev().filter(move |path| {
             path.ancestors().any(|above| self.replaced.contains(above)) == are_in_the_way
@@ -110,26 +160,16 @@ impl RemovedPaths {
         })
     }
 
-    /// Calls `keep` with the place of a path among the backups of the folder, so that a directory which is published or
-    /// packed gets none. Outside of the folder or its disk, the nearest directory that stays has them.
+    /// Calls `keep` with the place of a path among the backups at the top of the folder, so that a subdirectory which is
+    /// published or packed contains no backups. For a path outside the folder or on another disk, the backups are in the
+    /// nearest directory that is not removed.
     fn among_backups<T>(&self, path: &Path, mut keep: impl FnMut(PathBuf) -> io::Result<T>) -> io::Result<T> {
-        let mut keep_in = |top: &Path| {
-            let below = path.strip_prefix(top).ok().filter(|below| below.is_relative() && !below.starts_with(".."));
-            let below = below.ok_or(io::ErrorKind::InvalidInput)?;
-            let backups = create_backup_dir(top)?;
-            let mut builder = fs::DirBuilder::new();
-            // The file may come from a private directory.
-            #[cfg(unix)]
-            std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-            builder.recursive(true).create(backups.join(below.parent().unwrap_or(below)))?;
-            keep(backups.join(below))
-        };
-
-        let stays = path.ancestors().find(|above| !self.all.contains(*above)).unwrap_or(Path::new(""));
-        keep_in(&self.folder).or_else(|_| keep_in(stays))
+        let mut keep_in = |top: &Path| keep(create_backup_place(top, path)?);
+        let nearest_kept_dir = path.ancestors().find(|above| !self.all.contains(*above)).unwrap_or(Path::new(""));
+        keep_in(&self.folder).or_else(|_| keep_in(nearest_kept_dir))
     }
 
-    /// Removes a directory that has nothing but earlier backups. Those join the backups of its files.
+    /// Removes a directory that has nothing but earlier backups. These are merged with the new backups of its files.
     pub(super) fn remove_directory(&self, journal: &mut RunJournal, dir: &Path) -> io::Result<()> {
         let earlier = dir.join(BACKUP_DIR);
         if earlier.is_dir() && dir.read_dir()?.count() == 1 {
@@ -138,14 +178,18 @@ impl RemovedPaths {
         journal.remove(dir)?;
 
         // For a second, FUSE still shows files under the spellings by which they were looked up.
-        let is_last = || self.replaced.contains(dir) && !self.replaced.range(..dir.to_owned()).any(|it| it.is_dir());
-        if !self.moved.is_empty() && is_last() && self.moved.iter().any(|path| path.exists()) {
+        if !self.moved.is_empty() && self.is_last_replaced_dir(dir) && self.moved.iter().any(|path| path.exists()) {
             std::thread::sleep(std::time::Duration::from_millis(1100));
         }
         Ok(())
     }
 
-    /// Moves a link, or a file with this hash, among the backups. Returns where.
+    /// Whether `dir` is in the way of a result, and no other such directory remains to be removed.
+    fn is_last_replaced_dir(&self, dir: &Path) -> bool {
+        self.replaced.contains(dir) && !self.replaced.range(..dir.to_owned()).any(|other| other.is_dir())
+    }
+
+    /// Moves a link, or a file with this hash, among the backups. Returns the backup's path.
     pub(crate) fn keep_aside(&self, journal: &mut RunJournal, path: &Path, hash: &str) -> io::Result<PathBuf> {
         let target = path.read_link().map(|target| blake3::hash(&path_bytes(&target)).to_hex());
         self.among_backups(path, |place| {

@@ -9,7 +9,7 @@ use super::fetch::{ArrivedDirectory, FileDestination, OutputFiles, not_requested
 use super::plan::{EarlierDelivery, FileHistory};
 use super::receipt::JobReceipt;
 use super::{FilePlan, FileRecord, InputState, WaitingResults};
-use super::{ForeignBuilder, LocalContent, ResultTerms, ResultWriter};
+use super::{ForeignBuilder, LocalContent, RemovalRefusal, ResultTerms, ResultWriter};
 use super::{RemovedPaths, device_path, write_link};
 use crate::ClientPolicy;
 use crate::LocalNode;
@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use target::SaveTarget;
 
-/// Most files that an error names.
+/// Limit on the files that an error names.
 const NAMED_MAX: usize = 5;
 
 /// Saves the files of one or more tasks.
@@ -43,25 +43,40 @@ pub struct FileSaver<'a> {
     writer: ResultWriter,
     policy: ClientPolicy,
     is_dir_implied: bool,
-    /// The receipt of the latest job, with that job's id.
-    receipt: RefCell<Option<(String, JobReceipt)>>,
-    /// If somebody has waited for the tasks: their spec if that is known, and the time before their files were read.
-    own: Option<(Option<&'a CommandSpec>, SystemTime)>,
+    /// The receipt of the latest job.
+    receipt: RefCell<Option<HeldReceipt>>,
+    /// `None` if no process has waited for the tasks.
+    awaited: Option<AwaitedTasks<'a>>,
     /// Whether an input was edited after it was sent. It is found out before the first result is written.
     inputs: OnceCell<InputState>,
     disks: OnceCell<KnownDisks>,
     state: RefCell<SaveReport>,
 }
 
+#[derive(Debug)]
+struct HeldReceipt {
+    job: String,
+    receipt: JobReceipt,
+}
+
+/// Tasks that a process has submitted and waited for.
+#[derive(Clone, Copy, Debug)]
+struct AwaitedTasks<'a> {
+    /// `None` if another process has submitted them.
+    spec: Option<&'a CommandSpec>,
+    /// A time before their files were read.
+    began: SystemTime,
+}
+
 #[derive(Debug, Default)]
 struct SaveReport {
-    /// The paths here, with the hashes of their contents.
+    /// The local paths that were written, with the hashes of their contents.
     files: HashMap<PathBuf, String>,
     /// The files that have only got further lines.
     extended: BTreeSet<PathBuf>,
     /// Results that have not taken their place, and the reasons.
     missing: Vec<String>,
-    /// The files that the last command has left. Those of a batch often leave the same ones.
+    /// The files that the last command has left. The commands of a batch often leave the same ones.
     last_left: Option<Vec<BytePath>>,
     /// The paths that were written since the last sync.
     unsynced: Vec<PathBuf>,
@@ -76,8 +91,18 @@ struct SaveReport {
 struct AppliedChanges {
     /// The names of the results that need no further delivery.
     arrived: Vec<BytePath>,
-    /// The reasons for the changes that are missing.
-    missing: Vec<String>,
+    missing: Vec<MissingChange>,
+}
+
+/// The reason for which one of a command's changes was not made to the local files.
+#[derive(Debug, thiserror::Error)]
+enum MissingChange {
+    #[error(transparent)]
+    Failed(#[from] FilesError),
+    #[error("{}", set_aside_notice(path, *content, kept))]
+    SetAside { path: PathBuf, content: LocalContent, kept: PathBuf },
+    #[error("{}", why.notice(path))]
+    NotRemoved { path: PathBuf, why: RemovalRefusal },
 }
 
 impl<'a> FileSaver<'a> {
@@ -90,7 +115,7 @@ impl<'a> FileSaver<'a> {
             policy,
             is_dir_implied: false,
             receipt: RefCell::default(),
-            own: None,
+            awaited: None,
             inputs: OnceCell::new(),
             disks: OnceCell::new(),
             state: RefCell::default(),
@@ -100,14 +125,14 @@ impl<'a> FileSaver<'a> {
     /// For tasks whose files this process has read after `began`.
     #[must_use]
     pub const fn of_own(mut self, spec: &'a CommandSpec, began: SystemTime) -> Self {
-        self.own = Some((Some(spec), began));
+        self.awaited = Some(AwaitedTasks { spec: Some(spec), began });
         self
     }
 
-    /// The same for a task that another process has submitted and waited for.
+    /// For a task that another process has submitted after `began`, and waited for.
     #[must_use]
     pub const fn awaited_since(mut self, began: SystemTime) -> Self {
-        self.own = Some((None, began));
+        self.awaited = Some(AwaitedTasks { spec: None, began });
         self
     }
 
@@ -119,18 +144,19 @@ impl<'a> FileSaver<'a> {
         self
     }
 
+    /// Opens and locks the receipt for these results, if they have one. Releases the receipt of another job first.
     fn receipt(&self, dir: &SaveTarget<'_>) -> Option<RefMut<'_, JobReceipt>> {
         let job = dir.receipt_id()?;
         let mut held = self.receipt.borrow_mut();
-        held.take_if(|(id, _)| *id != job);
+        held.take_if(|held| held.job != job);
         if held.is_none() {
-            *held = JobReceipt::open(self.node, &job).ok().map(|receipt| (job, receipt));
+            *held = JobReceipt::open(self.node, &job).ok().map(|receipt| HeldReceipt { job, receipt });
         }
-        RefMut::filter_map(held, |held| held.as_mut().map(|(_, receipt)| receipt)).ok()
+        RefMut::filter_map(held, |held| held.as_mut().map(|held| &mut held.receipt)).ok()
     }
 
     fn spec(&self) -> Option<&'a CommandSpec> {
-        self.own?.0
+        self.awaited?.spec
     }
 
     /// The paths of the files that were written so far.
@@ -138,7 +164,7 @@ impl<'a> FileSaver<'a> {
         self.state.borrow().files.keys().map(|path| BytePath::of(path)).collect()
     }
 
-    /// Gives the job's id to `undo`, unless that has one. Otherwise it is that of the first task.
+    /// Sets the job id that `undo` records, unless it is set already. The default is the id of the first task.
     pub fn name_job(&self, id: &str) {
         let job = &mut self.writer.journal().header.job;
         if job.is_empty() {
@@ -150,17 +176,27 @@ impl<'a> FileSaver<'a> {
         self.state.borrow_mut().notices.tell(self.node.user, (kind, text));
     }
 
-    /// The path here of a result, unless nobody has asked for it.
+    /// The local path of a result. Fails for a result that was not requested.
     fn destination(&self, dir: &SaveTarget<'_>, name: &Path) -> Result<PathBuf, FilesError> {
-        let is_asked = |outs: &[String]| outs.iter().any(|out| out_matches(out.as_bytes(), &path_bytes(name)));
-        if self.spec().is_none_or(|spec| is_asked(&spec.outs)) && !(dir.is_folder && repository_of(name).is_some()) {
-            self.check_inside(dir, name).map(|()| dir.path_of(name))
-        } else {
-            Err(not_requested(name))
+        let matches_name = |out: &String| out_matches(out.as_bytes(), &path_bytes(name));
+        let is_requested = self.spec().is_none_or(|spec| spec.outs.iter().any(matches_name));
+        if !is_requested || (dir.is_folder && repository_of(name).is_some()) {
+            return Err(not_requested(name));
         }
+
+        self.check_inside(dir, name)?;
+        Ok(dir.path_of(name))
     }
 
-    /// Writes the files of a task below `dir`. A file that cannot be written does not keep the others from it.
+    /// Decides where a result goes, and checks that the disk of that path is mounted.
+    fn route(&self, dir: &SaveTarget<'_>, name: &Path) -> Result<FileDestination, FilesError> {
+        let path = self.destination(dir, name)?;
+        let disks = self.disks.get_or_init(|| KnownDisks::new(&self.node.data_dir));
+        disks.check(path.parent().unwrap_or(&path))?;
+        Ok(FileDestination::At(path))
+    }
+
+    /// Writes the files of a task below `dir`. If one file cannot be written, the others still are.
     pub async fn save(&self, mut client: ApiClient, view: &ResultView, dir: &Path) -> Result<(), FilesError> {
         let saved = self.fetch_and_write(client.another(), view, dir).await;
         // No file has changed if the node was lost.
@@ -176,20 +212,14 @@ impl<'a> FileSaver<'a> {
             return Err(files_removed(&view.task_id).into());
         }
 
-        let dir = &mut SaveTarget::new(&mut client, view, &left, dir, self.own).await?;
+        let dir = &mut SaveTarget::new(&mut client, view, &left, dir, self.awaited).await?;
         self.name_job(&view.task_id);
-        // The receipt's lock comes before the writer's, which its holder needs.
+        // Lock the receipt before the writer: a process that holds the receipt needs the writer's lock to finish.
         drop(self.receipt(dir));
 
-        // A task that keeps its files names them.
+        // Only a task that keeps its files lists their blobs.
         let is_awaited = view.blobs.is_empty();
-        let mut router = |name: &Path, _: Option<&str>| {
-            let path = self.destination(dir, name)?;
-            let disks = self.disks.get_or_init(|| KnownDisks::new(&self.node.data_dir));
-            disks.check(path.parent().unwrap_or(&path))?;
-            Ok(FileDestination::At(path))
-        };
-        let fetched = left.fetch(self.node, &mut router).await;
+        let fetched = left.fetch(self.node, &mut |name, _| self.route(dir, name)).await;
         let mut arrivals = fetched.map_err(|error| if is_awaited { with_release_hint(error) } else { error })?;
         self.date(&mut arrivals, &left, view, dir);
 
@@ -203,16 +233,10 @@ impl<'a> FileSaver<'a> {
         let builder = if dir.is_folder { ForeignBuilder::of(&mut client, view, &arrivals).await } else { None };
         let folder = dir.is_folder.then(|| dir.dir.to_owned());
         let terms = ResultTerms { folder, are_named: dir.are_named, links: dir.hints.links.clone(), builder };
+
         let turn = left.are_listed().then(|| self.writer.begin(&left, terms));
-        if dir.earlier == EarlierDelivery::Unknown
-            && let Some(mut receipt) = self.receipt(dir)
-        {
-            dir.earlier = receipt.earlier(view);
-            let names = arrivals.iter().map(|arrival| &arrival.name);
-            dir.arrived_before.extend(names.filter(|name| receipt.has_file(view, name)).cloned());
-            receipt.note_beginning(view);
-        }
-        let AppliedChanges { arrived, mut missing } = self.apply(&left, dir, arrivals, &removed, &seen)?;
+        self.begin_delivery(view, dir, &arrivals);
+        let AppliedChanges { arrived, missing } = self.apply(&left, dir, arrivals, &removed, &seen)?;
         match self.receipt(dir) {
             Some(mut receipt) if missing.is_empty() => receipt.note_completion(view),
             Some(mut receipt) => receipt.note_files(view, &arrived),
@@ -224,7 +248,7 @@ impl<'a> FileSaver<'a> {
             WaitingResults::remove(self.node, &view.task_id);
         }
         let may_release = is_awaited && missing.is_empty();
-        self.state.borrow_mut().missing.append(&mut missing);
+        self.state.borrow_mut().missing.extend(missing.iter().map(ToString::to_string));
         self.tell_differences(&left, view, dir);
         if may_release {
             self.sync()?;
@@ -233,7 +257,21 @@ impl<'a> FileSaver<'a> {
         Ok(())
     }
 
-    /// Makes the changes of one command.
+    /// Reads from the receipt which results an earlier delivery has written, and records that this delivery begins.
+    fn begin_delivery(&self, view: &ResultView, dir: &mut SaveTarget<'_>, arrivals: &[FetchedFile]) {
+        if dir.earlier != EarlierDelivery::Unknown {
+            return;
+        }
+        let Some(mut receipt) = self.receipt(dir) else { return };
+
+        dir.earlier = receipt.earlier(view);
+        let names = arrivals.iter().map(|arrival| &arrival.name);
+        dir.arrived_before.extend(names.filter(|name| receipt.has_file(view, name)).cloned());
+        receipt.note_beginning(view);
+    }
+
+    /// Makes the changes of one command, in this order: removals that are in the way, files, links, the other removals,
+    /// and directories.
     fn apply(
         &self,
         left: &OutputFiles,
@@ -246,14 +284,19 @@ impl<'a> FileSaver<'a> {
         let links = left.links().iter().filter_map(|link| device_path(&link.path).ok());
         let made = directories.iter().map(|(name, _)| name.clone()).chain(links).map(|name| dir.path_of(&name));
         let paths = RemovedPaths::new(dir.dir, removed.keys().cloned().collect(), &mut arrivals, made);
-        let remove =
-            |path: &PathBuf, is_complete| self.remove(&paths, path, seen.get(&removed[path]), is_complete).err();
-        let mut missing: Vec<_> = paths.paths(true).filter_map(|path| remove(path, false)).collect();
 
-        let arrived = |(name, attributes): (PathBuf, _)| {
-            ArrivedDirectory::new(dir.path_of(&name), attributes, seen.contains_key(&BytePath(path_bytes(&name))))
-        };
-        let directories: Vec<_> = directories.into_iter().map(arrived).collect();
+        let mut missing = Vec::new();
+        for path in paths.in_the_way() {
+            // No result is written yet.
+            let is_complete = false;
+            missing.extend(self.remove(&paths, path, seen.get(&removed[path]), is_complete).err());
+        }
+
+        let mut arrived_directories = Vec::new();
+        for (name, attributes) in directories {
+            let is_seen = seen.contains_key(&BytePath(path_bytes(&name)));
+            arrived_directories.push(ArrivedDirectory::new(dir.path_of(&name), attributes, is_seen));
+        }
 
         let mut arrived = Vec::new();
         for arrival in arrivals {
@@ -265,22 +308,34 @@ impl<'a> FileSaver<'a> {
             }
         }
         for link in left.links() {
-            missing.extend(self.link(link, dir).err().map(|error| error.to_string()));
+            missing.extend(self.link(link, dir).err().map(MissingChange::Failed));
         }
 
         let is_complete = missing.is_empty();
         if !self.backup && !removed.is_empty() {
             self.sync()?;
         }
-        missing.extend(paths.paths(false).filter_map(|path| remove(path, is_complete)));
-        left.directories()?.iter().try_for_each(|(name, _)| self.check_inside(dir, name))?;
-        directories.iter().try_for_each(|directory| directory.make(&mut self.writer.journal()))?;
-        self.state.borrow_mut().unsynced.extend(directories.into_iter().map(|directory| directory.path));
+        for path in paths.not_in_the_way() {
+            missing.extend(self.remove(&paths, path, seen.get(&removed[path]), is_complete).err());
+        }
+
+        for (name, _) in left.directories()? {
+            self.check_inside(dir, &name)?;
+        }
+        for directory in &arrived_directories {
+            directory.make(&mut self.writer.journal())?;
+        }
+        self.state.borrow_mut().unsynced.extend(arrived_directories.into_iter().map(|directory| directory.path));
         Ok(AppliedChanges { arrived, missing })
     }
 
-    /// Plans and carries out one result, or says why it is missing. `sent` went with the command under the same name.
-    fn deliver(&self, mut arrival: FetchedFile, sent: Option<&SentFile>, dir: &SaveTarget<'_>) -> Result<(), String> {
+    /// Plans and writes one result. `sent` is the file that was sent with the command under the same name.
+    fn deliver(
+        &self,
+        mut arrival: FetchedFile,
+        sent: Option<&SentFile>,
+        dir: &SaveTarget<'_>,
+    ) -> Result<(), MissingChange> {
         let path = arrival.path.clone();
         let blob = arrival.content.blob.clone();
         let other_result = self.other_result(&path, sent, dir);
@@ -298,13 +353,14 @@ impl<'a> FileSaver<'a> {
             is_asked_again: !self.is_dir_implied && !is_shared_log,
             is_earlier_result: false,
         };
+
         let plan = self.writer.plan(&mut arrival, &record);
-        let backup = self.writer.carry_out(arrival, plan).map_err(|error| error.to_string())?;
+        let backup = self.writer.carry_out(arrival, plan)?;
 
         match plan {
             FilePlan::Write(basis) | FilePlan::BackUp(basis) => self.note_written(path, blob, backup, basis),
             FilePlan::Append | FilePlan::AppendNewLines => self.note_appended(path),
-            FilePlan::SetAside(content) => return self.note_set_aside(&path, content, &backup.unwrap_or_default()),
+            FilePlan::SetAside(content) => return self.note_set_aside(path, content, backup.unwrap_or_default()),
             FilePlan::Leave(reason) => {
                 if let Some((kind, text)) = reason.notice(&path) {
                     self.tell(kind, text);
@@ -314,7 +370,8 @@ impl<'a> FileSaver<'a> {
         Ok(())
     }
 
-    /// The hash of another command's result at this path. In a folder, one that this command has got does not count.
+    /// The hash of another command's result at this path. In a folder, a result that this command has received
+    /// does not count.
     fn other_result(&self, path: &Path, sent: Option<&SentFile>, dir: &SaveTarget<'_>) -> Option<String> {
         let files = &mut self.state.borrow_mut().files;
         if dir.is_folder && files.get(path) == sent.map(|sent| &sent.blob) {
@@ -325,30 +382,22 @@ impl<'a> FileSaver<'a> {
 
     fn note_appended(&self, path: PathBuf) {
         if self.state.borrow().files.contains_key(&path) {
-            self.tell(
-                NoticeKind::Differs,
-                format!("{} has the lines that several commands have added", path.display()),
-            );
+            let text = format!("{} has the lines that several commands have added", path.display());
+            self.tell(NoticeKind::Differs, text);
         }
+
         let mut state = self.state.borrow_mut();
         state.extended.insert(path.clone());
         state.unsynced.push(path);
     }
 
-    fn note_set_aside(&self, path: &Path, content: LocalContent, kept: &Path) -> Result<(), String> {
-        let is_clash = content == LocalContent::OtherResult;
-        self.state.borrow_mut().has_clash |= is_clash;
-        let why = if is_clash { "is already the result of another task" } else { "was changed here after it was sent" };
-        let text = format!(
-            "{} {}, so the result is in {}",
-            path.display(),
-            content.objection().unwrap_or(why),
-            kept.display()
-        );
+    fn note_set_aside(&self, path: PathBuf, content: LocalContent, kept: PathBuf) -> Result<(), MissingChange> {
+        self.state.borrow_mut().has_clash |= content == LocalContent::OtherResult;
         if content.is_conflict() {
-            return Err(text);
+            return Err(MissingChange::SetAside { path, content, kept });
         }
-        self.tell(NoticeKind::BackedUp, text);
+
+        self.tell(NoticeKind::BackedUp, set_aside_notice(&path, content, &kept));
         Ok(())
     }
 
@@ -379,7 +428,9 @@ impl<'a> FileSaver<'a> {
     }
 
     fn tell_differences(&self, left: &OutputFiles, view: &ResultView, dir: &SaveTarget<'_>) {
-        left.withheld_notices().for_each(|(kind, text)| self.tell(kind, text));
+        for (kind, text) in left.withheld_notices() {
+            self.tell(kind, text);
+        }
         for skipped in left.stayed() {
             self.tell(NoticeKind::NotFetched, format!("not fetched: {skipped}"));
         }
@@ -396,6 +447,7 @@ impl<'a> FileSaver<'a> {
             }
             return;
         };
+
         for out in &details.unmatched {
             self.tell(NoticeKind::Unmatched, format!("no file of the command matches --out '{out}'"));
         }
@@ -406,20 +458,31 @@ impl<'a> FileSaver<'a> {
             }
         }
 
+        self.tell_leftovers(left, view);
+    }
+
+    /// Reports the files that the command has left and that no `--out` matches.
+    fn tell_leftovers(&self, left: &OutputFiles, view: &ResultView) {
+        let Some(details) = &left.details else { return };
+        let Some(text) = left.leftovers(view) else { return };
         let has_succeeded = view.status() == Some(Status::Completed);
-        if let Some(text) = left.leftovers(view)
-            && (has_succeeded || left.are_listed())
+        if !has_succeeded && !left.are_listed() {
+            return;
+        }
+
+        // With a required `--out` that matches nothing, the user probably meant one of these files.
+        let missed = details.unmatched.iter().find(|out| !is_optional_out(out.as_bytes()));
+        if let Some(out) = missed
+            && has_succeeded
+            && !details.left.is_empty()
         {
-            // The user probably means one of these files by the name.
-            let missed = details.unmatched.iter().find(|out| !is_optional_out(out.as_bytes()));
-            if let Some(out) = missed
-                && has_succeeded
-                && !details.left.is_empty()
-            {
-                self.state.borrow_mut().missing.push(format!("{text}\nif {out} is optional, write --out '{out}*'"));
-            } else if self.state.borrow_mut().last_left.replace(details.left.clone()).as_ref() != Some(&details.left) {
-                self.tell(NoticeKind::NotFetched, text);
-            }
+            self.state.borrow_mut().missing.push(format!("{text}\nif {out} is optional, write --out '{out}*'"));
+            return;
+        }
+
+        let previous = self.state.borrow_mut().last_left.replace(details.left.clone());
+        if previous.as_ref() != Some(&details.left) {
+            self.tell(NoticeKind::NotFetched, text);
         }
     }
 
@@ -441,16 +504,20 @@ impl<'a> FileSaver<'a> {
         let files = BTreeSet::from_iter(files.into_keys().chain(extended));
         notices.end(self.node.user);
 
+        if missing.is_empty() {
+            return Ok(files.len());
+        }
+
         if missing.len() > NAMED_MAX {
             let more = missing.split_off(NAMED_MAX).len();
             missing.push(format!("and {more} more"));
         }
         let what = format!("some files were not written (written: {})", files.len());
-        if missing.is_empty() { Ok(files.len()) } else { Err(FilesError::failed(what, missing.join("\n"), "")) }
+        Err(FilesError::failed(what, missing.join("\n"), ""))
     }
 }
 
-/// The names of the results that may have gone along: those that are here already, or came back unchanged.
+/// The names of the results that may have been sent with the command: they exist locally, or came back unchanged.
 fn existing_names<'a>(
     arrivals: &[FetchedFile],
     directories: impl Iterator<Item = &'a Path>,
@@ -461,7 +528,7 @@ fn existing_names<'a>(
     files.map(|arrival| arrival.name.clone()).chain(directories.map(|name| BytePath(path_bytes(name)))).collect()
 }
 
-/// Lets the cluster delete the blobs of results that are on the disk here.
+/// Lets the cluster delete the blobs of results that are on the local disk.
 async fn release_blobs(client: &mut ApiClient, left: &OutputFiles) {
     for blob in left.stored_blobs().collect::<BTreeSet<_>>() {
         // If this fails, the blob stays as long as its task.
@@ -470,7 +537,7 @@ async fn release_blobs(client: &mut ApiClient, left: &OutputFiles) {
     }
 }
 
-/// Whether a result is only the input `a/b` that went along as `b`, too.
+/// Whether a result is only the input `a/b` that was also sent as `b`.
 fn is_second_name(arrival: &FetchedFile, sent: &BTreeMap<BytePath, SentFile>) -> bool {
     let ending = [b"/", &arrival.name.0[..]].concat();
     arrival.is_unchanged
@@ -486,6 +553,15 @@ fn with_release_hint(mut error: FilesError) -> FilesError {
         problem.hint = Some(hint.into());
     }
     error
+}
+
+/// The notice for a result that is in `kept`, because the local file at `path` stays.
+fn set_aside_notice(path: &Path, content: LocalContent, kept: &Path) -> String {
+    let why = content.objection().unwrap_or(match content {
+        LocalContent::OtherResult => "is already the result of another task",
+        _ => "was changed here after it was sent",
+    });
+    format!("{} {why}, so the result is in {}", path.display(), kept.display())
 }
 
 /// The notice for a backup.

@@ -26,34 +26,46 @@ pub struct GivenFlags {
     pub has_software: bool,
 }
 
-/// The existing path from the current directory that a name stands for. An absolute one may begin with the work
-/// directory on the device.
-fn local(name: &str, current: &Path) -> Option<PathBuf> {
+/// The existing local path, relative to the current directory, that a name in the output stands for. An absolute name may
+/// begin with the work directory on the device.
+fn local_path(name: &str, current: &Path) -> Option<PathBuf> {
     let path = resolved(Path::new(""), name.trim().trim_end_matches('.'));
     let path = path.strip_prefix(current).unwrap_or(&path);
     let is_named = |path: &&Path| path.file_name().is_some() && path.exists();
+
     if path.is_relative() {
-        // `make` reports that it finds no makefile.
+        // Also try a capital first letter: `make` reports a missing `makefile` for `Makefile`.
         let (first, rest) = path.to_str()?.split_at_checked(1)?;
         return [path, Path::new(&(first.to_uppercase() + rest))].into_iter().find(is_named).map(Path::to_owned);
     }
-    let ends = path.ancestors().filter_map(|above| path.strip_prefix(above).ok());
-    ends.filter(|_| !path.exists() && !is_system_path(path)).filter(is_named).last().map(Path::to_owned)
+
+    if path.exists() || is_system_path(path) {
+        return None;
+    }
+    let suffixes = path.ancestors().filter_map(|above| path.strip_prefix(above).ok());
+    suffixes.filter(is_named).last().map(Path::to_owned)
 }
 
-/// The paths here that a line names. A plain word of a sentence means no directory.
+/// The parts of a line between colons and quotes, without the first part.
+fn fields_of(line: &str) -> impl Iterator<Item = &str> {
+    line.split(|c| c == ':' || QUOTES.contains(c)).skip(1)
+}
+
+/// The local paths that a line names. A plain word without a slash is never taken for a directory.
 fn named_in(line: &str, current: &Path) -> Vec<PathBuf> {
-    let fields = line.split(|c| c == ':' || QUOTES.contains(c)).skip(1).map(|field| (field, true));
-    let words = line.split(|c: char| c.is_whitespace() || QUOTES.contains(c) || ":;,=()[]<>".contains(c));
-    let names = fields.chain(words.map(|word| (word, word.contains('/'))));
-    names.filter_map(|(name, may_be_dir)| local(name, current).filter(|path| may_be_dir || path.is_file())).collect()
+    let mut paths: Vec<_> = fields_of(line).filter_map(|field| local_path(field, current)).collect();
+    for word in line.split(|c: char| c.is_whitespace() || QUOTES.contains(c) || ":;,=()[]<>".contains(c)) {
+        paths.extend(local_path(word, current).filter(|path| word.contains('/') || path.is_file()));
+    }
+    paths
 }
 
-/// A program of this shell that `make` or Python has not found. Devices know the reports of shells and `env`.
+/// A program of this shell that `make` or Python has not found. The device itself recognises the messages of
+/// shells and `env`.
 pub fn unfound_program(output: &str) -> Option<&str> {
-    let is_other = |line: &&str| !line.starts_with("rc-node") && !line.contains("env: ");
-    let lines = output.lines().filter(is_other).filter(|line| line.contains("No such file or directory"));
-    let fields = lines.flat_map(|line| line.split(|c| c == ':' || QUOTES.contains(c)).skip(1)).map(str::trim);
+    let is_from_other_program = |line: &&str| !line.starts_with("rc-node") && !line.contains("env: ");
+    let lines = output.lines().filter(is_from_other_program).filter(|line| line.contains("No such file or directory"));
+    let fields = lines.flat_map(fields_of).map(str::trim);
     fields.filter(|name| is_listed_name(name)).find(|name| find_program(name).is_some())
 }
 
@@ -63,7 +75,7 @@ fn program_hint(output: &str) -> Option<String> {
 }
 
 impl GivenFlags {
-    /// The advice for a program in a virtual environment here.
+    /// The advice for a program in a local virtual environment.
     pub const fn environment_advice(self) -> &'static str {
         match self.has_software {
             true => CALL_BY_NAME_ADVICE,
@@ -76,6 +88,7 @@ impl GivenFlags {
         if !line.contains("No such file") {
             return None;
         }
+
         let mut words = line.split(|c: char| c.is_whitespace() || c == ':' || QUOTES.contains(c));
         let missed = Path::new(words.rfind(|word| word.starts_with('/'))?);
         let word = |path: &Path| shell_word(&path.to_string_lossy()).to_string();
@@ -107,17 +120,18 @@ impl GivenFlags {
             .then(|| format!("the command has not found {}; to put your file there, add {flags}", word(missed)))
     }
 
-    /// The hint for the last file in this output that has stayed here. `is_known` tells the inputs and the results, by
-    /// their paths from the current directory.
+    /// The hint for the last local file that this output names and that was not sent. `is_known` recognises the inputs
+    /// and the results by their paths from the current directory.
     pub(super) fn hint(self, output: &[u8], is_known: impl Fn(&Path) -> bool) -> Option<String> {
         let current = std::env::current_dir().ok()?;
         let text = String::from_utf8_lossy(&output[output.len().saturating_sub(COMPARED_BYTES)..]);
         if let Some(hint) = text.lines().rev().find_map(|line| self.place_hint(line, &current, &is_known)) {
             return Some(hint);
         }
+
         let Some(path) = text.lines().rev().flat_map(|line| named_in(line, &current)).find(|path| !is_known(path))
         else {
-            return program_hint(&text).filter(|_| self.has_software);
+            return if self.has_software { program_hint(&text) } else { None };
         };
 
         let name = shell_word(&path.to_string_lossy()).to_string();
@@ -143,7 +157,8 @@ pub(super) fn ignored_hint<'a>(ignored: impl Iterator<Item = &'a PathBuf>) -> Op
 }
 
 impl InputStager {
-    /// The files that the directories of `--in` have left out. Those of `--here` were named at the start.
+    /// The files that the directories of `--in` have left out. The files that `--here` leaves out are reported
+    /// at the start instead.
     pub fn ignored(&self) -> Vec<&PathBuf> {
         let dirs = self.inputs.values().filter(|staged| staged.origin.path.as_os_str().is_empty());
         let ignored = dirs.flat_map(|staged| match staged.listed.as_deref() {
@@ -153,16 +168,16 @@ impl InputStager {
         ignored.filter(|path| !self.sends(path)).collect()
     }
 
-    /// Whether a path here goes along, under any name; a directory does if some file of it does.
+    /// Whether a local path is sent, under any name. A directory counts as sent if any file in it is.
     pub fn sends(&self, path: &Path) -> bool {
         let current = std::env::current_dir().unwrap_or_default();
-        let whole = |path: &Path| resolved(&current, &path.to_string_lossy());
-        let path = whole(path);
-        self.inputs.iter().filter_map(|((source, _), staged)| Some((whole(source.path()?), staged))).any(
-            |(source, staged)| {
-                let has = |below| staged.listed.as_ref().is_none_or(|directory| directory.contains(below));
-                source.starts_with(&path) || path.strip_prefix(&source).is_ok_and(has)
-            },
-        )
+        let absolute = |path: &Path| resolved(&current, &path.to_string_lossy());
+        let path = absolute(path);
+
+        self.inputs.iter().any(|(key, staged)| {
+            let Some(source) = key.source.path().map(absolute) else { return false };
+            let is_listed = |below| staged.listed.as_ref().is_none_or(|directory| directory.contains(below));
+            source.starts_with(&path) || path.strip_prefix(&source).is_ok_and(is_listed)
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! Remembers the commands, batches and flows of this device whose files nobody has fetched, for `jobs` and `rm`. The
-//! cluster knows that only of a `map`.
+//! cluster tracks this only for a `map`.
 //!
-//! Each has a small file with its id as the name. It is not synced: its loss costs only a reminder.
+//! Each job has a small file, named after its id. The file is not synced: its loss costs only a reminder.
 
 use crate::LocalNode;
 use rc_node_base::file_details::BytePath;

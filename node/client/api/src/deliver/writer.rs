@@ -22,10 +22,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Most words of the command line that name a run.
+/// Limit on the words of the command line that name a run.
 const WORDS_MAX: usize = 40;
 
-/// The facts about one command on which the fate of its results depends.
+/// The facts about one command that decide what becomes of its results.
 #[derive(Debug, Default)]
 pub struct ResultTerms {
     /// The folder of `--here`, as the paths of the results begin.
@@ -41,15 +41,29 @@ pub struct ResultTerms {
 #[derive(Debug, Default)]
 struct CurrentCommand {
     terms: ResultTerms,
-    /// The folder without links, and its patterns.
-    folder: Option<(PathBuf, FolderIgnores)>,
+    folder: Option<CanonicalFolder>,
     changes_references: bool,
     has_missed_tmp: bool,
     /// The first result that was built for another platform.
     foreign: Option<PathBuf>,
 }
 
-/// The end of a path that a command has removed.
+/// The folder of `--here` with its ignore patterns.
+#[derive(Debug)]
+struct CanonicalFolder {
+    /// An absolute path without links.
+    path: PathBuf,
+    ignores: FolderIgnores,
+}
+
+/// A file that commands do not get, because `.rcignore` leaves it out or because it marks a cache. Both paths are absolute.
+struct LeftOutFile {
+    /// The path that is left out as a whole: the file itself, or a directory above it.
+    root: PathBuf,
+    file: PathBuf,
+}
+
+/// The local outcome for a path that a command has removed.
 #[derive(Debug)]
 pub enum RemovalOutcome {
     /// No file has gone: there was none, or it was an empty directory.
@@ -68,7 +82,7 @@ pub struct ResultWriter {
     backs_up: bool,
     journal: RefCell<RunJournal>,
     began: RefCell<Instant>,
-    /// Names the run in advice.
+    /// The argument of `rc-node undo` that names this run, once a notice has needed it.
     undo_argument: RefCell<Option<String>>,
     current: RefCell<CurrentCommand>,
     names: RefCell<DiskNames>,
@@ -76,7 +90,7 @@ pub struct ResultWriter {
     notices: RefCell<NoticeLog>,
 }
 
-/// Holds the lock. Nothing may be awaited meanwhile, because other commands of the run need it.
+/// Holds the writer's lock. Nothing may be awaited meanwhile, because other commands of the run need the lock.
 #[derive(Debug)]
 pub struct WriterTurn<'a>(&'a ResultWriter);
 
@@ -129,13 +143,15 @@ impl CurrentCommand {
     }
 
     fn is_cache(&self, path: &Path) -> bool {
-        self.below(path).zip(self.folder.as_ref()).is_some_and(|(below, (top, _))| is_cache(top, below))
+        let Some(folder) = &self.folder else { return false };
+        self.below(path).is_some_and(|below| is_cache(&folder.path, below))
     }
 
-    /// If `.rcignore` leaves a file out: the absolute paths of what it names, and of the file.
-    fn left_out(&mut self, path: &Path) -> Option<(PathBuf, PathBuf)> {
-        let (below, (top, ignores)) = self.below(path).zip(self.folder.as_mut())?;
-        Some((ignores.left_out(below)?, top.join(below)))
+    /// Describes the file if `.rcignore` leaves it out.
+    fn left_out(&mut self, path: &Path) -> Option<LeftOutFile> {
+        let below = self.below(path)?;
+        let folder = self.folder.as_mut()?;
+        Some(LeftOutFile { root: folder.ignores.left_out(below)?, file: folder.path.join(below) })
     }
 
     /// Whether `.rcignore` would leave out a file of any name beside this one, as with `build/` and `build/*`.
@@ -151,12 +167,14 @@ impl CurrentCommand {
 
     /// The builder of a result that does not suit this device.
     fn foreign_builder(&self, result: &FetchedFile) -> Option<&ForeignBuilder> {
-        self.terms.builder.as_ref().filter(|builder| result.native_platform().is_some_and(|it| !it.suits(&builder.own)))
+        let builder = self.terms.builder.as_ref()?;
+        let platform = result.native_platform()?;
+        if platform.suits(&builder.own) { None } else { Some(builder) }
     }
 }
 
 impl ResultWriter {
-    /// For a run in this directory.
+    /// Creates the writer for a run in this directory.
     pub fn new(node: &LocalNode, dir: &Path, backs_up: bool) -> Self {
         let mut header = RunHeader::default();
         header.folder = BytePath::of(&dir.canonicalize().unwrap_or_default());
@@ -179,7 +197,7 @@ impl ResultWriter {
         self.journal.borrow_mut()
     }
 
-    /// Makes the further changes a run of their own, if this one has lasted so long.
+    /// Starts a new run for `undo` if the current run has lasted longer than `time`.
     pub fn split_after(&self, time: Duration) {
         if self.began.borrow().elapsed() > time {
             self.began.replace(Instant::now());
@@ -194,6 +212,7 @@ impl ResultWriter {
         self.notices.borrow_mut().tell(self.node.user, (NoticeKind::Undoable, text));
     }
 
+    /// Shows a notice, with the command that undoes the run if there is one.
     fn advise(&self, text: &str) {
         let argument = &mut *self.undo_argument.borrow_mut();
         if argument.is_none() && self.backs_up {
@@ -210,7 +229,7 @@ impl ResultWriter {
         path.strip_prefix(self.journal().header.folder.to_path()).unwrap_or(path).display().to_string()
     }
 
-    /// Begins with the results of a command. Call it before looking at the files that they replace.
+    /// Takes the lock for the results of a command. Call it before looking at the files that they replace.
     pub fn begin(&self, left: &OutputFiles, terms: ResultTerms) -> WriterTurn<'_> {
         let on_delay = || self.tell("waiting for another rc-node that writes results".to_owned());
         for killed in self.journal().begin(on_delay) {
@@ -220,7 +239,7 @@ impl ResultWriter {
         let top = terms.folder.as_ref().and_then(|folder| folder.canonicalize().ok());
         self.current.replace(CurrentCommand {
             terms,
-            folder: top.map(|top| (top.clone(), FolderIgnores::new(&top))),
+            folder: top.map(|path| CanonicalFolder { ignores: FolderIgnores::new(&path), path }),
             changes_references: left.details.as_ref().is_some_and(|details| details.changes_references),
             has_missed_tmp: left.details.as_ref().is_some_and(|details| details.has_missed_tmp()),
             ..CurrentCommand::default()
@@ -249,6 +268,7 @@ impl ResultWriter {
         if current.foreign.is_none() && current.foreign_builder(&result).is_some() {
             current.foreign = Some(path.clone());
         }
+
         let Some(basis) = plan.basis() else {
             return if matches!(plan, FilePlan::SetAside(_)) { result.set_aside() } else { Ok(None) };
         };
@@ -257,23 +277,24 @@ impl ResultWriter {
         let appends = matches!(plan, FilePlan::Append | FilePlan::AppendNewLines);
         let empties = !appends && result.empties() && !current.is_cache(&path);
         let left_out = current.left_out(&path);
-        let is_of_commands = !path.exists()
+        let is_command_output = !path.exists()
             || match &left_out {
-                Some((named, file)) => self.arrived.borrow_mut().has(named, file),
+                Some(left_out) => self.arrived.borrow_mut().has(&left_out.root, &left_out.file),
                 None => !is_unseen,
             };
-        // An ignored directory may have data instead of a build, which `--no-backup` does not mean.
-        let backs_up = self.backs_up || (left_out.is_some() && !is_of_commands && !current.terms.are_named);
+        // An ignored directory may hold data instead of a build, and `--no-backup` is not meant to cover that.
+        let backs_up = self.backs_up || (left_out.is_some() && !is_command_output && !current.terms.are_named);
+
         let backup = result.write(&mut self.journal(), basis, backs_up && is_unseen)?;
         if empties {
             self.advise(&format!("the command has emptied {}", self.shown(&path)));
         }
 
-        if let Some((named, file)) = left_out.or_else(|| marked_cache(&path))
-            && is_of_commands
+        if let Some(LeftOutFile { root, file }) = left_out.or_else(|| marked_cache(&path))
+            && is_command_output
             && current.folder.is_some()
         {
-            self.arrived.borrow_mut().add(&named, &file);
+            self.arrived.borrow_mut().add(&root, &file);
         }
         Ok(backup)
     }
@@ -315,11 +336,16 @@ impl ResultWriter {
     /// Whether a link leads where one of the folder's own links does or did.
     pub(crate) fn is_known_target(&self, path: &Path, target: &Path) -> bool {
         let ResultTerms { folder: Some(folder), links, .. } = &self.current.borrow().terms else { return false };
-        let reached = |link: &Path, target: &Path| link.with_file_name("").join(target).canonicalize().ok();
-        let mut known =
-            links.iter().filter_map(|link| reached(&folder.join(link.path.to_path()), &link.target.to_path()));
-        reached(path, target).is_some_and(|real| known.any(|known| known == real))
+        let Some(reached) = canonical_target(path, target) else { return false };
+        links.iter().any(|link| {
+            canonical_target(&folder.join(link.path.to_path()), &link.target.to_path()).as_ref() == Some(&reached)
+        })
     }
+}
+
+/// The file that a link at this path would lead to with this target.
+fn canonical_target(link: &Path, target: &Path) -> Option<PathBuf> {
+    link.with_file_name("").join(target).canonicalize().ok()
 }
 
 fn kind_at(path: &Path) -> PathKind {
@@ -344,8 +370,11 @@ fn interruption_notice(killed: &StoredRun) -> String {
     }
 }
 
-/// If a file marks a cache: the absolute paths of the cache, and of the file.
-fn marked_cache(path: &Path) -> Option<(PathBuf, PathBuf)> {
-    let file = CACHE_MARKS.iter().any(|mark| path.ends_with(mark)).then(|| path.canonicalize().ok())??;
-    Some((file.parent()?.to_owned(), file))
+/// Describes the file if it marks its directory as a cache.
+fn marked_cache(path: &Path) -> Option<LeftOutFile> {
+    if !CACHE_MARKS.iter().any(|mark| path.ends_with(mark)) {
+        return None;
+    }
+    let file = path.canonicalize().ok()?;
+    Some(LeftOutFile { root: file.parent()?.to_owned(), file })
 }

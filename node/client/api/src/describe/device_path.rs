@@ -1,4 +1,4 @@
-//! `DEVICE:/path`: a file or a directory among those that the owner of a device has granted.
+//! Parses `DEVICE:/path`, which names a file or a directory that the owner of a device has granted access to.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -9,19 +9,20 @@ use std::path::Path;
 pub struct DevicePath {
     /// The device's name or id.
     pub device: String,
-    /// The absolute path there.
+    /// The absolute path on that device.
     pub path: String,
 }
 
 impl DevicePath {
-    /// `None` for any other text, and for a path into a directory here whose name ends with a colon.
+    /// Reads `DEVICE:/path`. Returns `None` for any other text, and for a path into a local directory whose name ends
+    /// with a colon.
     #[must_use]
     pub fn parse(text: &OsStr) -> Option<Self> {
         let (device, below) = text.to_str()?.split_once(":/")?;
         let is_drive = cfg!(windows) && device.len() == 1;
         let is_url = below.starts_with('/');
-        let is_here = || Path::new(&format!("{device}:")).symlink_metadata().is_ok();
-        let is_other = device.is_empty() || device.contains(['/', '\\']) || is_drive || is_url || is_here();
+        let is_local = || Path::new(&format!("{device}:")).symlink_metadata().is_ok();
+        let is_other = device.is_empty() || device.contains(['/', '\\']) || is_drive || is_url || is_local();
         (!is_other).then(|| Self { device: device.to_owned(), path: format!("/{below}") })
     }
 

@@ -14,7 +14,7 @@ const ESCAPED_DOLLAR: char = '\0';
 /// The variables by name.
 pub type EnvVariables = BTreeMap<String, String>;
 
-/// The message never has a value, which may be a password.
+/// A mistake in a `.env` file. The message never contains a value, which may be a password.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum EnvMistake {
     #[error("expected NAME=VALUE")]
@@ -33,6 +33,22 @@ enum EnvMistake {
     TooLong,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("line {line}: {mistake}")]
+struct EnvLineError {
+    /// Counted from 1.
+    line: usize,
+    mistake: EnvMistake,
+}
+
+/// The `NAME=VALUE` at the start of a text.
+struct Assignment<'a> {
+    name: &'a str,
+    value: String,
+    /// The lines that follow.
+    after: &'a str,
+}
+
 /// Adds the variables of a file to those of earlier files.
 pub fn read_env_file(path: &Path, variables: &mut EnvVariables) -> Result<(), FilesError> {
     let unread = |error: io::Error| FilesError::file("read", path.display(), &error);
@@ -43,11 +59,12 @@ pub fn read_env_file(path: &Path, variables: &mut EnvVariables) -> Result<(), Fi
     if file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(unread)? > BYTES_MAX {
         return Err(invalid("it is longer than 1 MiB".to_owned()));
     }
+
     let text = decode(bytes).map_err(|error| invalid(error.to_string()))?;
-    parse(&text, variables).map_err(|(line, mistake)| invalid(format!("line {line}: {mistake}")))
+    parse(&text, variables).map_err(|error| invalid(error.to_string()))
 }
 
-fn parse(text: &str, variables: &mut EnvVariables) -> Result<(), (usize, EnvMistake)> {
+fn parse(text: &str, variables: &mut EnvVariables) -> Result<(), EnvLineError> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut rest = text.as_str();
     let mut room = BYTES_MAX;
@@ -56,19 +73,22 @@ fn parse(text: &str, variables: &mut EnvVariables) -> Result<(), (usize, EnvMist
         rest = rest.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
         if rest.is_empty() {
             return Ok(());
-        } else if rest.starts_with('#') {
-            rest = first_line(rest).1;
+        }
+        if rest.starts_with('#') {
+            (_, rest) = first_line(rest);
             continue;
         }
 
-        let located = |mistake| (text[..text.len() - rest.len()].matches('\n').count() + 1, mistake);
-        let (name, value, after) = assignment(rest, variables).map_err(located)?;
+        let before = &text[..text.len() - rest.len()];
+        let located = |mistake| EnvLineError { line: before.matches('\n').count() + 1, mistake };
+        let Assignment { name, value, after } = assignment(rest, variables).map_err(located)?;
         room = room.checked_sub(value.len()).ok_or_else(|| located(EnvMistake::TooLong))?;
         variables.insert(name.to_owned(), value);
         rest = after;
     }
 }
 
+/// Splits a text into its first line and the rest.
 fn first_line(text: &str) -> (&str, &str) {
     text.split_once('\n').unwrap_or((text, ""))
 }
@@ -81,8 +101,8 @@ fn lookup(name: &str, known: &EnvVariables) -> Option<String> {
     known.get(name).cloned().or_else(|| std::env::var(name).ok())
 }
 
-/// The name and the value that a text begins with, and the lines after them.
-fn assignment<'a>(text: &'a str, known: &EnvVariables) -> Result<(&'a str, String, &'a str), EnvMistake> {
+/// Reads the assignment that a text begins with. A name without `=` takes its value from `known` or the environment.
+fn assignment<'a>(text: &'a str, known: &EnvVariables) -> Result<Assignment<'a>, EnvMistake> {
     let text = text.strip_prefix("export").filter(|rest| rest.starts_with(is_blank)).unwrap_or(text).trim_start();
     let (name, rest) = text.split_at(text.find(['=', '\n']).unwrap_or(text.len()));
     let name = name.trim_end();
@@ -90,7 +110,7 @@ fn assignment<'a>(text: &'a str, known: &EnvVariables) -> Result<(&'a str, Strin
         return Err(EnvMistake::NoAssignment);
     }
     let Some(rest) = rest.strip_prefix('=') else {
-        return Ok((name, lookup(name, known).ok_or(EnvMistake::Unset)?, rest));
+        return Ok(Assignment { name, value: lookup(name, known).ok_or(EnvMistake::Unset)?, after: rest });
     };
 
     let mut chars = rest.trim_start_matches(is_blank).chars();
@@ -101,13 +121,16 @@ fn assignment<'a>(text: &'a str, known: &EnvVariables) -> Result<(&'a str, Strin
             if tail.trim_start().starts_with(|c| c != '#') {
                 return Err(EnvMistake::AfterQuote);
             }
-            Ok((name, if quote == '"' { expanded(&value, known)?.replace(ESCAPED_DOLLAR, "$") } else { value }, after))
+            let value = if quote == '"' { expanded(&value, known)?.replace(ESCAPED_DOLLAR, "$") } else { value };
+            Ok(Assignment { name, value, after })
         }
         Some('“' | '”' | '„' | '‘' | '’') => Err(EnvMistake::TypographicQuote),
         _ => {
             let (line, after) = first_line(rest);
-            let before_comment = line.match_indices('#').map(|(at, _)| &line[..at]).find(|it| it.ends_with(is_blank));
-            Ok((name, expanded(before_comment.unwrap_or(line).trim(), known)?, after))
+            // A `#` begins a comment only after a blank.
+            let mut before_hashes = line.match_indices('#').map(|(at, _)| &line[..at]);
+            let value = before_hashes.find(|before| before.ends_with(is_blank)).unwrap_or(line);
+            Ok(Assignment { name, value: expanded(value.trim(), known)?, after })
         }
     }
 }
@@ -132,25 +155,34 @@ fn quoted(chars: &mut std::str::Chars<'_>, quote: char) -> Result<String, EnvMis
     }
 }
 
-/// Fills in `${NAME}` with the operators that Compose has. Any other `$` stays, because passwords have it.
+/// The value of `${INNER}`, where `inner` is a name and perhaps one of Compose's operators with its argument.
+fn substitution(inner: &str, known: &EnvVariables) -> Result<String, EnvMistake> {
+    if let Some(value) = lookup(inner, known) {
+        return Ok(value);
+    }
+
+    let name_end = inner.find(":-").or_else(|| inner.find([':', '-', '+', '?'])).unwrap_or(inner.len());
+    let (name, operation) = inner.split_at(name_end);
+    // With a colon, an empty value counts as unset.
+    let value = lookup(name, known).filter(|value| !(operation.starts_with(':') && value.is_empty()));
+
+    match operation.trim_start_matches(':').split_at_checked(1) {
+        Some(("-", default)) => Ok(value.unwrap_or_else(|| default.into())),
+        Some(("+", replacement)) => Ok(if value.is_some() { replacement.into() } else { String::new() }),
+        Some(("?", _)) => value.ok_or(EnvMistake::Unset),
+        _ if inner.contains([':', '#', '%', '/', '=', '^', ',', '!']) => Err(EnvMistake::Operator),
+        _ => Err(EnvMistake::Unset),
+    }
+}
+
+/// Fills in each `${…}`. Any other `$` stays, because passwords may contain it.
 fn expanded(mut text: &str, known: &EnvVariables) -> Result<String, EnvMistake> {
     let mut value = String::new();
     while let Some((before, rest)) = text.split_once("${")
         && let Some((inner, after)) = rest.split_once('}')
     {
         value += before;
-        let (name, rest) =
-            inner.split_at(inner.find(":-").or_else(|| inner.find([':', '-', '+', '?'])).unwrap_or(inner.len()));
-        let set = lookup(name, known).filter(|it| !(rest.starts_with(':') && it.is_empty()));
-        value += &match (lookup(inner, known), rest.trim_start_matches(':').split_at_checked(1)) {
-            (Some(whole), _) => whole,
-            (_, Some(("-", default))) => set.unwrap_or_else(|| default.into()),
-            (_, Some(("+", other))) => set.map(|_| other.into()).unwrap_or_default(),
-            (_, Some(("?", _))) => set.ok_or(EnvMistake::Unset)?,
-            _ if inner.contains([':', '#', '%', '/', '=', '^', ',', '!']) => return Err(EnvMistake::Operator),
-            _ => return Err(EnvMistake::Unset),
-        };
-
+        value += &substitution(inner, known)?;
         if value.len() > BYTES_MAX {
             return Err(EnvMistake::TooLong);
         }

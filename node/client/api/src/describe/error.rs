@@ -1,4 +1,4 @@
-//! Why a command for many files cannot start or go on.
+//! The errors that keep a command for many files from starting or continuing.
 
 use std::fmt::Display;
 use std::io;

@@ -31,7 +31,7 @@ pub struct NamedInput {
     pub source: InputSource,
     /// Its path from the directory in which the command starts.
     pub name: String,
-    /// Its relative path here, if that differs from `name` and the user has chosen no name.
+    /// Its local relative path, if that differs from `name` and the user has chosen no name.
     pub typed: Option<String>,
 }
 
@@ -41,9 +41,9 @@ impl NamedInput {
         let plain: PathBuf = Path::new(text).components().filter(|part| *part != Component::CurDir).collect();
         let below: PathBuf = plain.components().skip_while(|part| *part == Component::ParentDir).collect();
         let is_renamed = split_name(text).is_some() && path.as_os_str() != text;
-        let typed = String::from_utf8(path_bytes(&plain))
-            .ok()
-            .filter(|typed| is_below(&below) && !is_renamed && *typed != name);
+
+        let may_keep_path = is_below(&below) && !is_renamed;
+        let typed = String::from_utf8(path_bytes(&plain)).ok().filter(|typed| may_keep_path && *typed != name);
         Self { source: InputSource::Path(path), name, typed }
     }
 }

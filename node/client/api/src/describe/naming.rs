@@ -1,4 +1,4 @@
-//! Reads the values of `--in` and `--data`: a path here, and perhaps a name for the command.
+//! Reads the values of `--in` and `--data`: a local path, and perhaps a name for the command.
 
 use super::input::is_below;
 use crate::error::FilesError;
@@ -9,8 +9,8 @@ use rc_node_model::task_types::places::absolute_path;
 use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};
 
-/// Splits the value `PATH` or `PATH:NAME` of a flag into the path here and the name on the device. The current directory
-/// is `.` there, too.
+/// Splits the value `PATH` or `PATH:NAME` of a flag into the local path and the name on the device. The current directory
+/// has the name `.` on the device, too.
 pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesError> {
     let whole = Path::new(text);
     if let Some(url) = text.to_str().filter(|word| DataEntry::is_url(word)) {
@@ -50,7 +50,7 @@ pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesEr
         return Ok((path.to_owned(), name));
     }
 
-    if !(is_below(Path::new(name)) || name == "." && path.is_dir()) {
+    if !(is_below(Path::new(name)) || (name == "." && path.is_dir())) {
         return Err(FilesError::usage(
             format!("{flag} {text:?}: {name:?} is not a path inside the command's directory"),
             format!("write {flag} FILE or {flag} FILE:NAME; only --data takes FILE:/path"),
@@ -60,8 +60,8 @@ pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesEr
     Ok((path.to_owned(), if cfg!(windows) { name.replace('\\', "/") } else { name.to_owned() }))
 }
 
-/// The file or directory that `PATH` or `PATH:NAME` means in `base`, and its name for the command: the path if that
-/// leads down from there, so that the command can use the same one.
+/// The file or directory that `PATH` or `PATH:NAME` means in `base`, and its name for the command. A path that stays
+/// below `base` is its own name, so that the command can use the same path.
 pub fn path_and_name(base: &Path, text: &str, flag: &str) -> Result<(PathBuf, String), FilesError> {
     let whole = base.join(text);
     let name = match text.trim_start_matches("./").trim_end_matches('/') {

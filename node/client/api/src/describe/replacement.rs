@@ -30,15 +30,25 @@ const ALL: [(&str, FileNamePart); 6] = [
     ("{#}", FileNamePart::Number),
 ];
 
-/// The insides of the other strings that GNU parallel has, most of them with `--plus`.
+/// The text between the braces of the other strings that GNU parallel has, most of them with `--plus`.
 const OTHERS: [&str; 12] = ["%", "##", "..", "...", "/..", "/...", "+/", "+.", "+..", "+...", "choose_k", "uniq"];
-/// Further ones, which may also be fields of a format.
+/// Further strings of GNU parallel, which may also be fields of another program's format string.
 const OTHER_WORDS: [&str; 5] = ["slot", "host", "sshlogin", "hgrp", "agrp"];
 /// Longest string that is recognised, in bytes, except for those with Perl code.
 const STRING_BYTES_MAX: usize = 64;
 
-/// The number and the rest inside the braces that a text begins with, and their length: `2` and `/.` of `{2/.}`.
-fn braces_at(text: &str) -> Option<(&str, &str, usize)> {
+/// A pair of braces such as `{2/.}`.
+struct Braces<'a> {
+    /// The number at the start, `2`; empty if there is none.
+    position: &'a str,
+    /// The rest, `/.`.
+    inner: &'a str,
+    /// The length in bytes, with the braces.
+    length: usize,
+}
+
+/// Reads the braces that a text begins with.
+fn braces_at(text: &str) -> Option<Braces<'_>> {
     let rest = text.strip_prefix('{')?;
     let end = rest.bytes().take(STRING_BYTES_MAX).position(|byte| b"{} \t\n".contains(&byte))?;
     if !rest[end..].starts_with('}') {
@@ -49,7 +59,7 @@ fn braces_at(text: &str) -> Option<(&str, &str, usize)> {
     let unsigned = inner.strip_prefix('-').unwrap_or(inner);
     let after = unsigned.trim_start_matches(|c: char| c.is_ascii_digit());
     let (position, inner) = inner.split_at(if after.len() == unsigned.len() { 0 } else { inner.len() - after.len() });
-    Some((position, inner, end + 2))
+    Some(Braces { position, inner, length: end + 2 })
 }
 
 fn last_slash(name: &[u8]) -> Option<usize> {
@@ -62,19 +72,20 @@ fn without_extension(name: &[u8]) -> &[u8] {
     &name[..dot.map_or(name.len(), |dot| from + dot)]
 }
 
-/// As `dirname` prints it.
+fn without_trailing_slashes(mut name: &[u8]) -> &[u8] {
+    while let [rest @ .., b'/'] = name {
+        name = rest;
+    }
+    name
+}
+
+/// The directory of a name, as `dirname` prints it.
 fn dir(name: &[u8]) -> &[u8] {
-    let trimmed = |mut text: &'_ [u8]| {
-        while let [rest @ .., b'/'] = text {
-            text = rest;
-        }
-        text.len()
-    };
-    let whole = &name[..trimmed(name)];
+    let whole = without_trailing_slashes(name);
     match last_slash(whole) {
-        Some(slash) => match trimmed(&name[..slash]) {
-            0 => b"/",
-            end => &name[..end],
+        Some(slash) => match without_trailing_slashes(&name[..slash]) {
+            [] => b"/",
+            dir => dir,
         },
         None if whole.is_empty() && !name.is_empty() => b"/",
         None => b".",
@@ -87,9 +98,9 @@ impl FileNamePart {
     }
 
     /// The replacement string that a text begins with, and its length. There is one input, so `{1.}` and `{-1.}` are
-    /// `{.}`. `{1}` is none of them, because other programs use it, too.
+    /// `{.}`. `{1}` is not recognised, because other programs use it, too.
     pub fn at(text: &str) -> Option<(Self, usize)> {
-        let (position, inner, length) = braces_at(text)?;
+        let Braces { position, inner, length } = braces_at(text)?;
         let part = Self::named(inner)?;
         (position.is_empty() || position == "-1" || (position == "1" && part != Self::Whole)).then_some((part, length))
     }
@@ -120,7 +131,7 @@ pub struct ReplacementString {
 impl ReplacementString {
     /// The string that a text begins with, and its length, for groups of at most `size` files.
     pub fn at(text: &str, size: usize) -> Option<(Self, usize)> {
-        let (position, inner, length) = braces_at(text)?;
+        let Braces { position, inner, length } = braces_at(text)?;
         let part = FileNamePart::named(inner)?;
         let exists = |position: &isize| (1..=size.max(1)).contains(&position.unsigned_abs());
         let position = if position.is_empty() { None } else { Some(position.parse().ok().filter(exists)?) };
@@ -133,12 +144,12 @@ impl ReplacementString {
         text.match_indices('{').filter_map(found)
     }
 
-    /// Whether the word that has it is repeated for each file.
+    /// Whether the word that contains the string is repeated for each file.
     pub fn is_repeated(self) -> bool {
         self.position.is_none() && self.part != FileNamePart::Number
     }
 
-    /// The index of its file in a group of `count`; `each` is that of the repetition. `None` if the group is too short.
+    /// The index of its file in a group of `count`; `each` is the index of the repetition. `None` if the group is too short.
     pub fn index(self, each: usize, count: usize) -> Option<usize> {
         let index = match self.position {
             _ if self.part == FileNamePart::Number => return Some(0),
@@ -161,17 +172,23 @@ impl ReplacementString {
 /// the group lacks is left out.
 pub fn replaced_for_group(text: &str, size: usize, names: &[Vec<u8>], number: u64) -> Vec<Vec<u8>> {
     let strings: Vec<_> = ReplacementString::all_in(text, size).collect();
-    let one = |each| {
-        let mut whole = Vec::new();
-        let mut done = 0;
-        for (string, range) in &strings {
-            whole.extend(text[done..range.start].bytes().chain(string.value(each, names, number)?));
-            done = range.end;
-        }
-        Some([&whole, &text.as_bytes()[done..]].concat())
-    };
     let count = if strings.iter().any(|(string, _)| string.is_repeated()) { names.len() } else { 1 };
-    (0..count).filter_map(one).collect()
+    (0..count).filter_map(|each| filled_in(text, &strings, |string| string.value(each, names, number))).collect()
+}
+
+/// A text with values in place of these strings; `None` if a string has no value.
+fn filled_in(
+    text: &str,
+    strings: &[(ReplacementString, Range<usize>)],
+    value_of: impl Fn(ReplacementString) -> Option<Vec<u8>>,
+) -> Option<Vec<u8>> {
+    let mut whole = Vec::new();
+    let mut done = 0;
+    for (string, range) in strings {
+        whole.extend(text[done..range.start].bytes().chain(value_of(*string)?));
+        done = range.end;
+    }
+    Some([&whole, &text.as_bytes()[done..]].concat())
 }
 
 /// Whether a text has a replacement string.
@@ -181,12 +198,14 @@ pub fn is_in(text: &str) -> bool {
 
 /// The values for the replacement strings of a text.
 pub fn values_in(text: &str, name: &str, number: u64) -> Vec<WordEdit> {
-    let value = |(at, _)| {
-        let (part, length) = FileNamePart::at(&text[at..])?;
-        // A part of a text ends at an ASCII character, so it is text, too.
-        Some((at..at + length, String::from_utf8_lossy(&part.of(name.as_bytes(), number)).into_owned()))
-    };
-    text.match_indices('{').filter_map(value).collect()
+    let mut edits = Vec::new();
+    for (at, _) in text.match_indices('{') {
+        let Some((part, length)) = FileNamePart::at(&text[at..]) else { continue };
+        // A name is cut only at ASCII characters, so each part of it is valid UTF-8.
+        let value = String::from_utf8_lossy(&part.of(name.as_bytes(), number)).into_owned();
+        edits.push((at..at + length, value));
+    }
+    edits
 }
 
 /// A text with the parts of a name in place of its replacement strings.
@@ -197,14 +216,14 @@ pub fn replaced(text: &str, name: &str, number: u64) -> String {
 /// A replacement string of GNU parallel that is not filled in here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnknownString<'a> {
-    /// As it was typed.
+    /// The string as it was typed.
     pub text: &'a str,
     /// It can hardly be meant for another program, as `{3}` is in a regular expression.
     pub is_certain: bool,
 }
 
 impl<'a> UnknownString<'a> {
-    /// The one that begins at a byte of a text.
+    /// The unknown string that begins at this byte of a text, if any.
     pub fn at(text: &'a str, at: usize) -> Option<Self> {
         let (before, rest) = text.split_at(at);
         // A variable of the shell, or a repetition in a regular expression.
@@ -214,7 +233,8 @@ impl<'a> UnknownString<'a> {
         if let Some(end) = rest.strip_prefix("{=").and_then(|perl| perl.find("=}")) {
             return Some(Self { text: &rest[..end + 4], is_certain: true });
         }
-        let (position, inner, length) = braces_at(rest)?;
+
+        let Braces { position, inner, length } = braces_at(rest)?;
         let is_certain =
             OTHERS.contains(&inner) || (!position.is_empty() && ["#", ".", "/", "//", "/."].contains(&inner));
         let is_possible =
@@ -234,6 +254,7 @@ impl<'a> UnknownString<'a> {
             );
             return MapError::usage(what, format!("rc-node map -N {count} …"));
         }
+
         let hint = "use {}, {.}, {/}, {//}, {/.} and {#}, or variables of the shell: f={}; echo \"${f%%.*}\"";
         MapError::usage(
             format!("{} is a replacement string of GNU parallel that rc-node does not have", self.text),
@@ -252,7 +273,7 @@ pub fn left_in(text: &str) -> Option<UnknownString<'_>> {
     text.match_indices('{').find_map(|(at, _)| UnknownString::at(text, at))
 }
 
-/// The same for groups of at most `size` files.
+/// The first [`UnknownString`] in a text, for groups of at most `size` files.
 pub fn left_for_group(text: &str, size: usize) -> Option<UnknownString<'_>> {
     let mut others = text.match_indices('{').filter(|(at, _)| ReplacementString::at(&text[*at..], size).is_none());
     others.find_map(|(at, _)| UnknownString::at(text, at))

@@ -1,4 +1,4 @@
-//! Describes in a command's payload the files and directories that go with it.
+//! Describes in a command's payload the files and directories that are sent with it.
 
 use crate::system;
 use rc_node_base::file_details::{BytePath, FileDetails, InputDetails, MODE_BITS, to_nanoseconds};
@@ -12,7 +12,7 @@ pub const NO_HASH: &str = "00000000000000000000000000000000000000000000000000000
 /// Longest path in `in`, in bytes.
 const PATH_BYTES_MAX: usize = 1_000;
 
-/// A file or a directory that goes with a command.
+/// A file or a directory that is sent with a command.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SentFile {
     /// Its path on the device.
@@ -28,15 +28,15 @@ pub struct SentFile {
 }
 
 impl SentFile {
-    /// The file at `path`, which is `about`, before it is uploaded.
-    pub fn new(name: Vec<u8>, path: &Path, about: &Metadata) -> Self {
+    /// The file at `path`, which has this `metadata`, before it is uploaded.
+    pub fn new(name: Vec<u8>, path: &Path, metadata: &Metadata) -> Self {
         let details = FileDetails {
             path: None,
-            mode: system::mode(about).map(|mode| mode & MODE_BITS),
-            modified_ns: about.modified().ok().and_then(to_nanoseconds),
-            linked: path.is_symlink() || system::has_other_names(about),
+            mode: system::mode(metadata).map(|mode| mode & MODE_BITS),
+            modified_ns: metadata.modified().ok().and_then(to_nanoseconds),
+            linked: path.is_symlink() || system::has_other_names(metadata),
         };
-        let executable = system::is_executable(about);
+        let executable = system::is_executable(metadata);
         Self { name: BytePath(name), blob: NO_HASH.to_owned(), executable, details, tree_bytes: None }
     }
 
@@ -65,16 +65,29 @@ pub(crate) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
     // In a flow, an entry may be a placeholder.
     let entries: Vec<serde_json::Value> = payload.files.read_as().unwrap_or_default();
     let details = payload.details().files.into_iter().chain(std::iter::repeat_with(FileDetails::default));
-    let sent =
-        |(CommandFile { path, blob, executable, directory, bytes }, details): (CommandFile, FileDetails)| SentFile {
+
+    let mut sent = Vec::new();
+    for (entry, details) in entries.into_iter().zip(details) {
+        let Ok(CommandFile { path, blob, executable, directory, bytes }) = serde_json::from_value(entry) else {
+            continue;
+        };
+        sent.push(SentFile {
             tree_bytes: (directory == Some(true)).then(|| bytes.unwrap_or(0)),
             name: details.path.clone().unwrap_or(BytePath(path.into_bytes())),
             blob,
             executable: executable.unwrap_or(false),
             details,
-        };
-    let read = |(entry, details)| Some((serde_json::from_value(entry).ok()?, details));
-    entries.into_iter().zip(details).filter_map(read).map(sent).collect()
+        });
+    }
+    sent
+}
+
+/// The details that a payload with an idempotency key may have: only the mode of a private file.
+///
+/// The same key must go with the same payload, even after `touch` and from an older version. Keeping a file private is
+/// the one thing that matters more.
+fn keyed_details(file: &FileDetails) -> FileDetails {
+    FileDetails { mode: file.mode.filter(|mode| mode & 0o077 == 0), ..FileDetails::default() }
 }
 
 /// Lists files and directories in a payload whose `env` is set already.
@@ -82,12 +95,13 @@ pub fn list_files(payload: &mut CommandPayload<'_>, files: &[SentFile], director
     let mut details = InputDetails { umask: Some(system::umask()), directories, ..InputDetails::default() };
     let mut listed = Vec::new();
     for (at, file) in files.iter().enumerate() {
-        let top = || file.name.to_string().split_inclusive('/').next().unwrap_or_default().to_owned();
-        let path = file.listed_name().map_or_else(|| top() + &stand_in(at), str::to_owned);
+        let first_directory = || file.name.to_string().split_inclusive('/').next().unwrap_or_default().to_owned();
+        let path = file.listed_name().map_or_else(|| first_directory() + &stand_in(at), str::to_owned);
         let bytes = file.tree_bytes;
         let directory = file.tree_bytes.map(|_| true);
         let executable = directory.is_none().then_some(file.executable);
         listed.push(CommandFile { blob: file.blob.clone(), bytes, directory, executable, path });
+
         let path = file.listed_name().is_none().then(|| file.name.clone());
         details.files.push(FileDetails { path, ..file.details.clone() });
     }
@@ -97,13 +111,7 @@ pub fn list_files(payload: &mut CommandPayload<'_>, files: &[SentFile], director
     }
 
     if is_keyed {
-        // The same key must go with the same payload, also after `touch` and from an older version. Only that a file is
-        // private matters more.
-        let private = |file: &FileDetails| FileDetails {
-            mode: file.mode.filter(|mode| mode & 0o077 == 0),
-            ..FileDetails::default()
-        };
-        details = InputDetails { files: details.files.iter().map(private).collect(), ..InputDetails::default() };
+        details = InputDetails { files: details.files.iter().map(keyed_details).collect(), ..InputDetails::default() };
         if details.files.iter().all(|file| file.mode.is_none()) {
             return;
         }

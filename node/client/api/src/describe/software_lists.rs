@@ -1,6 +1,8 @@
-//! Reads the packages that a file lists: tells the kinds of files apart, and leaves their bulk for the node.
+//! Reads the packages that a file lists. Tells the kinds of files apart, and stores the parts that are too long for a
+//! request in the node's data directory.
 
 mod environment;
+mod error;
 mod local;
 mod metadata;
 mod project;
@@ -13,6 +15,7 @@ pub use local::{find_program, is_in_every_system};
 pub use project::ProjectChoice;
 pub use version::version_by_git;
 
+use error::ListError;
 use rc_node_base::durable::{self, Survives};
 use rc_node_base::file_lock::FileLock;
 use rc_node_base::file_system::directory_builder;
@@ -67,7 +70,7 @@ fn names_in(dir: &Path) -> Vec<String> {
     names
 }
 
-/// Says how to make a requirements file from the file of another tool.
+/// The advice for making a requirements file from the file of another tool.
 fn export_advice(path: &Path) -> String {
     let command = match &*path.file_stem().unwrap_or_default().to_string_lossy() {
         "poetry" => "poetry export",
@@ -98,26 +101,39 @@ fn hash_of(mut content: impl Read) -> io::Result<String> {
     }
 }
 
-/// Leaves a file for the node, and returns its hash.
+/// Removes the files that were stored more than [`KEPT_TIME`] ago.
+fn remove_expired(dir: &Path) {
+    for path in names_in(dir).iter().map(|name| dir.join(name)) {
+        let modified = path.metadata().and_then(|metadata| metadata.modified());
+        if modified.is_ok_and(|date| date.elapsed().is_ok_and(|age| age > KEPT_TIME)) {
+            drop(std::fs::remove_file(path));
+        }
+    }
+}
+
+/// The length of a regular file that can be opened; `None` for any other kind of file.
+fn readable_length(path: &Path) -> io::Result<Option<u64>> {
+    let metadata = path.metadata()?;
+    if !metadata.is_file() {
+        return Ok(None);
+    }
+    File::open(path)?;
+    Ok(Some(metadata.len()))
+}
+
+/// Stores a file in the data directory for the node, and returns its hash.
 fn store(data_dir: &Path, mut content: impl Read + Seek) -> io::Result<String> {
     let dir = data_dir.join(PIP_FILES_DIR);
     let hash = hash_of(&mut content)?;
     let mut private = directory_builder(0o700);
     private.recursive(true).create(&dir)?;
-    for old in names_in(&dir).iter().map(|name| dir.join(name)) {
-        if old
-            .metadata()
-            .and_then(|about| about.modified())
-            .is_ok_and(|date| date.elapsed().is_ok_and(|age| age > KEPT_TIME))
-        {
-            drop(std::fs::remove_file(old));
-        }
-    }
+    remove_expired(&dir);
 
-    if !File::open(dir.join(&hash)).and_then(hash_of).is_ok_and(|stored| stored == hash) {
+    let is_stored = File::open(dir.join(&hash)).and_then(hash_of).is_ok_and(|stored| stored == hash);
+    if !is_stored {
         // Another command may store the same files at this moment.
-        let turn = File::create(dir.join("lock"))?;
-        FileLock::lock(&turn)?;
+        let lock = File::create(dir.join("lock"))?;
+        FileLock::lock(&lock)?;
         content.rewind()?;
         durable::replace_with(&dir.join(&hash), &[], Survives::PowerCut, |mut file| {
             io::copy(&mut content, &mut file).map(drop)
@@ -132,14 +148,13 @@ impl FileAccess<'_> {
     }
 
     /// The text of a file, with `\n` at the ends of its lines.
-    fn text(&self, path: &Path) -> Result<String, String> {
-        let unread = |why: String| format!("cannot read {}: {why}", path.display());
-        let bytes = (self.read)(path).map_err(|error| unread(strip_os_error_code(&error).to_lowercase()))?;
+    fn text(&self, path: &Path) -> Result<String, ListError> {
+        let bytes = (self.read)(path).map_err(|source| ListError::Unreadable { path: path.to_owned(), source })?;
         let text = match text::decode(bytes.clone()) {
             Ok(text) => text,
             // Packages have names in ASCII, so the encoding matters only to comments.
             Err(NotText::Byte { .. }) => String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned(),
-            Err(error) => return Err(unread(format!("{error}; {}", error.hint()))),
+            Err(why) => return Err(ListError::NotText { path: path.to_owned(), why }),
         };
         Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
     }
@@ -154,19 +169,13 @@ impl ListedSoftware {
         Self::read(path, &LOCAL)
     }
 
-    /// The same for a user who may read neither variables nor all files. `find` gives the path of an allowed file.
+    /// Like [`Self::of_file`], for a user who may read neither variables nor all files.
+    /// `find` gives the path of an allowed file.
     #[doc(hidden)]
     pub fn of_allowed_file(path: &Path, find: impl Fn(&Path) -> io::Result<PathBuf>) -> Result<Self, InvalidSoftware> {
         let names = |dir: &Path| find(&dir.join(".")).map_or_else(|_| Vec::new(), |dir| names_in(&dir));
-        Self::read(
-            path,
-            &FileAccess {
-                read: &|path| read_bounded(&find(path)?),
-                variable: &|_| None,
-                names: &names,
-                git_version: || None,
-            },
-        )
+        let read = |path: &Path| read_bounded(&find(path)?);
+        Self::read(path, &FileAccess { read: &read, variable: &|_| None, names: &names, git_version: || None })
     }
 
     /// The image in an archive, as `docker save` writes it.
@@ -174,10 +183,7 @@ impl ListedSoftware {
     /// # Errors
     /// The file cannot be read, or is too large.
     pub fn of_image_archive(path: &Path) -> Result<Self, InvalidSoftware> {
-        let why = match path
-            .metadata()
-            .and_then(|about| about.is_file().then(|| File::open(path).map(|_| about.len())).transpose())
-        {
+        let why = match readable_length(path) {
             Ok(Some(..=ARCHIVE_BYTES_MAX)) => return Ok(Self { archive: Some(path.to_owned()), ..Self::default() }),
             Ok(Some(_)) => format!("it is larger than {} GiB", ARCHIVE_BYTES_MAX >> 30),
             Ok(None) => "it is not a file; make one with `docker save -o FILE.tar IMAGE`".to_owned(),
@@ -191,7 +197,7 @@ impl ListedSoftware {
     /// # Errors
     /// The file cannot be read, or its header is not valid.
     pub fn of_script(path: &Path) -> Result<Self, InvalidSoftware> {
-        let mut listed = Self::checked(LOCAL.text(path).and_then(|text| metadata::of_script(path, &text)))?;
+        let mut listed = metadata::of_script(path, &LOCAL.text(path)?)?.or_python();
         if path.with_added_extension("lock").exists() {
             let advice = "for its versions, give the output of `uv export --script` to --with @FILE";
             listed.notices.push(format!("{}.lock is ignored; {advice}", path.display()));
@@ -206,17 +212,18 @@ impl ListedSoftware {
     pub fn of_project(choice: &ProjectChoice) -> Result<Self, InvalidSoftware> {
         let here = Path::new("");
         if project::is_project(here, &LOCAL) || !choice.extras.is_empty() || !choice.groups.is_empty() {
-            return Self::checked(project::of_project(here, choice, &LOCAL));
+            return Ok(project::of_project(here, choice, &LOCAL)?.or_python());
         }
 
         let lists = ["pylock.toml", "environment.yml", "environment.yaml", "requirements.txt", "Pipfile"];
-        let none = || {
-            InvalidSoftware(format!("the current directory has no pyproject.toml, setup.py, {}", lists[..4].join(", ")))
+        let Some(name) = lists.into_iter().find(|name| LOCAL.has(name.as_ref())) else {
+            let lists = lists[..4].join(", ");
+            return Err(InvalidSoftware(format!("the current directory has no pyproject.toml, setup.py, {lists}")));
         };
-        let name = lists.into_iter().find(|name| LOCAL.has(name.as_ref())).ok_or_else(none)?;
+
         let mut listed = Self::of_file(name.as_ref())?;
         if name == "requirements.txt" {
-            listed.add_python_version(here, &LOCAL).map_err(InvalidSoftware)?;
+            listed.add_python_version(here, &LOCAL)?;
         }
         Ok(listed)
     }
@@ -235,10 +242,14 @@ impl ListedSoftware {
             let wheels = self.entries.extract_if(.., |entry| entry.starts_with(PIP));
             self.files.requirements.extend(wheels.map(|entry| entry[PIP.len()..].to_owned()));
         }
-        self.programs.iter().try_for_each(|program| store(data_dir, Cursor::new(program)).map(drop))?;
+
+        for program in &self.programs {
+            store(data_dir, Cursor::new(program))?;
+        }
         if let Some(archive) = &self.archive {
             self.entries.push(format!("{IMAGE}@{}", store(data_dir, File::open(archive)?)?));
         }
+
         if self.files == PipFiles::default() {
             return Ok(self.entries);
         }
@@ -253,8 +264,7 @@ impl ListedSoftware {
 
     fn read(path: &Path, access: &FileAccess<'_>) -> Result<Self, InvalidSoftware> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-        let refused = |kind: &str, advice: &str| Err(format!("{} is {kind}; {advice}", path.display()));
-        Self::checked(match name.rsplit('.').next().unwrap_or_default() {
+        let listed = match name.rsplit('.').next().unwrap_or_default() {
             _ if ["pyproject.toml", "setup.py", "setup.cfg"].contains(&&*name) => {
                 project::of_project(path.parent().unwrap_or(path), &ProjectChoice::default(), access)
             }
@@ -262,18 +272,19 @@ impl ListedSoftware {
             "lock" if name.ends_with("uv.lock") => project::of_lock(path, access),
             "lock" if name.starts_with("requirements") => requirements::read(path, access),
             "yml" | "yaml" => environment::read(path, access),
-            "py" => refused("a script", "run it with `rc-node exec --script`"),
-            "toml" | "lock" | "pipfile" | "cfg" | "json" => refused("not a requirements file", &export_advice(path)),
+            "py" => Err(ListError::Script { path: path.to_owned() }),
+            "toml" | "lock" | "pipfile" | "cfg" | "json" => Err(ListError::OtherFormat { path: path.to_owned() }),
             _ => requirements::read(path, access),
-        })
+        };
+        Ok(listed?.or_python())
     }
 
-    fn checked(listed: Result<Self, String>) -> Result<Self, InvalidSoftware> {
-        let mut listed = listed.map_err(InvalidSoftware)?;
-        if listed.entries.iter().all(|entry| entry.starts_with(CONSTRAINT)) {
-            listed.entries.push("python".to_owned());
+    /// Adds Python itself if the list has nothing but constraints.
+    fn or_python(mut self) -> Self {
+        if self.entries.iter().all(|entry| entry.starts_with(CONSTRAINT)) {
+            self.entries.push("python".to_owned());
         }
-        Ok(listed)
+        self
     }
 }
 

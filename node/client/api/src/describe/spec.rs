@@ -1,6 +1,6 @@
-//! All that goes with a command as plain values, and the one function that writes it into a payload.
+//! Holds everything that is sent with a command as plain values, and writes it into a payload.
 
-use super::guess::named_directories;
+use super::guess::{InputNaming, named_directories};
 use super::input::without_data;
 use super::input::{InputSource, NamedInput, resolved};
 use super::sent::list_files;
@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 /// Read-only input that stays on the devices.
 #[derive(Clone, Debug)]
 pub enum DataSpec {
-    /// A file or directory here.
+    /// A local file or directory.
     Local(NamedInput),
     /// A download.
     Url(DataEntry),
@@ -31,13 +31,13 @@ pub enum DataSpec {
 /// A command's standard input.
 #[derive(Clone, Debug)]
 pub enum StdinSpec {
-    /// It stands in the payload.
+    /// The text is a field of the payload.
     Text(String),
-    /// It travels as a file does.
+    /// The input is sent like a file.
     File(InputSource),
 }
 
-/// All that goes with a command.
+/// Everything that is sent with a command.
 #[derive(Clone, Debug, Default)]
 pub struct CommandSpec {
     /// For `--here`, the folder. [`Self::placed`] makes it the first of `ins`, and asks for all changes unless there are
@@ -68,7 +68,7 @@ pub struct CommandSpec {
     pub snapshot: Option<String>,
     /// The entries of `--connect`.
     pub services: Vec<String>,
-    /// The seconds between two copies of either.
+    /// The seconds between two copies of the checkpoint or the volume.
     pub checkpoint_every: Option<f64>,
     /// The seconds of `--failover`.
     pub failover: Option<f64>,
@@ -93,12 +93,12 @@ pub fn as_data(CommandFile { blob, bytes, directory, executable, path }: Command
     DataEntry { blob: Some(blob), bytes, directory, executable: executable.filter(|is_set| *is_set), path, url: None }
 }
 
-/// Asks the device to show the entry of `data` with this name at the absolute path that it has here, too.
+/// Asks the device to show the entry of `data` with this name also at `path`, its absolute path on the client.
 pub fn data_origin(name: &str, path: &Path) -> FileLink {
     FileLink { path: BytePath(name.into()), target: BytePath(path_bytes(path)), hard: false }
 }
 
-/// The same for data whose source the user has named by an absolute path, unless it goes to another one.
+/// The [`data_origin`] of data that the user has named by an absolute path, unless its name is an absolute path itself.
 fn origin_of(input: &NamedInput) -> Option<FileLink> {
     let path = input.source.path()?;
     (path.starts_with("/") && !input.name.starts_with('/')).then(|| data_origin(&input.name, path))
@@ -107,10 +107,20 @@ fn origin_of(input: &NamedInput) -> Option<FileLink> {
 /// Refuses patterns of results that no file of the command can match.
 pub fn check_outs(outs: &[String], may_save_above: bool) -> Result<(), FilesError> {
     let is_outside =
-        |out: &&String| out.starts_with('/') || out.starts_with("~/") || out.starts_with("../") && !may_save_above;
+        |out: &&String| out.starts_with('/') || out.starts_with("~/") || (out.starts_with("../") && !may_save_above);
     let Some(out) = outs.iter().find(is_outside) else { return Ok(()) };
     let hint = "start in a directory above the results, and name them by a relative path";
     Err(FilesError::usage(format!("--out {out} lies outside of the command's directory"), hint))
+}
+
+/// The last `depth` components of the current directory.
+fn end_of_current_dir(depth: usize) -> Result<PathBuf, FilesError> {
+    let current = std::env::current_dir().map_err(|error| FilesError::file("read", "the current directory", &error))?;
+    let end = current.ancestors().nth(depth).and_then(|top| current.strip_prefix(top).ok());
+    match end {
+        Some(end) if end.to_str().is_some() => Ok(end.to_owned()),
+        _ => Err(FilesError::usage("a path with `..` leads above the root, or through a name that is not UTF-8", "")),
+    }
 }
 
 impl DataSpec {
@@ -137,11 +147,12 @@ impl DataSpec {
 
 impl CommandSpec {
     /// Gives the inputs their final names, and refuses what cannot work.
-    pub fn placed(mut self, naming: &super::guess::InputNaming) -> Result<Self, FilesError> {
+    pub fn placed(mut self, naming: &InputNaming) -> Result<Self, FilesError> {
         if self.data.iter().any(|data| data.name() == ".") {
             let what = "--data cannot be the command's own directory, which is writable";
             return Err(FilesError::usage(what, "give it a name: --data .:NAME; or copy it with --in ."));
         }
+
         let moved_outs = naming.shorten_outs(&mut self.outs, self.cwd.as_deref());
         check_outs(&self.outs, naming.may_save_above)?;
 
@@ -154,23 +165,30 @@ impl CommandSpec {
         self.ins = naming.place(&self.ins, &self.ins);
         // The order is part of a request with a key.
         for data in self.data.iter_mut().filter(|data| data.local().is_some()) {
-            placed.next().into_iter().for_each(|input| *data = DataSpec::Local(input));
+            if let Some(input) = placed.next() {
+                *data = DataSpec::Local(input);
+            }
         }
         self.data.extend(placed.map(DataSpec::Local));
 
-        let inputs = self.ins.iter().chain(self.data.iter().filter_map(DataSpec::local));
-        let moved = |input: &NamedInput| {
-            naming.moved(
-                input.typed.as_deref().map(Path::new).or(input.source.path())?,
-                &input.name,
-                self.cwd.as_deref(),
-            )
-        };
-        self.moved = inputs.filter(|input| !input.name.starts_with('/')).filter_map(moved).chain(moved_outs).collect();
+        self.moved = self.moved_inputs(naming);
+        self.moved.extend(moved_outs);
         self.nest()
     }
 
-    /// Adds the folder of `--here`. Other inputs are at the relative paths that they have here.
+    /// The inputs that the command knows by another path than their name on the device.
+    fn moved_inputs(&self, naming: &InputNaming) -> Vec<MovedInput> {
+        let inputs = self.ins.iter().chain(self.data.iter().filter_map(DataSpec::local));
+        let mut moved = Vec::new();
+        for input in inputs.filter(|input| !input.name.starts_with('/')) {
+            if let Some(path) = input.typed.as_deref().map(Path::new).or(input.source.path()) {
+                moved.extend(naming.moved(path, &input.name, self.cwd.as_deref()));
+            }
+        }
+        moved
+    }
+
+    /// Adds the folder of `--here`. Other inputs keep their local relative paths.
     fn in_folder(mut self, folder: PathBuf, may_climb: bool) -> Self {
         let data =
             self.data.iter_mut().filter_map(|data| if let DataSpec::Local(input) = data { Some(input) } else { None });
@@ -195,17 +213,8 @@ impl CommandSpec {
         let climbs = names.chain(&self.outs).map(|path| path.split('/').take_while(|part| *part == "..").count());
         let Some(depth @ 1..) = climbs.max() else { return Ok(self) };
 
-        let current =
-            std::env::current_dir().map_err(|error| FilesError::file("read", "the current directory", &error))?;
-        let here = current
-            .ancestors()
-            .nth(depth)
-            .and_then(|top| current.strip_prefix(top).ok())
-            .filter(|here| here.to_str().is_some());
-        let here = here.ok_or_else(|| {
-            FilesError::usage("a path with `..` leads above the root, or through a name that is not UTF-8", "")
-        })?;
-        let below = |path: &str| BytePath(path_bytes(&resolved(here, path))).to_string();
+        let here = end_of_current_dir(depth)?;
+        let below = |path: &str| BytePath(path_bytes(&resolved(&here, path))).to_string();
 
         for input in &mut self.ins {
             input.name = below(&input.name);
@@ -220,16 +229,18 @@ impl CommandSpec {
             *out = format!("{dir}/{rest}").trim_start_matches('/').to_owned();
         }
         for entry in self.secrets.iter_mut().chain(&mut self.caches).chain(&mut self.volume).chain(&mut self.snapshot) {
-            *entry =
-                entry.split_once(':').map_or_else(|| entry.clone(), |(name, path)| format!("{name}:{}", below(path)));
+            if let Some((name, path)) = entry.split_once(':') {
+                *entry = format!("{name}:{}", below(path));
+            }
         }
+
         self.checkpoint = self.checkpoint.map(|path| below(&path) + if path.ends_with('/') { "/" } else { "" });
         self.cwd = Some(below(self.cwd.as_deref().unwrap_or_default()));
-        self.here = here.to_owned();
+        self.here = here;
         Ok(self)
     }
 
-    /// The directory here that the results belong into.
+    /// The local directory that the results belong in.
     pub fn top(&self) -> PathBuf {
         if self.saves_above { self.here.iter().map(|_| "..").collect() } else { ".".into() }
     }
@@ -259,20 +270,26 @@ impl CommandSpec {
         if let Some(StdinSpec::Text(text)) = &self.stdin { text.len() as u64 } else { 0 }
     }
 
+    /// The key of one of `ins`. Its selection leaves out the paths at which the device provides something else.
     pub(crate) fn key_of(&self, input: &NamedInput) -> InputKey {
-        let common = self.data.iter().map(DataSpec::name).filter(|name| !self.own_data.contains(name));
-        // A kept folder does not give way to other inputs.
-        let secrets =
-            self.secrets.iter().filter_map(|entry| Some(entry.split_once(':')?.1)).filter(|_| self.keeps_folder());
-        let selection = without_data(
-            &input.name,
-            common.map(String::as_str).chain(secrets).map(PathBuf::from).chain(self.kept_dirs()),
-        );
-        let is_folder = self.folder.is_some() && self.ins.first().is_some_and(|first| first.name == input.name);
-        (input.source.clone(), if is_folder { selection.into_folder() } else { selection })
+        let common_data = self.data.iter().map(DataSpec::name).filter(|name| !self.own_data.contains(name));
+        // The files of a kept folder are not replaced by other inputs, so the paths of secrets have to be left out.
+        let secrets = if !self.secrets.is_empty() && self.keeps_folder() { &self.secrets[..] } else { &[] };
+        let secret_paths = secrets.iter().filter_map(|entry| entry.split_once(':')).map(|(_, path)| path);
+        let provided = common_data.map(String::as_str).chain(secret_paths).map(PathBuf::from).chain(self.kept_dirs());
+        let selection = without_data(&input.name, provided);
+
+        let is_folder = self.folder_input().is_some_and(|folder| folder.name == input.name);
+        let selection = if is_folder { selection.into_folder() } else { selection };
+        InputKey { source: input.source.clone(), selection }
     }
 
-    /// Whether the folder of `--here` lasts in the volume.
+    /// The input that is the folder of `--here`.
+    fn folder_input(&self) -> Option<&NamedInput> {
+        if self.folder.is_some() { self.ins.first() } else { None }
+    }
+
+    /// Whether the folder of `--here` is kept in the volume.
     pub fn keeps_folder(&self) -> bool {
         let volume = self.volume.as_ref().and_then(|entry| VolumeUse::parse(entry).ok());
         self.folder.is_some() && volume.is_some_and(|volume| volume.dir == Path::new(FILES_DIR))
@@ -280,9 +297,9 @@ impl CommandSpec {
 
     /// Forgets the inputs that the [listed](InputStager::list) folder has anyway, such as the file of `--script`.
     pub fn drop_inputs_of_folder(&mut self, stager: &InputStager) {
-        let Some(folder) = self.ins.first().and_then(|it| stager.staged(&self.key_of(it)).listed.as_ref()) else {
-            return;
-        };
+        let Some(first) = self.ins.first() else { return };
+        let Some(folder) = &stager.staged(&self.key_of(first)).listed else { return };
+
         let is_inside = |input: &NamedInput| {
             input.source.path().is_some_and(|path| path == Path::new(&input.name) && folder.contains(path))
         };
@@ -296,36 +313,56 @@ impl CommandSpec {
         caches.chain(volumes.flat_map(|volume| volume.further.into_iter().chain([volume.dir])))
     }
 
-    /// All that has to be stored.
+    /// The keys of all inputs that have to be stored.
     pub(crate) fn keys(&self) -> impl Iterator<Item = InputKey> {
         let stdin = if let Some(StdinSpec::File(source)) = &self.stdin { Some(source) } else { None };
         let whole = self.data.iter().filter_map(DataSpec::local).map(|data| &data.source).chain(stdin);
-        self.ins.iter().map(|input| self.key_of(input)).chain(whole.map(|source| (source.clone(), TreeSelection::Data)))
+        let whole = whole.map(|source| InputKey { source: source.clone(), selection: TreeSelection::Data });
+        self.ins.iter().map(|input| self.key_of(input)).chain(whole)
     }
 
-    /// Adds all of this to a payload that has its command; `is_keyed` if its task has an idempotency key. The stager has
-    /// [got](InputStager::add) this spec. Until it has stored the files, their hashes are placeholders, so that the
-    /// request can be checked.
+    /// Writes the spec into a payload that already has its command; `is_keyed` if its task has an idempotency key.
+    ///
+    /// The spec must have been [added](InputStager::add) to the stager. Until the stager has stored the files, their hashes
+    /// are placeholders, so that the request can be checked before anything is uploaded.
     pub fn fill(&self, stager: &InputStager, payload: &mut CommandPayload<'_>, is_keyed: bool) {
         self.fill_settings(payload);
+        self.fill_data(stager, payload);
+        self.fill_files(stager, payload, is_keyed);
+        self.fill_hints(stager, payload, is_keyed);
 
-        if !self.data.is_empty() {
-            let entry = |data: &DataSpec| match data {
-                DataSpec::Url(entry) => entry.clone(),
-                DataSpec::Local(input) => as_data(stager.whole(&input.source).entry(input.name.clone())),
-            };
-            let given = payload.data.clone().read().unwrap_or_default();
-            payload.data.set(given.into_iter().chain(self.data.iter().map(entry)).collect());
+        match &self.stdin {
+            Some(StdinSpec::Text(text)) => payload.stdin.set(text.clone()),
+            Some(StdinSpec::File(source)) => payload.stdin_blob.set(stager.blob_of(source).to_owned()),
+            None => {}
+        }
+        for key in self.keys() {
+            stager.staged(&key).inline.apply(payload, false);
+        }
+    }
+
+    fn fill_data(&self, stager: &InputStager, payload: &mut CommandPayload<'_>) {
+        if self.data.is_empty() {
+            return;
         }
 
+        let mut entries = payload.data.clone().read().unwrap_or_default();
+        entries.extend(self.data.iter().map(|data| match data {
+            DataSpec::Url(entry) => entry.clone(),
+            DataSpec::Local(input) => as_data(stager.whole(&input.source).entry(input.name.clone())),
+        }));
+        payload.data.set(entries);
+    }
+
+    /// Writes the patterns of the results, the inputs, and the directories that the command needs.
+    fn fill_files(&self, stager: &InputStager, payload: &mut CommandPayload<'_>, is_keyed: bool) {
         if !self.outs.is_empty() {
             payload.out.set(self.outs.clone());
         }
+
         let sent: Vec<_> = self.ins.iter().map(|input| stager.staged(&self.key_of(input)).named(&input.name)).collect();
         let single: Vec<_> = sent.iter().filter(|file| file.tree_bytes.is_none()).map(|file| &file.name).collect();
-        if let Some(folder) = self.ins.first()
-            && self.folder.is_some()
-        {
+        if let Some(folder) = self.folder_input() {
             let mut origin = stager.staged(&self.key_of(folder)).origin.clone();
             origin.left_out.retain(|dir| !self.outs.iter().any(|out| Path::new(out).starts_with(self.here.join(dir))));
             payload.here.set(origin);
@@ -341,11 +378,13 @@ impl CommandSpec {
             let directories = named_directories(payload, &single, &self.here);
             payload.set_details(&InputDetails { results_in: self.results_in(), directories, ..payload.details() });
         }
+    }
 
+    /// Writes the hints about the folder and the data. A request with a key gets none, because it must not vary.
+    fn fill_hints(&self, stager: &InputStager, payload: &mut CommandPayload<'_>, is_keyed: bool) {
         if self.keeps_folder() {
             payload.set_project_base(FILES_DIR);
-        } else if let Some(folder) = self.ins.first()
-            && self.folder.is_some()
+        } else if let Some(folder) = self.folder_input()
             && !is_keyed
         {
             payload.set_details(&InputDetails {
@@ -358,13 +397,6 @@ impl CommandSpec {
         if !data_origins.is_empty() && !is_keyed {
             payload.set_details(&InputDetails { data_origins, ..payload.details() });
         }
-
-        match &self.stdin {
-            Some(StdinSpec::Text(text)) => payload.stdin.set(text.clone()),
-            Some(StdinSpec::File(source)) => payload.stdin_blob.set(stager.blob_of(source).to_owned()),
-            None => {}
-        }
-        self.keys().for_each(|key| stager.staged(&key).inline.apply(payload, false));
     }
 
     /// A word or a script of the command, with the paths at which the device has the inputs.
@@ -387,16 +419,27 @@ impl CommandSpec {
         if let Some(cwd) = &self.cwd {
             payload.cwd.set(cwd.clone());
         }
-        self.checkpoint.iter().for_each(|path| payload.checkpoint.set(path.clone()));
-        self.volume.iter().for_each(|entry| payload.volume.set(entry.clone()));
-        self.snapshot.iter().for_each(|entry| payload.snapshot.set(entry.clone()));
-        self.checkpoint_every.into_iter().for_each(|seconds| payload.checkpoint_every.set(seconds));
-        self.failover.into_iter().for_each(|seconds| payload.failover.set(seconds));
+
+        for (field, value) in [
+            (&mut payload.checkpoint, &self.checkpoint),
+            (&mut payload.volume, &self.volume),
+            (&mut payload.snapshot, &self.snapshot),
+        ] {
+            if let Some(value) = value {
+                field.set(value.clone());
+            }
+        }
+        if let Some(seconds) = self.checkpoint_every {
+            payload.checkpoint_every.set(seconds);
+        }
+        if let Some(seconds) = self.failover {
+            payload.failover.set(seconds);
+        }
         if self.is_portable {
             payload.portable.set(true);
         }
 
-        // A field that is no list stays, so that the check names it.
+        // A field that is not a list stays as it is, so that the check of the payload reports it.
         for (field, more) in [
             (&mut payload.with, &self.with),
             (&mut payload.secrets, &self.secrets),

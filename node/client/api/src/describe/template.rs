@@ -14,8 +14,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Variables that a command has on every device, or that say nothing there.
+/// Variables that a command has on every device, or that have no meaning there.
 const DEVICE_VARIABLES: [&str; 8] = ["PATH", "PWD", "OLDPWD", "TMPDIR", "LANG", "IFS", "SHLVL", "_"];
+
 /// The things that a command can do with a file that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum FileAccess {
@@ -47,6 +48,7 @@ pub struct PathMention {
 pub struct CommandTemplate {
     command: String,
     pub(crate) line: ShellLine<ReplacementString>,
+    /// The most files or single values that the command gets.
     group_size: usize,
     /// The number of values in each [combination](super::values).
     lists: usize,
@@ -55,7 +57,44 @@ pub struct CommandTemplate {
     /// The parts of the command that are repeated for each file of a group.
     repeated: Vec<Range<usize>>,
     /// Notices about replacement strings that GNU parallel treats in another way.
-    left: Vec<String>,
+    notices: Vec<String>,
+}
+
+/// Whether a word contains a replacement string for which `is_wanted` holds.
+fn has_string(word: &ShellWord<ReplacementString>, is_wanted: fn(ReplacementString) -> bool) -> bool {
+    word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(string) if is_wanted(*string)))
+}
+
+/// Whether a word is the target of a redirection, and is repeated for each file of a group.
+fn is_repeated_redirection(word: &ShellWord<ReplacementString>) -> bool {
+    matches!(word.role, WordRole::Truncated | WordRole::Appended | WordRole::Input)
+        && has_string(word, ReplacementString::is_repeated)
+}
+
+/// The parts of a command that are repeated for each file of a group. Adds a notice wherever GNU parallel would repeat more.
+fn repeated_parts(
+    command: &QuotedCommand<'_>,
+    line: &ShellLine<ReplacementString>,
+    notices: &mut Vec<String>,
+) -> Vec<Range<usize>> {
+    let mut repeated = Vec::new();
+    let mut done = 0;
+    for found in line.placeholders.iter().filter(|found| found.value.is_repeated()) {
+        if found.range.start < done {
+            continue;
+        }
+
+        let wide = command.between_blanks(&found.range, done);
+        let part = command.repeatable(&found.range, &wide);
+        if part != wide {
+            let part = &command.text[part.clone()];
+            let wide = command.text[wide].replace('\n', "\\n");
+            notices.push(format!("only {part} is repeated for each file; GNU parallel would repeat all of {wide}"));
+        }
+        done = part.end;
+        repeated.push(part);
+    }
+    repeated
 }
 
 impl CommandTemplate {
@@ -65,12 +104,13 @@ impl CommandTemplate {
         Self::read_for_lists(command, group_size, 0)
     }
 
-    /// The same if the names [combine](super::values) so many lists. `group_size` counts single values.
+    /// Reads a command whose names [combine](super::values) so many lists. `group_size` counts single values.
     pub fn read_for_lists(command: &str, group_size: usize, lists: usize) -> Result<Self, MapError> {
         let command = command.trim_end();
         if command.is_empty() {
             return Err(MapError::usage("the command is empty", "e.g. rc-node map 'wc -l {}' *.txt"));
         }
+
         let mut template = Self::read_exactly(command, group_size, lists)?;
         if template.line.placeholders.is_empty() && group_size > 0 {
             template = Self::read_exactly(&format!("{command} {{}}"), group_size, lists)?;
@@ -84,15 +124,20 @@ impl CommandTemplate {
         command.quotes[text.len()] = Some(ShellQuoting::Bare);
         let line = ShellLine::read(text, |at, quoting| {
             command.quotes[at] = Some(quoting);
-            let other = UnknownString::at(text, at);
+            let unknown_here = UnknownString::at(text, at);
+
             // Other programs use `{2}`, too, and single quotes hold their code.
-            let is_meant = |(string, _): &(ReplacementString, usize)| {
-                let is_plain = string.part == FileNamePart::Whole && string.position > Some(0);
-                !is_plain
-                    || (other.is_some() && (lists > 0 || matches!(quoting, ShellQuoting::Bare | ShellQuoting::Double)))
-            };
-            let found = ReplacementString::at(&text[at..], group_size).filter(is_meant);
-            unknown.extend(other.filter(|_| found.is_none()).map(|string| (string, quoting)));
+            let is_outside_code = lists > 0 || matches!(quoting, ShellQuoting::Bare | ShellQuoting::Double);
+            let found = ReplacementString::at(&text[at..], group_size).filter(|(string, _)| {
+                let is_only_number = string.part == FileNamePart::Whole && string.position > Some(0);
+                !is_only_number || (unknown_here.is_some() && is_outside_code)
+            });
+
+            if found.is_none()
+                && let Some(string) = unknown_here
+            {
+                unknown.push((string, quoting));
+            }
             found
         });
 
@@ -102,54 +147,38 @@ impl CommandTemplate {
             return Err(string.refusal());
         }
 
-        let mut left: Vec<_> = unknown.into_iter().map(|(string, _)| string.notice()).collect();
-        let mut repeated = Vec::new();
-        let mut done = 0;
-        for found in line.placeholders.iter().filter(|found| found.value.is_repeated() && group_size > 1) {
-            if found.range.start >= done {
-                let wide = command.between_blanks(&found.range, done);
-                let part = command.repeatable(&found.range, &wide);
-                if part != wide {
-                    let part = &text[part.clone()];
-                    let wide = text[wide].replace('\n', "\\n");
-                    left.push(format!(
-                        "only {part} is repeated for each file; GNU parallel would repeat all of {wide}"
-                    ));
-                }
-                done = part.end;
-                repeated.push(part);
-            }
-        }
-
-        Ok(Self { command: text.to_owned(), line, group_size, lists: lists.max(1), has_values: false, repeated, left })
+        let mut notices: Vec<_> = unknown.into_iter().map(|(string, _)| string.notice()).collect();
+        let repeated = if group_size > 1 { repeated_parts(&command, &line, &mut notices) } else { Vec::new() };
+        Ok(Self {
+            command: text.to_owned(),
+            line,
+            group_size,
+            lists: lists.max(1),
+            has_values: false,
+            repeated,
+            notices,
+        })
     }
 
     /// Refuses replacement strings in places where they cannot work.
     fn check(&self) -> Result<(), MapError> {
-        let has = |word: &ShellWord<ReplacementString>, is_it: fn(ReplacementString) -> bool| {
-            word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(string) if is_it(*string)))
-        };
         // The inner shell would read the name as a part of its command.
         let nested = self.line.words.windows(3).any(|words| {
             let texts = words[0].text().zip(words[1].text());
             texts.is_some_and(|(program, option)| takes_line(program, option))
-                && has(&words[2], |string| string.part != FileNamePart::Number)
+                && has_string(&words[2], |string| string.part != FileNamePart::Number)
         });
-
         if nested {
             let hint = "leave out `sh -c`: the command runs in a shell already";
             return Err(MapError::usage("with `sh -c`, parts of a file's name could run as commands", hint));
         }
+
         if self.line.placeholders.iter().any(|found| found.quoting == ShellQuoting::Document) {
             let hint = "write it with printf, and pass it on with a pipe";
             return Err(MapError::usage("a here-document cannot contain the name of a file", hint));
         }
 
-        let is_redirected = |word: &ShellWord<ReplacementString>| {
-            matches!(word.role, WordRole::Truncated | WordRole::Appended | WordRole::Input)
-                && has(word, ReplacementString::is_repeated)
-        };
-        if self.group_size > 1 && self.line.words.iter().any(is_redirected) {
+        if self.group_size > 1 && self.line.words.iter().any(is_repeated_redirection) {
             let hint = "name it after the group, as in > {#}.txt or > {1.}.txt; or loop: for f in {} ; do … > \"$f.txt\"; done";
             return Err(MapError::usage(
                 "< and > take one file, but with -N or several lists this word is repeated",
@@ -185,29 +214,31 @@ impl CommandTemplate {
             return Cow::Borrowed(self);
         }
 
+        // Each part of the command in its new order, with the position of its file if it is a repetition.
+        let mut parts = Vec::new();
+        let mut done = 0;
+        for part in &self.repeated {
+            parts.push((done..part.start, None));
+            parts.extend((1_isize..).take(count).map(|position| (part.clone(), Some(position))));
+            done = part.end;
+        }
+        parts.push((done..self.command.len(), None));
+
         let mut command = String::new();
         let mut strings = BTreeMap::new();
-        let mut copy = |part: Range<usize>, each: Option<isize>| {
-            if each > Some(1) {
+        for (part, position) in parts {
+            if position > Some(1) {
                 command.push(' ');
             }
             for found in self.line.placeholders.iter().filter(|found| part.contains(&found.range.start)) {
-                let string = ReplacementString { position: found.value.position.or(each), ..found.value };
+                let string = ReplacementString { position: found.value.position.or(position), ..found.value };
                 strings.insert(command.len() + found.range.start - part.start, (string, found.range.len()));
             }
             command.push_str(&self.command[part]);
-        };
-
-        let mut done = 0;
-        for part in &self.repeated {
-            copy(done..part.start, None);
-            (1..).take(count).for_each(|each| copy(part.clone(), Some(each)));
-            done = part.end;
         }
 
-        copy(done..self.command.len(), None);
         let line = ShellLine::read(&command, |at, _| strings.get(&at).copied());
-        Cow::Owned(Self { command, line, repeated: Vec::new(), left: Vec::new(), ..*self })
+        Cow::Owned(Self { command, line, repeated: Vec::new(), notices: Vec::new(), ..*self })
     }
 
     /// The replacement strings of the command.
@@ -230,23 +261,25 @@ impl CommandTemplate {
     }
 
     pub(crate) fn program_of(&self, word: &ShellWord<ReplacementString>) -> &str {
-        let is_it =
-            |other: &&ShellWord<ReplacementString>| other.command == word.command && other.role == WordRole::Program;
-        self.line.words.iter().find(is_it).and_then(ShellWord::text).unwrap_or_default()
+        let mut same_command = self.line.words.iter().filter(|other| other.command == word.command);
+        same_command.find(|other| other.role == WordRole::Program).and_then(ShellWord::text).unwrap_or_default()
     }
 
-    /// Notices about parts of the command that mean something else on the devices than here. `sent` has the names of the
-    /// variables that go along.
+    /// Whether the command seems to set a variable itself: a word is the variable's name, or begins with `NAME=`.
+    fn sets_variable(&self, name: &str) -> bool {
+        self.line.words.iter().any(|word| {
+            let WordPiece::Text(text) = &word.pieces[0] else { return false };
+            text.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('='))
+        })
+    }
+
+    /// Notices about parts of the command that mean something else on the devices than locally. `sent` has the names of
+    /// the variables that are sent.
     pub fn differences(&self, sent: &[&str]) -> Vec<String> {
-        let mut all = self.left.clone();
-        let sets = |name: &str| {
-            let begins =
-                |text: &str| text.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('='));
-            self.line.words.iter().any(|word| matches!(&word.pieces[0], WordPiece::Text(text) if begins(text)))
-        };
+        let mut all = self.notices.clone();
 
         for name in self.line.variables.iter().map(String::as_str) {
-            if sent.contains(&name) || DEVICE_VARIABLES.contains(&name) || sets(name) {
+            if sent.contains(&name) || DEVICE_VARIABLES.contains(&name) || self.sets_variable(name) {
                 continue;
             }
             if name == "HOME" {

@@ -17,12 +17,19 @@ pub fn split(names: &[OsString]) -> Vec<OsString> {
 /// All combinations of one value from each list. The last list changes fastest.
 pub fn combinations(lists: Vec<Vec<OsString>>) -> impl Iterator<Item = OsString> {
     let count = lists.iter().map(Vec::len).fold(1, usize::saturating_mul);
-    (0..count).filter_map(move |mut number| {
-        let pick = |list: &Vec<OsString>| {
-            let value = list[number % list.len()].clone();
-            number /= list.len();
-            value
-        };
-        lists.iter().rev().map(pick).reduce(|later, value| joined(&value, &later))
-    })
+    (0..count).filter_map(move |number| nth_combination(&lists, number))
+}
+
+/// The combination with this number; `None` if there are no lists.
+fn nth_combination(lists: &[Vec<OsString>], mut number: usize) -> Option<OsString> {
+    let mut combination: Option<OsString> = None;
+    for list in lists.iter().rev() {
+        let value = &list[number % list.len()];
+        number /= list.len();
+        combination = Some(match combination {
+            Some(later) => joined(value, &later),
+            None => value.clone(),
+        });
+    }
+    combination
 }

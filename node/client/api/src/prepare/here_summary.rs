@@ -7,20 +7,21 @@ use rc_node_model::task_types::folder::{FolderOrigin, LEFT_OUT_MAX};
 use rc_node_tree::{EntryKind, LocalTree, TreeEntry, marks_itself};
 use std::path::Path;
 
-/// Most paths of one kind that the line names.
+/// Limit on the paths of one kind that the line names.
 const NAMED_MAX: usize = 5;
+/// Hidden files that are common, and that the user need not be warned about.
+const USUAL_HIDDEN_NAMES: [&str; 6] = [".git", ".github", ".gitignore", ".gitattributes", ".gitkeep", ".rcignore"];
 
-/// Whether a file is hidden or only its owner can read it. The files of git and `.rcignore` are no news.
+/// Whether a file is hidden or only its owner can read it. The files of git and `.rcignore` do not count.
 fn is_private(entry: &TreeEntry) -> bool {
     let parts = || entry.path.split(|byte| *byte == b'/');
-    let is_usual = |part: &[u8]| {
-        [".git", ".github", ".gitignore", ".gitattributes", ".gitkeep", ".rcignore"]
-            .iter()
-            .any(|it| it.as_bytes() == part)
-    };
-    !parts().any(is_usual) && (entry.mode & 0o044 == 0 || parts().any(|part| part.starts_with(b".")))
+    if parts().any(|part| USUAL_HIDDEN_NAMES.iter().any(|name| name.as_bytes() == part)) {
+        return false;
+    }
+    entry.mode & 0o044 == 0 || parts().any(|part| part.starts_with(b"."))
 }
 
+/// A clause `; LABEL: a, b and 3 more` for a message; empty if there are no paths.
 pub(crate) fn first_of(label: &str, paths: &[impl AsRef<[u8]>]) -> String {
     let names: Vec<_> = paths.iter().take(NAMED_MAX).map(|path| String::from_utf8_lossy(path.as_ref())).collect();
     match paths.len() {
@@ -30,13 +31,14 @@ pub(crate) fn first_of(label: &str, paths: &[impl AsRef<[u8]>]) -> String {
     }
 }
 
-/// Says so if the folder belongs to a repository outside of it: as a subfolder, a worktree or a submodule.
+/// A clause for the summary if the folder belongs to a repository outside of it: as a subfolder, a worktree or a submodule.
 fn repository_remark(dir: &Path) -> Option<String> {
     let dir = dir.canonicalize().ok()?;
     let git = dir.ancestors().map(|above| above.join(".git")).find(|git| git.exists())?;
-    let named = std::fs::read_to_string(&git)
-        .ok()
-        .and_then(|text| Some(git.with_file_name(text.strip_prefix("gitdir:")?.trim())));
+
+    // In a worktree or a submodule, `.git` is a file that names the repository.
+    let text = std::fs::read_to_string(&git).unwrap_or_default();
+    let named = text.strip_prefix("gitdir:").map(|path| git.with_file_name(path.trim()));
     let repository = named.unwrap_or(git).canonicalize().ok().filter(|real| !real.starts_with(&dir))?;
     Some(format!("; the repository {} stays here, so git does not work in the copy", repository.display()))
 }
@@ -44,15 +46,20 @@ fn repository_remark(dir: &Path) -> Option<String> {
 /// The links that lead out of a folder, as many as a payload has room for.
 pub fn folder_links(tree: &LocalTree) -> Vec<FileLink> {
     const BYTES_MAX: usize = 16 << 10;
+
+    let mut links = Vec::new();
     let mut bytes = 0;
-    let fits = |link: &FileLink| {
+    for link in tree.followed_links() {
         bytes += link.path.0.len() + link.target.0.len() + 32;
-        bytes <= BYTES_MAX
-    };
-    tree.followed_links().take_while(fits).collect()
+        if bytes > BYTES_MAX {
+            break;
+        }
+        links.push(link);
+    }
+    links
 }
 
-/// The line that says what goes along of the folder at `dir`, and what stays.
+/// The line that says which files of the folder at `dir` are sent, and which are left out.
 pub fn folder_summary(dir: &Path, tree: &LocalTree) -> String {
     let files = || tree.entries().iter().filter(|entry| entry.kind != EntryKind::Directory);
     let mut private: Vec<_> = files().filter(|entry| is_private(entry)).collect();
@@ -81,8 +88,8 @@ pub fn below_home(origin: &FolderOrigin) -> Option<BytePath> {
     below.file_name().map(|_| BytePath(path_bytes(below)))
 }
 
-/// The field `here` for the folder at `dir`. With its `tree`, results do not replace the caches and virtual
-/// environments that stay here: those of another device would damage them.
+/// The field `here` for the folder at `dir`. With its `tree`, the field lists the caches and virtual environments that
+/// were left out, so that results do not replace them: the files of another device would damage them.
 pub fn folder_origin(dir: &Path, tree: Option<&LocalTree>) -> FolderOrigin {
     let marked = tree.iter().flat_map(|tree| &tree.ignored).filter(|path| marks_itself(path));
     let below = marked.filter_map(|path| String::from_utf8(path_bytes(path.strip_prefix(dir).ok()?)).ok());

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Most files of a folder whose headers are read.
+/// Limit on the files of a folder whose headers are read.
 const CANDIDATES_MAX: usize = 200;
 const NATIVE_ENDINGS: [&str; 9] = ["o", "a", "so", "dylib", "node", "exe", "dll", "obj", "lib"];
 
@@ -43,34 +43,39 @@ impl LastVisit {
     }
 }
 
-/// The platforms of some machine code in a folder.
-fn native_platforms(dir: &Path, tree: &LocalTree) -> Vec<NativePlatform> {
-    let candidate = |entry: &TreeEntry| {
-        let path = PathBuf::from(file_name(entry.path.clone()));
-        let may_be_code = path.extension().map_or(entry.mode & 0o100 != 0 && cfg!(unix), |ending| {
-            ending == "out" || NATIVE_ENDINGS.iter().any(|native| ending == *native)
-        });
-        (may_be_code && matches!(entry.kind, EntryKind::File(_))).then(|| dir.join(path))
+/// The path of a file whose ending or mode suggests machine code.
+fn native_candidate(dir: &Path, entry: &TreeEntry) -> Option<PathBuf> {
+    let path = PathBuf::from(file_name(entry.path.clone()));
+    let may_be_code = match path.extension() {
+        Some(ending) => ending == "out" || NATIVE_ENDINGS.iter().any(|native| ending == *native),
+        None => entry.mode & 0o100 != 0 && cfg!(unix),
     };
-    tree.entries()
-        .iter()
-        .filter_map(candidate)
-        .take(CANDIDATES_MAX)
-        .filter_map(|path| NativePlatform::of(&path))
-        .collect()
+    (may_be_code && matches!(entry.kind, EntryKind::File(_))).then(|| dir.join(path))
 }
 
-/// The preference of a folder with machine code, unless the device `instead` has its platform and is available.
+/// The platforms of the machine code in a folder, as far as the first candidates show them.
+fn native_platforms(dir: &Path, tree: &LocalTree) -> Vec<NativePlatform> {
+    let candidates = tree.entries().iter().filter_map(|entry| native_candidate(dir, entry));
+    candidates.take(CANDIDATES_MAX).filter_map(|path| NativePlatform::of(&path)).collect()
+}
+
+/// The preference for the platform of a folder's machine code. Returns `None` if the folder has no machine code, or if the
+/// device `instead` has that platform and is available.
 pub async fn preferred_platform(
     client: &mut ApiClient,
     dir: &Path,
     tree: &LocalTree,
     instead: Option<&str>,
 ) -> Option<u32> {
-    let built = Some(native_platforms(dir, tree)).filter(|built| !built.is_empty())?;
+    let built = native_platforms(dir, tree);
+    if built.is_empty() {
+        return None;
+    }
+
     let peers = client.call(PEERS.call()).await.ok()?;
     let suits = |peer: &&PeerView| built.iter().any(|platform| platform.suits(peer));
     let (system, arch) = platform_of(peers.iter().filter(suits).max_by_key(|peer| peer.me)?);
+
     let is_available = |peer: &&PeerView| Some(&*peer.id) == instead && peer.answers() && peer.blocked.is_empty();
     let is_needed = peers.iter().find(is_available).is_none_or(|peer| platform_of(peer) != (system, arch));
     is_needed.then(|| PreferredDevices::Platform(system, arch).key())
@@ -86,8 +91,9 @@ pub async fn add_folder_hints(
 ) {
     let name = blake3::hash(format!("{:?}", (host_name(), &node.data_dir, dir)).as_bytes()).to_hex()[..32].to_owned();
     let last = LastVisit::read(node, &name);
-    let of_last = last.device.parse().ok().map(|device| PreferredDevices::Device(device).key());
-    hints.prefers = preferred_platform(client, dir, tree, Some(&last.device)).await.or(of_last);
+    let last_device = last.device.parse().ok().map(|device| PreferredDevices::Device(device).key());
+
+    hints.prefers = preferred_platform(client, dir, tree, Some(&last.device)).await.or(last_device);
     hints.returns_as = Some(name);
     hints.lag = last.lag;
 }

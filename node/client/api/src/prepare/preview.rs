@@ -1,4 +1,4 @@
-//! Tells the user what would travel with a command, and what it will probably miss. The directories are listed by then.
+//! Tells the user what would travel with a command, and what it will probably miss. The directories must be listed first.
 
 use super::stager::{InputStager, StagedInput};
 use crate::describe::guess::{InputNaming, named_files};
@@ -19,37 +19,48 @@ pub fn describe_input(flag: &str, name: &str, bytes: u64, listed: Option<&LocalS
     if let Some(LocalSource::Directory(tree)) = listed {
         let files = tree.entries().iter().filter(|entry| entry.kind != EntryKind::Directory);
         text.extend(files.map(|entry| format!("    {}\n", String::from_utf8_lossy(&entry.path))));
-        text.extend(
-            tree.ignored
-                .iter()
-                .map(|path| format!("  left out: {}\n", path.strip_prefix(".").unwrap_or(path).display())),
-        );
+        for path in &tree.ignored {
+            text += &format!("  left out: {}\n", path.strip_prefix(".").unwrap_or(path).display());
+        }
     }
     text
 }
 
+/// The lines of `--dry-run` for a local input. A directory's files are shown only if its name is not yet in `known`.
+fn describe_once(flag: &str, input: &NamedInput, staged: &StagedInput, known: &mut BTreeSet<String>) -> String {
+    let shows_files = staged.listed.is_some() && known.insert(input.name.clone());
+    let listed = if shows_files { staged.listed.as_deref() } else { None };
+    describe_input(flag, &input.name, staged.bytes, listed)
+}
+
 impl InputStager {
-    /// The lines of `--dry-run` for all inputs, by their paths here.
+    /// The lines of `--dry-run` for all inputs, by their local paths.
     pub fn describe(&self) -> String {
-        let paths =
-            self.inputs.iter().filter_map(|((source, _), staged)| Some((source.path()?.to_string_lossy(), staged)));
-        paths.map(|(path, staged)| describe_input("in", &path, staged.bytes, staged.listed.as_deref())).collect()
+        let mut text = String::new();
+        for (key, staged) in &self.inputs {
+            if let Some(path) = key.source.path() {
+                text += &describe_input("in", &path.to_string_lossy(), staged.bytes, staged.listed.as_deref());
+            }
+        }
+        text
     }
 }
 
 impl CommandSpec {
     /// The lines of `--dry-run` below the command. Directories are listed unless their names are in `known`.
     pub fn describe(&self, stager: &InputStager, known: &mut BTreeSet<String>) -> String {
-        let mut local = |flag, input: &NamedInput, staged: &StagedInput| {
-            let listed = staged.listed.as_deref().filter(|_| known.insert(input.name.clone()));
-            describe_input(flag, &input.name, staged.bytes, listed)
-        };
-        let mut text: String =
-            self.ins.iter().map(|input| local("in", input, stager.staged(&self.key_of(input)))).collect();
-        text.extend(self.data.iter().map(|data| match data {
-            DataSpec::Local(input) => local("data", input, stager.whole(&input.source)),
-            DataSpec::Url(entry) => format!("  data: {} ({})\n", entry.path, entry.url.as_deref().unwrap_or_default()),
-        }));
+        let mut text = String::new();
+        for input in &self.ins {
+            text += &describe_once("in", input, stager.staged(&self.key_of(input)), known);
+        }
+        for data in &self.data {
+            text += &match data {
+                DataSpec::Local(input) => describe_once("data", input, stager.whole(&input.source), known),
+                DataSpec::Url(entry) => {
+                    format!("  data: {} ({})\n", entry.path, entry.url.as_deref().unwrap_or_default())
+                }
+            };
+        }
 
         let variables = Vec::from_iter(self.env.keys().filter(|name| *name != PRIVATE_NAMES_VARIABLE).cloned());
         let lists = [
@@ -59,9 +70,9 @@ impl CommandSpec {
             ("with", &self.with),
             ("out", &self.outs),
         ];
-        text.extend(
-            lists.iter().flat_map(|(flag, values)| values.iter().map(move |value| format!("  {flag}: {value}\n"))),
-        );
+        for (flag, values) in lists {
+            text.extend(values.iter().map(|value| format!("  {flag}: {value}\n")));
+        }
         text
     }
 
@@ -71,17 +82,18 @@ impl CommandSpec {
         stager.staged(&self.key_of(input)).listed.as_ref().is_none_or(|directory| directory.contains(below))
     }
 
-    /// The files here that a payload's command names and does not get.
+    /// The local files that a payload's command names and does not get.
     pub fn unsent(&self, stager: &InputStager, payload: &CommandPayload<'_>) -> BTreeSet<PathBuf> {
         if self.folder.is_some() {
             return BTreeSet::new();
         }
+
         let mut unsent = named_files(payload, &self.here);
         unsent.retain(|path| {
-            let there = self.here.join(path);
-            !self.data.iter().any(|data| there.starts_with(data.name()))
-                && !self.kept_dirs().any(|dir| there.starts_with(dir))
-                && !self.ins.iter().any(|input| self.brings(stager, input, &there))
+            let on_device = self.here.join(path);
+            !self.data.iter().any(|data| on_device.starts_with(data.name()))
+                && !self.kept_dirs().any(|dir| on_device.starts_with(dir))
+                && !self.ins.iter().any(|input| self.brings(stager, input, &on_device))
         });
         unsent
     }
@@ -89,43 +101,51 @@ impl CommandSpec {
     /// Notices about inputs that are not where the command looks for them, travel twice, or make an archive incomplete.
     pub fn doubts(&self, stager: &InputStager, naming: &InputNaming) -> Vec<String> {
         let data = || self.data.iter().filter_map(DataSpec::local);
-        let misplaced = self.ins.iter().chain(data()).filter_map(|input| {
-            let path = input.source.path()?.to_str()?;
-            let is_elsewhere = path.starts_with('/') || path.starts_with("../") && !naming.may_climb;
-            (is_elsewhere && naming.mention(path).is_some() && self.redirected(path) == path)
-                .then(|| format!("the device has no {path}; in the command, write {}", input.name))
-        });
-
-        let copied = self.ins.iter().flat_map(|dir| data().filter_map(|data| self.copy_notice(stager, dir, data)));
-        let staged = self
-            .ins
-            .iter()
-            .map(|input| stager.staged(&self.key_of(input)))
-            .chain(data().map(|input| stager.whole(&input.source)));
-
-        let ignored = staged.filter(|_| naming.archives()).filter_map(|staged| {
-            let LocalSource::Directory(tree) = staged.listed.as_deref()? else { return None };
-            let first = tree.ignored.first()?.display();
-            Some(format!("the command does not get ignored files, such as {first}; `!*` in a .rcignore sends them"))
-        });
-
-        let split = self.data.iter().filter_map(|data| split_notice(data, naming));
         let all = || self.ins.iter().chain(data());
         let is_twice = |input: &NamedInput| all().filter(|other| other.typed == input.typed).count() > 1;
-        let guessed = all().find_map(|input| naming.place_notice(input, is_twice(input)));
-        misplaced.chain(guessed).chain(copied).chain(ignored).chain(split).collect()
+
+        let mut notices: Vec<_> = all().filter_map(|input| self.misplaced_notice(input, naming)).collect();
+        notices.extend(all().find_map(|input| naming.place_notice(input, is_twice(input))));
+        for dir in &self.ins {
+            notices.extend(data().filter_map(|data| self.copy_notice(stager, dir, data)));
+        }
+        if naming.archives() {
+            notices.extend(self.ins.iter().filter_map(|input| ignored_notice(stager.staged(&self.key_of(input)))));
+            notices.extend(data().filter_map(|input| ignored_notice(stager.whole(&input.source))));
+        }
+        notices.extend(self.data.iter().filter_map(|data| split_notice(data, naming)));
+        notices
+    }
+
+    /// The notice for an input that the command names by a local path which the device does not have.
+    fn misplaced_notice(&self, input: &NamedInput, naming: &InputNaming) -> Option<String> {
+        let path = input.source.path()?.to_str()?;
+        let is_elsewhere = path.starts_with('/') || (path.starts_with("../") && !naming.may_climb);
+        let is_missed = is_elsewhere && naming.mention(path).is_some() && self.redirected(path) == path;
+        is_missed.then(|| format!("the device has no {path}; in the command, write {}", input.name))
     }
 
     /// The notice for a directory that has `data` under another name, and so copies it for each task.
     fn copy_notice(&self, stager: &InputStager, input: &NamedInput, data: &NamedInput) -> Option<String> {
-        let [dir, data] = [input.source.path()?, data.source.path()?];
-        let [top, real] = [dir.canonicalize().ok()?, data.canonicalize().ok()?];
-        let there = resolved(Path::new(""), &input.name).join(real.strip_prefix(&top).ok()?);
+        let dir = input.source.path()?;
+        let data = data.source.path()?;
+        let real_dir = dir.canonicalize().ok()?;
+        let real_data = data.canonicalize().ok()?;
+        let on_device = resolved(Path::new(""), &input.name).join(real_data.strip_prefix(&real_dir).ok()?);
+        if real_data == real_dir || !self.brings(stager, input, &on_device) {
+            return None;
+        }
 
-        let [dir, data, name] = [dir, data, &there].map(Path::display);
-        let text = format!("--in {dir} copies {data} for each task; to avoid that, write --data {data}:{name}");
-        (real != top && self.brings(stager, input, &there)).then_some(text)
+        let [dir, data, name] = [dir, data, &on_device].map(Path::display);
+        Some(format!("--in {dir} copies {data} for each task; to avoid that, write --data {data}:{name}"))
     }
+}
+
+/// The notice for a directory whose ignored files would be missing from an archive.
+fn ignored_notice(staged: &StagedInput) -> Option<String> {
+    let LocalSource::Directory(tree) = staged.listed.as_deref()? else { return None };
+    let first = tree.ignored.first()?.display();
+    Some(format!("the command does not get ignored files, such as {first}; `!*` in a .rcignore sends them"))
 }
 
 /// The notice for a name that may be the end of its URL, as in `?q=lang:rust`.

@@ -23,37 +23,51 @@ use std::sync::Arc;
 
 /// Stands for the standard input of this program.
 pub const STDIN: &str = "-";
-/// Files that are stored at the same time.
+/// Limit on the files that are stored at the same time.
 const UPLOADS: usize = 8;
-/// Most bytes of the files that travel inside their tasks, which are all in memory.
+/// Limit on inlined bytes per job, because they are all held in memory.
 const ALL_INLINE_BYTES_MAX: u64 = 32 << 20;
 /// Longest standard input in bytes that travels as text inside the task.
 const TEXT_BYTES_MAX: u64 = 32 * 1024;
 
-/// The users of the room for files inside a task.
+/// The way in which inputs share the room for files inside a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InlineShare {
     /// All inputs belong to one command.
     OneCommand,
-    /// Each command has up to so many files of its own. A blob serves a file that several commands name.
+    /// Each command has up to so many files of its own. A file that several commands name is stored as a blob.
     OwnFiles(usize),
 }
 
-/// An input, and the files below it that go along.
-pub(crate) type InputKey = (InputSource, TreeSelection);
+/// Identifies an input. A directory with two selections counts as two inputs.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct InputKey {
+    pub(crate) source: InputSource,
+    /// The files below a directory that are sent.
+    pub(crate) selection: TreeSelection,
+}
+
+/// A standard input that is too long to travel inside the task.
+#[derive(Debug)]
+struct LongStdin {
+    /// The part that was read already.
+    head: Vec<u8>,
+    rest: File,
+}
 
 /// An input on its way to the node.
 #[derive(Debug)]
 pub(crate) struct StagedInput {
-    /// Without a name.
+    /// Its name is empty, because each command may give the input another one.
     file: SentFile,
     pub(crate) bytes: u64,
-    /// For a directory, once it is listed.
+    /// The listing of a directory, once it is listed.
     pub(crate) listed: Option<Box<LocalSource>>,
-    /// Has the content, if that travels inside the task.
+    /// Holds the content if it travels inside the task.
     pub(crate) inline: InlineInputs,
+    /// The input is named more than once.
     is_shared: bool,
-    /// For the folder of `--here`, once it is listed.
+    /// Set only for the folder of `--here`, once it is listed.
     pub(crate) origin: FolderOrigin,
     pub(crate) hints: FolderHints,
 }
@@ -62,8 +76,8 @@ pub(crate) struct StagedInput {
 #[derive(Debug, Default)]
 pub struct InputStager {
     pub(crate) inputs: BTreeMap<InputKey, StagedInput>,
-    /// The part of a long standard input that was read already, and the rest.
-    stream: Option<(Vec<u8>, File)>,
+
+    stream: Option<LongStdin>,
     inline_bytes: u64,
     /// The settings for directories.
     pub options: SendOptions,
@@ -88,7 +102,7 @@ impl StagedInput {
 
         match source.path() {
             Some(path) if path.is_dir() => {}
-            // It does not stay open, because a process may have only so many files.
+            // The file does not stay open, because a process may have only so many files.
             Some(path) => drop(staged.open(path)?),
             None => staged.file.tree_bytes = None,
         }
@@ -118,7 +132,7 @@ impl StagedInput {
     /// Reads the content if it fits into the room, and returns its hash.
     fn read_inline(&mut self, key: &InputKey, room: InlineRoom) -> Result<Option<String>, FilesError> {
         self.inline = InlineInputs::new(room);
-        match key {
+        match (&key.source, &key.selection) {
             (InputSource::Bytes(content), _) => {
                 self.bytes = content.len() as u64;
                 Ok(self.inline.add(content))
@@ -136,7 +150,7 @@ impl StagedInput {
         &mut self,
         node: &LocalNode,
         source: &InputSource,
-        stream: Option<(Vec<u8>, File)>,
+        stream: Option<LongStdin>,
     ) -> Result<(), FilesError> {
         let uploaded = match (source, stream) {
             (InputSource::Path(path), _) => return self.store_path(node, path).await,
@@ -144,7 +158,7 @@ impl StagedInput {
                 upload(&node.socket, Cursor::new(Arc::clone(content)), Some(content.len() as u64)).await
             }
             (InputSource::Stream, None) => upload(&node.socket, tokio::io::stdin(), None).await,
-            (InputSource::Stream, Some((head, rest))) => {
+            (InputSource::Stream, Some(LongStdin { head, rest })) => {
                 let whole = tokio::io::AsyncReadExt::chain(Cursor::new(head), tokio::fs::File::from_std(rest));
                 upload(&node.socket, whole, None).await
             }
@@ -179,7 +193,7 @@ impl InputStager {
         (&mut file).take(TEXT_BYTES_MAX + 1).read_to_end(&mut head).map_err(unread)?;
 
         if head.len() as u64 > TEXT_BYTES_MAX {
-            self.stream = Some((head, file));
+            self.stream = Some(LongStdin { head, rest: file });
             return Ok(StdinSpec::File(InputSource::Stream));
         }
         Ok(match String::from_utf8(head) {
@@ -202,7 +216,7 @@ impl InputStager {
         Ok(match self.inputs.entry(key).and_modify(|staged| staged.is_shared = true) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
-                let staged = StagedInput::new(&new.key().0)?;
+                let staged = StagedInput::new(&new.key().source)?;
                 new.insert(staged)
             }
         })
@@ -215,7 +229,7 @@ impl InputStager {
         name: String,
         selection: TreeSelection,
     ) -> Result<(CommandFile, FileDetails), FilesError> {
-        let staged = self.add_key((InputSource::Path(path.to_owned()), selection))?;
+        let staged = self.add_key(InputKey { source: InputSource::Path(path.to_owned()), selection })?;
         Ok((staged.entry(name), staged.file.details.clone()))
     }
 
@@ -224,7 +238,7 @@ impl InputStager {
     }
 
     pub(crate) fn whole(&self, source: &InputSource) -> &StagedInput {
-        self.staged(&(source.clone(), TreeSelection::Data))
+        self.staged(&InputKey { source: source.clone(), selection: TreeSelection::Data })
     }
 
     /// The hash of a command's standard input.
@@ -234,13 +248,13 @@ impl InputStager {
 
     /// The field `here` of a payload, once the folder is [listed](Self::list).
     pub fn folder_origin(&self) -> FolderOrigin {
-        let folder = self.inputs.iter().find(|((_, selection), _)| selection.is_folder());
+        let folder = self.inputs.iter().find(|(key, _)| key.selection.is_folder());
         folder.map(|(_, staged)| staged.origin.clone()).unwrap_or_default()
     }
 
     /// Lets the [listed](Self::list) folder return to the device that has had it last, and to its caches there.
     pub(super) async fn return_folder(&mut self, node: &LocalNode, client: &mut ApiClient) {
-        let folder = self.inputs.iter_mut().find(|((_, selection), _)| selection.is_folder());
+        let folder = self.inputs.iter_mut().find(|(key, _)| key.selection.is_folder());
         if let Some((_, StagedInput { listed: Some(listed), origin, hints, .. })) = folder
             && let LocalSource::Directory(tree) = &**listed
         {
@@ -258,25 +272,31 @@ impl InputStager {
         self.inline_bytes > 0
     }
 
-    /// The length of the files that are still to be uploaded, with those of [listed](Self::list) directories.
+    /// The length of the files that are still to be uploaded, including the files of [listed](Self::list) directories.
     pub fn bytes(&self) -> u64 {
         self.inputs.values().filter(|staged| staged.file.blob == NO_HASH).map(|staged| staged.bytes).sum()
     }
 
-    /// Lists the directories, for which it may ask the user.
+    /// Lists the directories. It may ask the user to confirm a directory.
     pub fn list(&mut self, node: &LocalNode) -> Result<(), FilesError> {
-        for ((source, selection), staged) in &mut self.inputs {
-            if let (Some(path), Some(_), None) = (source.path(), staged.file.tree_bytes, &staged.listed) {
-                let listed = LocalSource::open(node, path, self.options, selection.clone())?;
-                if let (true, LocalSource::Directory(tree)) = (selection.is_folder(), &listed) {
-                    node.user.notice(&super::folder_summary(path, tree));
-                    staged.origin = super::folder_origin(path, Some(tree));
-                    staged.hints.below_home = super::below_home(&staged.origin);
-                    staged.hints.links = super::folder_links(tree);
-                }
-                staged.bytes = listed.bytes();
-                staged.listed = Some(Box::new(listed));
+        for (InputKey { source, selection }, staged) in &mut self.inputs {
+            let Some(path) = source.path() else { continue };
+            let is_directory = staged.file.tree_bytes.is_some();
+            if !is_directory || staged.listed.is_some() {
+                continue;
             }
+
+            let listed = LocalSource::open(node, path, self.options, selection.clone())?;
+            if selection.is_folder()
+                && let LocalSource::Directory(tree) = &listed
+            {
+                node.user.notice(&super::folder_summary(path, tree));
+                staged.origin = super::folder_origin(path, Some(tree));
+                staged.hints.below_home = super::below_home(&staged.origin);
+                staged.hints.links = super::folder_links(tree);
+            }
+            staged.bytes = listed.bytes();
+            staged.listed = Some(Box::new(listed));
         }
         Ok(())
     }
@@ -303,10 +323,10 @@ impl InputStager {
         Ok(())
     }
 
-    /// Stores all others, once they are [listed](Self::list).
+    /// Stores the inputs that are not inlined. The directories must be [listed](Self::list) first.
     pub(super) async fn upload(&mut self, node: &LocalNode) -> Result<(), FilesError> {
         let mut uploads = stream::FuturesUnordered::new();
-        for ((source, selection), staged) in &mut self.inputs {
+        for (InputKey { source, selection }, staged) in &mut self.inputs {
             if let Some(LocalSource::Directory(tree)) = staged.listed.as_deref()
                 && selection.is_folder()
                 && staged.hints.returns_as.is_none()
@@ -321,7 +341,8 @@ impl InputStager {
             }
 
             if staged.file.blob == NO_HASH {
-                uploads.push(staged.store(node, source, self.stream.take_if(|_| *source == InputSource::Stream)));
+                let stream = if *source == InputSource::Stream { self.stream.take() } else { None };
+                uploads.push(staged.store(node, source, stream));
             }
         }
 

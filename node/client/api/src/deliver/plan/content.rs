@@ -4,15 +4,15 @@
 use super::{FilePlan, LeaveReason};
 use crate::deliver::OverwriteBasis;
 
-/// The content that the path of a result has here.
+/// The state of the local file at the path of a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LocalContent {
     /// The command had these very bytes.
     Sent,
-    /// The same, but the command may have put them into git, and its repository does not come back.
+    /// The command had these bytes, but may have put them into git, and its repository does not come back.
     Stashed,
-    /// It did not go along, or there is none.
+    /// The file was not sent with the command, or does not exist.
     Unsent,
     /// It is the result of another command, and differs.
     OtherResult,
@@ -20,9 +20,9 @@ pub enum LocalContent {
     NewerResult,
     /// Another command has changed it meanwhile.
     Stale,
-    /// Somebody else has.
+    /// The user or another program has changed it meanwhile.
     Edited,
-    /// One of those four, in a cache. Any version will do.
+    /// One of the four cases above, for a file in a cache. Any version will do.
     Cached,
     /// `.rcignore` has kept it from the command, whose result is only a stand-in.
     LeftOut,
@@ -37,7 +37,7 @@ pub enum LocalContent {
 }
 
 impl LocalContent {
-    /// Compares hashes. `is_edited`: the file here was written after the command was submitted.
+    /// Compares hashes. `is_edited`: the local file was written after the command was submitted.
     pub(super) fn of_versions(sent: Option<&str>, here: Option<&str>, result: &str, is_edited: bool) -> Self {
         match sent {
             _ if here.is_none() || here == sent || here == Some(result) => Self::Sent,
@@ -57,12 +57,12 @@ impl LocalContent {
         }
     }
 
-    /// Whether a result that is set aside for it fails the command.
+    /// Whether the command fails if its result is set aside because of this content.
     pub const fn is_conflict(self) -> bool {
         !matches!(self, Self::NewerResult | Self::OwnPlatform)
     }
 
-    /// The reason for which a result is set aside, after the file's name; `None` if each verb has its own words.
+    /// The reason for which a result is set aside, after the file's name; `None` if each client has its own wording.
     pub const fn objection(self) -> Option<&'static str> {
         Some(match self {
             Self::LeftOut => {

@@ -3,7 +3,7 @@
 use crate::ClientPolicy;
 use std::path::Path;
 
-/// A client's record of what went along at a removed path.
+/// A client's record of what was sent at a removed path.
 #[derive(Clone, Copy, Debug)]
 pub struct RemovalRecord<'a> {
     /// The hash of the file or the link.
@@ -14,7 +14,7 @@ pub struct RemovalRecord<'a> {
     pub has_changed: bool,
 }
 
-/// The thing that is at the path here.
+/// The kind of the local file at a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::deliver) enum PathKind {
     Nothing,
@@ -38,9 +38,9 @@ pub(in crate::deliver) struct RemovalFacts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RemovalRefusal {
-    /// The client does not know what went along.
+    /// The client does not know which version was sent.
     Unknown,
-    /// It is no longer what went along.
+    /// It is no longer the version that was sent.
     Changed,
     /// It is a directory that is not empty.
     UnseenFiles,
@@ -54,7 +54,7 @@ impl RemovalRefusal {
         policy.fails_for_refused_removal && !matches!(self, Self::UnseenFiles | Self::NowDirectory)
     }
 
-    /// The words for the user.
+    /// The notice for the user.
     pub fn notice(self, path: &Path) -> String {
         let why = match self {
             Self::Unknown => "the version that was sent is not known",
@@ -66,7 +66,7 @@ impl RemovalRefusal {
     }
 }
 
-/// The fate of a removed path.
+/// The decision about a removed path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::deliver) enum RemovalPlan {
     Nothing,
@@ -78,7 +78,7 @@ pub(in crate::deliver) enum RemovalPlan {
     Refuse(RemovalRefusal),
 }
 
-/// `has_hash` compares the file here with a hash.
+/// Decides about one removed path. `has_hash` compares the local file with a hash.
 pub(in crate::deliver) fn plan_removal<E>(
     record: RemovalRecord<'_>,
     facts: RemovalFacts,

@@ -1,6 +1,6 @@
 //! The parts of saving that only a command with `--here` needs: dates, removals, and the limits of an assistant.
 
-use super::{FileSaver, SaveTarget};
+use super::{FileSaver, MissingChange, SaveTarget};
 use crate::client::ApiClient;
 use crate::deliver::{
     FetchedFile, InputState, OutputFiles, RemovalOutcome, RemovalRecord, RemovedPaths, device_path, removal_notice,
@@ -18,7 +18,7 @@ use rc_node_model::task_types::folder::repository_of;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// The files that a step of a flow with `--here` has got from earlier steps.
+/// The files that a step of a flow with `--here` has received from earlier steps.
 pub(super) async fn passed_files(client: &mut ApiClient, task: &TaskDetail) -> Result<Vec<SentFile>, FilesError> {
     let payload = CommandPayload::decode(task.payload.as_ref().map_or("", |json| json.get()).as_bytes());
     let entries: Vec<serde_json::Value> = payload.files.read_as().unwrap_or_default();
@@ -31,14 +31,17 @@ pub(super) async fn passed_files(client: &mut ApiClient, task: &TaskDetail) -> R
     for id in &task.after {
         let extra = client.call(TASK.of(id).query(&NOT_LIVE)).await?.extra;
         let name = extra.and_then(|json| TaskMetadata::decode(json.get().as_bytes()).name.read());
-        if name.is_some_and(|name| placeholders.contains(&format!("tasks.{name}.result.files}}"))) {
-            let left = OutputFiles::of(client.call(RESULT.of(id)).await?.result.as_deref());
-            all.extend(left.single().iter().map(|file| SentFile {
-                blob: file.blob.clone(),
-                tree_bytes: None,
-                ..SentFile::directory(file.path.clone().into_bytes())
-            }));
+        let is_passed = name.is_some_and(|name| placeholders.contains(&format!("tasks.{name}.result.files}}")));
+        if !is_passed {
+            continue;
         }
+
+        let left = OutputFiles::of(client.call(RESULT.of(id)).await?.result.as_deref());
+        all.extend(left.single().iter().map(|file| SentFile {
+            blob: file.blob.clone(),
+            tree_bytes: None,
+            ..SentFile::directory(file.path.clone().into_bytes())
+        }));
     }
     Ok(all)
 }
@@ -65,7 +68,7 @@ impl FileSaver<'_> {
 
         // Only the process that has waited knows when the command ended.
         if let Some(behind) = behind
-            && self.own.is_some()
+            && self.awaited.is_some()
         {
             let lag = lag.get_or_insert_default();
             if lag.behind_ns == 0 {
@@ -98,25 +101,27 @@ impl FileSaver<'_> {
             real.strip_prefix(dir.dir).is_ok_and(|below| repository_of(below).is_none())
                 && !self.node.data_dir.canonicalize().is_ok_and(|data| real.starts_with(data))
         });
-        let why = "it leads out of the folder";
         if is_inside {
-            Ok(())
-        } else {
-            Err(FilesError::failed(format!("refused to write {}", path.display()), why, ""))
+            return Ok(());
         }
+        Err(FilesError::failed(format!("refused to write {}", path.display()), "it leads out of the folder", ""))
     }
 
-    /// The paths here that the command has removed, with their names on the device.
+    /// The local paths that the command has removed, with their names on the device.
     pub(super) fn removed(
         &self,
         left: &OutputFiles,
         dir: &SaveTarget<'_>,
     ) -> Result<BTreeMap<PathBuf, BytePath>, FilesError> {
         let mut all = BTreeMap::new();
-        for name in left.details.iter().filter(|_| dir.is_folder).flat_map(|details| &details.removed) {
-            let there = device_path(name)?;
-            if let Ok(path) = self.destination(dir, &there)
-                && there.starts_with(&dir.results_in)
+        let names = match &left.details {
+            Some(details) if dir.is_folder => &details.removed[..],
+            _ => &[],
+        };
+        for name in names {
+            let on_device = device_path(name)?;
+            if let Ok(path) = self.destination(dir, &on_device)
+                && on_device.starts_with(&dir.results_in)
             {
                 all.insert(path, name.clone());
             }
@@ -133,14 +138,14 @@ impl FileSaver<'_> {
         Ok(all)
     }
 
-    /// Removes a path that went along as `sent`, or says why it stays.
+    /// Removes a path that was sent as `sent`. `is_complete`: all results of the command are written.
     pub(super) fn remove(
         &self,
         all: &RemovedPaths,
         path: &Path,
         sent: Option<&SentFile>,
         is_complete: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), MissingChange> {
         let record = RemovalRecord {
             sent: sent.map(|sent| sent.blob.as_str()),
             is_directory: sent.is_some_and(|sent| sent.tree_bytes.is_some() || sent.blob == NO_HASH),
@@ -148,13 +153,15 @@ impl FileSaver<'_> {
         };
         let removed = self.writer.remove(all, path, record, is_complete);
 
-        match removed.map_err(|error| FilesError::file("remove", path.display(), &error).to_string())? {
+        match removed.map_err(|error| FilesError::file("remove", path.display(), &error))? {
             RemovalOutcome::NoFile | RemovalOutcome::Removed(None) => {}
             RemovalOutcome::Removed(Some(kept)) => {
                 self.tell(NoticeKind::BackedUp, removal_notice(path, &kept));
                 self.state.borrow_mut().unsynced.push(kept);
             }
-            RemovalOutcome::Refused(why) if why.fails(self.policy) => return Err(why.notice(path)),
+            RemovalOutcome::Refused(why) if why.fails(self.policy) => {
+                return Err(MissingChange::NotRemoved { path: path.to_owned(), why });
+            }
             RemovalOutcome::Refused(why) => self.tell(NoticeKind::NotRemoved, why.notice(path)),
         }
         Ok(())

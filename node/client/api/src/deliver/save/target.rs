@@ -1,5 +1,6 @@
 //! Reads from a task where its results belong, and what its command has seen.
 
+use super::AwaitedTasks;
 use super::here_changes::passed_files;
 use crate::LocalNode;
 use crate::client::ApiClient;
@@ -12,6 +13,7 @@ use crate::describe::input::InputSource;
 use crate::describe::sent_files;
 use crate::describe::{CommandSpec, SentFile};
 use crate::error::FilesError;
+use crate::prepare::InputKey;
 use crate::stored::SendOptions;
 use crate::system;
 use rc_node_base::file_details::{BytePath, FolderHints, from_nanoseconds};
@@ -35,11 +37,11 @@ pub(super) struct SaveTarget<'a> {
     /// The command has run with `--here`.
     pub(super) is_folder: bool,
     pub(super) hints: FolderHints,
-    /// It has `--out`.
+    /// The command has `--out`.
     pub(super) are_named: bool,
-    /// From before its files were read until its end was known here.
+    /// The time from before the command's files were read until its end was known locally.
     pub(super) time: Range<SystemTime>,
-    /// The files on the device that its line names only after `>>`.
+    /// The files on the device that the command line names only after `>>`.
     logs: BTreeSet<PathBuf>,
     pub(super) earlier: EarlierDelivery,
     /// The results that an incomplete delivery has written.
@@ -50,13 +52,13 @@ pub(super) struct SaveTarget<'a> {
 }
 
 impl<'a> SaveTarget<'a> {
-    /// `own` is that of the [`FileSaver`](super::FileSaver).
+    /// Asks the node for the task, if it has listed files.
     pub(super) async fn new(
         client: &mut ApiClient,
         view: &ResultView,
         left: &OutputFiles,
         dir: &'a Path,
-        own: Option<(Option<&CommandSpec>, SystemTime)>,
+        awaited: Option<AwaitedTasks<'_>>,
     ) -> Result<Self, FilesError> {
         let ended = SystemTime::now();
         let task =
@@ -66,23 +68,22 @@ impl<'a> SaveTarget<'a> {
         let details = payload.details();
 
         let submitted = task.as_ref().and_then(|task| parse_rfc3339(task.submitted_at.as_deref()?)).unwrap_or(0);
-        let (spec, began) = own.unwrap_or((None, SystemTime::UNIX_EPOCH + Duration::from_millis(submitted)));
-        let (results_in, is_folder) = spec
-            .map_or((details.results_in, !payload.here.is_unset()), |spec| (spec.results_in(), spec.folder.is_some()));
-        let results_in = results_in.unwrap_or_default().to_path();
-        let is_first_time =
-            own.is_some() && task.as_ref().is_some_and(|task| task.idempotency_key.is_none() && task.batch.is_none());
+        let submitted_at = SystemTime::UNIX_EPOCH + Duration::from_millis(submitted);
+        let began = awaited.map_or(submitted_at, |awaited| awaited.began);
+        let is_first_time = awaited.is_some()
+            && task.as_ref().is_some_and(|task| task.idempotency_key.is_none() && task.batch.is_none());
+
+        let spec = awaited.and_then(|awaited| awaited.spec);
+        let results_in = spec.map_or(details.results_in, CommandSpec::results_in).unwrap_or_default().to_path();
+        let is_folder = spec.map_or(!payload.here.is_unset(), |spec| spec.folder.is_some());
+        let outs = payload.out.clone().read();
+        let are_named = outs.iter().flatten().any(|out| results_in.join(ALL_CHANGES) != Path::new(out));
+
         Ok(Self {
             dir,
             is_folder,
             hints: details.folder,
-            are_named: payload
-                .out
-                .clone()
-                .read()
-                .iter()
-                .flatten()
-                .any(|out| results_in.join(ALL_CHANGES) != Path::new(out)),
+            are_named,
             results_in,
             time: began..ended,
             logs: appended_files(&payload),
@@ -98,7 +99,7 @@ impl<'a> SaveTarget<'a> {
         if self.dir == Path::new(".") && name != Path::new("") { name.to_owned() } else { self.dir.join(name) }
     }
 
-    /// The files that went with the task, of its directories only those with these names.
+    /// The files that were sent with the task. Inside of directories that were sent, only `names` are looked up.
     pub(super) async fn seen(
         &self,
         node: &LocalNode,
@@ -109,6 +110,7 @@ impl<'a> SaveTarget<'a> {
         if names.is_empty() {
             return Ok(BTreeMap::new());
         }
+
         let mut sent = task.payload.as_deref().map(sent_files).unwrap_or_default();
         sent.extend(passed_files(client, task).await?);
 
@@ -118,12 +120,12 @@ impl<'a> SaveTarget<'a> {
         Ok(seen)
     }
 
-    /// Whether a file here was written after the task's files were read.
+    /// Whether a local file has changed in any way after the task's files were read.
     pub(super) fn is_edited(&self, path: &Path) -> bool {
         path.metadata().is_ok_and(|metadata| system::changed_at(&metadata) > self.time.start)
     }
 
-    /// The same for its content.
+    /// Whether the content of a local file was written after the task's files were read.
     pub(super) fn is_rewritten(&self, path: &Path) -> bool {
         path.metadata().and_then(|metadata| metadata.modified()).is_ok_and(|date| date >= self.time.start)
     }
@@ -131,12 +133,12 @@ impl<'a> SaveTarget<'a> {
     /// The job or single task whose receipt covers these results, if they have one.
     pub(super) fn receipt_id(&self) -> Option<String> {
         let is_here = self.dir.canonicalize().ok()? == Path::new(".").canonicalize().ok()?;
-        if !is_here || !self.is_folder && !self.is_in_batch() {
+        if !is_here || !(self.is_folder || self.is_in_batch()) {
             return None;
         }
 
         let task = self.task.as_ref()?;
-        let batch = task.batch.as_ref().and_then(|place| place.batch_id.parse().ok());
+        let batch = task.batch.as_ref().and_then(|batch| batch.batch_id.parse().ok());
         Some(batch.map_or_else(|| task.task_id.clone(), |batch| BatchId::whole(batch).to_string()))
     }
 
@@ -162,15 +164,18 @@ impl<'a> SaveTarget<'a> {
     pub(super) fn input_state(&self, node: &LocalNode, spec: Option<&CommandSpec>) -> InputState {
         let inputs = match spec {
             Some(spec) => Vec::from_iter(spec.ins.iter().map(|input| spec.key_of(input))),
-            None if self.is_folder => vec![(InputSource::Path(self.dir.to_owned()), TreeSelection::Data.into_folder())],
+            None if self.is_folder => {
+                let source = InputSource::Path(self.dir.to_owned());
+                vec![InputKey { source, selection: TreeSelection::Data.into_folder() }]
+            }
             None => Vec::new(),
         };
         InputState::of_dates(self.time.start, inputs.into_iter().flat_map(|input| dates_of(node, input)))
     }
 }
 
-/// The date of a file, or those of the files that go along with a directory.
-fn dates_of(node: &LocalNode, (source, selection): (InputSource, TreeSelection)) -> Vec<SystemTime> {
+/// The date of a file, or the dates of the files that are sent with a directory.
+fn dates_of(node: &LocalNode, InputKey { source, selection }: InputKey) -> Vec<SystemTime> {
     let Some(path) = source.path() else { return Vec::new() };
     if !path.is_dir() {
         return Vec::from_iter(path.metadata().and_then(|metadata| metadata.modified()));

@@ -50,7 +50,8 @@ impl DiskFacts for ResultOnDisk<'_> {
             DiskFact::Ignored => command.left_out(path).is_some(),
             DiskFact::InIgnoredDirectory => command.is_in_left_out_dir(path),
             DiskFact::FromCommand => {
-                command.left_out(path).is_some_and(|(named, file)| self.writer.arrived.borrow_mut().has(&named, &file))
+                let Some(left_out) = command.left_out(path) else { return false };
+                self.writer.arrived.borrow_mut().has(&left_out.root, &left_out.file)
             }
             DiskFact::Database => is_database(path),
             DiskFact::MachineCode => self.result.native_platform().is_some(),

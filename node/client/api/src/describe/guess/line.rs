@@ -5,33 +5,61 @@ use crate::describe::replacement::{FileNamePart, ReplacementString};
 use crate::describe::template::{CommandTemplate, FileAccess, PathMention};
 use rc_node_base::shell::{ShellWord, WordPiece, WordRole};
 
+type TemplateWord = ShellWord<ReplacementString>;
+
 /// Programs for which it makes no difference what is in a directory that they name.
 const BLIND_TO_CONTENT: [&str; 6] = ["mkdir", "cd", "test", "[", "echo", "printf"];
 const TESTS: [&str; 3] = ["test", "[", "[["];
 /// Programs that look at the current directory if they get no other one.
 const LISTERS: [&str; 5] = ["ls", "du", "find", "tree", "make"];
 
+fn has_placeholder(word: &TemplateWord) -> bool {
+    word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(_)))
+}
+
+/// Whether a word is an argument of the same simple command as `other`.
+fn is_argument_beside(word: &TemplateWord, other: &TemplateWord) -> bool {
+    word.command == other.command && word.role == WordRole::Argument
+}
+
+/// Whether the beginning of a word may be the path `place`, or a path above or below it.
+fn may_name(word: &TemplateWord, place: &str) -> bool {
+    let start = match &word.pieces[..] {
+        [WordPiece::Computed, WordPiece::Text(rest), ..] => format!("~{rest}"),
+        [WordPiece::Text(start), ..] => start.rsplit('=').next().unwrap_or_default().to_owned(),
+        _ => return false,
+    };
+    start.len() > 1 && (place.starts_with(&start) || start.starts_with(place))
+}
+
+/// A word with the names filled in. If the shell computes a part of it, only the directory before that part remains.
+fn known_path(word: &TemplateWord, names: &[Vec<u8>], number: u64) -> Vec<u8> {
+    let mut path = Vec::new();
+    for piece in &word.pieces {
+        match piece {
+            WordPiece::Text(text) => path.extend_from_slice(text.as_bytes()),
+            WordPiece::Placeholder(string) => path.extend(string.value(0, names, number).unwrap_or_default()),
+            WordPiece::Computed => {
+                path.truncate(path.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1));
+                break;
+            }
+        }
+    }
+    path
+}
+
 impl CommandTemplate {
     /// Whether the command line means `~/NAME`, `/tmp/NAME` or `/dev/shm` as a place for results, and not as a temporary
-    /// file; `None` if it does not tell. `is_own`: the name is made from that of the command's file.
+    /// file; `None` if the line does not name the place. `is_own`: the name is derived from the name of the command's file.
     pub fn means_local(&self, place: &str, is_own: bool) -> Option<bool> {
-        let makers = self.line.words.iter().filter(|word| word.text() == Some("mkdir"));
-        let makers: Vec<_> = makers.map(|word| word.command).collect();
-        let leads_there = |word: &&ShellWord<ReplacementString>| {
-            let start = match &word.pieces[..] {
-                [WordPiece::Computed, WordPiece::Text(rest), ..] => format!("~{rest}"),
-                [WordPiece::Text(start), ..] => start.rsplit('=').next().unwrap_or_default().to_owned(),
-                _ => return false,
-            };
-            start.len() > 1
-                && (place.starts_with(&start) || start.starts_with(place))
-                && !makers.contains(&word.command)
-        };
+        let words = || self.line.words.iter();
+        let mkdirs: Vec<_> = words().filter(|word| word.text() == Some("mkdir")).map(|word| word.command).collect();
+        let uses: Vec<_> = words().filter(|word| may_name(word, place) && !mkdirs.contains(&word.command)).collect();
 
-        match self.line.words.iter().filter(leads_there).collect::<Vec<_>>()[..] {
+        match uses[..] {
             [] => None,
             [word] => {
-                let is_per_file = word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(_)));
+                let is_per_file = has_placeholder(word);
                 Some(is_own || is_per_file || place.starts_with('~') || std::path::Path::new(place).is_dir())
             }
             // A temporary file is named again, when it is read.
@@ -40,31 +68,31 @@ impl CommandTemplate {
     }
 
     /// Whether a program looks at the current directory without naming it.
-    fn lists_here(&self, program: &ShellWord<ReplacementString>) -> bool {
-        let is_own =
-            |word: &&ShellWord<ReplacementString>| word.command == program.command && word.role == WordRole::Argument;
-        let mut arguments = self.line.words.iter().filter(is_own);
+    fn lists_here(&self, program: &TemplateWord) -> bool {
+        let mut arguments = self.line.words.iter().filter(|word| is_argument_beside(word, program));
         program.text().is_some_and(|name| LISTERS.contains(&name))
             && arguments.all(|word| word.text().is_some_and(|text| text.starts_with('-')))
     }
 
-    /// The words of the command [for a group](Self::for_group) with these names. An option's value counts as a word, and so does the directory before a
-    /// part that only the shell knows.
+    /// Whether the command may look at the files in the directory that the word at this index names.
+    fn may_list(&self, at: usize) -> bool {
+        let word = &self.line.words[at];
+        let program = self.program_of(word);
+        let is_last_argument = !self.line.words[at + 1..].iter().any(|later| is_argument_beside(later, word));
+        let is_copy_target = COPIERS.contains(&program) && is_last_argument;
+
+        word.role == WordRole::Argument
+            && !word.pieces.contains(&WordPiece::Computed)
+            && !is_copy_target
+            && !BLIND_TO_CONTENT.contains(&program)
+    }
+
+    /// The words of the command [for a group](Self::for_group) with these names. An option's value counts as a word, and
+    /// so does the directory before a part that only the shell knows.
     pub fn mentions(&self, names: &[Vec<u8>], number: u64) -> Vec<PathMention> {
         let mut all = Vec::new();
         for (at, word) in self.line.words.iter().enumerate() {
-            let known = word.pieces.iter().map_while(|piece| match piece {
-                WordPiece::Text(text) => Some(text.clone().into_bytes()),
-                WordPiece::Placeholder(string) => Some(string.value(0, names, number).unwrap_or_default()),
-                WordPiece::Computed => None,
-            });
-
-            let mut path: Vec<u8> = known.flatten().collect();
-            let is_whole = !word.pieces.contains(&WordPiece::Computed);
-            if !is_whole {
-                path.truncate(path.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1));
-            }
-
+            let path = known_path(word, names, number);
             let access = match word.role {
                 WordRole::Program if self.lists_here(word) => {
                     all.push(PathMention {
@@ -83,17 +111,11 @@ impl CommandTemplate {
                 _ => FileAccess::Any,
             };
 
-            let is_common = !word.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(_)));
+            let is_common = !has_placeholder(word);
             let file = word.pieces.iter().find_map(|piece| match piece {
                 WordPiece::Placeholder(string) if string.part != FileNamePart::Number => string.index(0, names.len()),
                 _ => None,
             });
-            let is_argument = |other: &ShellWord<ReplacementString>| {
-                other.command == word.command && other.role == WordRole::Argument
-            };
-            let program = self.program_of(word);
-            let is_target = COPIERS.contains(&program) && !self.line.words[at + 1..].iter().any(is_argument);
-            let may_list = is_whole && is_argument(word) && !is_target && !BLIND_TO_CONTENT.contains(&program);
 
             if let Some(equals) = path.iter().position(|byte| *byte == b'=')
                 && access == FileAccess::Any
@@ -101,14 +123,20 @@ impl CommandTemplate {
                 all.push(PathMention { path: path[equals + 1..].to_vec(), access, file, is_common, may_list: false });
             }
 
-            all.push(PathMention { path, access, file, is_common, may_list });
+            all.push(PathMention { path, access, file, is_common, may_list: self.may_list(at) });
         }
 
         all.retain(|mention| !mention.path.is_empty());
         all
     }
 
-    /// Notices about parts of the command that may look for files which do not go along.
+    /// Whether two words in a row are a file test such as `-f`, and a name that the shell computes.
+    fn tests_computed_name(&self, option: &TemplateWord, name: &TemplateWord) -> bool {
+        let is_file_test = option.text().is_some_and(|text| ["-e", "-f", "-d", "-s", "-r"].contains(&text));
+        is_file_test && name.pieces.contains(&WordPiece::Computed) && TESTS.contains(&self.program_of(option))
+    }
+
+    /// Notices about parts of the command that may look for files which are not sent.
     pub fn doubts(&self) -> Vec<String> {
         let mut all = Vec::new();
         let mut arguments = self.line.words.iter().filter(|word| word.role == WordRole::Argument);
@@ -118,11 +146,7 @@ impl CommandTemplate {
             );
         }
 
-        let tests_computed = |pair: &[ShellWord<ReplacementString>]| {
-            let is_test = pair[0].text().is_some_and(|text| ["-e", "-f", "-d", "-s", "-r"].contains(&text));
-            is_test && pair[1].pieces.contains(&WordPiece::Computed) && TESTS.contains(&self.program_of(&pair[0]))
-        };
-        if self.line.words.windows(2).any(tests_computed) {
+        if self.line.words.windows(2).any(|pair| self.tests_computed_name(&pair[0], &pair[1])) {
             all.push("the command tests a file whose name it computes; only files that it names go along".to_owned());
         }
         all

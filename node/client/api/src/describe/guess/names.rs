@@ -1,5 +1,7 @@
-//! Decides under which paths a command finds its inputs. `a/b` is found at `a/b`. Up to 0.2.0 most verbs called it `b`,
-//! so it has that name, too, wherever the command may use it. `tests/cases/names.json` has examples.
+//! Decides under which paths a command finds its inputs.
+//!
+//! The input `a/b` is found at `a/b`. Command lines written for 0.2.0 expect it at `b`, so it gets that name, too,
+//! wherever the command may use it. `tests/cases/names.json` has examples.
 
 use crate::describe::input::{InputSource, NamedInput};
 use crate::system::database_log;
@@ -8,9 +10,9 @@ use rc_node_base::shell::paths::{MovedInput, mentions};
 use std::path::Path;
 
 const SCRIPT_BYTES_MAX: u64 = 64 * 1024;
-/// Programs that copy all that a directory has.
+/// Programs that copy everything in a directory.
 const ARCHIVERS: [&str; 6] = ["tar", "zip", "7z", "rsync", "restic", "borg"];
-/// Others that look at all of it.
+/// Programs that read everything in a directory.
 const SEARCHERS: [&str; 5] = ["find", "du", "grep", "rg", "pytest"];
 /// Further programs and functions that list a directory.
 const LISTERS: [&str; 7] = ["ls", "rglob", "listdir", "scandir", "iterdir", "walk", "unittest"];
@@ -26,22 +28,50 @@ pub struct InputNaming {
     pub is_keyed: bool,
     /// The command can be given the directories above its own.
     pub may_climb: bool,
-    /// This process fetches the results, so they may lie there, too.
+    /// This process fetches the results, so they may lie above the command's directory, too.
     pub may_save_above: bool,
 }
 
+/// The places at which a command finds the input `a/b`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum InputPlaces {
+    /// At `a/b`.
     Path,
+    /// At `b`.
     Name,
     Both,
 }
 
-/// Whether an input leaves no room for another one at this path. The directory that has the other one here does.
+/// Whether an input leaves no room for another input at this path. A directory that is sent under its local path does
+/// leave room for the inputs inside it.
 fn blocks(input: &NamedInput, path: &str) -> bool {
     let name = Path::new(&input.name);
-    let is_in_place = input.source.path().is_some_and(|here| here.strip_prefix(".").unwrap_or(here) == name);
+    let is_in_place = input.source.path().is_some_and(|local| local.strip_prefix(".").unwrap_or(local) == name);
     name.starts_with(path) || (Path::new(path).starts_with(name) && !is_in_place)
+}
+
+/// The final names of the input at this index, which are `places` unless other inputs are in the way. `has_room`: the
+/// payload can list every input twice.
+fn final_names(inputs: &[NamedInput], at: usize, places: InputPlaces, has_room: bool) -> Vec<&String> {
+    let name = &inputs[at].name;
+    let Some(path) = &inputs[at].typed else { return vec![name] };
+    let is_taken =
+        |wanted: &String| inputs.iter().enumerate().any(|(index, other)| index != at && other.name == *wanted);
+
+    match places {
+        _ if is_taken(path) => vec![name],
+        InputPlaces::Path => vec![path],
+        _ if (places == InputPlaces::Both || !path.starts_with("../")) && is_taken(name) => vec![path],
+        InputPlaces::Both if has_room && !inputs.iter().any(|other| blocks(other, path)) => vec![name, path],
+        _ => vec![name],
+    }
+}
+
+/// The write-ahead log of an input that is an SQLite database, unless an input has the log's name already.
+fn missing_log(database: &NamedInput, placed: &[NamedInput]) -> Option<NamedInput> {
+    let source = InputSource::Path(database_log(database.source.path()?)?);
+    let name = format!("{}-wal", database.name);
+    placed.iter().all(|other| other.name != name).then_some(NamedInput { source, name, typed: None })
 }
 
 impl InputNaming {
@@ -49,7 +79,7 @@ impl InputNaming {
         self.command.split(|c: char| c.is_whitespace() || "'\";|&()<>".contains(c))
     }
 
-    /// Whether the command seems to copy all that a directory has.
+    /// Whether the command seems to copy everything in a directory.
     pub fn archives(&self) -> bool {
         self.has_any(&ARCHIVERS)
     }
@@ -63,11 +93,13 @@ impl InputNaming {
         mentions(&self.command, path).next()
     }
 
-    /// The same, but a pattern that matches the path counts, too.
+    /// The first mention of a path, or else the place of the first pattern that matches it.
     fn use_of(&self, path: &str) -> Option<usize> {
-        let mut patterns = self.patterns();
-        self.mention(path)
-            .or_else(|| self.command.find(patterns.find(|word| out_matches(word.as_bytes(), path.as_bytes()))?))
+        if let Some(at) = self.mention(path) {
+            return Some(at);
+        }
+        let pattern = self.patterns().find(|word| out_matches(word.as_bytes(), path.as_bytes()))?;
+        self.command.find(pattern)
     }
 
     /// The text of a short input that the command names.
@@ -76,8 +108,9 @@ impl InputNaming {
         if !self.command.contains(&input.name) {
             return None;
         }
-        let is_short = file.metadata().is_ok_and(|it| it.is_file() && it.len() <= SCRIPT_BYTES_MAX);
-        is_short.then(|| std::fs::read_to_string(file).ok())?
+
+        let is_short = file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() <= SCRIPT_BYTES_MAX);
+        if is_short { std::fs::read_to_string(file).ok() } else { None }
     }
 
     fn is_in_script(&self, path: &str, inputs: &[NamedInput]) -> bool {
@@ -92,7 +125,7 @@ impl InputNaming {
             let is_shell = input.name.ends_with(".sh")
                 || self.has_any(&["sh", "bash"])
                 || text.lines().next().is_some_and(|line| line.ends_with("sh"));
-            // In other languages, it multiplies.
+            // In other languages, `*` is an operator and not a pattern.
             let text = if is_shell {
                 text
             } else {
@@ -111,7 +144,7 @@ impl InputNaming {
             .patterns()
             .any(|word| word.contains('/') && !word.contains("**") && out_matches(word.as_bytes(), path.as_bytes()));
         let knows_path = self.mention(top).is_some() || self.identifiers().any(|word| word == top) || by_pattern;
-        self.makes(top) || self.would_list(top) && !knows_path && self.mention(name).is_none()
+        self.makes(top) || (self.would_list(top) && !knows_path && self.mention(name).is_none())
     }
 
     fn identifiers(&self) -> impl Iterator<Item = &str> {
@@ -140,11 +173,18 @@ impl InputNaming {
     pub fn place_notice(&self, input: &NamedInput, is_twice: bool) -> Option<String> {
         let path = input.typed.as_ref().filter(|path| !path.starts_with("../"))?;
         let name = path.rsplit('/').next()?;
-        let places = match input.name == name {
-            _ if self.use_of(name).is_some() && self.mention(path.split('/').next()?).is_none() => return None,
-            true if is_twice => format!("twice, also as {name}"),
-            true if self.use_of(name).is_none() => format!("as {name}"),
-            _ => return None,
+        let uses_name = self.use_of(name).is_some();
+        let uses_only_name = uses_name && self.mention(path.split('/').next()?).is_none();
+        if uses_only_name || input.name != name {
+            return None;
+        }
+
+        let places = if is_twice {
+            format!("twice, also as {name}")
+        } else if !uses_name {
+            format!("as {name}")
+        } else {
+            return None;
         };
         Some(format!("the command finds {path} {places}; to choose its place, write {path}:{name} or {path}:{path}"))
     }
@@ -154,10 +194,11 @@ impl InputNaming {
         let top = path.split('/').next().unwrap_or_default();
         let is_result = self.outs.iter().any(|out| out_matches(out.as_bytes(), name.as_bytes()));
         let mut scripts = inputs.iter().filter(|input| input.typed.is_none()).filter_map(|input| self.script(input));
+
         match (self.use_of(path), self.use_of(name)) {
             (None, _) if top == ".." && self.may_climb && self.is_in_script(path, inputs) => Some(InputPlaces::Both),
             (by_path, _) if top == ".." && !(self.may_climb && by_path.is_some()) => Some(InputPlaces::Name),
-            _ if self.makes(top) || self.is_keyed && self.mention(&format!("mkdir {top}")).is_some() => {
+            _ if self.makes(top) || (self.is_keyed && self.mention(&format!("mkdir {top}")).is_some()) => {
                 Some(InputPlaces::Name)
             }
             (Some(_), None)
@@ -181,10 +222,13 @@ impl InputNaming {
         }
     }
 
-    /// The redirection for an input here that the command finds as `name`, and knows by another path. A request with a
+    /// The redirection for a local input that the command finds as `name`, and knows by another path. A request with a
     /// key stays as it is, because that path could work in 0.2.0 on a device without a sandbox.
     pub fn moved(&self, path: &Path, name: &str, cwd: Option<&str>) -> Option<MovedInput> {
-        MovedInput::new(&self.command, path.to_str().filter(|_| !self.is_keyed)?, name, cwd)
+        if self.is_keyed {
+            return None;
+        }
+        MovedInput::new(&self.command, path.to_str()?, name, cwd)
     }
 
     /// Takes the current directory off the absolute paths of results, and returns the same change for the command.
@@ -204,48 +248,31 @@ impl InputNaming {
         moved
     }
 
-    /// The inputs under their final names; one may stand twice. A database brings its log along. `copied` are the
+    /// The inputs under their final names; an input may appear twice. A database brings its log along. `copied` are the
     /// inputs of `--in`, among which the command's scripts are.
     pub fn place(&self, inputs: &[NamedInput], copied: &[NamedInput]) -> Vec<NamedInput> {
         let asked: Vec<_> =
             inputs.iter().map(|input| self.asked_for(input.typed.as_ref()?, &input.name, inputs)).collect();
         let would_see_twice = self.has_any(&["."]) && (self.has_any(&ARCHIVERS) || self.has_any(&SEARCHERS));
         let prefers_path = would_see_twice || asked.contains(&Some(InputPlaces::Path));
-        let whole = std::cell::LazyCell::new(|| self.with_scripts(copied));
-        let usual = |input: &NamedInput| match &input.typed {
+        let with_scripts = std::cell::LazyCell::new(|| self.with_scripts(copied));
+        let default_places = |input: &NamedInput| match &input.typed {
             _ if prefers_path => InputPlaces::Path,
-            Some(path) if whole.iter().any(|whole| whole.needs_only_name(path, &input.name)) => InputPlaces::Name,
+            Some(path) if with_scripts.as_ref().is_some_and(|whole| whole.needs_only_name(path, &input.name)) => {
+                InputPlaces::Name
+            }
             _ => InputPlaces::Both,
         };
         let has_room = inputs.len() + inputs.iter().filter(|input| input.typed.is_some()).count() <= SINGLE_FILES_MAX;
 
         let mut placed = Vec::new();
         for (at, (input, asked)) in inputs.iter().zip(asked).enumerate() {
-            let others = || inputs.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, other)| &other.name);
-            let names = match (&input.typed, asked.unwrap_or_else(|| usual(input))) {
-                (None, _) => vec![&input.name],
-                (Some(path), _) if others().any(|name| name == path) => vec![&input.name],
-                (Some(path), InputPlaces::Path) => vec![path],
-                (Some(path), places)
-                    if (places == InputPlaces::Both || !path.starts_with("../"))
-                        && others().any(|name| *name == input.name) =>
-                {
-                    vec![path]
-                }
-                (Some(path), InputPlaces::Both) if has_room && !inputs.iter().any(|it| blocks(it, path)) => {
-                    vec![&input.name, path]
-                }
-                _ => vec![&input.name],
-            };
+            let places = asked.unwrap_or_else(|| default_places(input));
+            let names = final_names(inputs, at, places, has_room);
             placed.extend(names.into_iter().map(|name| NamedInput { name: name.clone(), ..input.clone() }));
         }
 
-        let log_of = |input: &NamedInput| {
-            let source = InputSource::Path(database_log(input.source.path()?)?);
-            let name = format!("{}-wal", input.name);
-            placed.iter().all(|other| other.name != name).then_some(NamedInput { source, name, typed: None })
-        };
-        let logs: Vec<_> = placed.iter().filter_map(log_of).collect();
+        let logs: Vec<_> = placed.iter().filter_map(|input| missing_log(input, &placed)).collect();
         placed.extend(logs);
         placed
     }

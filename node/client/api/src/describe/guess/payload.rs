@@ -19,12 +19,13 @@ fn shell_words(payload: &CommandPayload<'_>) -> Vec<ShellWord<()>> {
     line.map(|line| ShellLine::plain(&line).words).unwrap_or_default()
 }
 
-/// The words of a payload's command, and of its line for a shell. None unless it runs in `here`, which
-/// stands for the current directory, and none with `--here`.
+/// The words of a payload's command, and of its line for a shell. The list is empty with `--here`, and for a command that
+/// starts elsewhere than in `here`, which stands for the current directory.
 fn words_of(payload: &CommandPayload<'_>, here: &Path) -> Vec<ShellWord<()>> {
     if !payload.here.is_unset() || payload.cwd.clone().read().is_some_and(|cwd| Path::new(&cwd) != here) {
         return Vec::new();
     }
+
     let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
     let mut words = shell_words(payload);
     words.extend(argv.into_iter().enumerate().map(|(at, word)| ShellWord {
@@ -40,11 +41,15 @@ fn words_of(payload: &CommandPayload<'_>, here: &Path) -> Vec<ShellWord<()>> {
 pub fn appended_files(payload: &CommandPayload<'_>) -> BTreeSet<PathBuf> {
     let words = shell_words(payload);
     let cwd = PathBuf::from(payload.cwd.clone().read().unwrap_or_default());
-    let paths = |is_appended| -> BTreeSet<_> {
-        let words = words.iter().filter(|word| (word.role == WordRole::Appended) == is_appended);
-        words.filter_map(ShellWord::text).map(|text| resolved(&cwd, text)).collect()
-    };
-    &paths(true) - &paths(false)
+
+    let mut appended = BTreeSet::new();
+    let mut others = BTreeSet::new();
+    for word in &words {
+        let Some(text) = word.text() else { continue };
+        let paths = if word.role == WordRole::Appended { &mut appended } else { &mut others };
+        paths.insert(resolved(&cwd, text));
+    }
+    &appended - &others
 }
 
 /// The files below the current directory that a payload's command names.
@@ -55,20 +60,21 @@ pub fn named_files(payload: &CommandPayload<'_>, here: &Path) -> BTreeSet<PathBu
     named.map(|text| resolved(Path::new(""), text)).filter(|path| is_below(path) && path.is_file()).collect()
 }
 
+/// The numbers of the simple commands that run one of these programs.
+fn commands_running(words: &[ShellWord<()>], programs: &[&str]) -> Vec<usize> {
+    let program_words = words.iter().filter(|word| word.role == WordRole::Program);
+    let matching = program_words.filter(|word| word.text().is_some_and(|text| programs.contains(&text)));
+    matching.map(|word| word.command).collect()
+}
+
 /// The directories below the current one that a payload's command writes into: `enc` of `cp a enc/a`. `files` has
-/// the names of the single files that go along.
+/// the names of the single files that are sent.
 pub fn named_directories(payload: &CommandPayload<'_>, files: &[&BytePath], here: &Path) -> Vec<FileDetails> {
     let words = words_of(payload, here);
-    let commands = |programs: &[&str]| {
-        let is_one = |word: &&ShellWord<()>| {
-            word.role == WordRole::Program && word.text().is_some_and(|text| programs.contains(&text))
-        };
-        words.iter().filter(is_one).map(|word| word.command).collect::<Vec<_>>()
-    };
+    let copiers = commands_running(&words, &COPIERS);
+    let makers = commands_running(&words, &["mkdir"]);
 
-    let copiers = commands(&COPIERS);
-    let makers = commands(&["mkdir"]);
-    // `mkdir` would fail at the second run.
+    // A directory that the command creates is not sent, or `mkdir` would fail at the second run.
     let made = words.iter().filter(|word| makers.contains(&word.command)).filter_map(ShellWord::text);
     let mut taken: Vec<_> = made.map(|dir| resolved(here, dir)).collect();
     taken.extend(files.iter().map(|file| PathBuf::from(file_name(file.0.clone()))));
@@ -77,10 +83,12 @@ pub fn named_directories(payload: &CommandPayload<'_>, files: &[&BytePath], here
     for (at, word) in words.iter().enumerate() {
         let Some(WordPiece::Text(text)) = word.pieces.first() else { continue };
         let text = text.split_once('=').map_or(text.as_str(), |(_, value)| value);
-        let is_named =
+        let follows_directory_word =
             words[..at].last().and_then(ShellWord::text).is_some_and(|before| BEFORE_DIRECTORY.contains(&before));
-        let whole = Some(text).filter(|_| word.text().is_some() && (is_named || copiers.contains(&word.command)));
-        for dir in whole.into_iter().chain(text.rsplit_once('/').map(|(dir, _)| dir)) {
+        let may_be_directory = word.text().is_some() && (follows_directory_word || copiers.contains(&word.command));
+        let parent = text.rsplit_once('/').map(|(dir, _)| dir);
+
+        for dir in [may_be_directory.then_some(text), parent].into_iter().flatten() {
             let exists = Path::new(dir).is_dir();
             let dir = resolved(here, dir);
             if is_below(&dir) && !taken.iter().any(|taken| dir.starts_with(taken)) && exists {

@@ -1,19 +1,30 @@
 //! Reads the `environment.yml` of conda.
 
-use super::{FileAccess, ListedSoftware, requirements};
+use super::{FileAccess, ListError, ListedSoftware, requirements};
 use rc_node_model::flow::tree::{DocumentNode, FlowFormat};
-use rc_node_model::software_request::{InvalidSoftware, conda};
+use rc_node_model::software_request::conda;
 use serde_json::Value;
 use std::path::Path;
 
-pub(super) fn read(path: &Path, access: &FileAccess<'_>) -> Result<ListedSoftware, String> {
-    let place = path.display();
-    let file = DocumentNode::read(FlowFormat::Yaml, &access.text(path)?);
-    let file = file.map_err(|error| format!("{place}:{}: {}", error.place, error.message))?.to_value();
-    let dependencies =
-        file["dependencies"].as_array().ok_or_else(|| format!("{place} has no list of `dependencies`"))?;
-    let texts = |list: &Value| {
-        Vec::from_iter(list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned))
+/// The strings of a list.
+fn texts(list: &Value) -> Vec<String> {
+    list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+fn is_forge(channel: &str) -> bool {
+    channel.trim_end_matches('/').rsplit('/').next() == Some("conda-forge")
+}
+
+pub(super) fn read(path: &Path, access: &FileAccess<'_>) -> Result<ListedSoftware, ListError> {
+    let place = path.display().to_string();
+    let file = match DocumentNode::read(FlowFormat::Yaml, &access.text(path)?) {
+        Ok(document) => document.to_value(),
+        Err(error) => {
+            return Err(ListError::NotYaml { place: format!("{place}:{}", error.place), message: error.message });
+        }
+    };
+    let Some(dependencies) = file["dependencies"].as_array() else {
+        return Err(ListError::NoCondaDependencies { place });
     };
 
     let wheels: Vec<_> = dependencies.iter().flat_map(|entry| texts(&entry["pip"])).collect();
@@ -21,20 +32,21 @@ pub(super) fn read(path: &Path, access: &FileAccess<'_>) -> Result<ListedSoftwar
     for entry in dependencies.iter().filter(|entry| entry.get("pip").is_none()) {
         match entry.as_str().or(entry["sel(unix)"].as_str()) {
             Some(text) => {
-                let wrong = |why: String| format!("{place}: {}", InvalidSoftware::of_entry(text, &why));
-                listed.entries.push(conda::normalised(&with_operator(text)).map_err(wrong)?);
+                let normalised = conda::normalised(&with_operator(text));
+                listed.entries.push(normalised.map_err(|why| ListError::invalid_entry(&place, text, &why))?);
             }
             None if entry.is_null() || entry.get("sel(win)").is_some() => {}
-            None => return Err(format!("{place}: {entry} is no package for all devices")),
+            None => return Err(ListError::PlatformSpecific { place, entry: entry.to_string() }),
         }
     }
 
     let channels = texts(&file["channels"]);
-    let is_forge = |channel: &String| channel.trim_end_matches('/').rsplit('/').next() == Some("conda-forge");
-    if let Some(other) = channels.iter().find(|it| !is_forge(it) && !["defaults", "nodefaults"].contains(&it.as_str()))
-    {
-        return Err(format!("{place}: the only channel is conda-forge; remove {other:.80} if that has the packages"));
-    } else if channels.iter().take_while(|channel| !is_forge(channel)).any(|channel| channel == "defaults") {
+    let is_allowed = |channel: &str| is_forge(channel) || ["defaults", "nodefaults"].contains(&channel);
+    if let Some(channel) = channels.iter().find(|channel| !is_allowed(channel)) {
+        return Err(ListError::OtherChannel { place, channel: channel.clone() });
+    }
+
+    if channels.iter().take_while(|channel| !is_forge(channel)).any(|channel| channel == "defaults") {
         listed.notices.push(format!("{place}: all packages come from conda-forge, and none from `defaults`"));
     }
     if !file["variables"].is_null() {

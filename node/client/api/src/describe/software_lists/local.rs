@@ -1,4 +1,5 @@
-//! `local:PROGRAM`: asks this system where a program of the user's shell has come from, and lists the entries for that.
+//! Resolves `local:PROGRAM`. Asks this system where a program of the user's shell has come from, and lists the entries
+//! that give a command the same program.
 
 mod conda;
 mod debian;
@@ -27,7 +28,7 @@ pub use debian::is_in_every_system;
 /// The start of a program, which names its interpreter or its loader.
 const HEAD_BYTES: usize = 8 << 10;
 
-/// The formulas of Homebrew that have other names in conda-forge. Its `fd` and `yq` are other programs.
+/// The formulas of Homebrew that have other names in conda-forge. In conda-forge, `fd` and `yq` are other programs.
 const CONDA_NAMES: [(&str, &str); 6] = [
     ("fd", "fd-find"),
     ("helm", "kubernetes-helm"),
@@ -43,7 +44,28 @@ struct ProgramOrigin {
     words: String,
 }
 
-/// A packaged program as a file.
+/// The reason for which other devices cannot get a local program.
+#[derive(Debug, thiserror::Error)]
+enum OriginError {
+    #[error("this shell has no such program on its PATH")]
+    NotFound,
+    #[error("cannot read {}: {}", path.display(), strip_os_error_code(source))]
+    Unreadable { path: PathBuf, source: std::io::Error },
+    #[error("{} is longer than {}", path.display(), show_limit(PROGRAM_BYTES_MAX))]
+    TooLong { path: PathBuf },
+    #[error("a snap or a flatpak cannot travel; name a package of Debian or conda-forge")]
+    SnapOrFlatpak,
+    #[error("a program for Windows cannot travel; name a package of Debian or conda-forge")]
+    ForWindows,
+    #[error("{} cannot list its packages", python.display())]
+    NoPackageList { python: PathBuf },
+    #[error("its package {package} is neither from an index nor editable in this folder")]
+    NotFromIndex { package: String },
+    #[error(transparent)]
+    InvalidPackages(#[from] InvalidSoftware),
+}
+
+/// The file of a packaged program, for a device that cannot get the package.
 struct ProgramFallback {
     name: String,
     file: ProgramOrigin,
@@ -54,7 +76,7 @@ impl ProgramOrigin {
         Self { listed: ListedSoftware { entries: entries.into_iter().collect(), ..ListedSoftware::default() }, words }
     }
 
-    /// `relation` stands between the words of the two.
+    /// Adds the software of another origin. `relation` joins the two descriptions.
     fn add(&mut self, relation: &str, Self { listed, words }: Self) {
         self.words.extend([relation, &words]);
         self.listed.entries.extend(listed.entries);
@@ -72,7 +94,7 @@ impl ProgramOrigin {
         self.listed.programs.push(content);
     }
 
-    /// Without them, the program still runs on the devices that have its libraries.
+    /// Adds a program's shared libraries. If that fails, the program still runs on the devices that have them.
     fn add_libraries(&mut self, program: &Path, platform: &str) {
         match libraries::archive(program) {
             Ok(None) => {}
@@ -84,7 +106,7 @@ impl ProgramOrigin {
         }
     }
 
-    /// A package of conda-forge, in this version if that can be had.
+    /// A package of conda-forge, in this version if that version is available.
     fn of_package(name: &str, version: &str, source: &str) -> Self {
         Self::new([name.to_owned(), format!("{PREFER}{name}={version}")], format!("{name} {version}, from {source}"))
     }
@@ -100,6 +122,7 @@ pub fn find_program(name: &str) -> Option<PathBuf> {
     all.filter(|file| file.is_file()).find_map(|file| std::path::absolute(file).ok())
 }
 
+/// The trimmed standard output of a command; empty if the command cannot be started.
 fn printed(command: &mut Command) -> String {
     let output = command.stdin(Stdio::null()).output().map(|output| output.stdout).unwrap_or_default();
     String::from_utf8_lossy(&output).trim().to_owned()
@@ -116,42 +139,51 @@ impl ListedSoftware {
     /// The shell has no such program, or other devices cannot get it.
     pub fn of_local_program(name: &str) -> Result<Self, InvalidSoftware> {
         let entry = [LOCAL, name].concat();
-        let found = find_program(name).ok_or_else(|| "this shell has no such program on its PATH".to_owned());
+        let found = find_program(name).ok_or(OriginError::NotFound);
         let ProgramOrigin { mut listed, words } = found
             .and_then(|path| origin(&path, &mut BTreeSet::new()))
-            .map_err(|why| InvalidSoftware::of_entry(&entry, &why))?;
+            .map_err(|why| InvalidSoftware::of_entry(&entry, &why.to_string()))?;
         listed.notices.insert(0, format!("{entry} is {words}"));
         Ok(listed)
     }
 }
 
-/// `sent` has the files that travel already.
-fn origin(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, String> {
+/// Finds out where a program has come from. `sent` has the files that are already being sent.
+fn origin(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, OriginError> {
     let path = &behind_shim(path).unwrap_or_else(|| path.to_owned());
-    let real = &path.canonicalize().map_err(|error| unread(path, &error))?;
+    let real = &path.canonicalize().map_err(|error| unreadable(path, error))?;
     if real.ends_with("snap") || real.iter().any(|part| part == "flatpak") {
-        return Err("a snap or a flatpak cannot travel; name a package of Debian or conda-forge".to_owned());
+        return Err(OriginError::SnapOrFlatpak);
     }
     if let Some(origin) = python::of_environment(path, real)? {
         return Ok(origin);
     }
 
     let file = || of_lone_file(path);
-    // Other vendors pack npm into their `nodejs`, and Debian's package of that name lacks it.
-    let packaged = conda::origin(real, file).or_else(|| of_npm(real)).or_else(|| debian::origin(path, file));
-    packaged.or_else(|| of_homebrew(real)).or_else(|| of_rustup(path)).map_or_else(|| of_file(path, sent), Ok)
+    // npm comes before Debian: other vendors pack npm into their `nodejs`, and Debian's package of that name lacks it.
+    let packaged = conda::origin(real, file)
+        .or_else(|| of_npm(real))
+        .or_else(|| debian::origin(path, file))
+        .or_else(|| of_homebrew(real))
+        .or_else(|| of_rustup(path));
+    match packaged {
+        Some(origin) => Ok(origin),
+        None => of_file(path, sent),
+    }
 }
 
-fn unread(path: &Path, error: &std::io::Error) -> String {
-    format!("cannot read {}: {}", path.display(), strip_os_error_code(error))
+fn unreadable(path: &Path, source: std::io::Error) -> OriginError {
+    OriginError::Unreadable { path: path.to_owned(), source }
 }
 
-/// pyenv, asdf, mise and their like keep stand-ins in `NAME/shims`, and all answer `NAME which`.
+/// The program that a shim starts. pyenv, asdf, mise and similar tools keep shims in `NAME/shims`, and all answer
+/// `NAME which`.
 fn behind_shim(path: &Path) -> Option<PathBuf> {
     let top = path.parent().filter(|dir| dir.ends_with("shims"))?.parent()?;
     let name = file_name(top).trim_start_matches('.');
     let manager = find_program(name).unwrap_or_else(|| top.join("bin").join(name));
-    Some(PathBuf::from(printed(Command::new(manager).args(["which", file_name(path)])))).filter(|real| real.is_file())
+    let real = PathBuf::from(printed(Command::new(manager).args(["which", file_name(path)])));
+    real.is_file().then_some(real)
 }
 
 fn of_npm(real: &Path) -> Option<ProgramOrigin> {
@@ -182,15 +214,18 @@ fn of_homebrew(real: &Path) -> Option<ProgramOrigin> {
     let version = below.next()?.split('_').next()?;
     let source =
         "Homebrew; conda-forge's package of that name stands in; if that is another program, name yours with --with";
-    let name = CONDA_NAMES.iter().find(|(own, _)| *own == formula).map_or(formula, |(_, name)| name);
+    let name = CONDA_NAMES.iter().find(|(in_homebrew, _)| *in_homebrew == formula).map_or(formula, |(_, name)| name);
     Some(ProgramOrigin::of_package(name, version, source))
 }
 
 /// `cargo` and `rustc` are other names of rustup, which needs the user's home directory.
 fn of_rustup(path: &Path) -> Option<ProgramOrigin> {
-    (path.with_file_name("rustup").metadata().ok()?.len() == path.metadata().ok()?.len()).then_some(())?;
-    let said = printed(Command::new(path.with_file_name("rustc")).arg("--version"));
-    Some(ProgramOrigin::of_package("rust", said.split([' ', '-']).nth(1)?, "rustup; conda-forge's stands in for it"))
+    if path.with_file_name("rustup").metadata().ok()?.len() != path.metadata().ok()?.len() {
+        return None;
+    }
+
+    let output = printed(Command::new(path.with_file_name("rustc")).arg("--version"));
+    Some(ProgramOrigin::of_package("rust", output.split([' ', '-']).nth(1)?, "rustup; conda-forge's stands in for it"))
 }
 
 /// The file of a packaged program, if that needs no other program and has a name that an entry can hold.
@@ -202,32 +237,33 @@ fn of_lone_file(path: &Path) -> Option<ProgramFallback> {
         .then(|| ProgramFallback { name: file_name(path).to_owned(), file })
 }
 
-fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, String> {
-    sent.insert(path.to_owned());
-    if path.metadata().is_ok_and(|about| about.len() > PROGRAM_BYTES_MAX) {
-        return Err(format!("{} is longer than {}", path.display(), show_limit(PROGRAM_BYTES_MAX)));
-    }
-    let mut content = std::fs::read(path).map_err(|error| unread(path, &error))?;
-    let head = content[..content.len().min(HEAD_BYTES)].to_vec();
-    let platform = match NativePlatform::of_head(&head) {
-        None => "script".to_owned(),
-        Some(NativePlatform { system: "windows", .. }) => {
-            return Err("a program for Windows cannot travel; name a package of Debian or conda-forge".to_owned());
-        }
-        Some(NativePlatform { system, arch }) => {
-            let system = match system {
-                "linux" if mentions(&head, b"/ld-musl") => "musl",
-                "linux" if !mentions(&head, b"/ld-linux") => "static",
-                other => other,
-            };
-            format!("{system}-{}", if arch == "x86" { "i686" } else { arch })
-        }
+/// The platform in the entry of a program that begins with these bytes.
+fn platform_name(head: &[u8]) -> Result<String, OriginError> {
+    let Some(NativePlatform { system, arch }) = NativePlatform::of_head(head) else { return Ok("script".to_owned()) };
+    let system = match system {
+        "windows" => return Err(OriginError::ForWindows),
+        "linux" if mentions(head, b"/ld-musl") => "musl",
+        "linux" if !mentions(head, b"/ld-linux") => "static",
+        other => other,
     };
+    Ok(format!("{system}-{}", if arch == "x86" { "i686" } else { arch }))
+}
 
+/// Sends a program as a file, with the libraries, the interpreter and the user's other programs that it needs.
+fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, OriginError> {
+    sent.insert(path.to_owned());
+    if path.metadata().is_ok_and(|metadata| metadata.len() > PROGRAM_BYTES_MAX) {
+        return Err(OriginError::TooLong { path: path.to_owned() });
+    }
+
+    let mut content = std::fs::read(path).map_err(|error| unreadable(path, error))?;
+    let head = content[..content.len().min(HEAD_BYTES)].to_vec();
+    let platform = platform_name(&head)?;
     let mut all = ProgramOrigin::new([], format!("the file {} ({})", path.display(), show_size(content.len() as u64)));
+
     let first_line = head.split(|byte| *byte == b'\n').next().and_then(|line| str::from_utf8(line).ok());
-    let line = first_line.and_then(|line| line.strip_prefix("#!")).unwrap_or_default();
-    let mut words = line.split_whitespace().skip_while(|word| word.ends_with("/env") || *word == "-S");
+    let shebang = first_line.and_then(|line| line.strip_prefix("#!")).unwrap_or_default();
+    let mut words = shebang.split_whitespace().skip_while(|word| word.ends_with("/env") || *word == "-S");
     let mut parts = str::from_utf8(&content).map(|text| own_parts(path, text)).unwrap_or_default();
     if let Some(interpreter) = words.next().and_then(find_program) {
         if let Some(origin) = python::of_script(&interpreter, path)? {
@@ -238,9 +274,10 @@ fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, S
             parts.push(interpreter.clone());
             let command = Vec::from_iter([file_name(&interpreter)].into_iter().chain(words));
             let split = if command.len() > 1 { "-S " } else { "" };
-            content.splice(2..2 + line.len(), format!("/usr/bin/env {split}{}", command.join(" ")).into_bytes());
+            content.splice(2..2 + shebang.len(), format!("/usr/bin/env {split}{}", command.join(" ")).into_bytes());
         }
     }
+
     for part in parts {
         if !sent.contains(&part) {
             all.add("; it uses ", origin(&part, sent)?);
@@ -253,6 +290,7 @@ fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, S
     Ok(all)
 }
 
+/// Whether the user has installed a program, so that other devices may lack it.
 fn is_own(program: &Path) -> bool {
     (!is_system_path(program) || program.starts_with("/usr/local")) && !program.ends_with("rc-node")
 }
@@ -263,11 +301,12 @@ fn own_parts(script: &Path, text: &str) -> Vec<PathBuf> {
     needs.add_script(if script.extension() == Some("py".as_ref()) { "" } else { text });
     let programs = needs.programs().filter_map(find_program).filter(|path| is_own(path));
 
-    let imports = text.lines().map(str::trim).filter_map(|it| it.strip_prefix("import ").or(it.strip_prefix("from ")));
+    let imports =
+        text.lines().map(str::trim).filter_map(|line| line.strip_prefix("import ").or(line.strip_prefix("from ")));
     let modules = imports.flat_map(|names| names.split([',', ' '])).map(|module| format!("{module}.py"));
     let real = script.canonicalize().unwrap_or_default();
     let beside =
-        modules.chain(needs.scripts.clone()).filter(|name| !name.contains('/')).map(|it| real.with_file_name(it));
+        modules.chain(needs.scripts.clone()).filter(|name| !name.contains('/')).map(|name| real.with_file_name(name));
     programs.chain(beside.filter(|path| path.is_file())).collect()
 }
 

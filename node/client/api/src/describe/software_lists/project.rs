@@ -2,15 +2,17 @@
 //! version of Python. Passes its lock file on unread.
 
 use super::metadata::{self, find, requirements_at, texts_at};
-use super::{FileAccess, ListedSoftware};
+use super::{FileAccess, ListError, ListedSoftware};
+use rc_node_base::file_details::out_matches;
 use rc_node_base::pip_files::{LocalProject, PipLockFile, ProjectBuild, UNKNOWN_VERSION};
 use rc_node_model::software_request::{PIP, conda, pip, split_name};
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use toml::{Table, Value};
 
-const PROJECTS_MAX: usize = 256;
-/// Most groups that include each other.
+/// Limit on the local projects that depend on each other.
+pub(super) const PROJECTS_MAX: usize = 256;
+/// Limit on the depth to which dependency groups include each other.
 const GROUP_DEPTH_MAX: usize = 16;
 /// The beginnings of the names of the files that a `setup.py` usually reads.
 const SETUP_FILES: [&str; 16] = [
@@ -44,9 +46,18 @@ pub struct ProjectChoice {
     pub groups: Vec<String>,
 }
 
+/// The parts of a project that are installed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Installation {
+    /// The project is built and installed with its dependencies.
+    Whole,
+    DependenciesOnly,
+}
+
 /// The `pyproject.toml` of a directory, which may have only a `setup.py`.
 struct ProjectFile {
     dir: PathBuf,
+    /// The file's path, for messages.
     place: String,
     table: Table,
 }
@@ -60,7 +71,7 @@ fn plain(path: &Path) -> PathBuf {
     plain
 }
 
-fn names<'a>(all: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+fn canonical_names<'a>(all: impl IntoIterator<Item = &'a String>) -> Vec<String> {
     all.into_iter().map(|name| pip::canonical(name).unwrap_or_else(|| name.clone())).collect()
 }
 
@@ -70,11 +81,24 @@ fn by_name(table: Option<&Value>) -> BTreeMap<String, &Value> {
     entries.filter_map(|(name, value)| Some((pip::canonical(name)?, value))).collect()
 }
 
+/// The paths in these directories whose names match a pattern.
+fn matching_paths(dirs: &[PathBuf], pattern: &str, access: &FileAccess<'_>) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for dir in dirs {
+        let names = (access.names)(dir).into_iter().filter(|name| out_matches(pattern.as_bytes(), name.as_bytes()));
+        paths.extend(names.map(|name| dir.join(name)));
+    }
+    paths
+}
+
 impl ProjectFile {
-    fn read(dir: &Path, access: &FileAccess<'_>) -> Result<Self, String> {
+    fn read(dir: &Path, access: &FileAccess<'_>) -> Result<Self, ListError> {
         let dir = plain(dir);
         let path = dir.join("pyproject.toml");
-        let text = access.text(&path).or_else(|why| access.has(&dir.join("setup.py")).then(String::new).ok_or(why))?;
+        let text = match access.text(&path) {
+            Err(_) if access.has(&dir.join("setup.py")) => String::new(),
+            text => text?,
+        };
         Ok(Self { table: metadata::table(&path, &text, 0)?, place: path.display().to_string(), dir })
     }
 
@@ -99,24 +123,26 @@ impl ProjectFile {
         let all = by_name(self.get("dependency-groups"));
         match self.get("tool.uv.default-groups") {
             Some(Value::String(_)) => all.into_keys().collect(),
-            Some(listed) => names(&texts_at(Some(listed))),
+            Some(listed) => canonical_names(&texts_at(Some(listed))),
             None if all.contains_key("dev") || self.get("tool.uv.dev-dependencies").is_some() => vec!["dev".to_owned()],
             None => Vec::new(),
         }
     }
 
     /// The requirements of a dependency group (PEP 735).
-    fn group(&self, name: &str, depth: usize) -> Result<Vec<String>, String> {
+    fn group(&self, name: &str, depth: usize) -> Result<Vec<String>, ListError> {
         let place = &self.place;
         let groups = by_name(self.get("dependency-groups"));
-        let older = if name == "dev" { self.get("tool.uv.dev-dependencies") } else { None };
-        if !groups.contains_key(name) && older.is_none() {
-            return Err(format!("{place} has no dependency group {name}; it has {:?}", groups.keys()));
-        } else if depth > GROUP_DEPTH_MAX {
-            return Err(format!("{place}: the dependency group {name} includes itself"));
+        let legacy_dev_list = if name == "dev" { self.get("tool.uv.dev-dependencies") } else { None };
+        if !groups.contains_key(name) && legacy_dev_list.is_none() {
+            let known = groups.into_keys().collect();
+            return Err(ListError::UnknownGroup { place: place.clone(), name: name.to_owned(), known });
+        }
+        if depth > GROUP_DEPTH_MAX {
+            return Err(ListError::GroupCycle { place: place.clone(), name: name.to_owned() });
         }
 
-        let mut all = requirements_at(older, place)?;
+        let mut all = requirements_at(legacy_dev_list, place)?;
         for item in groups.get(name).and_then(|group| group.as_array()).into_iter().flatten() {
             all.extend(match item.get("include-group").and_then(Value::as_str).and_then(pip::canonical) {
                 Some(other) => self.group(&other, depth + 1)?,
@@ -126,11 +152,12 @@ impl ProjectFile {
         Ok(all)
     }
 
-    fn build(&self) -> Result<ProjectBuild, String> {
+    fn build(&self) -> Result<ProjectBuild, ListError> {
         let place = &self.place;
         if !self.dir.components().all(|part| matches!(part, Component::Normal(_))) {
-            return Err(format!("{place} is not below the current directory; start in one that has all projects"));
+            return Err(ListError::OutsideCurrentDir { place: place.clone() });
         }
+
         let build_backend = self.get("build-system.build-backend").and_then(Value::as_str).map(str::to_owned);
         let mut requires = requirements_at(self.get("build-system.requires"), place)?;
         // Backends ask for these only when they run, which is without network.
@@ -152,12 +179,12 @@ impl ProjectFile {
         })
     }
 
-    fn project(&self, access: &FileAccess<'_>, is_installed: bool) -> Result<LocalProject, String> {
+    fn project(&self, access: &FileAccess<'_>, installation: Installation) -> Result<LocalProject, ListError> {
         let mut project = LocalProject {
             name: self.name().unwrap_or_else(|| "unnamed-project".to_owned()),
             version: self.get("project.version").and_then(Value::as_str).unwrap_or(UNKNOWN_VERSION).to_owned(),
             requires: requirements_at(self.get("project.dependencies"), &self.place)?,
-            build: is_installed.then(|| self.build()).transpose()?,
+            build: if installation == Installation::Whole { Some(self.build()?) } else { None },
             ..LocalProject::default()
         };
 
@@ -181,18 +208,19 @@ impl ProjectFile {
         Ok(project)
     }
 
+    /// Adds the files below the directory `below` that the build backend probably reads to find the dependencies.
     fn add_setup_files(&self, access: &FileAccess<'_>, below: &Path, files: &mut BTreeMap<String, String>) {
         let module = self.name().or_else(|| pip::canonical(self.get("tool.poetry.name")?.as_str()?));
         for name in (access.names)(&self.dir.join(below)).iter().filter(|name| !name.starts_with('.')) {
             let path = below.join(name);
             let lower = name.to_lowercase();
-            let is_meant = SETUP_FILES.iter().any(|start| lower.starts_with(start))
+            let is_setup_file = SETUP_FILES.iter().any(|start| lower.starts_with(start))
                 || path.to_string_lossy().contains("requirements")
                 || lower.strip_suffix(".py").is_some_and(|stem| pip::canonical(stem) == module);
-            if is_meant && let Ok(text) = access.text(&self.dir.join(&path)) {
-                files.extend(
-                    (text.len() <= SETUP_FILE_BYTES_MAX).then(|| (path.to_string_lossy().replace('\\', "/"), text)),
-                );
+            if is_setup_file && let Ok(text) = access.text(&self.dir.join(&path)) {
+                if text.len() <= SETUP_FILE_BYTES_MAX {
+                    files.insert(path.to_string_lossy().replace('\\', "/"), text);
+                }
             } else if ["", "src"].map(Path::new).contains(&below) {
                 self.add_setup_files(access, &path, files);
             }
@@ -201,76 +229,103 @@ impl ProjectFile {
 
     /// The members of its workspace.
     fn members(&self, access: &FileAccess<'_>) -> Vec<Self> {
-        let matches =
-            |pattern: &str, name: &str| rc_node_base::file_details::out_matches(pattern.as_bytes(), name.as_bytes());
-        let below = |dirs: Vec<PathBuf>, part: &str| -> Vec<PathBuf> {
-            let found = |dir: PathBuf| {
-                (access.names)(&dir).into_iter().filter(|name| matches(part, name)).map(move |name| dir.join(name))
+        let mut members = Vec::new();
+        for pattern in texts_at(self.get("tool.uv.workspace.members")) {
+            let mut dirs = vec![self.dir.clone()];
+            for part in pattern.split('/').filter(|part| !["", "."].contains(part)) {
+                dirs = matching_paths(&dirs, part, access);
+            }
+            members.extend(dirs.iter().filter_map(|dir| Self::read(dir, access).ok()));
+        }
+        members
+    }
+
+    /// Checks that the project has these extras, and that their requirements are valid.
+    fn check_extras(&self, requested: &[String]) -> Result<(), ListError> {
+        let extras = by_name(self.get("project.optional-dependencies"));
+        for name in requested {
+            let Some(list) = extras.get(name) else {
+                let known = extras.into_keys().collect();
+                return Err(ListError::UnknownExtra { place: self.place.clone(), name: name.clone(), known });
             };
-            dirs.into_iter().flat_map(found).collect()
-        };
-        let patterns = texts_at(self.get("tool.uv.workspace.members"));
-        let dirs = patterns.iter().flat_map(|pattern| {
-            pattern.split('/').filter(|part| !["", "."].contains(part)).fold(vec![self.dir.clone()], below)
-        });
-        dirs.filter_map(|dir| Self::read(&dir, access).ok()).collect()
+            requirements_at(Some(list), &self.place)?;
+        }
+        Ok(())
+    }
+
+    /// The first of these files that the project's directory has.
+    fn find_file(&self, names: &[&str], access: &FileAccess<'_>) -> Option<PathBuf> {
+        names.iter().map(|name| self.dir.join(name)).find(|path| access.has(path))
     }
 
     fn is_package(&self, access: &FileAccess<'_>) -> bool {
-        let said = self.get("tool.uv.package").or(self.get("tool.poetry.package-mode")).and_then(Value::as_bool);
-        said.unwrap_or_else(|| self.get("build-system").is_some() || self.is_dynamic(access))
+        let declared = self.get("tool.uv.package").or(self.get("tool.poetry.package-mode")).and_then(Value::as_bool);
+        declared.unwrap_or_else(|| self.get("build-system").is_some() || self.is_dynamic(access))
     }
 }
 
 impl ListedSoftware {
-    /// Adds a project, and those that its `tool.uv.sources` names by path. `used` are its further requirements.
+    /// Adds a project, the members of its workspace, and the projects that its `tool.uv.sources` names by path. `used`
+    /// are its further requirements.
     fn add_project(
         &mut self,
         file: &ProjectFile,
         project: LocalProject,
         used: &[String],
         access: &FileAccess<'_>,
-    ) -> Result<(), String> {
-        let place = &file.place;
+    ) -> Result<(), ListError> {
         if self.files.projects.len() == PROJECTS_MAX {
-            return Err(format!("{place}: more than {PROJECTS_MAX} projects depend on each other"));
+            return Err(ListError::TooManyProjects { place: file.place.clone() });
         }
-        let extras = by_name(file.get("project.optional-dependencies"));
+        // With setup files, only the build backend knows the extras.
         if project.files.is_empty() {
-            for extra in project.requested.iter().flatten() {
-                let list = extras
-                    .get(extra)
-                    .ok_or_else(|| format!("{place} has no extra {extra}; it has {:?}", extras.keys()))?;
-                requirements_at(Some(list), place)?;
-            }
+            file.check_extras(project.requested.as_deref().unwrap_or_default())?;
         }
+
         let used = [used, &project.requires].concat();
         self.files.projects.push(project);
 
+        for other in self.related_projects(file, &used, access)? {
+            let name = other.name();
+            if self.files.projects.iter().any(|known| Some(&known.name) == name.as_ref()) {
+                continue;
+            }
+
+            let is_package = other.get("tool.uv.package") != Some(&false.into());
+            let installation = if is_package { Installation::Whole } else { Installation::DependenciesOnly };
+            self.add_project(&other, other.project(access, installation)?, &[], access)?;
+        }
+        Ok(())
+    }
+
+    /// The members of a project's workspace, and the local projects that its `tool.uv.sources` names for one of the
+    /// requirements `used`. Call it after the project itself is added.
+    fn related_projects(
+        &self,
+        file: &ProjectFile,
+        used: &[String],
+        access: &FileAccess<'_>,
+    ) -> Result<Vec<ProjectFile>, ListError> {
         let mut others = file.members(access);
         for (name, source) in by_name(file.get("tool.uv.sources")) {
             let is_known = others.iter().any(|other| other.name().as_ref() == Some(&name));
+            let is_used = used.iter().map(|requirement| split_name(requirement)).any(|(package, _)| package == name);
+            if is_known || !is_used {
+                continue;
+            }
+
             match source.get("path").and_then(Value::as_str) {
-                _ if is_known || !used.iter().any(|requirement| split_name(requirement).0 == name) => {}
                 Some(path) => others.push(ProjectFile::read(&file.dir.join(path), access)?),
                 None if source.get("workspace").is_none() => {
-                    return Err(format!(
-                        "{place}: a task cannot choose where packages come from; remove `tool.uv.sources.{name}`"
-                    ));
+                    return Err(ListError::ChoosesSource { place: file.place.clone(), key: format!("sources.{name}") });
                 }
                 None if self.files.projects.len() == 1 && file.name().as_ref() != Some(&name) => {
-                    return Err(format!("{place}: {name} belongs to a workspace; start in the top directory of that"));
+                    return Err(ListError::WorkspaceMember { place: file.place.clone(), name });
                 }
                 None => {}
             }
         }
-        for other in others {
-            if self.files.projects.iter().all(|known| Some(&known.name) != other.name().as_ref()) {
-                let is_installed = other.get("tool.uv.package") != Some(&false.into());
-                self.add_project(&other, other.project(access, is_installed)?, &[], access)?;
-            }
-        }
-        Ok(())
+        Ok(others)
     }
 
     /// Adds the project of a line such as `-e .[test]`.
@@ -279,20 +334,18 @@ impl ListedSoftware {
         dir: &Path,
         extras: &[String],
         access: &FileAccess<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ListError> {
         let file = ProjectFile::read(dir, access)?;
         self.entries.extend(metadata::python_entry(file.get("project.requires-python"), &file.place)?);
         self.files.projects.retain(|known| known.requested.is_some() || Some(&known.name) != file.name().as_ref());
-        self.add_project(
-            &file,
-            LocalProject { requested: Some(names(extras)), ..file.project(access, true)? },
-            &[],
-            access,
-        )
+
+        let mut project = file.project(access, Installation::Whole)?;
+        project.requested = Some(canonical_names(extras));
+        self.add_project(&file, project, &[], access)
     }
 
     /// Adds the version in the `.python-version` of a directory.
-    pub(super) fn add_python_version(&mut self, dir: &Path, access: &FileAccess<'_>) -> Result<(), String> {
+    pub(super) fn add_python_version(&mut self, dir: &Path, access: &FileAccess<'_>) -> Result<(), ListError> {
         let path = dir.join(".python-version");
         let text = access.text(&path).unwrap_or_default();
         let Some(line) = text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#')) else {
@@ -303,7 +356,8 @@ impl ListedSoftware {
         let version = version.split('-').next().unwrap_or_default();
         if !version.is_empty() && version.chars().all(|c| c.is_ascii_digit() || ".<>=~, ".contains(c)) {
             let operator = if version.starts_with(['<', '>', '=', '~']) { "" } else { "=" };
-            self.entries.push(conda::normalised(&format!("python{operator}{version}"))?);
+            let entry = conda::normalised(&format!("python{operator}{version}"));
+            self.entries.push(entry.map_err(|why| ListError::PythonVersion { why })?);
         } else {
             self.notices
                 .push(format!("{}: {line:.40} is ignored, because it is no version of CPython", path.display()));
@@ -314,11 +368,10 @@ impl ListedSoftware {
 
 /// Whether a directory describes a project, and not only the settings of tools.
 pub(super) fn is_project(dir: &Path, access: &FileAccess<'_>) -> bool {
-    let has_keys = |file: &ProjectFile| {
-        ["project", "tool.uv.workspace", "dependency-groups"].iter().any(|key| file.get(key).is_some())
-    };
-    ProjectFile::read(dir, access)
-        .map_or_else(|_| access.has(&dir.join("pyproject.toml")), |file| has_keys(&file) || file.is_dynamic(access))
+    // A file that cannot be read counts as a project, so that its error is reported.
+    let Ok(file) = ProjectFile::read(dir, access) else { return access.has(&dir.join("pyproject.toml")) };
+    let has_keys = ["project", "tool.uv.workspace", "dependency-groups"].iter().any(|key| file.get(key).is_some());
+    has_keys || file.is_dynamic(access)
 }
 
 /// The packages of the project in a directory.
@@ -326,51 +379,53 @@ pub(super) fn of_project(
     dir: &Path,
     choice: &ProjectChoice,
     access: &FileAccess<'_>,
-) -> Result<ListedSoftware, String> {
+) -> Result<ListedSoftware, ListError> {
     let file = ProjectFile::read(dir, access)?;
     if !is_project(dir, access) {
-        return Err(format!("{} has no `dependencies` in [project]", file.place));
+        return Err(ListError::NoProject { place: file.place });
     }
+
     let mut listed = metadata::settings(&file.table, file.get("project.requires-python"), &file.place)?;
     listed.add_python_version(&file.dir, access)?;
 
-    let groups = [if choice.is_whole { file.default_groups() } else { Vec::new() }, names(&choice.groups)].concat();
+    let groups =
+        [if choice.is_whole { file.default_groups() } else { Vec::new() }, canonical_names(&choice.groups)].concat();
     let mut requirements = groups.iter().map(|name| file.group(name, 0)).collect::<Result<Vec<_>, _>>()?.concat();
-    let mut project = file.project(access, choice.is_whole && file.is_package(access))?;
+
+    let is_installed = choice.is_whole && file.is_package(access);
+    let installation = if is_installed { Installation::Whole } else { Installation::DependenciesOnly };
+    let mut project = file.project(access, installation)?;
     if choice.is_whole || !project.files.is_empty() || file.get("tool.uv.sources").is_some() {
-        project.requested = Some(names(&choice.extras));
+        project.requested = Some(canonical_names(&choice.extras));
         listed.add_project(&file, project, &requirements, access)?;
     } else {
         requirements = requirements_at(file.get("project.dependencies"), &file.place)?;
     }
     if file.get("project").is_none() {
         // A workspace without a project of its own stands for all members.
-        listed.files.projects.iter_mut().for_each(|member| _ = member.requested.get_or_insert_default());
+        for member in &mut listed.files.projects {
+            member.requested.get_or_insert_default();
+        }
     }
     listed.entries.extend(requirements.iter().map(|requirement| [PIP, requirement].concat()));
 
-    let found = |names: &[&str]| names.iter().map(|name| file.dir.join(name)).find(|path| access.has(path));
-    if let Some(path) = found(&["uv.lock", "pylock.toml"]) {
+    if let Some(path) = file.find_file(&["uv.lock", "pylock.toml"], access) {
         let text = access.text(&path)?;
-        let extras = names(&choice.extras);
+        let extras = canonical_names(&choice.extras);
         listed.files.lock = Some(PipLockFile { text, is_request: false, extras, groups: Some(groups) });
-    } else if let Some(path) = found(&["poetry.lock", "pdm.lock", "Pipfile.lock"]) {
-        listed.notices.push(format!(
-            "{} is ignored; for its versions, {}",
-            path.display(),
-            super::export_advice(&path)
-        ));
+    } else if let Some(path) = file.find_file(&["poetry.lock", "pdm.lock", "Pipfile.lock"], access) {
+        let advice = super::export_advice(&path);
+        listed.notices.push(format!("{} is ignored; for its versions, {advice}", path.display()));
     }
     if choice.is_whole && file.get("tool.poetry.group").or(file.get("tool.poetry.dev-dependencies")).is_some() {
-        listed
-            .notices
-            .push("the groups of Poetry are left out; give `poetry export --all-groups` to --with @FILE".to_owned());
+        let notice = "the groups of Poetry are left out; give `poetry export --all-groups` to --with @FILE";
+        listed.notices.push(notice.to_owned());
     }
     Ok(listed)
 }
 
 /// The packages of a `uv.lock` or a `pylock.toml`, without local projects.
-pub(super) fn of_lock(path: &Path, access: &FileAccess<'_>) -> Result<ListedSoftware, String> {
+pub(super) fn of_lock(path: &Path, access: &FileAccess<'_>) -> Result<ListedSoftware, ListError> {
     let dir = path.parent().unwrap_or(path);
     let text = access.text(path)?;
     let mut listed = ListedSoftware::default();
@@ -378,8 +433,10 @@ pub(super) fn of_lock(path: &Path, access: &FileAccess<'_>) -> Result<ListedSoft
     listed.entries.extend(metadata::python_entry(table.get("requires-python"), &path.display().to_string())?);
     listed.add_python_version(dir, access)?;
 
-    let groups =
-        ProjectFile::read(dir, access).ok().filter(|_| path.ends_with("uv.lock")).map(|file| file.default_groups());
+    let groups = match ProjectFile::read(dir, access) {
+        Ok(file) if path.ends_with("uv.lock") => Some(file.default_groups()),
+        _ => None,
+    };
     listed.files.lock = Some(PipLockFile { text, is_request: true, extras: Vec::new(), groups });
     Ok(listed)
 }

@@ -1,7 +1,7 @@
 //! Tests the files that list packages, against pip and the reference implementation of PEP 723.
 
 use super::metadata;
-use super::{FileAccess, ListedSoftware};
+use super::{FileAccess, ListError, ListedSoftware};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -29,7 +29,7 @@ fn with_files<T>(files: &FileContents, work: impl FnOnce(&FileAccess<'_>) -> T) 
 }
 
 /// `RC_DIFFERENTIAL_CASES` and `RC_DIFFERENTIAL_SEED` choose other cases.
-fn compare(kind: &str, read: impl Fn(&FileAccess<'_>) -> Result<ListedSoftware, String>) {
+fn compare(kind: &str, read: impl Fn(&FileAccess<'_>) -> Result<ListedSoftware, ListError>) {
     rc_rig::needs!(Found("Python 3.11 with pip", rc_rig::succeeds("python3 -c 'import pip, tomllib'")));
     let setting = |name, usual: &str| std::env::var(name).unwrap_or_else(|_| usual.to_owned());
     let numbers = [setting("RC_DIFFERENTIAL_CASES", "250"), setting("RC_DIFFERENTIAL_SEED", "1")];
@@ -117,7 +117,7 @@ fn other_kinds_of_files_are_read_or_refused_by_name() {
 
 #[test]
 fn a_header_that_was_meant_as_one_is_not_ignored_silently() {
-    let read = |text| metadata::of_script(Path::new("s.py"), text);
+    let read = |text| metadata::of_script(Path::new("s.py"), text).map_err(|error| error.to_string());
     for text in ["\n# /// script\n# dependencies = ['a']\n", "\n#/// script \n# dependencies = ['a']\n# ///\n"] {
         assert!(read(text).unwrap().notices[0].starts_with("s.py:2: the header is ignored"));
     }

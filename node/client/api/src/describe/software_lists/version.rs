@@ -14,11 +14,6 @@ const GIT_PLUGINS: [&str; 4] = ["scm", "vcs", "dynamic-versioning", "pbr"];
 pub(super) fn probable(dir: &Path, table: &Table, access: &FileAccess<'_>) -> Option<String> {
     let setting = |key: &str| find(table, key)?.as_str();
     let text = |path: &str| access.text(&dir.join(path)).ok();
-    let in_module = |module: &str, variable: &str| {
-        let path = module.replace('.', "/").replace('-', "_");
-        let files = ["", "src/"].map(|top| [format!("{top}{path}/__init__.py"), format!("{top}{path}.py")]);
-        assigned(&files.iter().flatten().find_map(|file| text(file))?, &[variable])
-    };
 
     let version = if let Some(path) = setting("tool.hatch.version.path").or(setting("tool.pdm.version.path")) {
         assigned(&text(path)?, &["__version__", "VERSION"])?
@@ -26,9 +21,9 @@ pub(super) fn probable(dir: &Path, table: &Table, access: &FileAccess<'_>) -> Op
         text(files.get(0).unwrap_or(files).as_str()?)?.trim().to_owned()
     } else if let Some(attribute) = setting("tool.setuptools.dynamic.version.attr") {
         let (module, variable) = attribute.rsplit_once('.')?;
-        in_module(module, variable)?
+        in_module(dir, access, module, variable)?
     } else if setting("build-system.build-backend") == Some("flit_core.buildapi") {
-        in_module(setting("tool.flit.module.name").or(setting("project.name"))?, "__version__")?
+        in_module(dir, access, setting("tool.flit.module.name").or(setting("project.name"))?, "__version__")?
     } else if dir.as_os_str().is_empty() && asks_git(table) {
         let exact = (access.git_version)()?;
         // A commit must not change the request.
@@ -37,8 +32,17 @@ pub(super) fn probable(dir: &Path, table: &Table, access: &FileAccess<'_>) -> Op
         return None;
     };
 
-    let is_one = !version.contains([',', '*', '=', ' ', '\n']) && pip::versions(&format!("=={version}")).is_ok();
-    is_one.then_some(version)
+    let is_single_version =
+        !version.contains([',', '*', '=', ' ', '\n']) && pip::versions(&format!("=={version}")).is_ok();
+    is_single_version.then_some(version)
+}
+
+/// The string that a variable has in a Python module of the project in `dir`.
+fn in_module(dir: &Path, access: &FileAccess<'_>, module: &str, variable: &str) -> Option<String> {
+    let path = module.replace('.', "/").replace('-', "_");
+    let files = ["", "src/"].map(|top| [format!("{top}{path}/__init__.py"), format!("{top}{path}.py")]);
+    let source = files.iter().flatten().find_map(|file| access.text(&dir.join(file)).ok())?;
+    assigned(&source, &[variable])
 }
 
 fn asks_git(table: &Table) -> bool {
@@ -49,8 +53,9 @@ fn asks_git(table: &Table) -> bool {
 
 /// The string in the only top-level assignment to one of these variables.
 fn assigned(source: &str, variables: &[&str]) -> Option<String> {
-    let is_meant = |target: &str| target.split([':', ' ', '+']).next().is_some_and(|name| variables.contains(&name));
-    let mut assignments = source.lines().filter_map(|line| line.split_once('=')).filter(|(target, _)| is_meant(target));
+    let is_wanted = |target: &str| target.split([':', ' ', '+']).next().is_some_and(|name| variables.contains(&name));
+    let mut assignments =
+        source.lines().filter_map(|line| line.split_once('=')).filter(|(target, _)| is_wanted(target));
     let (Some((_, value)), None) = (assignments.next(), assignments.next()) else { return None };
     Some(value.split('#').next()?.trim().strip_prefix(['"', '\''])?.strip_suffix(['"', '\''])?.to_owned())
 }
@@ -59,13 +64,16 @@ fn assigned(source: &str, variables: &[&str]) -> Option<String> {
 #[must_use]
 pub fn version_by_git() -> Option<String> {
     let settings = String::from_iter(["pyproject.toml", "setup.py"].iter().flat_map(std::fs::read_to_string));
-    GIT_PLUGINS.iter().find(|word| settings.contains(**word))?;
-    let said = std::process::Command::new("git")
+    if !GIT_PLUGINS.iter().any(|plugin| settings.contains(plugin)) {
+        return None;
+    }
+
+    let output = std::process::Command::new("git")
         .args(["describe", "--tags", "--long", "--abbrev=9", "--match=*[0-9]*"])
         .output()
         .ok()?;
-    let said = String::from_utf8(said.stdout).ok()?;
-    let [commit, distance, tag] = said.trim().rsplitn(3, '-').collect::<Vec<_>>()[..] else { return None };
+    let description = String::from_utf8(output.stdout).ok()?;
+    let [commit, distance, tag] = description.trim().rsplitn(3, '-').collect::<Vec<_>>()[..] else { return None };
 
     let tag = &tag[tag.find(|c: char| c.is_ascii_digit())?..];
     if distance == "0" {

@@ -1,6 +1,6 @@
 //! Finds the part of a command around a replacement string that is repeated for each file of a group.
 //!
-//! GNU parallel repeats all that stands between two blanks, also the `;` of `for f in {}; do` and one quote of
+//! GNU parallel repeats everything between two blanks, even the `;` of `for f in {}; do` and one quote of
 //! `"got {}"`. Here the part ends earlier in such a case, so that the command keeps its structure.
 
 use rc_node_base::shell::ShellQuoting;
@@ -31,10 +31,10 @@ impl QuotedCommand<'_> {
     fn ends(&self, begin: usize, limit: usize) -> impl Iterator<Item = usize> {
         let mut depth = 0_usize;
         let mut is_in_backticks = false;
-        let mut is_over = self.quotes[begin].is_none();
+        let mut has_passed_operator = self.quotes[begin].is_none();
         (begin..=limit).filter(move |at| {
             let Some(quoting) = self.quotes[*at] else { return false };
-            if is_over {
+            if has_passed_operator {
                 return false;
             }
 
@@ -45,7 +45,7 @@ impl QuotedCommand<'_> {
                 (_, [b'$', b'(', ..]) => depth += 1,
                 (ShellQuoting::Bare, [b'(', ..]) if depth > 0 => depth += 1,
                 (ShellQuoting::Bare, [b')', ..]) if depth > 0 => depth -= 1,
-                (ShellQuoting::Bare, [next, ..]) => is_over = depth == 0 && b";|&<>()\n".contains(next),
+                (ShellQuoting::Bare, [next, ..]) => has_passed_operator = depth == 0 && b";|&<>()\n".contains(next),
                 _ => {}
             }
             is_end

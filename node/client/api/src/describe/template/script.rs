@@ -3,7 +3,7 @@
 use super::CommandTemplate;
 use crate::describe::replacement::{FileNamePart, ReplacementString};
 use rc_node_base::shell::values::{assignment, edited, is_plain, quoted, reference};
-use rc_node_base::shell::{ShellQuoting, WordPiece};
+use rc_node_base::shell::{ShellQuoting, ShellWord, WordPiece};
 use std::collections::BTreeSet;
 
 /// Keywords and built-in commands of dash, bash, mksh and BusyBox. A program of such a name, if any, may act otherwise.
@@ -20,13 +20,13 @@ struct NameVariable {
     file: usize,
     part: FileNamePart,
     /// It begins a word, which a program could take for an option.
-    begins: bool,
+    begins_word: bool,
 }
 
 impl NameVariable {
     fn value(self, names: &[Vec<u8>], number: u64) -> Vec<u8> {
         let value = self.part.of(names.get(self.file).map_or(&[][..], Vec::as_slice), number);
-        if self.begins && value.starts_with(b"-") { [b"./", &value[..]].concat() } else { value }
+        if self.begins_word && value.starts_with(b"-") { [b"./", &value[..]].concat() } else { value }
     }
 
     fn name(self) -> String {
@@ -39,7 +39,7 @@ impl NameVariable {
             FileNamePart::Number => "rc_number",
         };
         let file = if self.file == 0 { String::new() } else { self.file.to_string() };
-        format!("{name}{file}{}", if self.begins { "_" } else { "" })
+        format!("{name}{file}{}", if self.begins_word { "_" } else { "" })
     }
 }
 
@@ -59,8 +59,8 @@ impl CommandTemplate {
                 continue;
             };
 
-            let begins = found.begins_word && part != FileNamePart::Number && !self.has_values;
-            let variable = NameVariable { file, part, begins };
+            let begins_word = found.begins_word && part != FileNamePart::Number && !self.has_values;
+            let variable = NameVariable { file, part, begins_word };
             used.insert(variable);
             // Arithmetic takes no quotes, and a number needs none.
             let is_number =
@@ -82,7 +82,7 @@ impl CommandTemplate {
         used.into_iter().map(assign).chain([line]).collect()
     }
 
-    /// The same for people, with the names in their places.
+    /// The command as it is shown to the user, with the names in their places.
     pub fn shown(&self, names: &[Vec<u8>], number: u64) -> String {
         let edits = self.line.placeholders.iter().map(|found| {
             let value = found.value.value(0, names, number).unwrap_or_default();
@@ -101,34 +101,35 @@ impl CommandTemplate {
     /// The program and the arguments that the [script](Self::script) would start, if it does nothing else. Starting a
     /// shell takes half as long as a short command.
     pub fn argv(&self, names: &[Vec<u8>], number: u64) -> Option<Vec<String>> {
-        let starts = self.line.placeholders.iter().map(|found| found.range.start).chain([self.command.len()]);
-        let ends = [0].into_iter().chain(self.line.placeholders.iter().map(|found| found.range.end));
-        // A script with a path may lack `#!`; a device falls back to the shell only for a name from its `PATH`.
-        let is_program = |name: &str| !name.contains(['/', '=']) && SHELL_WORDS.split(' ').all(|word| word != name);
-        if !is_literal(&ends.zip(starts).map(|(from, to)| &self.command[from..to]).collect::<Vec<_>>().join("x"))
-            || !is_program(self.line.words.first()?.text()?)
-        {
+        if !is_literal(&self.with_dummy_names()) || !is_plain_program(self.line.words.first()?.text()?) {
             return None;
         }
+        self.line.words.iter().map(|word| self.argument(word, names, number)).collect()
+    }
 
-        let piece = |(at, piece): (usize, &WordPiece<ReplacementString>)| match piece {
-            WordPiece::Text(text) => Some(text.clone()),
-            WordPiece::Placeholder(string) => {
-                let variable = NameVariable {
-                    file: string.index(0, names.len())?,
-                    part: string.part,
-                    begins: at == 0 && !self.has_values,
-                };
-                String::from_utf8(variable.value(names, number)).ok()
+    /// The command with an `x` in place of each replacement string.
+    fn with_dummy_names(&self) -> String {
+        let starts = self.line.placeholders.iter().map(|found| found.range.start).chain([self.command.len()]);
+        let ends = [0].into_iter().chain(self.line.placeholders.iter().map(|found| found.range.end));
+        let between: Vec<_> = ends.zip(starts).map(|(from, to)| &self.command[from..to]).collect();
+        between.join("x")
+    }
+
+    /// A word with the names filled in; `None` if it needs a shell or a missing file, or is not UTF-8.
+    fn argument(&self, word: &ShellWord<ReplacementString>, names: &[Vec<u8>], number: u64) -> Option<String> {
+        let mut argument = String::new();
+        for (at, piece) in word.pieces.iter().enumerate() {
+            match piece {
+                WordPiece::Text(text) => argument.push_str(text),
+                WordPiece::Placeholder(string) => {
+                    let file = string.index(0, names.len())?;
+                    let variable = NameVariable { file, part: string.part, begins_word: at == 0 && !self.has_values };
+                    argument.push_str(str::from_utf8(&variable.value(names, number)).ok()?);
+                }
+                WordPiece::Computed => return None,
             }
-            WordPiece::Computed => None,
-        };
-
-        self.line
-            .words
-            .iter()
-            .map(|word| word.pieces.iter().enumerate().map(piece).collect::<Option<String>>())
-            .collect()
+        }
+        Some(argument)
     }
 
     /// The most bytes that one more file with this name adds to the script.
@@ -140,6 +141,12 @@ impl CommandTemplate {
     }
 }
 
+/// Whether a program can be started without a shell. A script with a path may lack `#!`, and a device falls back to the
+/// shell only for a name from its `PATH`.
+fn is_plain_program(name: &str) -> bool {
+    !name.contains(['/', '=']) && SHELL_WORDS.split(' ').all(|word| word != name)
+}
+
 fn is_integer(value: &[u8]) -> bool {
     str::from_utf8(value).is_ok_and(|text| text.parse::<i64>().is_ok())
 }
@@ -147,12 +154,16 @@ fn is_integer(value: &[u8]) -> bool {
 /// Whether a line means only its words to a shell.
 fn is_literal(text: &str) -> bool {
     let mut quote = None;
-    let is_plain = text.chars().all(|c| match (c, quote) {
-        ('\'' | '"', None) => quote.replace(c).is_none(),
-        (c, Some(open)) if c == open => quote.take().is_some(),
-        (c, Some(open)) => open == '\'' || !"$`\\".contains(c),
-        (c, None) => c.is_ascii_alphanumeric() || " _-+.,/:=@%".contains(c),
-    });
+    for c in text.chars() {
+        match (c, quote) {
+            ('\'' | '"', None) => quote = Some(c),
+            (c, Some(open)) if c == open => quote = None,
+            ('$' | '`' | '\\', Some('"')) => return false,
+            (c, None) if !c.is_ascii_alphanumeric() && !" _-+.,/:=@%".contains(c) => return false,
+            _ => {}
+        }
+    }
+
     // An empty word has no pieces, and would get lost.
-    is_plain && quote.is_none() && !text.contains("''") && !text.contains("\"\"")
+    quote.is_none() && !text.contains("''") && !text.contains("\"\"")
 }

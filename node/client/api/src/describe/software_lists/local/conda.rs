@@ -42,13 +42,18 @@ pub(super) fn origin(real: &Path, file: impl FnOnce() -> Option<ProgramFallback>
     let owner = all.iter().find(|package| package.files.iter().any(|file| Path::new(file) == below))?;
 
     let mut origin = ProgramOrigin::of_package(&owner.name, &owner.version, &format!("conda's {}", top.display()));
-    let modules = Vec::from_iter(all.iter().filter(|it| INTERPRETERS.contains(&&*owner.name) && it.needs(owner)));
+    let is_interpreter = INTERPRETERS.contains(&&*owner.name);
+    let modules = Vec::from_iter(all.iter().filter(|package| is_interpreter && package.needs(owner)));
     for module in &modules {
         origin.listed.entries.push(format!("{PREFER}{}={}", module.name, module.version));
-        // Dependencies may differ on other platforms.
-        origin.listed.entries.extend(modules.iter().all(|other| !other.needs(module)).then(|| module.name.clone()));
+        // Dependencies may differ on other platforms, so only the modules that no other module needs are required.
+        if modules.iter().all(|other| !other.needs(module)) {
+            origin.listed.entries.push(module.name.clone());
+        }
     }
-    origin.words.extend((!modules.is_empty()).then(|| format!(", with {} packages for it", modules.len())));
+    if !modules.is_empty() {
+        origin.words += &format!(", with {} packages for it", modules.len());
+    }
 
     if owner.is_of_other_channel()
         && !owner.channel.is_empty()

@@ -14,7 +14,7 @@ const FORMAT: &str = "-f${db:Status-Status}\t${Package}\t${Version}\t${source:Pa
 /// The sections whose programs load any other package of their section.
 const MODULAR_SECTIONS: [&str; 3] = ["tex", "gnu-r", "php"];
 const LINKS_MAX: usize = 16;
-/// Most added packages that the notice names.
+/// Limit on the added packages that the notice names.
 const NAMED_MAX: usize = 4;
 
 struct InstalledDebianPackage<'a> {
@@ -29,15 +29,16 @@ struct InstalledDebianPackage<'a> {
 type InstalledPackages<'a> = BTreeMap<&'a str, InstalledDebianPackage<'a>>;
 
 fn read_status(text: &str) -> InstalledPackages<'_> {
-    let packages = text.lines().filter_map(|line| {
-        let mut fields = line.strip_prefix("installed\t")?.split('\t');
+    let mut packages = BTreeMap::new();
+    for line in text.lines().filter_map(|line| line.strip_prefix("installed\t")) {
+        let mut fields = line.split('\t');
         let [name, version, source, section, essential, depends, recommends] =
             [(); 7].map(|()| fields.next().unwrap_or_default());
-        let section = section.rsplit('/').next()?;
+        let section = section.rsplit('/').next().unwrap_or(section);
         let is_essential = essential == "yes";
-        Some((name, InstalledDebianPackage { version, source, section, is_essential, depends, recommends }))
-    });
-    packages.collect()
+        packages.insert(name, InstalledDebianPackage { version, source, section, is_essential, depends, recommends });
+    }
+    packages
 }
 
 /// The names in a field such as `a (>= 1), b:any | c`.
@@ -45,7 +46,8 @@ fn names_in(field: &str) -> impl Iterator<Item = &str> {
     field.split([',', '|']).filter_map(|relation| relation.trim().split([' ', ':']).next())
 }
 
-/// The packages of a program and of the links that lead to it; none if they would not bring its name.
+/// The packages that own a program and the links that lead to it. The list is empty if installing them would not provide
+/// a program of this name.
 fn owners(program: &Path) -> Vec<String> {
     let real_dir = |path: &Path| Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
     let next = |link: &PathBuf| real_dir(&link.with_file_name(link.read_link().ok()?));
@@ -53,6 +55,7 @@ fn owners(program: &Path) -> Vec<String> {
     if !chain.iter().any(|path| path.starts_with("/usr") && path.file_name() == program.file_name()) {
         return Vec::new();
     }
+
     // A package may list its files as they were before `/bin` became a link.
     let unmerged = chain.iter().filter_map(|path| Some(Path::new("/").join(path.strip_prefix("/usr").ok()?)));
     let found = printed(Command::new("dpkg-query").arg("--search").args(&chain).args(unmerged));
@@ -60,46 +63,64 @@ fn owners(program: &Path) -> Vec<String> {
     names.filter(|name| !name.contains(' ')).map(str::to_owned).collect()
 }
 
-/// The owners with the installed packages that their programs use without depending on them.
+/// Whether a package is installed, and has more than documentation, headers, debug symbols or translations.
+fn is_useful(name: &str, all: &InstalledPackages<'_>) -> bool {
+    let is_bulk = ["-doc", "-dev", "-dbg", "-full"].iter().any(|ending| name.ends_with(ending));
+    all.get(name).is_some_and(|package| !is_bulk && !["doc", "debug", "localization"].contains(&package.section))
+}
+
+/// These packages, and the packages of the same source that depend on them. For example, `python3-minimal` has the
+/// program, and `python3` completes it.
+fn with_completions<'a>(parts: &[&'a str], all: &InstalledPackages<'a>) -> BTreeSet<&'a str> {
+    let mut names = BTreeSet::from_iter(parts.iter().copied());
+    for (name, package) in all {
+        let completes =
+            names_in(package.depends).any(|part| parts.contains(&part) && all[part].source == package.source);
+        if completes && is_useful(name, all) {
+            names.insert(name);
+        }
+    }
+    names
+}
+
+/// Whether an installed package adds to `base`: it is called `BASE-…`, or both are in one of the [`MODULAR_SECTIONS`].
+fn extends(name: &str, base: &str, all: &InstalledPackages<'_>) -> bool {
+    let section = all[name].section;
+    name.strip_prefix(base).is_some_and(|rest| rest.starts_with('-'))
+        || (all[base].section == section && MODULAR_SECTIONS.contains(&section))
+}
+
+/// The owners, and the installed packages that their programs use without depending on them.
 fn with_additions<'a>(owners: &[&'a str], all: &InstalledPackages<'a>) -> BTreeSet<&'a str> {
-    let is_useful = |name: &&str| {
-        let is_bulk = ["-doc", "-dev", "-dbg", "-full"].iter().any(|ending| name.ends_with(ending));
-        all.get(name).is_some_and(|package| !is_bulk && !["doc", "debug", "localization"].contains(&package.section))
-    };
-    // `python3-minimal` has the program, and `python3` of the same source makes it whole.
-    let with_wholes = |parts: Vec<&'a str>| {
-        let completes = |whole: &InstalledDebianPackage<'_>| {
-            names_in(whole.depends).any(|part| parts.contains(&part) && all[part].source == whole.source)
-        };
-        let wholes = all.iter().filter(|(_, package)| completes(package)).map(|(name, _)| *name).filter(is_useful);
-        BTreeSet::from_iter(wholes.chain(parts.iter().copied()))
-    };
+    let bases = with_completions(owners, all);
+    let extensions = all.keys().copied().filter(|name| bases.iter().any(|base| extends(name, base, all)));
+    let recommended = owners.iter().flat_map(|owner| names_in(all[owner].recommends));
+    let recommended: Vec<_> = recommended.filter(|name| is_useful(name, all)).collect();
 
-    let own = with_wholes(owners.to_vec());
-    let extends = |name: &&str| {
-        let section = all[name].section;
-        own.iter().any(|own| {
-            name.strip_prefix(own).is_some_and(|rest| rest.starts_with('-'))
-                || all[own].section == section && MODULAR_SECTIONS.contains(&section)
-        })
-    };
-
-    let recommended = owners.iter().flat_map(|owner| names_in(all[owner].recommends)).filter(is_useful).collect();
-    all.keys().copied().filter(extends).filter(is_useful).chain(with_wholes(recommended)).chain(own.clone()).collect()
+    let mut chosen: BTreeSet<_> = extensions.filter(|name| is_useful(name, all)).collect();
+    chosen.extend(with_completions(&recommended, all));
+    chosen.extend(bases);
+    chosen
 }
 
 fn status() -> String {
     printed(Command::new("dpkg-query").args(["--show", FORMAT]))
 }
 
-/// Whether this device's lists of apt have a package. They lack one from a downloaded file, and all before `apt update`.
+/// Whether this device's apt lists have a package. They lack a package that was installed from a downloaded file, and
+/// they are empty before `apt update`.
 fn is_listed(package: &str) -> bool {
     !printed(Command::new("apt-cache").args(["madison", package])).is_empty()
 }
 
-/// The package of a program, with the additions as wishes. If the package may have no source, the file is its fallback.
+/// The package of a program, with the additions as optional packages. If apt may not find the package, the file is its
+/// fallback.
 pub(super) fn origin(program: &Path, file: impl FnOnce() -> Option<ProgramFallback>) -> Option<ProgramOrigin> {
-    let owners = Some(owners(program)).filter(|owners| !owners.is_empty())?;
+    let owners = owners(program);
+    if owners.is_empty() {
+        return None;
+    }
+
     let status = status();
     let all = read_status(&status);
     let owners = Vec::from_iter(owners.iter().map(String::as_str).filter(|name| all.contains_key(name)));
@@ -108,13 +129,17 @@ pub(super) fn origin(program: &Path, file: impl FnOnce() -> Option<ProgramFallba
 
     let added = Vec::from_iter(chosen.iter().copied().filter(|name| *name != first));
     let mut words = format!("{APT}{first} {}", all[first].version);
-    words.extend((!added.is_empty()).then(|| format!(", with {}", added[..added.len().min(NAMED_MAX)].join(", "))));
-    words.extend((added.len() > NAMED_MAX).then(|| format!(" and {} more", added.len() - NAMED_MAX)));
+    if !added.is_empty() {
+        words += &format!(", with {}", added[..added.len().min(NAMED_MAX)].join(", "));
+    }
+    if added.len() > NAMED_MAX {
+        words += &format!(" and {} more", added.len() - NAMED_MAX);
+    }
 
     let packages = chosen.iter().map(|name| [APT, name].concat());
     let preferred = owners.iter().map(|name| format!("{PREFER}{APT}{name}={}", all[name].version));
-    let wishes = added.iter().filter(|name| !owners.contains(name)).map(|name| PackageFallback::Nothing.entry(name));
-    let mut origin = ProgramOrigin::new(packages.chain(preferred).chain(wishes), words);
+    let optional = added.iter().filter(|name| !owners.contains(name)).map(|name| PackageFallback::Nothing.entry(name));
+    let mut origin = ProgramOrigin::new(packages.chain(preferred).chain(optional), words);
 
     if !all[first].is_essential
         && !is_listed(first)

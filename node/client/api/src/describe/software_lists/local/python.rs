@@ -1,12 +1,12 @@
-//! Has a Python list the packages that it has from the index, by `installed.py`.
+//! Lists the packages that a Python has installed from the index, by running `installed.py` in it.
 
 use std::path::Path;
 use std::process::Command;
 
 use serde::Deserialize;
 
-use super::{ProgramOrigin, conda, file_name, printed};
-use crate::describe::software_lists::{FileAccess, LOCAL, ListedSoftware};
+use super::{OriginError, ProgramOrigin, conda, file_name, printed};
+use crate::describe::software_lists::{CONSTRAINT, FileAccess, LOCAL, ListedSoftware};
 
 /// The answer of `installed.py`.
 #[derive(Deserialize)]
@@ -29,24 +29,23 @@ fn is_python(path: &Path) -> bool {
 }
 
 impl InstalledProjects {
-    fn of(python: &Path, program: &Path) -> Result<Self, String> {
+    fn of(python: &Path, program: &Path) -> Result<Self, OriginError> {
         let json = printed(Command::new(python).args(["-Ec", include_str!("installed.py")]).arg(program));
-        serde_json::from_str(&json).map_err(|_| format!("{} cannot list its packages", python.display()))
+        serde_json::from_str(&json).map_err(|_| OriginError::NoPackageList { python: python.to_owned() })
     }
 
-    fn origin(self, python: &Path) -> Result<ProgramOrigin, String> {
+    fn origin(self, python: &Path) -> Result<ProgramOrigin, OriginError> {
         if let Some(owner) = self.owner.as_ref().filter(|owner| self.left_out.contains(owner)) {
-            return Err(format!("its package {owner} is neither from an index nor editable in this folder"));
+            return Err(OriginError::NotFromIndex { package: owner.clone() });
         }
+
         let text = self.requirements.join("\n");
         let list = Path::new("the environment's packages");
         let read = |path: &Path| if path == list { Ok(text.clone().into_bytes()) } else { (LOCAL.read)(path) };
-        let mut listed = ListedSoftware::read(list, &FileAccess { read: &read, ..LOCAL }).map_err(|error| error.0)?;
+        let mut listed = ListedSoftware::read(list, &FileAccess { read: &read, ..LOCAL })?;
         listed.entries.retain(|entry| entry != "python");
         listed.entries.push(format!("python={}", self.python));
-        listed
-            .entries
-            .extend(self.constraints.iter().map(|pin| [crate::describe::software_lists::CONSTRAINT, pin].concat()));
+        listed.entries.extend(self.constraints.iter().map(|pin| [CONSTRAINT, pin].concat()));
 
         let top = python.ancestors().nth(2).unwrap_or(python);
         let count = self.constraints.len();
@@ -65,14 +64,14 @@ impl InstalledProjects {
 }
 
 /// The origin of a Python, or of a program that a package has installed in a virtual environment.
-pub(super) fn of_environment(path: &Path, real: &Path) -> Result<Option<ProgramOrigin>, String> {
+pub(super) fn of_environment(path: &Path, real: &Path) -> Result<Option<ProgramOrigin>, OriginError> {
     if !is_python(path) {
         let is_inside = real.ancestors().nth(2).is_some_and(|top| top.join("pyvenv.cfg").is_file());
         return if is_inside { of_script(&real.with_file_name("python"), real) } else { Ok(None) };
     }
 
     let installed = InstalledProjects::of(path, "".as_ref())?;
-    let of_conda = (!installed.is_virtual).then(|| conda::origin(real, || None)).flatten();
+    let of_conda = if installed.is_virtual { None } else { conda::origin(real, || None) };
     if !installed.is_virtual
         && installed.requirements.is_empty()
         && let Some(origin) = super::debian::origin(path, || None)
@@ -88,10 +87,14 @@ pub(super) fn of_environment(path: &Path, real: &Path) -> Result<Option<ProgramO
     Ok(Some(origin))
 }
 
-/// The origin of a program, if `interpreter` is a Python one of whose packages has installed it.
-pub(super) fn of_script(interpreter: &Path, program: &Path) -> Result<Option<ProgramOrigin>, String> {
-    let installed = is_python(interpreter).then(|| InstalledProjects::of(interpreter, program)).transpose()?;
-    installed.filter(|installed| installed.owner.is_some()).map(|installed| installed.origin(interpreter)).transpose()
+/// The origin of a program, if `interpreter` is a Python and one of its packages has installed the program.
+pub(super) fn of_script(interpreter: &Path, program: &Path) -> Result<Option<ProgramOrigin>, OriginError> {
+    if !is_python(interpreter) {
+        return Ok(None);
+    }
+
+    let installed = InstalledProjects::of(interpreter, program)?;
+    if installed.owner.is_some() { installed.origin(interpreter).map(Some) } else { Ok(None) }
 }
 
 #[test]
