@@ -129,8 +129,14 @@ pub enum ExecutorEvent {
     },
 }
 
-/// Running attempts by task and epoch.
-type RunningAttempts = HashMap<(Arc<str>, u64), Arc<RunningAttempt>>;
+/// Identifies an attempt among those that run on this device.
+#[derive(PartialEq, Eq, Hash)]
+struct AttemptKey {
+    task: Arc<str>,
+    epoch: u64,
+}
+
+type RunningAttempts = HashMap<AttemptKey, Arc<RunningAttempt>>;
 
 struct ExecutorInner {
     limits: ExecutorLimits,
@@ -142,7 +148,7 @@ struct ExecutorInner {
 }
 
 impl ExecutorInner {
-    /// No code that can panic runs under the lock, so a poisoned one is still valid.
+    /// No code that can panic runs under the lock, so the table is valid even if the lock is poisoned.
     fn running(&self) -> MutexGuard<'_, RunningAttempts> {
         locked(&self.running)
     }
@@ -155,11 +161,13 @@ impl ExecutorInner {
         }
     }
 
-    /// Attempts that should have ended long ago; `None` if none is watched.
+    /// Returns the attempts that should have ended long ago, or `None` if no attempt needs the watchdog.
     fn overdue(&self, now: Instant) -> Option<Vec<Arc<RunningAttempt>>> {
         let running = self.running();
-        let overdue = || running.values().filter(|run| run.is_overdue(now)).cloned().collect();
-        running.values().any(|run| run.is_watched).then(overdue)
+        if !running.values().any(|run| run.is_watched) {
+            return None;
+        }
+        Some(running.values().filter(|run| run.is_overdue(now)).cloned().collect())
     }
 
     /// Reports the end of an attempt once. Both the attempt itself and the watchdog may call this.
@@ -167,8 +175,9 @@ impl ExecutorInner {
         if !run.close() {
             return;
         }
+
         self.unlist(run);
-        let (task, epoch) = run.key();
+        let AttemptKey { task, epoch } = run.key();
         // An error means that the receiver is gone, because the node is shutting down.
         let _ = self.events.send(ExecutorEvent::Finished { task, epoch, outcome }).await;
     }
@@ -189,7 +198,7 @@ pub struct TaskExecutor {
 }
 
 impl TaskExecutor {
-    /// Creates an executor on the current runtime. Panics outside of one (in tokio).
+    /// Creates an executor on the current runtime. Panics outside of a tokio runtime.
     pub fn new(registry: HandlerRegistry, limits: ExecutorLimits, events: mpsc::Sender<ExecutorEvent>) -> Self {
         Self::with_blobs(registry, limits, events, None)
     }
@@ -214,12 +223,13 @@ impl TaskExecutor {
         self.start_with(assignment, Arc::default())
     }
 
-    /// As [`start`](Self::start), with the node's facts about the attempt.
+    /// As [`start`](Self::start), with settings that the node has chosen for the attempt.
     #[doc(hidden)]
     pub fn start_with(&self, assignment: AttemptAssignment, settings: Arc<AttemptSettings>) -> bool {
         let inner = Arc::clone(&self.inner);
         let handler = self.registry.get(&assignment.task_type).cloned();
         let run = Arc::new(RunningAttempt::new(&inner, &assignment, settings));
+
         let mut running = self.inner.running();
         if running.contains_key(&run.key()) {
             return false;
@@ -266,18 +276,21 @@ impl TaskExecutor {
     /// Asks an attempt to stop, and ends it by force after `grace`. `Finished` reports when it is over. If it is
     /// stopped several times, the first reason counts. Returns `false` if the attempt does not run here.
     pub fn stop(&self, task: &str, epoch: u64, why: AttemptStopReason, grace: Duration) -> bool {
-        let run = self.inner.running().get(&(task.into(), epoch)).cloned();
-        run.is_some_and(|run| {
-            run.stop(why, grace);
-            true
-        })
+        let Some(run) = self.find_attempt(task, epoch) else {
+            return false;
+        };
+        run.stop(why, grace);
+        true
     }
 
-    /// Suspends the processes of an attempt, or lets them go on. Returns `false` if the attempt does not run here, or
+    /// Suspends the processes of an attempt, or resumes them. Returns `false` if the attempt does not run here, or
     /// its type cannot be suspended.
     pub fn suspend(&self, task: &str, epoch: u64, suspended: bool) -> bool {
-        let run = self.inner.running().get(&(task.into(), epoch)).cloned();
-        run.is_some_and(|run| run.suspend(suspended))
+        self.find_attempt(task, epoch).is_some_and(|run| run.suspend(suspended))
+    }
+
+    fn find_attempt(&self, task: &str, epoch: u64) -> Option<Arc<RunningAttempt>> {
+        self.inner.running().get(&AttemptKey { task: task.into(), epoch }).cloned()
     }
 
     /// Stops all running attempts.
@@ -306,7 +319,7 @@ impl TaskExecutor {
 
 /// Adds the task and trace to everything that the attempt logs.
 fn attempt_span(assignment: &AttemptAssignment, run: &RunningAttempt) -> tracing::Span {
-    // The pure types log nothing, and may be over sooner than a span is formatted.
+    // The pure types log nothing, and formatting a span may take longer than running them.
     if PURE_TASK_TYPES.contains(&assignment.task_type.as_str()) {
         return tracing::Span::none();
     }
@@ -316,14 +329,14 @@ fn attempt_span(assignment: &AttemptAssignment, run: &RunningAttempt) -> tracing
 
 /// Environment variables for all processes of a task.
 fn task_env(assignment: &AttemptAssignment) -> Vec<(String, String)> {
-    let own = [
+    let standard = [
         ("RC_TASK_ID", Some(assignment.task.to_string())),
         ("RC_TASK_EPOCH", Some(assignment.epoch.to_string())),
         ("RC_TASK_ATTEMPT", Some(assignment.attempt.to_string())),
         ("RC_TRACEPARENT", assignment.traceparent.clone()),
     ];
-    let own = own.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
-    own.chain(assignment.env.iter().cloned()).collect()
+    let standard = standard.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+    standard.chain(assignment.env.iter().cloned()).collect()
 }
 
 fn task_info(assignment: &AttemptAssignment) -> TaskInfo {

@@ -1,4 +1,4 @@
-//! Describes how an attempt ended. What follows from that for the task is decided elsewhere.
+//! Describes how an attempt ended. Does not decide whether the task is retried.
 
 use std::time::Duration;
 
@@ -83,9 +83,9 @@ impl ExecutionOutcome {
         }
     }
 
-    /// Turns the outcome into a timeout, with any result kept. `whose` names the limit.
-    pub(super) fn timed_out(self, limit: Duration, whose: &str) -> Self {
-        let message = format!("did not finish within {}, {whose}", show_duration(limit));
+    /// Turns the outcome into a timeout, and keeps any result. The message names the limit with `limit_name`.
+    pub(super) fn timed_out(self, limit: Duration, limit_name: &str) -> Self {
+        let message = format!("did not finish within {}, {limit_name}", show_duration(limit));
         let error = Some(TaskError::new(ErrorClass::TimeoutError, message));
         Self { error, timed_out: true, ..self }
     }
@@ -109,6 +109,7 @@ impl ExecutionOutcome {
         let (stdout, stderr) = ctx.captured();
         let streams = [("stdout", stdout.truncated), ("stderr", stderr.truncated)];
         self.cut = streams.into_iter().filter_map(|(name, truncated)| truncated.then_some(name)).collect();
+
         self.stdout = stdout.text();
         self.stderr = stderr.text();
         self.stdout_bytes = stdout.not_text();
@@ -120,9 +121,9 @@ impl ExecutionOutcome {
         self.usage = ctx.usage();
         self.blobs = ctx.blobs_made();
 
-        let is_own = self.error.is_some() && self.stopped.is_none() && !self.timed_out;
-        self.device_fault = if is_own { ctx.device_fault() } else { None };
-        self.over_own_limit = is_own && ctx.is_over_own_limit();
+        let failed_by_itself = self.error.is_some() && self.stopped.is_none() && !self.timed_out;
+        self.device_fault = if failed_by_itself { ctx.device_fault() } else { None };
+        self.over_own_limit = failed_by_itself && ctx.is_over_own_limit();
         self
     }
 }

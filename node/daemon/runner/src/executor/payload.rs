@@ -10,10 +10,11 @@ use rc_node_model::task_types::built_in;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
-/// Most values that the payload of a built-in type has, besides those that it passes on.
+/// Limit on the JSON values in the payload of a built-in type. Values that the handler only passes on do not count.
 const VALUES_MAX: usize = 200_000;
 
-/// Returns the payload for `handler`. In a long one, what it passes on is replaced by an empty list.
+/// Returns the payload for `handler`. In a long payload, an empty list replaces the part that the handler only passes
+/// on.
 pub(super) fn parse(payload: &[u8], bytes_max: usize, handler: &dyn TaskHandler) -> Result<Value, TaskError> {
     if payload.len() > bytes_max {
         let message = format!("the payload has {} bytes; the limit is {bytes_max}", payload.len());
@@ -30,27 +31,31 @@ pub(super) fn parse(payload: &[u8], bytes_max: usize, handler: &dyn TaskHandler)
 }
 
 fn parse_long(payload: &[u8], handler: &dyn TaskHandler) -> Result<Value, TaskError> {
-    let left_out = || Value::Array(Vec::new());
-    let (passed, fields) = match (handler.passes_on(), serde_json::from_slice::<OrderedFields<'_>>(payload)) {
-        (PassedOn::Payload, _) => return Ok(left_out()),
+    let (passed_field, fields) = match (handler.passes_on(), serde_json::from_slice::<OrderedFields<'_>>(payload)) {
+        (PassedOn::Payload, _) => return Ok(placeholder()),
         (PassedOn::Field(passed), Ok(OrderedFields(fields))) if fields.len() <= VALUES_MAX => (passed, fields),
         _ => return parse_bounded(payload, handler),
     };
 
     let mut object = serde_json::Map::new();
     for (name, json) in fields {
-        let is_passed = name == passed && json.get() != "null";
-        let value = if is_passed { left_out() } else { parse_bounded(json.get().as_bytes(), handler)? };
+        let is_passed = name == passed_field && json.get() != "null";
+        let value = if is_passed { placeholder() } else { parse_bounded(json.get().as_bytes(), handler)? };
         object.insert(name.into_owned(), value);
     }
     Ok(Value::Object(object))
+}
+
+/// Stands in for a part of the payload that is not parsed.
+fn placeholder() -> Value {
+    Value::Array(Vec::new())
 }
 
 /// Parses JSON, unless it has too many values for a built-in type.
 fn parse_bounded(json: &[u8], handler: &dyn TaskHandler) -> Result<Value, TaskError> {
     let task_type = handler.task_type();
     if built_in(task_type).is_some()
-        && let values = values(json)
+        && let values = count_values(json)
         && values > VALUES_MAX
     {
         let message = format!("the payload has {values} values; the limit for `{task_type}` is {VALUES_MAX}");
@@ -97,7 +102,7 @@ impl<'de> Visitor<'de> for CheckedJson {
 }
 
 /// The approximate number of values in JSON text.
-fn values(json: &[u8]) -> usize {
+fn count_values(json: &[u8]) -> usize {
     let mut values = 1;
     let mut in_string = false;
     let mut escaped = false;

@@ -1,6 +1,7 @@
 //! Runs one attempt: starts its handler, enforces its time limit and stops it on request.
 
 use rc_node_base::locks::locked;
+use std::any::Any;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::{Pin, pin};
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::outcome::{AttemptStopReason, ExecutionOutcome};
-use super::{AttemptAssignment, AttemptListener, ExecutorEvent, ExecutorInner, task_info};
+use super::{AttemptAssignment, AttemptKey, AttemptListener, ExecutorEvent, ExecutorInner, task_info};
 use crate::handlers::DeviceFault;
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::{AttemptSettings, OutputStream, TaskContext, TaskHandler, TaskSink};
@@ -47,15 +48,17 @@ pub(super) struct RunningAttempt {
     ctx: TaskContext,
     cancel: CancellationToken,
     started: Instant,
-    /// Names the limit on its time, with the flag that set it.
-    time_limit: &'static str,
-    /// The device's owner set that limit, so the task may succeed elsewhere.
+    /// Names the time limit in messages, with the flag that set it.
+    time_limit_name: &'static str,
+    /// The device's owner set the time limit, so the task may succeed elsewhere.
     is_owners_limit: bool,
-    /// As in [`ExecutorLimits`](super::ExecutorLimits).
-    let_go: Duration,
-    end: Mutex<Option<AttemptDeadline>>,
+    /// See [`ExecutorLimits::let_go`](super::ExecutorLimits::let_go).
+    cleanup_time: Duration,
+    /// Set when the attempt is stopped or times out.
+    deadline: Mutex<Option<AttemptDeadline>>,
     closed: AtomicBool,
-    /// The watchdog wakes for it. It does not for a replica, which runs for months and never blocks its thread.
+    /// Whether the attempt keeps the watchdog awake. A service's replica does not, because it runs for months and never
+    /// blocks its thread.
     pub(super) is_watched: bool,
 }
 
@@ -65,16 +68,16 @@ impl RunningAttempt {
         assignment: &AttemptAssignment,
         settings: Arc<AttemptSettings>,
     ) -> Self {
-        let rule = TaskLimits { timeout: assignment.timeout, ..inner.limits.task.clone() };
-        let mut limits = assignment.sandbox.clone().tighten(rule);
-        let mut time_limit = "its time limit (--timeout)";
+        let device_limits = TaskLimits { timeout: assignment.timeout, ..inner.limits.task.clone() };
+        let mut limits = assignment.sandbox.clone().tighten(device_limits);
+        let mut time_limit_name = "its time limit (--timeout)";
         if limits.timeout < assignment.timeout {
-            time_limit = "its time limit (--max-execution-time)";
+            time_limit_name = "its time limit (--max-execution-time)";
         }
-        let owners = inner.limits.run_max.filter(|run_max| *run_max < limits.timeout);
-        if let Some(run_max) = owners {
+        let owners_limit = inner.limits.run_max.filter(|run_max| *run_max < limits.timeout);
+        if let Some(run_max) = owners_limit {
             limits.timeout = run_max;
-            time_limit = "the longest run that the device's owner allows (--max-task-time)";
+            time_limit_name = "the longest run that the device's owner allows (--max-task-time)";
         }
 
         let started = Instant::now();
@@ -93,17 +96,17 @@ impl RunningAttempt {
             ctx: ctx.with_blobs(inner.blobs.clone()).with_settings(settings),
             cancel,
             started,
-            time_limit,
-            is_owners_limit: owners.is_some(),
-            let_go: inner.limits.let_go,
-            end: Mutex::new(None),
+            time_limit_name,
+            is_owners_limit: owners_limit.is_some(),
+            cleanup_time: inner.limits.let_go,
+            deadline: Mutex::new(None),
             closed: AtomicBool::new(false),
             is_watched: assignment.env.iter().all(|(name, _)| name != rc_node_model::serve::REPLICA_VARIABLE),
         }
     }
 
-    pub(super) fn key(&self) -> (Arc<str>, u64) {
-        (self.task.clone(), self.epoch)
+    pub(super) fn key(&self) -> AttemptKey {
+        AttemptKey { task: self.task.clone(), epoch: self.epoch }
     }
 
     /// The trace id, in hexadecimal.
@@ -139,60 +142,61 @@ impl RunningAttempt {
         if matches!(why, InterruptCause::Stopped(AttemptStopReason::Cancelled | AttemptStopReason::LeaseLost)) {
             self.ctx.set_saves_on_stop(false);
         }
-        let patience = if self.ctx.saves_on_stop() { SAVING_TIME_MAX } else { grace };
-        let abandon_at = now.checked_add(patience.saturating_add(self.let_go)).unwrap_or(now + self.let_go);
+        let time_to_stop = if self.ctx.saves_on_stop() { SAVING_TIME_MAX } else { grace };
+        let abandon_at =
+            now.checked_add(time_to_stop.saturating_add(self.cleanup_time)).unwrap_or(now + self.cleanup_time);
 
-        let mut end = self.end();
-        match end.as_mut() {
-            Some(end) => end.abandon_at = end.abandon_at.min(abandon_at),
-            None => *end = Some(AttemptDeadline { why, abandon_at }),
+        let mut deadline = self.deadline();
+        match deadline.as_mut() {
+            Some(deadline) => deadline.abandon_at = deadline.abandon_at.min(abandon_at),
+            None => *deadline = Some(AttemptDeadline { why, abandon_at }),
         }
-        drop(end);
+        drop(deadline);
 
         self.ctx.set_stop_grace(grace);
         self.cancel.cancel();
     }
 
-    fn end(&self) -> MutexGuard<'_, Option<AttemptDeadline>> {
-        locked(&self.end)
+    fn deadline(&self) -> MutexGuard<'_, Option<AttemptDeadline>> {
+        locked(&self.deadline)
     }
 
     /// Whether the handler has exceeded even its extra time, which happens only if it blocks its thread. Also stops a
     /// handler whose deadline passed unnoticed for the same reason.
     pub(super) fn is_overdue(&self, now: Instant) -> bool {
-        if self.run_time() > self.ctx.limits().timeout.saturating_add(self.let_go) {
-            self.time_up();
+        if self.run_time() > self.ctx.limits().timeout.saturating_add(self.cleanup_time) {
+            self.time_out();
         }
-        self.end().is_some_and(|end| now > end.abandon_at + self.let_go)
+        self.deadline().is_some_and(|deadline| now > deadline.abandon_at + self.cleanup_time)
     }
 
-    fn time_up(&self) {
-        if self.end().is_none() {
-            // Lets the handler tell this from other stops.
+    fn time_out(&self) {
+        if self.deadline().is_none() {
+            // The flag lets the handler tell a timeout from other stops.
             self.ctx.set_over_own_limit();
             self.request_end(InterruptCause::TimedOut, self.ctx.limits().stop_grace);
         }
     }
 
-    /// The outcome of a handler that returned, or (`None`) that was abandoned.
+    /// Builds the attempt's outcome from the handler's return value, which is `None` if the handler was abandoned.
     pub(super) fn outcome(&self, returned: Option<Result<Value, TaskError>>) -> ExecutionOutcome {
         let abandoned = returned.is_none();
         let outcome = ExecutionOutcome::of(returned.unwrap_or_else(|| Err(TaskError::stopped())));
 
         let limit = self.ctx.limits().timeout;
-        // A handler that enforces the same limit may notice its end first.
+        // A handler that enforces the same limit may notice the timeout before the executor does.
         let is_late = outcome.timed_out && self.run_time() >= limit;
-        let outcome = match self.end().map(|end| end.why) {
+        let outcome = match self.deadline().map(|deadline| deadline.why) {
             None if !is_late => outcome,
-            None | Some(InterruptCause::TimedOut) => outcome.timed_out(limit, self.time_limit),
+            None | Some(InterruptCause::TimedOut) => outcome.timed_out(limit, self.time_limit_name),
             Some(InterruptCause::Stopped(why)) => outcome.stopped(why),
         };
         let outcome = outcome.with_context(&self.ctx);
 
-        // A handler may have ended earlier, because of a shorter time in the payload.
-        let is_ours = self.is_owners_limit && self.run_time() >= limit;
-        let ended_here = (outcome.timed_out && is_ours).then_some(DeviceFault::Killed);
-        let device_fault = outcome.device_fault.or(ended_here);
+        // A handler may have timed out before the owner's limit, because of a shorter limit in the payload.
+        let reached_owners_limit = self.is_owners_limit && self.run_time() >= limit;
+        let killed = (outcome.timed_out && reached_owners_limit).then_some(DeviceFault::Killed);
+        let device_fault = outcome.device_fault.or(killed);
         ExecutionOutcome { abandoned, device_fault, duration: self.run_time(), ..outcome }
     }
 }
@@ -227,29 +231,29 @@ pub(super) async fn drive(
     inner.finish(&run, outcome).await;
 }
 
-/// Waits for the handler until its deadline, and after a stop until it is abandoned (`None`).
+/// Waits for the handler, and stops it at its time limit. Returns `None` if it ignores a stop and is abandoned.
 async fn wait_for_handler(
     run: &RunningAttempt,
     handler: impl Future<Output = Result<Value, TaskError>>,
 ) -> Option<Result<Value, TaskError>> {
     let mut handler = pin!(guard_panics(handler));
-    // Begins when it is polled, which is after the handler's first step.
-    let deadline = async { run.ctx.suspension().sleep(run.ctx.limits().timeout.saturating_sub(run.run_time())).await };
+    // The timer starts when it is first polled, which is after the handler's first step.
+    let timeout = async { run.ctx.suspension().sleep(run.ctx.limits().timeout.saturating_sub(run.run_time())).await };
     tokio::select! {
         biased;
         returned = &mut handler => return Some(returned),
         () = run.cancel.cancelled() => {}
-        () = deadline => run.time_up(),
+        () = timeout => run.time_out(),
     }
 
     loop {
-        let abandon_at = (*run.end())?.abandon_at;
+        let abandon_at = (*run.deadline())?.abandon_at;
         tokio::select! {
             biased;
             returned = &mut handler => return Some(returned),
             () = tokio::time::sleep_until(abandon_at) => return None,
             // Checks again, because a second, more urgent stop may have brought the end forward.
-            () = tokio::time::sleep(run.let_go) => {}
+            () = tokio::time::sleep(run.cleanup_time) => {}
         }
     }
 }
@@ -263,14 +267,19 @@ async fn guard_panics(handler: impl Future<Output = Result<Value, TaskError>>) -
         match std::panic::catch_unwind(AssertUnwindSafe(poll)) {
             Ok(poll) => poll,
             Err(panic) => {
-                let text = panic.downcast_ref::<&str>().copied();
-                let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-                let message = format!("the handler panicked: {}", text.unwrap_or("no message"));
+                let message = format!("the handler panicked: {}", panic_text(&*panic).unwrap_or("no message"));
                 Poll::Ready(Err(TaskError::task(message)))
             }
         }
     })
     .await
+}
+
+fn panic_text(panic: &(dyn Any + Send)) -> Option<&str> {
+    match panic.downcast_ref::<&str>() {
+        Some(text) => Some(text),
+        None => panic.downcast_ref::<String>().map(String::as_str),
+    }
 }
 
 /// Passes progress to the event channel if there is room, and everything to the listener.
@@ -282,6 +291,7 @@ struct AttemptSink {
 }
 
 impl AttemptSink {
+    /// Sends an event if the channel has room and the attempt still runs.
     fn offer(&self, event: impl FnOnce(Arc<str>, u64) -> ExecutorEvent) {
         let Some(inner) = self.executor.upgrade() else {
             return;
@@ -289,10 +299,11 @@ impl AttemptSink {
         if inner.events.capacity() == 0 {
             return;
         }
+
         let event = event(self.task.clone(), self.epoch);
         // Checked under the lock, so that reports of an abandoned handler do not follow its `Finished`.
         let running = inner.running();
-        if running.contains_key(&(self.task.clone(), self.epoch)) {
+        if running.contains_key(&AttemptKey { task: self.task.clone(), epoch: self.epoch }) {
             let _ = inner.events.try_send(event);
         }
     }

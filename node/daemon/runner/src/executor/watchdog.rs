@@ -28,7 +28,7 @@ pub(super) async fn watch(executor: Weak<ExecutorInner>, wake: Arc<Notify>) {
             for run in overdue {
                 let trace_id = run.trace_id();
                 tracing::warn!(
-                    task = &*run.key().0,
+                    task = &*run.key().task,
                     trace_id,
                     "abandoned a task that did not stop; its thread may still run"
                 );
