@@ -19,19 +19,19 @@ use rc_node_model::routes::{
 use std::time::Duration;
 
 /// Events that change the list. Load changes have no event, so the list is also refreshed regularly.
-const CHANGES: &str = "peer.up,peer.lost,device.woke,member.joined,member.revoked,member.waits";
-const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// The list waits no longer for a device to report its store and its services.
+const LIST_EVENTS: &str = "peer.up,peer.lost,device.woke,member.joined,member.revoked,member.waits";
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+/// Time limit for the devices to report the troubles of their stores and services.
 const TROUBLES_TIME_MAX: Duration = Duration::from_secs(1);
 
 pub(super) async fn peers(paths: &NodePaths, args: PeersArgs) -> Result<u8, CliError> {
     let mut session = NodeSession::daemon(paths).await?;
     match args.verb {
         None if args.watch => {
-            let events = EventsQuery { kind: Some(CHANGES.to_owned()), ..EventsQuery::default() };
-            let watched = RefreshPlan { events, every: LOOK_EVERY, changes: &changes };
-            let ask = async |client: &mut ApiClient| Ok((client.call(PEERS.call()).await?, None));
-            screen::watch(&mut session.client, args.output.output, watched, ask).await?;
+            let events = EventsQuery { kind: Some(LIST_EVENTS.to_owned()), ..EventsQuery::default() };
+            let plan = RefreshPlan { events, every: REFRESH_INTERVAL, changes: &watched_fields };
+            let fetch = async |client: &mut ApiClient| Ok((client.call(PEERS.call()).await?, None));
+            screen::watch(&mut session.client, args.output.output, plan, fetch).await?;
             Ok(ExitKind::Ok.code())
         }
         None => {
@@ -47,46 +47,50 @@ pub(super) async fn peers(paths: &NodePaths, args: PeersArgs) -> Result<u8, CliE
         }
         Some(PeersVerb::Resume(device)) => order(&mut session, &device, "resume", Vec::new()).await,
         Some(PeersVerb::Drain(device)) => order(&mut session, &device, "drain", Vec::new()).await,
+        Some(PeersVerb::Undrain(device)) => order(&mut session, &device, "undrain", Vec::new()).await,
         Some(PeersVerb::Certify { workers, without }) => {
             members::certify(&mut session, &CertifyRequest { workers, without }).await
         }
         Some(PeersVerb::Revoke { change, keep }) => members::revoke(&mut session, &change, keep).await,
         Some(PeersVerb::Approve(change)) => members::approve(&mut session, &change).await,
         Some(PeersVerb::Role { change, role }) => members::role(&mut session, &change, role).await,
-        Some(PeersVerb::Forget(args)) => {
-            breakage::confirm(&mut session.client, &breakage::of_device(&args.device)).await?;
-            let forgotten = session.client.call(FORGET.of(&args.device)).await?;
-            match args.output.output {
-                OutputFormat::Table | OutputFormat::Wide => {
-                    let ForgottenDevice { id, name } = &forgotten;
-                    ProgressReporter::stderr().notice(&format!(
-                        "{name} ({id}) was removed; to use the device again, run `rc-node leave --force` on it, and let it join again"
-                    ));
-                }
-                OutputFormat::Id => FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", forgotten.id))?,
-                format => FormatPrinter::stdout(format).json(&forgotten)?,
-            }
-            Ok(ExitKind::Ok.code())
-        }
-        Some(PeersVerb::Undrain(device)) => order(&mut session, &device, "undrain", Vec::new()).await,
+        Some(PeersVerb::Forget(args)) => forget(&mut session, &args.device, args.output.output).await,
     }
 }
 
-/// Names the troubles that the list does not show. Only people wait for the answers of all devices.
+async fn forget(session: &mut NodeSession, device: &str, format: OutputFormat) -> Result<u8, CliError> {
+    breakage::confirm(&mut session.client, &breakage::of_device(device)).await?;
+    let forgotten = session.client.call(FORGET.of(device)).await?;
+
+    match format {
+        OutputFormat::Table | OutputFormat::Wide => {
+            let ForgottenDevice { id, name } = &forgotten;
+            ProgressReporter::stderr().notice(&format!(
+                "{name} ({id}) was removed; to use the device again, run `rc-node leave --force` on it, and let it join again"
+            ));
+        }
+        OutputFormat::Id => FormatPrinter::stdout(OutputFormat::Id).text(&format!("{}\n", forgotten.id))?,
+        format => FormatPrinter::stdout(format).json(&forgotten)?,
+    }
+    Ok(ExitKind::Ok.code())
+}
+
+/// Prints the troubles that the list does not show. Asking all devices takes time, so only the table formats do that.
 async fn notice_troubles(client: &mut ApiClient, peers: &[PeerView], format: OutputFormat) {
     let mut troubles: Vec<_> = peers.iter().flat_map(health::of_device).collect();
     if matches!(format, OutputFormat::Table | OutputFormat::Wide) {
         let topics = [TroubleTopic::Stores, TroubleTopic::Services].map(TroubleTopic::word).join(",");
-        let asked = TROUBLES.call().query(&TroublesQuery { topics: Some(topics), grouped: None });
-        troubles
-            .extend(tokio::time::timeout(TROUBLES_TIME_MAX, client.call(asked)).await.into_iter().flatten().flatten());
+        let request = TROUBLES.call().query(&TroublesQuery { topics: Some(topics), grouped: None });
+        if let Ok(Ok(reported)) = tokio::time::timeout(TROUBLES_TIME_MAX, client.call(request)).await {
+            troubles.extend(reported);
+        }
     }
 
     for trouble in troubles.iter().filter(|trouble| trouble.kind != TroubleKind::DeviceOffline) {
         let mut text = trouble.text();
-        // The name of such a device proves nothing.
-        if let (TroubleKind::DuplicateIdentity | TroubleKind::AwaitsApproval, Some(id)) =
-            (trouble.kind, &trouble.device_id)
+        // Any device can claim a name, so these troubles also show the id.
+        if matches!(trouble.kind, TroubleKind::DuplicateIdentity | TroubleKind::AwaitsApproval)
+            && let Some(id) = &trouble.device_id
         {
             text = text.replacen(&trouble.name, &format!("{} ({id})", trouble.name), 1);
         }
@@ -94,7 +98,8 @@ async fn notice_troubles(client: &mut ApiClient, peers: &[PeerView], format: Out
     }
 }
 
-fn changes(peer: &PeerView) -> String {
+/// The fields of a device whose changes `--watch` reports.
+fn watched_fields(peer: &PeerView) -> String {
     let PeerView { name, state, active_tasks, queued_tasks, max_concurrent_tasks, .. } = peer;
     format!("{name} {state} {active_tasks:?} {queued_tasks:?} {max_concurrent_tasks:?} {}", peer.why_blocked())
 }

@@ -31,11 +31,66 @@ fn run_until_stopped(paths: &NodePaths, RunArgs { layer, words }: RunArgs) -> Re
         None => LogPlace::Copied,
     };
     let mut record = LastRun::new(paths, words, log);
+    let has_permission_options = has_permission_options(&record);
+    // The settings before the last restart. The node returns to them if the new ones fail.
     let mut fallback = None;
-    let given = record.options.iter().chain(record.variables.keys());
-    let has_own_permissions =
-        given.into_iter().any(|word| word.starts_with("--allow") || word.starts_with("RC_NODE_ALLOW"));
+
     let mut terminal = NodeTerminal::start_logging(paths, settings.log_format);
+    warn_about_settings(&settings);
+    #[cfg(unix)]
+    raise_open_files();
+
+    loop {
+        // One thread handles a message from the socket through the core and back; with more threads, each message would
+        // wake a second one for nothing. Disk, hashing, handlers and workers have threads of their own.
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime = runtime.map_err(|error| no_runtime(&error))?;
+        settings.can_restart = true;
+
+        let outcome = runtime.block_on(serve(paths, &mut settings, &mut record, &mut terminal));
+        // A handler that does not return must not keep the process alive.
+        runtime.shutdown_timeout(std::time::Duration::from_secs(2));
+        match (outcome, fallback.take()) {
+            (Ok(ControlFlow::Break(exit)), _) => return Ok(exit.code()),
+            (Ok(ControlFlow::Continue(())), _) => {
+                record = LastRun::load(&paths.data_dir).unwrap_or(record);
+                record.begin_restart();
+                let reloaded = record.settings(paths);
+                record.refusal = reloaded.as_ref().err().map(CliError::in_one_line);
+                if let Ok(mut next) = reloaded {
+                    // `allow` and `name` may have changed the running node, and options must not undo that.
+                    if has_permission_options {
+                        next.node.set_permissions(settings.node.permissions());
+                    }
+                    if record.options.iter().any(|word| word.starts_with("--name=")) {
+                        next.node.name.clone_from(&settings.node.name);
+                    }
+                    fallback = Some(std::mem::replace(&mut settings, next));
+                }
+            }
+            (Err(failure), Some(earlier)) => {
+                record.refusal = Some(failure.error().in_one_line());
+                settings = earlier;
+            }
+            (Err(failure), None) => return Err(failure),
+        }
+
+        if let Some(why) = &record.refusal {
+            tracing::error!("keeping the earlier settings: {why}");
+        }
+        // The client that requested the restart reads the record as soon as the node answers.
+        drop(record.save(paths));
+    }
+}
+
+/// Whether an option or an environment variable of this run sets permissions.
+fn has_permission_options(record: &LastRun) -> bool {
+    let mut words = record.options.iter().chain(record.variables.keys());
+    words.any(|word| word.starts_with("--allow") || word.starts_with("RC_NODE_ALLOW"))
+}
+
+/// Warns about unknown environment variables, and about configured paths that do not exist.
+fn warn_about_settings(settings: &DaemonConfig) {
     for unknown in unknown_variables(std::env::vars_os().map(|(name, _)| name)) {
         tracing::warn!("{unknown}");
     }
@@ -47,61 +102,39 @@ fn run_until_stopped(paths: &NodePaths, RunArgs { layer, words }: RunArgs) -> Re
         let what = "this --software directory does not exist yet; commands can use it once it does";
         tracing::warn!(path = %path.display(), "{what}");
     }
-    #[cfg(unix)]
-    raise_open_files();
+}
 
-    loop {
-        // One thread handles a message from the socket through the core and back; with more threads, each message would
-        // wake a second one for nothing. Disk, hashing, handlers and workers have threads of their own.
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        let runtime = runtime.map_err(|error| no_runtime(&error))?;
-        settings.can_restart = true;
+/// An option of `run`.
+struct RunOption<'a> {
+    key: &'a str,
+    value: &'a str,
+}
 
-        let done = runtime.block_on(serve(paths, &mut settings, &mut record, &mut terminal));
-        // A handler that does not return must not keep the process alive.
-        runtime.shutdown_timeout(std::time::Duration::from_secs(2));
-        match (done, fallback.take()) {
-            (Ok(ControlFlow::Break(exit)), _) => return Ok(exit.code()),
-            (Ok(ControlFlow::Continue(())), _) => {
-                record = LastRun::load(&paths.data_dir).unwrap_or(record);
-                record.begin_restart();
-                let read = record.settings(paths);
-                record.refusal = read.as_ref().err().map(CliError::in_one_line);
-                if let Ok(mut next) = read {
-                    // `allow` and `name` have changed the running node, and options must not undo that.
-                    if has_own_permissions {
-                        next.node.set_permissions(settings.node.permissions());
-                    }
-                    if record.options.iter().any(|word| word.starts_with("--name=")) {
-                        next.node.name.clone_from(&settings.node.name);
-                    }
-                    fallback = Some(std::mem::replace(&mut settings, next));
-                }
-            }
-            (Err(failure), Some(earlier)) => {
-                (record.refusal, settings) = (Some(failure.error().in_one_line()), earlier)
-            }
-            (Err(failure), None) => return Err(failure),
-        }
-
-        record.refusal.iter().for_each(|why| tracing::error!("keeping the earlier settings: {why}"));
-        // The client that has asked reads this as soon as the node answers.
-        drop(record.save(paths));
+impl<'a> RunOption<'a> {
+    /// Parses `--key=value`, or `--key`, whose value is `true`.
+    fn parse(word: &'a str) -> Self {
+        let option = &word[2..];
+        let (key, value) = option.split_once('=').unwrap_or((option, "true"));
+        Self { key, value }
     }
 }
 
-/// The commands that give the running node these options.
+/// The commands that give the running node these options, one on each line.
 fn as_commands(options: &[String]) -> String {
-    let pairs = Vec::from_iter(options.iter().map(|word| word[2..].split_once('=').unwrap_or((&word[2..], "true"))));
-    let line = |group: &[(&str, &str)]| {
-        let value = rc_scheduler::shell_word(&Vec::from_iter(group.iter().map(|(_, value)| *value)).join(","));
-        match group[0].0 {
+    let options = Vec::from_iter(options.iter().map(|word| RunOption::parse(word)));
+
+    let mut commands = String::new();
+    for group in options.chunk_by(|a, b| a.key == b.key && a.key != "policy") {
+        let values = Vec::from_iter(group.iter().map(|option| option.value));
+        let value = rc_scheduler::shell_word(&values.join(","));
+        let command = match group[0].key {
             "allow" => format!("rc-node allow {value}\n"),
             "policy" => format!("rc-node policy set {value}\n"),
             key => format!("rc-node config set {key} {value}\n"),
-        }
-    };
-    pairs.chunk_by(|a, b| a.0 == b.0 && a.0 != "policy").map(line).collect()
+        };
+        commands.push_str(&command);
+    }
+    commands
 }
 
 /// Raises the limit on open files as far as the system allows, up to `OPEN_FILES`: links, clients and blobs take one
@@ -110,13 +143,16 @@ fn as_commands(options: &[String]) -> String {
 fn raise_open_files() {
     use rustix::process::{Resource, getrlimit, setrlimit};
     const OPEN_FILES: u64 = 16_384;
-    let mut files = getrlimit(Resource::Nofile);
-    files.current = Some(files.maximum.unwrap_or(OPEN_FILES).min(OPEN_FILES)).max(files.current);
-    // If it fails, the node serves fewer clients.
-    let _ = setrlimit(Resource::Nofile, files);
+
+    let mut limit = getrlimit(Resource::Nofile);
+    let wanted = limit.maximum.unwrap_or(OPEN_FILES).min(OPEN_FILES);
+    limit.current = limit.current.max(Some(wanted));
+    // If this fails, the node serves fewer clients.
+    let _ = setrlimit(Resource::Nofile, limit);
 }
 
-/// Runs the node once. If it is to start again, `settings` gets what has changed while it ran.
+/// Runs the node once. Returns `Continue` for a restart, after it has copied the node's current name and permissions
+/// into `settings`.
 async fn serve(
     paths: &NodePaths,
     settings: &mut DaemonConfig,
@@ -124,16 +160,9 @@ async fn serve(
     terminal: &mut NodeTerminal,
 ) -> Result<ControlFlow<ExitKind>, StartFailure> {
     if NodeSession::daemon(paths).await.is_ok() {
-        return Err(StartFailure::DirectoryInUse(CliError::new(
-            ExitKind::Failed,
-            "a node is already running on this device",
-            format!("it answers at {}", paths.socket.display()),
-            match as_commands(&record.options).trim_end() {
-                "" => format!("{TRY_DEMO}\nfor a second node, choose another --data-dir"),
-                lines => format!("{lines}\nor start a second node with another --data-dir\n{TRY_DEMO}"),
-            },
-        )));
+        return Err(StartFailure::DirectoryInUse(already_running(paths, &record.options)));
     }
+
     // Handle signals before anything starts, so that none can interrupt the start half-way.
     let mut interrupt = InterruptListener::arm()?;
     if record.log == LogPlace::Copied && paths::make_private_dir(&paths.data_dir).is_ok() {
@@ -144,28 +173,12 @@ async fn serve(
     drop(record.save(paths));
     #[cfg(target_os = "linux")]
     rc_node_sandbox::keep_pages_small();
-    match settings.log_format {
-        LogFormat::Text => {
-            let greeted = if std::io::stdout().is_terminal() {
-                terminal.greet(paths, &*daemon, settings).await
-            } else {
-                greet(&*daemon, settings).await
-            };
-            if let Err(error) = greeted {
-                // A full disk behind the log, or a closed pipe, must not keep the node from running.
-                error.print();
-            }
-        }
-        LogFormat::Json => log_start(&*daemon).await,
-    }
-    for notice in daemon.notices() {
-        tracing::warn!("{notice}");
-    }
+    announce_start(paths, &*daemon, settings, terminal).await;
 
     let restart = tokio::select! {
         () = interrupt.hit() => None,
         restart = daemon.stop_requested() => restart,
-        never = terminal.attend(paths) => match never {},
+        never = terminal.interact(paths) => match never {},
     };
     let mut next = ControlFlow::Break(ExitKind::Ok);
     if let Some(permissions) = restart
@@ -187,6 +200,42 @@ async fn serve(
     }
 }
 
+fn already_running(paths: &NodePaths, options: &[String]) -> CliError {
+    let hint = match as_commands(options).trim_end() {
+        "" => format!("{TRY_DEMO}\nfor a second node, choose another --data-dir"),
+        lines => format!("{lines}\nor start a second node with another --data-dir\n{TRY_DEMO}"),
+    };
+    let why = format!("it answers at {}", paths.socket.display());
+    CliError::new(ExitKind::Failed, "a node is already running on this device", why, hint)
+}
+
+/// Prints a greeting or logs the start, and then logs the node's notices.
+async fn announce_start(
+    paths: &NodePaths,
+    daemon: &dyn RunningNode,
+    settings: &DaemonConfig,
+    terminal: &mut NodeTerminal,
+) {
+    match settings.log_format {
+        LogFormat::Text => {
+            let greeted = if std::io::stdout().is_terminal() {
+                terminal.greet(paths, daemon, settings).await
+            } else {
+                greet(daemon, settings).await
+            };
+            if let Err(error) = greeted {
+                // A full disk behind the log, or a closed pipe, must not keep the node from running.
+                error.print();
+            }
+        }
+        LogFormat::Json => log_start(daemon).await,
+    }
+
+    for notice in daemon.notices() {
+        tracing::warn!("{notice}");
+    }
+}
+
 async fn log_start(daemon: &dyn RunningNode) {
     if let Some(status) = daemon.status().await {
         let listening = status.listening.join(" ");
@@ -195,7 +244,7 @@ async fn log_start(daemon: &dyn RunningNode) {
     }
 }
 
-/// The greeting for a pipe or a file. Other users may read that, so it has no secret.
+/// Prints the greeting for a pipe or a file. Other users may read the output, so it contains no secret.
 async fn greet(daemon: &dyn RunningNode, settings: &DaemonConfig) -> Result<(), CliError> {
     let mut text = String::new();
     if let Some(status) = daemon.status().await {
@@ -211,6 +260,7 @@ async fn greet(daemon: &dyn RunningNode, settings: &DaemonConfig) -> Result<(), 
     text.push_str(&format!("  data       {}\n", settings.node.data_dir.display()));
     text.push_str(&how_to_invite(daemon, "rc-node"));
     text.push_str("\nCtrl-C stops the node\n");
+
     FormatPrinter::stdout(OutputFormat::Table).text(&text)
 }
 

@@ -7,6 +7,7 @@ use crate::args::SubmitArgs;
 use crate::deliver::{aftermath, task_result};
 use crate::describe::command_files::{FlagInputs, print_preview, warn_ahead};
 use crate::describe::input::SubmitInput;
+use crate::describe::meant_line::instead_of_type;
 use crate::describe::request::{self, RequestBody, SubmitTasks};
 use crate::error::{CliError, ExitKind};
 use crate::follow::task::{self, NoFitReason, WaitLimits, WaitOutcome};
@@ -26,7 +27,7 @@ use rc_node_model::task_types::built_in;
 use std::time::Duration;
 
 pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8, CliError> {
-    // A file may have keys of its own.
+    // The tasks of a file may have idempotency keys of their own.
     if args.wait.is_some() && args.file.is_none() {
         crate::submit::watched::mark(&mut args.task);
     }
@@ -35,15 +36,7 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
     }
 
     let (mut tasks, mut files) = SubmitTasks::read(&args, &SubmitInput::read(paths, &args).await?)?;
-    let draft = tasks.checked_draft(&files).map_err(|error| match &args.task_type {
-        Some(typed) if typed.contains('/') || rc_scheduler::shell_word(typed) != *typed => {
-            CliError { hint: crate::describe::meant_line::instead_of_type(typed), ..error }
-        }
-        Some(typed) if args.files.is_given() && built_in(typed).is_none() => {
-            CliError { hint: format!("for a program, write it after the options: -- {typed}"), ..error }
-        }
-        _ => error,
-    })?;
+    let draft = tasks.checked_draft(&files).map_err(|error| with_task_type_hint(error, &args))?;
     let policy = if tasks.many { ClientPolicy::TASK_LIST } else { ClientPolicy::QUEUED_COMMAND };
     let policy = policy.running_later(args.wait.is_none());
     tasks.supply_programs(&draft, ProgramSupply::of_flags(paths, policy, &args.files, &args.task)).await?;
@@ -55,12 +48,12 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
     if let Some(payload) = draft.command() {
         warn_ahead(&files.spec, &files.stager, &payload);
     }
-    warn_of_idle_limits(&args);
+    warn_of_ignored_limits(&args);
     drop(draft);
 
     let mut session = NodeSession::daemon_or_embedded(paths, tasks.command_permission()).await?;
     session.client.set_trace(request::trace_of(args.task.traceparent));
-    let done = async {
+    let submission = async {
         let mut prepared = None;
         if tasks.command_permission() == CommandPermission::Needed {
             prepared = Some(files.prepare(paths, &mut session.client, policy, has_bars(&args)).await?);
@@ -71,12 +64,25 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
         send_and_report(paths, &mut session, &args, body, &files.stager, prepared).await
     };
 
-    let done = done.await;
+    let exit_code = submission.await;
     session.close();
-    done
+    exit_code
 }
 
-fn warn_of_idle_limits(args: &SubmitArgs) {
+/// Replaces the error's hint if the task type looks like a program or a command line.
+fn with_task_type_hint(error: CliError, args: &SubmitArgs) -> CliError {
+    match &args.task_type {
+        Some(typed) if typed.contains('/') || rc_scheduler::shell_word(typed) != *typed => {
+            CliError { hint: instead_of_type(typed), ..error }
+        }
+        Some(typed) if args.files.is_given() && built_in(typed).is_none() => {
+            CliError { hint: format!("for a program, write it after the options: -- {typed}"), ..error }
+        }
+        _ => error,
+    }
+}
+
+fn warn_of_ignored_limits(args: &SubmitArgs) {
     let is_limited = args.task.cpu_limit.is_some() || args.task.memory_limit.is_some();
     if let Some(known) = args.task_type.as_deref().and_then(built_in)
         && known.runs_in_node
@@ -100,8 +106,8 @@ async fn send_and_report(
 ) -> Result<u8, CliError> {
     let many = body.many;
     let has_commands = mentions(&body.bytes, b"\"command\"");
-    let stays = args.wait.is_some() || session.is_embedded();
-    let mut interrupt = stays.then(InterruptListener::arm).transpose()?;
+    let waits = args.wait.is_some() || session.is_embedded();
+    let mut interrupt = waits.then(InterruptListener::arm).transpose()?;
     let mut progress = reporter(args);
 
     let accepted = send(session, body, args.ack, &progress).await?;
@@ -114,7 +120,7 @@ async fn send_and_report(
     let unknown_type = unknown_type::notice(session, &accepted).await;
     match &unknown_type {
         Some(notice) => progress.notice(notice),
-        None => notices(session, args, &accepted, &mut progress),
+        None => print_notices(session, args, &accepted, &mut progress),
     }
 
     let mut output = FormatPrinter::stdout(args.output.output);
@@ -126,22 +132,23 @@ async fn send_and_report(
         return Ok(no_fit_code(&accepted));
     };
     if unknown_type.is_some() && args.wait.flatten().is_none() {
-        tokio::select! {
-            found = unknown_type::finds_device(session, &accepted[0].task_id) => if !found? {
-                return Ok(ExitKind::NoFit.code());
-            },
+        let has_device = tokio::select! {
+            found = unknown_type::finds_device(session, &accepted[0].task_id) => found?,
             () = interrupt.hit() => return Ok(interrupt.code()),
+        };
+        if !has_device {
+            return Ok(ExitKind::NoFit.code());
         }
     }
     let Some(timeout) = args.wait else {
-        return stay(session, &accepted, interrupt, &mut progress).await;
+        return keep_node_running(session, &accepted, interrupt, &mut progress).await;
     };
 
     let ids: Vec<_> = accepted.iter().map(|view| view.task_id.as_str()).collect();
     let what = if many { "each task" } else { "the task" };
     let ended = wait_for(session, &accepted, timeout, interrupt, &mut output, &mut progress).await;
     let code = ended.map_err(|error| error.while_waiting(what, &format!("rc-node wait {}", ids.join(" "))))?;
-    if !has_commands || !crate::deliver::aftermath::has_ended(code) {
+    if !has_commands || !aftermath::has_ended(code) {
         return Ok(code);
     }
 
@@ -156,7 +163,7 @@ async fn send_and_report(
     Ok(code)
 }
 
-/// Whether transfers get progress bars, which they do not beside JSON.
+/// Whether transfers get progress bars. The JSON formats have none.
 fn has_bars(args: &SubmitArgs) -> bool {
     !matches!(FormatPrinter::stdout(args.output.output).format(), OutputFormat::Json | OutputFormat::Jsonl)
 }
@@ -180,7 +187,8 @@ fn print_accepted<W: std::io::Write>(
     }
 }
 
-fn notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedView], progress: &mut ProgressReporter) {
+/// Reports where the tasks are stored, and warns about tasks that cannot run now.
+fn print_notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedView], progress: &mut ProgressReporter) {
     let Some(first) = accepted.first() else {
         return;
     };
@@ -191,31 +199,29 @@ fn notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedView], 
         return;
     }
 
-    let is_removed = |view: &&AcceptedView| says_removed(view.cause.as_ref());
-    for view in accepted.iter().filter(is_removed) {
+    for view in accepted.iter().filter(|view| says_removed(view.cause.as_ref())) {
         progress.notice(&format!("rc-node: {}; use a new key to run it again", files_removed(&view.task_id).title));
     }
-    for view in accepted.iter().filter(|view| no_fit(view)).take(3) {
+    for view in accepted.iter().filter(|view| fits_nowhere(view)).take(3) {
         let why = NoFitReason::new(view.cause.as_ref(), view.detail.as_ref());
-        match session.is_embedded() {
+        if session.is_embedded() {
             // When this process stops waiting, it prints what happens to the task.
-            true => {
-                progress.notice(&no_fit_now(&why));
-                why.unknown_type
-                    .iter()
-                    .for_each(|typed| progress.notice(&crate::describe::meant_line::instead_of_type(typed)));
+            progress.notice(&no_fit_now(&why));
+            if let Some(typed) = &why.unknown_type {
+                progress.notice(&instead_of_type(typed));
             }
-            false => warn_no_fit(&view.task_id, &why, progress),
+        } else {
+            warn_no_fit(&view.task_id, &why, progress);
         }
     }
 }
 
-fn no_fit(view: &AcceptedView) -> bool {
+fn fits_nowhere(view: &AcceptedView) -> bool {
     task::fits_nowhere(view.status(), view.reason.as_deref())
 }
 
 fn no_fit_code(accepted: &[AcceptedView]) -> u8 {
-    if accepted.iter().any(no_fit) { ExitKind::NoFit.code() } else { ExitKind::Ok.code() }
+    if accepted.iter().any(fits_nowhere) { ExitKind::NoFit.code() } else { ExitKind::Ok.code() }
 }
 
 async fn wait_for<W: std::io::Write>(
@@ -276,11 +282,11 @@ async fn end_wait<W: std::io::Write>(
     }
 }
 
-/// Notice for a task that this process leaves without a node.
+/// The notice for a task that has not ended when the embedded node of this process stops.
 const STORED_HERE: &str = "the task has not ended; it is stored on this device and continues when `rc-node` runs here";
 
 /// Keeps the node of this process running until the tasks have ended, because no other node is here to run them.
-async fn stay(
+async fn keep_node_running(
     session: &mut NodeSession,
     accepted: &[AcceptedView],
     interrupt: &mut InterruptListener,

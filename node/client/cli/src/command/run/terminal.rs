@@ -1,4 +1,5 @@
-//! The terminal of a node: a short greeting, the three words, and then the notices that stand in for the log.
+//! The terminal of a running node. Shows a short greeting, the three words of an invitation, and then the notices that
+//! replace the log.
 
 use super::{TRY_DEMO, how_to_invite};
 use crate::args::JoinArgs;
@@ -16,8 +17,8 @@ use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Most notices that wait for the terminal. Further ones are only in the log.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Limit on the notices that are queued for the terminal. Further notices appear only in the log.
 const NOTICES_MAX: usize = 256;
 
 /// The terminal on standard output, if there is one. It outlasts the restarts of the node.
@@ -26,18 +27,18 @@ pub(super) struct NodeTerminal {
     notices: mpsc::Receiver<String>,
     replaces_log: bool,
     has_greeted: bool,
-    has_named_nearby: bool,
+    has_listed_nearby: bool,
 }
 
-fn say(text: &str) {
+fn print_notice(text: &str) {
     ProgressReporter::stderr().notice(text);
 }
 
 impl NodeTerminal {
     /// Starts logging. A user who redirects the log, or chooses its format or levels, gets it on standard error.
     pub(super) fn start_logging(paths: &NodePaths, format: LogFormat) -> Self {
-        let is_watched = std::io::stdout().is_terminal() && std::io::stderr().is_terminal();
-        let replaces_log = is_watched && format == LogFormat::Text && std::env::var_os("RC_NODE_LOG").is_none();
+        let is_on_terminal = std::io::stdout().is_terminal() && std::io::stderr().is_terminal();
+        let replaces_log = is_on_terminal && format == LogFormat::Text && std::env::var_os("RC_NODE_LOG").is_none();
 
         let (sender, notices) = mpsc::channel(NOTICES_MAX);
         if replaces_log {
@@ -45,7 +46,7 @@ impl NodeTerminal {
         } else {
             paths.launcher.start_logging(format);
         }
-        Self { notices, replaces_log, has_greeted: false, has_named_nearby: false }
+        Self { notices, replaces_log, has_greeted: false, has_listed_nearby: false }
     }
 
     /// Shows the device's name, its permissions and one way to add a device, unless the node has only restarted.
@@ -58,6 +59,7 @@ impl NodeTerminal {
         if std::mem::replace(&mut self.has_greeted, true) {
             return Ok(());
         }
+
         let mut session = NodeSession::daemon(paths).await?;
         let device = session.client.call(CLUSTER.call()).await?;
         let nearby = session.client.call(NEARBY.call()).await?;
@@ -71,7 +73,7 @@ impl NodeTerminal {
             lines.push("this device has no sandbox: commands can read and change your files".to_owned());
         }
         if nearby.alone && !nearby.expects_members && !daemon.is_certified() && is_interactive() {
-            lines.push(describe_words(&mut session).await?);
+            lines.push(describe_invitation(&mut session).await?);
         } else {
             lines.push(how_to_invite(daemon, &paths.start()));
         }
@@ -79,16 +81,16 @@ impl NodeTerminal {
         print(&lines.join("\n"))
     }
 
-    /// Shows the notices, and takes typed words for as long as the device is alone.
-    pub(super) async fn attend(&mut self, paths: &NodePaths) -> Infallible {
+    /// Shows the notices, and accepts a typed invitation for as long as the device is alone.
+    pub(super) async fn interact(&mut self, paths: &NodePaths) -> Infallible {
         let notices = async {
             while let Some(notice) = self.notices.recv().await {
-                say(&notice);
+                print_notice(&notice);
             }
         };
         let words = async {
             if std::io::stdout().is_terminal()
-                && let Err(error) = converse(paths, &mut self.has_named_nearby).await
+                && let Err(error) = offer_to_join(paths, &mut self.has_listed_nearby).await
             {
                 tracing::debug!(error = error.in_one_line(), "stopped looking for nodes nearby");
             }
@@ -100,7 +102,7 @@ impl NodeTerminal {
     /// Says that the node is stopping, which can take a while.
     pub(super) fn announce_stop(&self) {
         if self.replaces_log {
-            say("\nstopping the node");
+            print_notice("\nstopping the node");
         }
     }
 }
@@ -109,7 +111,7 @@ impl Drop for NodeTerminal {
     /// Shows the problems of a failed start or of the shutdown.
     fn drop(&mut self) {
         while let Ok(notice) = self.notices.try_recv() {
-            say(&notice);
+            print_notice(&notice);
         }
     }
 }
@@ -133,8 +135,8 @@ fn describe_permissions(paths: &NodePaths, settings: &DaemonConfig) -> [String; 
     ]
 }
 
-/// The same line works in a shell and in the terminal of a node.
-async fn describe_words(session: &mut NodeSession) -> Result<String, CliError> {
+/// Gets an invitation and explains how to use it. Its `join` line works in a shell and in the terminal of a node.
+async fn describe_invitation(session: &mut NodeSession) -> Result<String, CliError> {
     let invited = invitation::for_household(session).await?;
     Ok(format!(
         "to form a cluster, start rc-node on the other devices, and type this there:\n  rc-node join {}\n\
@@ -144,7 +146,8 @@ async fn describe_words(session: &mut NodeSession) -> Result<String, CliError> {
     ))
 }
 
-async fn converse(paths: &NodePaths, has_named_nearby: &mut bool) -> Result<(), CliError> {
+/// Lists nearby nodes once and handles typed lines, until the device is no longer alone.
+async fn offer_to_join(paths: &NodePaths, has_listed_nearby: &mut bool) -> Result<(), CliError> {
     let mut session = NodeSession::daemon(paths).await?;
     let mut typed = Box::pin(typed_line());
     let mut can_type = is_interactive();
@@ -154,17 +157,21 @@ async fn converse(paths: &NodePaths, has_named_nearby: &mut bool) -> Result<(), 
         if !nearby.alone {
             return Ok(());
         }
-        if !*has_named_nearby && !nearby.nodes.is_empty() && !nearby.expects_members {
-            say(&alone::describe(&nearby));
-            *has_named_nearby = true;
+        if !*has_listed_nearby && !nearby.nodes.is_empty() && !nearby.expects_members {
+            print_notice(&alone::describe(&nearby));
+            *has_listed_nearby = true;
         }
 
         tokio::select! {
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
             line = &mut typed, if can_type => {
                 typed = Box::pin(typed_line());
                 match line {
-                    Some(line) => answer(paths, &mut session, &line).await.unwrap_or_else(|error| error.print()),
+                    Some(line) => {
+                        if let Err(error) = handle_typed_line(paths, &mut session, &line).await {
+                            error.print();
+                        }
+                    }
                     None => can_type = false,
                 }
             }
@@ -172,9 +179,10 @@ async fn converse(paths: &NodePaths, has_named_nearby: &mut bool) -> Result<(), 
     }
 }
 
-async fn answer(paths: &NodePaths, session: &mut NodeSession, line: &str) -> Result<(), CliError> {
+/// An empty line prints an invitation. Any other line is read as an invitation to join another cluster.
+async fn handle_typed_line(paths: &NodePaths, session: &mut NodeSession, line: &str) -> Result<(), CliError> {
     if line.trim().is_empty() {
-        return print(&describe_words(session).await?);
+        return print(&describe_invitation(session).await?);
     }
     joining::enter(paths, &JoinArgs::default(), joining::read(line)?).await.map(drop)
 }

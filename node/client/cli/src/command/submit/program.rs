@@ -1,6 +1,6 @@
 //! Submits a program. The code of `exec` stores its files, builds its task and shows its output.
 
-use super::{end_wait, notices, reporter, send_and_report};
+use super::{end_wait, print_notices, reporter, send_and_report};
 use crate::args::{BackupFlag, ExecArgs, ExecOnlyFlags, SubmitArgs};
 use crate::describe::request::{RequestBody, SubmitTasks};
 use crate::error::{CliError, ExitKind};
@@ -77,10 +77,11 @@ async fn send_and_follow(
 ) -> Result<u8, CliError> {
     let mut interrupt = InterruptListener::arm()?;
     let mut progress = reporter(args);
+
     let accepted = send(session, body, args.ack, &progress).await?;
     let Some(id) = accepted.first().map(|view| &view.task_id) else { return Ok(ExitKind::Failed.code()) };
     own.prepared.note_submission(paths, id);
-    notices(session, args, &accepted, &mut progress);
+    print_notices(session, args, &accepted, &mut progress);
 
     let watched = WatchedCommand { id, own: Some(own), asks: false, runs };
     match follow_queued(paths, session, &watched, &mut interrupt).await {

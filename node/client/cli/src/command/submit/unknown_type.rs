@@ -1,4 +1,4 @@
-//! Answers a task whose type no device has. Such a type is usually the name of a program.
+//! Reports a task whose type no device has. Such a type is usually the name of a program.
 
 use crate::describe::meant_line::instead_of_type;
 use crate::error::CliError;
@@ -9,9 +9,9 @@ use rc_node_model::api::AcceptedView;
 use rc_node_model::routes::{NOT_LIVE, PEERS, TASK};
 use std::time::Duration;
 
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The two lines for such a task; `None` for any other request.
+/// Returns a notice with a hint if the request has a single task, and no device has its type.
 pub(super) async fn notice(session: &mut NodeSession, accepted: &[AcceptedView]) -> Option<String> {
     let [view] = accepted else { return None };
     let task_type = NoFitReason::new(view.cause.as_ref(), view.detail.as_ref()).unknown_type?;
@@ -27,7 +27,8 @@ pub(super) async fn notice(session: &mut NodeSession, accepted: &[AcceptedView])
     Some(format!("no device has the task type {task_type}; {fate}\n{}", instead_of_type(&task_type)))
 }
 
-/// Waits silently for as long as any task waits for a suitable device, because one may be about to connect.
+/// Waits silently for a device that has the task's type, because one may be about to connect. Returns `false` after the
+/// usual time that a client waits for a suitable device.
 pub(super) async fn finds_device(session: &mut NodeSession, id: &str) -> Result<bool, CliError> {
     let mut timer = NoFitTimer::default();
     loop {
@@ -38,6 +39,6 @@ pub(super) async fn finds_device(session: &mut NodeSession, id: &str) -> Result<
         if NoFitReason::of(&task).is_none_or(|why| why.unknown_type.is_none()) {
             return Ok(true);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
