@@ -23,6 +23,7 @@ fn main() -> ExitCode {
     if first.as_deref() == Some("__worker") {
         return rc_node::worker_main(&args.next().unwrap_or_default());
     }
+
     let n = first.and_then(|text| text.parse().ok()).unwrap_or(5);
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     match runtime.map_err(Into::into).and_then(|runtime| runtime.block_on(run(n))) {
@@ -45,45 +46,49 @@ pub(crate) async fn run(n: usize) -> ExampleResult<[Value; 2]> {
     // Ignores this machine's battery and temperature.
     config.policy = None;
     config.listen = vec!["/ip4/127.0.0.1/tcp/0".parse()?];
+
     let node = Node::start(config).await?;
-    let done = [batch(&node.handle(), n).await?, flow(&node.handle(), n).await?];
+    let results = [run_batch(&node.handle(), n).await?, run_flow(&node.handle(), n).await?];
+
     node.stop().await;
     std::fs::remove_dir_all(dir)?;
-    Ok(done)
+    Ok(results)
 }
 
-/// Looks up a device that a task names. This cluster has none with a name.
-fn nobody(name: &str) -> std::result::Result<DeviceId, String> {
+/// Resolves the name of a device in a task's requirements. The tasks of this example name no device.
+fn resolve_device(name: &str) -> std::result::Result<DeviceId, String> {
     Err(format!("no device is called {name}"))
 }
 
 /// Submits tasks as one batch and waits for all results.
-async fn hand_in(handle: &NodeHandle, tasks: Vec<NewTask>, batch: BatchId) -> ExampleResult<Vec<Value>> {
+async fn submit_and_wait(handle: &NodeHandle, tasks: Vec<NewTask>, batch: BatchId) -> ExampleResult<Vec<Value>> {
     let accepted = handle.submit(tasks, None).await?;
     let mut ends = handle.wait_many(accepted.tasks.clone()).await?;
+
     let mut results = vec![Value::Null; accepted.tasks.len()];
     for _ in 0..results.len() {
         let (task, report) = ends.recv().await.ok_or("the node has stopped")?;
-        let place = accepted.tasks.iter().position(|known| *known == task).ok_or("nobody asked for it")?;
-        let outcome = report?.outcome.ok_or_else(|| format!("task {place} of {batch} did not run"))?;
-        results[place] = serde_json::from_slice::<Value>(&outcome.body)?["result"].take();
+        let index = accepted.tasks.iter().position(|known| *known == task).ok_or("nobody asked for it")?;
+        let outcome = report?.outcome.ok_or_else(|| format!("task {index} of {batch} did not run"))?;
+        results[index] = serde_json::from_slice::<Value>(&outcome.body)?["result"].take();
     }
     Ok(results)
 }
 
-async fn batch(handle: &NodeHandle, n: usize) -> ExampleResult<Value> {
+async fn run_batch(handle: &NodeHandle, n: usize) -> ExampleResult<Value> {
     let tasks: Vec<_> = (0..n).map(|n| json!({"task_type": "echo", "payload": {"n": n}})).collect();
     let request = parse_batch(json!({"name": "numbers", "tasks": tasks}).to_string().as_bytes())?;
     let batch = new_batch_id(None, clock::now().wall_ms);
     let head = BatchHead::new(request.name, request.description, false)?;
-    hand_in(handle, batch_tasks(batch, head, request.tasks, &nobody)?, batch).await?;
+    submit_and_wait(handle, batch_tasks(batch, head, request.tasks, &resolve_device)?, batch).await?;
+
     // Any device can answer this. `handle.reopen` would retry the failed tasks.
     let (found, _) = handle.batch(batch, vec![Status::Failed]).await?;
     let completed = found.statuses.iter().filter(|status| **status == Some(Status::Completed)).count();
     Ok(json!({"batch": batch.to_string(), "completed": completed, "of": found.statuses.len()}))
 }
 
-async fn flow(handle: &NodeHandle, n: usize) -> ExampleResult<Value> {
+async fn run_flow(handle: &NodeHandle, n: usize) -> ExampleResult<Value> {
     let template = json!({
         "variables": {"n": 1},
         "tasks": {
@@ -92,12 +97,13 @@ async fn flow(handle: &NodeHandle, n: usize) -> ExampleResult<Value> {
             "last": {"task_type": "echo", "payload": ["{{tasks.again-0.result}}", "{{tasks.again-1.result.item}}"]},
         },
     });
+
     // The cluster stores the template like a task, under its name, until it is cancelled.
-    let kept = json!({"task_type": TEMPLATE_KEPT_AS, "name": "pair", "payload": template});
-    let rc_node::api::model::TaskRequests::One(kept) = parse_tasks(kept.to_string().as_bytes())? else {
+    let request = json!({"task_type": TEMPLATE_KEPT_AS, "name": "pair", "payload": template});
+    let rc_node::api::model::TaskRequests::One(request) = parse_tasks(request.to_string().as_bytes())? else {
         return Err("one was asked for".into());
     };
-    handle.submit(vec![kept.into_task(&nobody)?], None).await?;
+    handle.submit(vec![request.into_task(&resolve_device)?], None).await?;
 
     // The rest could also run on another device.
     let (templates, _) = handle.open_of(TEMPLATE_KEPT_AS.to_owned()).await?;
@@ -105,9 +111,10 @@ async fn flow(handle: &NodeHandle, n: usize) -> ExampleResult<Value> {
     let mut flow: Value = serde_json::from_slice(&template.payload)?;
     flow["set"] = json!({ "n": n });
     let plan = parse_flow(flow.to_string().as_bytes())?;
+
     let batch = new_batch_id(None, clock::now().wall_ms);
     let head = BatchHead::new(Some("pair".to_owned()), None, true)?;
-    let requests = flow_tasks(&plan).map_err(|refused| refused.to_string())?;
-    let mut results = hand_in(handle, batch_tasks(batch, head, requests, &nobody)?, batch).await?;
+    let requests = flow_tasks(&plan).map_err(|error| error.to_string())?;
+    let mut results = submit_and_wait(handle, batch_tasks(batch, head, requests, &resolve_device)?, batch).await?;
     Ok(results.pop().unwrap_or_default())
 }

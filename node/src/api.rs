@@ -14,7 +14,7 @@ pub fn socket_frontend<N: NodeApi>(app: AppState<N>) -> ApiFrontend<N> {
     rc_node_server::socket_frontend(app, &rc_node_pages::BuiltInManual)
 }
 
-/// The routes for the TCP port: all except those for the owner, behind the token; what only informs is open.
+/// The routes for the TCP port, which leave out the owner's routes. All need the token, except for informational ones.
 pub fn tcp_frontend<N: NodeApi>(app: AppState<N>, token: ApiToken) -> ApiFrontend<N> {
     rc_node_server::tcp_frontend(app, token, &rc_node_pages::BuiltInManual)
 }

@@ -102,13 +102,13 @@ impl NodeDaemon {
     async fn start(mut node: NodeConfig, settings: &DaemonConfig, socket: &Path) -> Result<Self, NodeLaunchError> {
         paths::make_private_dir(&settings.node.data_dir).map_err(NodeLaunchError::DataDir)?;
 
-        // Named, so that the node tries its workers before it offers their task types.
+        // With an explicit program, the node tests its workers before it offers their task types.
         node.worker_program = node.worker_program.or_else(|| rc_node_sandbox::own_executable().ok());
-        let files = settings.file.iter().chain(&settings.page_cert).filter(|file| file.is_file()).cloned();
         let mut options = StartOptions::default();
-        options.private = files.chain(socket.parent().filter(|_| cfg!(unix)).map(Path::to_owned)).collect();
+        options.private = private_paths(settings, socket);
         options.has_task_limit = settings.has_task_limit;
         let handle = Node::start_with(node, options).await.map_err(launch_error)?.handle();
+
         // A full disk must not stop the start: without the file, programs ask `rc-node socket-path`.
         if let Err(error) = paths::record_socket(&settings.node.data_dir, socket) {
             tracing::debug!(%error, "cannot write the socket's path into the data directory");
@@ -157,6 +157,18 @@ impl RunningNode for NodeDaemon {
             drop(self.servers);
         })
     }
+}
+
+/// The paths that tasks must not read: the configuration file, the certificate's files and the socket's directory.
+fn private_paths(settings: &DaemonConfig, socket: &Path) -> Vec<PathBuf> {
+    let files = settings.file.iter().chain(&settings.page_cert);
+    let mut paths: Vec<_> = files.filter(|file| file.is_file()).cloned().collect();
+    if cfg!(unix)
+        && let Some(socket_dir) = socket.parent()
+    {
+        paths.push(socket_dir.to_owned());
+    }
+    paths
 }
 
 async fn shut_down(node: &NodeHandle) {

@@ -13,7 +13,7 @@ pub use rc_node_model::flow::{
 #[doc(hidden)]
 pub use {number_literals as spelling, placeholder as hole};
 
-/// Checks what a flow's file says: tasks, groups, chains and variables. Rejects everything that is wrong for any values
+/// Validates a flow file: its tasks, groups, chains and variables. Finds every error that does not depend on the values
 /// of the variables.
 pub mod definition {
     pub use rc_node_model::flow::definition::FlowDefinition;
@@ -41,9 +41,9 @@ pub mod graph {
     pub use rc_node_model::flow::graph::DiagramFormat as Picture;
 }
 
-/// Keeps numbers of a YAML or TOML file, and of `--set`, as they are written, although the flow travels as JSON, which
-/// has no `007` and no `0x1F`, and whose numbers devices write in their own way. Such a number becomes text where a task
-/// needs text, and stays a number where it is used as one.
+/// Preserves the spelling of numbers in a YAML or TOML file and in `--set`. A flow travels as JSON, which has no `007`
+/// and no `0x1F`, and devices format JSON numbers in their own way. Such a number becomes text where a task needs text,
+/// and stays a number where it is used as one.
 pub mod number_literals {
     pub use rc_node_model::flow::number_literals::{kept_set, read};
 }

@@ -20,7 +20,7 @@ pub use rc_node_model::task_limits::SandboxOptions as SandboxAsk;
 #[doc(hidden)]
 pub use rc_node_runner::handlers::HandlerRegistry as Registry;
 
-/// Runs tasks by type: one [`TaskHandler`] per task type, kept in a [`HandlerRegistry`].
+/// The sandbox options that a task can ask for.
 pub mod ask {
     pub use rc_node_model::task_limits::{CPU, FILE_SIZE, FILESYSTEM, MEMORY, NETWORK, SandboxOptions};
 

@@ -80,8 +80,8 @@ struct RustGuide;
 /// Entry point of worker processes, which the node starts as `rc-node __worker KIND`. [`App::main`] calls it, and a program
 /// that uses [`node::Node`] must do so before anything else when started that way.
 ///
-/// A worker serves its parent over stdin and stdout and ends with
-/// it. Exit code 2 means that KIND is unknown or not built in.
+/// A worker serves its parent over stdin and stdout and ends with it. Exit code 2 means that KIND is unknown or not
+/// built in.
 pub fn worker_main(kind: &str) -> ExitCode {
     #[cfg(unix)]
     rc_node_sandbox::survive_refusals();

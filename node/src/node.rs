@@ -27,7 +27,7 @@ pub mod invitations {
     pub type InvitationService = InvitationIssuer;
 }
 
-/// Certified clusters: signs who belongs to the cluster, and tells the other devices.
+/// Certified clusters: signs changes of the membership, and sends them to the other devices.
 pub mod membership {
     pub use rc_node_engine::membership::{MembershipError, MembershipRegistrar, PropagationStatus};
     pub use rc_node_model::member_role::MembershipRole;

@@ -73,70 +73,62 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("script_header", rc_node_client::describe::software_lists::fuzz_script),
 ];
 
-/// Size limit for blobs in this target.
+/// Size limit for blobs in the target `blob_stream`.
 const BLOB_BYTES_MAX: u64 = 1 << 30;
 
-fn blob_stream(bytes: &[u8]) {
-    // All bytes are available, so the parser never waits.
-    let done = rc_node_store::blobs::fuzz_decode(&mut &bytes[..], BLOB_BYTES_MAX).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+/// Runs a parser of streams. All its bytes are available, so it must finish without waiting.
+#[track_caller]
+fn parse_without_waiting(parser: impl Future) {
+    assert!(parser.now_or_never().is_some(), "it waited for more input");
 }
 
-/// All bytes are available, so the parser never waits.
+fn blob_stream(bytes: &[u8]) {
+    parse_without_waiting(rc_node_store::blobs::fuzz_decode(&mut &bytes[..], BLOB_BYTES_MAX));
+}
+
 fn device_order(bytes: &[u8]) {
-    let done = rc_node_device::policy::fuzz_decode_order(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+    parse_without_waiting(rc_node_device::policy::fuzz_decode_order(&mut &bytes[..]));
 }
 
 fn checkup(bytes: &[u8]) {
-    let done = rc_node_engine::health::checkup::fuzz_decode(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+    parse_without_waiting(rc_node_engine::health::checkup::fuzz_decode(&mut &bytes[..]));
 }
 
 fn roster(bytes: &[u8]) {
-    let done = rc_node_engine::membership::roster::fuzz_decode(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+    parse_without_waiting(rc_node_engine::membership::roster::fuzz_decode(&mut &bytes[..]));
 }
 
 fn attempt_frames(bytes: &[u8]) {
-    let done = rc_node_runner::live::fuzz_decode(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+    parse_without_waiting(rc_node_runner::live::fuzz_decode(&mut &bytes[..]));
 }
 
 fn stats_share(bytes: &[u8]) {
-    let done = rc_node_engine::stats::fuzz_decode(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+    parse_without_waiting(rc_node_engine::stats::fuzz_decode(&mut &bytes[..]));
 }
 
 fn alias_search(bytes: &[u8]) {
-    let done = rc_node_engine::aliases::fuzz_decode(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+    parse_without_waiting(rc_node_engine::aliases::fuzz_decode(&mut &bytes[..]));
 }
 
 fn blob_arrival(bytes: &[u8]) {
-    let done = rc_node_store::blobs::fuzz_decode_arrival(&mut &bytes[..]).now_or_never();
-    let also_done = rc_node_store::blobs::fuzz_decode_readers(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some() && also_done.is_some(), "it waited for more input");
+    parse_without_waiting(rc_node_store::blobs::fuzz_decode_arrival(&mut &bytes[..]));
+    parse_without_waiting(rc_node_store::blobs::fuzz_decode_readers(&mut &bytes[..]));
 }
 
 fn download_stream(bytes: &[u8]) {
-    let done = rc_node_engine::downloads::fuzz_decode(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+    parse_without_waiting(rc_node_engine::downloads::fuzz_decode(&mut &bytes[..]));
 }
 
 fn software_call(bytes: &[u8]) {
-    let done = rc_node_engine::software::fuzz_decode(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+    parse_without_waiting(rc_node_engine::software::fuzz_decode(&mut &bytes[..]));
 }
 
 fn store_request(bytes: &[u8]) {
-    let done = rc_node_engine::stores::fuzz_decode(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+    parse_without_waiting(rc_node_engine::stores::fuzz_decode(&mut &bytes[..]));
 }
 
 fn workdir_request(bytes: &[u8]) {
-    let done = rc_node_workdirs::fuzz_decode(&mut &bytes[..]).now_or_never();
-    assert!(done.is_some(), "it waited for more input");
+    parse_without_waiting(rc_node_workdirs::fuzz_decode(&mut &bytes[..]));
 }
 
 fn http_allow(bytes: &[u8]) {
@@ -153,12 +145,13 @@ fn task_request(bytes: &[u8]) {
         TaskRequests::One(one) => vec![*one],
         TaskRequests::Many(many) => many,
     };
+
     for request in requests {
         drop(rc_node_model::privacy::PrivateInputs::of(&request));
         let Ok(task) = request.into_task(&|_| Err("nobody".to_owned())) else { continue };
         let spec = rc_scheduler::wire::encode_spec(&task.spec);
-        let back: Result<rc_scheduler::TaskSpec, _> = ciborium::from_reader(&spec[..]);
-        assert_eq!(back.ok().as_ref(), Some(&task.spec), "the task changed");
+        let decoded: Result<rc_scheduler::TaskSpec, _> = ciborium::from_reader(&spec[..]);
+        assert_eq!(decoded.ok().as_ref(), Some(&task.spec), "the task changed");
         rc_node_model::task_limits::SandboxOptions::of(&task.spec.extra).needs();
     }
 }
@@ -181,12 +174,14 @@ fn flow_file(bytes: &[u8]) {
         let Ok(definition) = FlowDefinition::new(&root) else { continue };
         let Ok(plan) = FlowPlan::new(&definition, &std::collections::BTreeMap::new()) else { continue };
         let _ = rc_node_model::api::flow_tasks(&plan);
-        let back = rc_node_model::api::parse_flow(root.to_value().to_string().as_bytes());
+
+        let decoded = rc_node_model::api::parse_flow(root.to_value().to_string().as_bytes());
         // A request that names local files must bring them along.
         let expected = plan.clone().with_files(None).is_ok().then_some(plan.tasks.len());
-        assert_eq!(back.map(|back| back.tasks.len()).ok(), expected, "the flow changed");
-        for picture in [graph::DiagramFormat::Text, graph::DiagramFormat::Dot, graph::DiagramFormat::Mermaid] {
-            let _ = graph::draw(&plan, picture);
+        assert_eq!(decoded.map(|decoded| decoded.tasks.len()).ok(), expected, "the flow changed");
+
+        for diagram in [graph::DiagramFormat::Text, graph::DiagramFormat::Dot, graph::DiagramFormat::Mermaid] {
+            let _ = graph::draw(&plan, diagram);
         }
     }
 }
@@ -198,12 +193,13 @@ fn placeholders(bytes: &[u8]) {
     let (payload, body) =
         text.split_once("---").unwrap_or((&text, "{\"result\": {\"a\": [1, \"x\"]}, \"stdout\": \"y\"}"));
     let _ = references(payload);
-    let left = [("a".to_owned(), body.to_owned())].into();
-    let was = serde_json::from_str::<&serde_json::value::RawValue>(payload).is_ok();
-    if let Ok(filled) = fill(payload, &left, 1 << 20) {
-        let is = serde_json::from_str::<&serde_json::value::RawValue>(&filled).is_ok();
-        assert!(is || !was, "{payload:?} became {filled:?}");
-        drop(rc_node_runner::passed_files::with_passed_files("command", payload, filled, &left));
+
+    let results = [("a".to_owned(), body.to_owned())].into();
+    let was_json = serde_json::from_str::<&serde_json::value::RawValue>(payload).is_ok();
+    if let Ok(filled) = fill(payload, &results, 1 << 20) {
+        let is_json = serde_json::from_str::<&serde_json::value::RawValue>(&filled).is_ok();
+        assert!(is_json || !was_json, "{payload:?} became {filled:?}");
+        drop(rc_node_runner::passed_files::with_passed_files("command", payload, filled, &results));
     }
 }
 
@@ -224,7 +220,9 @@ fn units(bytes: &[u8]) {
     if let Ok(size) = parse_size(&text) {
         let _ = show_size(size);
     }
-    let _ = (parse_duration(&text).map_err(|why| why.to_string()), parse_size(&text).map_err(|why| why.to_string()));
+    let _ = parse_duration(&text).map_err(|why| why.to_string());
+    let _ = parse_size(&text).map_err(|why| why.to_string());
+
     if let Ok(windows) = text.parse::<rc_node_device::policy::WorkingHours>() {
         assert_eq!(windows.to_string().parse(), Ok(windows), "{text:?}");
     }
@@ -233,6 +231,7 @@ fn units(bytes: &[u8]) {
     {
         assert_eq!(rc_node_model::schedule::canonical(&when).as_ref(), Ok(&when), "{text:?}");
     }
+
     let _ = rc_node_base::timestamp::parse_rfc3339(&text);
     let _ = text.parse::<rc_scheduler::TaskId>();
     let _ = text.parse::<rc_scheduler::DeviceId>();
@@ -242,10 +241,12 @@ fn configuration(bytes: &[u8]) {
     use rc_node_config::edit::{ConfigText, SettingKey};
     let text = ConfigText(String::from_utf8_lossy(bytes).into_owned());
     drop(toml::from_str::<rc_node_config::SettingsLayer>(&text.0));
+
     static KEYS: std::sync::LazyLock<Vec<SettingKey>> =
         std::sync::LazyLock::new(|| ["tags", "battery.min"].into_iter().flat_map(SettingKey::find).collect());
     for key in KEYS.iter() {
-        drop((text.get(key), text.with(key, None)));
+        drop(text.get(key));
+        drop(text.with(key, None));
         assert!(text.with(key, Some("7")).is_none_or(|changed| changed.get(key).as_deref() == Some("7")), "{text:?}");
     }
 }

@@ -26,7 +26,7 @@ pub enum EmbedError {
     /// Another node uses this data directory.
     #[error("a node is already running with {}; use it through `Client::for_data_dir`", .0.display())]
     InUse(PathBuf),
-    /// The configuration lets the node run programs, but names nothing that starts them.
+    /// The configuration lets the node run programs, but has no `worker_program` to start them.
     #[error("a node that runs commands or scripts needs `worker_program`; set it to the path of `rc-node`")]
     NoWorkerProgram,
     /// A setting, the data directory or the network cannot be used.
@@ -58,10 +58,10 @@ impl EmbeddedNode {
         }
 
         let data_dir = config.data_dir.clone();
-        let unusable = |error| EmbedError::of(NodeLaunchError::DataDir(error), &data_dir);
-        config.data_dir = std::path::absolute(&data_dir).map_err(unusable)?;
-        paths::make_private_dir(&config.data_dir).map_err(unusable)?;
-        let socket = paths::socket(&config.data_dir, &std::env::var_os).map_err(unusable)?;
+        let data_dir_error = |error| EmbedError::of(NodeLaunchError::DataDir(error), &data_dir);
+        config.data_dir = std::path::absolute(&data_dir).map_err(data_dir_error)?;
+        paths::make_private_dir(&config.data_dir).map_err(data_dir_error)?;
+        let socket = paths::socket(&config.data_dir, &std::env::var_os).map_err(data_dir_error)?;
 
         let client = Client::for_socket(&socket);
         let thread = NodeThread::start(&STOCK_LAUNCHER, DaemonConfig::embedded(config), socket).await;

@@ -93,20 +93,20 @@ impl<'a> GroupSubmitter<'a> {
         // An input that is not ready must not delay the ones that are.
         let mut bytes = first.len();
         let mut group = vec![first];
-        let mut unwritable = None;
-        while group.len() < GROUP_TASKS_MAX && bytes < GROUP_BYTES && unwritable.is_none() {
+        let mut input_error = None;
+        while group.len() < GROUP_TASKS_MAX && bytes < GROUP_BYTES && input_error.is_none() {
             match self.requests.next().now_or_never().flatten() {
                 Some(Ok(request)) => {
                     bytes += request.len();
                     group.push(request);
                 }
-                Some(Err(error)) => unwritable = Some(error),
+                Some(Err(error)) => input_error = Some(error),
                 None => break,
             }
         }
 
         let mut tasks = self.submit_group(group).await;
-        tasks.extend(unwritable.map(Err));
+        tasks.extend(input_error.map(Err));
         Some(tasks)
     }
 

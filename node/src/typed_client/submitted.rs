@@ -10,7 +10,7 @@ use rc_scheduler::{Reason, Status};
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
-/// The pause between two questions about a task that has no device yet.
+/// The pause between two polls of a task that has no device yet.
 const PLACEMENT_POLL_PAUSE: Duration = Duration::from_millis(20);
 
 /// A task that the cluster has accepted. Dropping this does not cancel it.
@@ -116,7 +116,7 @@ impl SubmittedTask {
         let limits = WaitLimits { needs_device: true, ..WaitLimits::default() };
         let followed = follow_task(connection, &self.id, limits).await?;
         if followed.lacks_device {
-            self.give_up(&followed.view).await?;
+            self.cancel_unfit(&followed.view).await?;
             return self.wait_on(connection).await;
         }
         read_result(followed.view)
@@ -134,14 +134,15 @@ impl SubmittedTask {
                 return Ok(());
             }
             if no_fit.is_over(view.reason(), false) {
-                return self.give_up(&view).await;
+                return self.cancel_unfit(&view).await;
             }
             tokio::time::sleep(PLACEMENT_POLL_PAUSE).await;
         }
     }
 
-    /// Cancels a task that has no device, and returns that as the error. `Ok` if the task has run in the meantime.
-    async fn give_up(&self, view: &ResultView) -> Result<(), CallError> {
+    /// Cancels a task that has no device, and returns [`CallError::NoDevice`]. Returns `Ok` if the task has run in the
+    /// meantime.
+    async fn cancel_unfit(&self, view: &ResultView) -> Result<(), CallError> {
         if !matches!(self.cancel().await?, Status::Cancelling | Status::Cancelled) {
             return Ok(());
         }
