@@ -12,16 +12,27 @@ use rc_sim::balance::tail::{BagShape, SubmitMethod, commands, median, over_seeds
 use std::fmt::Write;
 use std::time::Instant;
 
-const DIFFER: u64 = 16;
+/// The fastest device may be this many times as fast as the slowest.
+const SPEED_RATIO_MAX: u64 = 16;
 const TASKS: usize = 300;
-/// The distributions, each with the highest median of the makespan divided by its lower bound.
-const SHAPES: [(&str, BagShape, f64); 2] =
-    [("skewed", BagShape::Skewed, 2.2), ("logarithmic", BagShape::Logarithmic, 1.6)];
-/// The highest median of the extra work, in percent.
+const DISTRIBUTIONS: [Distribution; 2] = [
+    Distribution { name: "skewed", shape: BagShape::Skewed, ratio_max: 2.2 },
+    Distribution { name: "logarithmic", shape: BagShape::Logarithmic, ratio_max: 1.6 },
+];
+/// Limit on the median of the extra work, in percent.
 const EXTRA_MAX: f64 = 15.0;
 
+/// A distribution of the commands' lengths.
+struct Distribution {
+    name: &'static str,
+    shape: BagShape,
+    /// Limit on the median of the makespan divided by its lower bound.
+    ratio_max: f64,
+}
+
 pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
-    let (mut is_quick, mut seed) = (false, 0);
+    let mut is_quick = false;
+    let mut seed = 0;
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--quick" => is_quick = true,
@@ -29,16 +40,20 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
             other => return Err(format!("{other}: unknown; --quick, --seed N").into()),
         }
     }
-    for (name, shape, ratio_max) in SHAPES {
-        let results = over_seeds(shape, DIFFER, TASKS, SubmitMethod::Batch, 10)?;
-        let (ratio, extra) = (median(&results, |it| it.ratio), median(&results, |it| it.extra_percent));
+
+    for Distribution { name, shape, ratio_max } in DISTRIBUTIONS {
+        let results = over_seeds(shape, SPEED_RATIO_MAX, TASKS, SubmitMethod::Batch, 10)?;
+        let ratio = median(&results, |result| result.ratio);
+        let extra = median(&results, |result| result.extra_percent);
+
         figure(&format!("{name}_makespan_over_bound"), ratio);
-        figure(&format!("{name}_first_come_makespan_over_bound"), median(&results, |it| it.first_come));
+        figure(&format!("{name}_first_come_makespan_over_bound"), median(&results, |result| result.first_come));
         figure(&format!("{name}_extra_work_percent"), extra);
         if ratio > ratio_max || extra > EXTRA_MAX {
             return Err(format!("{name}: the ratio must be at most {ratio_max}, the extra work {EXTRA_MAX} %").into());
         }
     }
+
     if is_quick {
         return Ok(());
     }
@@ -46,11 +61,13 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
 }
 
 async fn on_real_nodes(seed: u64) -> BenchResult<()> {
-    let (machines, jobs) = commands(BagShape::Logarithmic, DIFFER, TASKS, seed);
+    let (machines, jobs) = commands(BagShape::Logarithmic, SPEED_RATIO_MAX, TASKS, seed);
+
     let mut cluster = BenchCluster::new(&std::env::temp_dir(), "balance")?;
     let mut first = None;
-    for has in machines.iter().map(|machine| &machine.capacity) {
-        let (speed, slots) = (has.speed_permille.unwrap_or(0) / 10, has.max_concurrent_tasks);
+    for capacity in machines.iter().map(|machine| &machine.capacity) {
+        let speed = capacity.speed_permille.unwrap_or(0) / 10;
+        let slots = capacity.max_concurrent_tasks;
         cluster.flags =
             vec!["--allow=command".into(), format!("--speed={speed}"), format!("--max-concurrent-tasks={slots}")];
         match &first {
@@ -58,7 +75,10 @@ async fn on_real_nodes(seed: u64) -> BenchResult<()> {
             Some((_, ticket)) => cluster.start_next(ticket)?,
         }
     }
-    cluster.wait_for_all(&mut first.ok_or("no devices")?.0).await?;
+    let (mut client, _) = first.ok_or("no devices")?;
+    cluster.wait_for_all(&mut client).await?;
+    drop(client);
+
     let mut map = rc_node(&cluster.data_dir(0))?;
     map.args(["map", "sh {}", "--"]).current_dir(&cluster.dir);
     for (number, job) in jobs.iter().enumerate() {
@@ -69,11 +89,13 @@ async fn on_real_nodes(seed: u64) -> BenchResult<()> {
         std::fs::write(cluster.dir.join(format!("{number}.sh")), script + "esac\n")?;
         map.arg(format!("{number}.sh"));
     }
+
     let begun = Instant::now();
     let output = map.output()?;
     if !output.status.success() {
         return Err(String::from_utf8_lossy(&output.stderr).into());
     }
+
     let bound = bound(&machines, &jobs) as f64;
     figure("real_makespan_over_bound", begun.elapsed().as_secs_f64() * 1e6 / bound);
     figure("real_first_come_makespan_over_bound", in_line(&machines, &jobs) as f64 / bound);

@@ -61,7 +61,8 @@ impl AsyncWrite for HashingSink {
 }
 
 pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
-    let (mut mib, mut dir) = (1024, std::env::temp_dir());
+    let mut mib = 1024;
+    let mut dir = std::env::temp_dir();
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--quick" => mib = 64,
@@ -70,6 +71,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
             other => return Err(format!("{other}: unknown; --quick, --mib N, --dir DIR").into()),
         }
     }
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(bench(mib, &dir))
 }
@@ -81,66 +83,72 @@ async fn bench(mib: u64, dir: &Path) -> BenchResult<()> {
     let mut second = pair.client(1).await?;
     pair.wait_for_all(&mut first).await?;
     run_one(&mut second).await?;
+
     figure("mib", mib as f64);
-    let peaks = || pair.pids().into_iter().map(rss_peak_mb).collect::<BenchResult<Vec<_>>>();
-    let fresh = peaks()?;
+    let peaks_before = rss_peaks_mb(&pair)?;
 
     let begun = Instant::now();
     let source = RandomReader { left: mib * MIB, state: 1 };
     let blob = put_blob(&pair.socket(0)?, source, Some(mib * MIB)).await?;
-    rate("put_mib_per_s", mib, begun);
+    print_rate("put_mib_per_s", mib, begun);
 
     let begun = Instant::now();
-    let (mut small, mut longest) = (Vec::new(), Duration::ZERO);
-    let mut hidden = second.another();
+    let mut small_task_times = Vec::new();
+    let mut submitter = second.another();
     // A task that only names the blob makes the other node fetch and check it.
     let task = json!({"task_type": "sleep", "payload": {"duration": 0}, "blobs": [blob.blob], "requirements": {"only_devices": ["bench-1"]}});
     let body = serde_json::to_vec(&task)?;
     let copy = async {
-        let accepted: Value = hidden.request(Method::POST, "/v1/tasks", Some(body)).await?.json()?;
+        let accepted: Value = submitter.request(Method::POST, "/v1/tasks", Some(body)).await?.json()?;
         BenchResult::<Value>::Ok(accepted)
     };
     tokio::pin!(copy);
     let accepted = loop {
         tokio::select! {
             accepted = &mut copy => break accepted?,
-            took = timed(&mut first) => {
-                let took = took?;
-                longest = longest.max(took);
-                small.push(took);
-            }
+            took = time_small_task(&mut first) => small_task_times.push(took?),
         }
     };
-    rate("copy_mib_per_s", mib, begun);
+    print_rate("copy_mib_per_s", mib, begun);
+
     if accepted["acks"].as_u64() != Some(2) {
         return Err(format!("not on two devices: {accepted}").into());
     }
-    small.sort_unstable();
-    if let Some(p50) = small.get(small.len() / 2) {
-        figure("small_task_meanwhile_p50_ms", ms(*p50));
-        figure("small_task_meanwhile_max_ms", ms(longest));
-    }
+    print_small_tasks(small_task_times);
 
     let begun = Instant::now();
     let mut sink = HashingSink::default();
     get_blob(&pair.socket(1)?, &blob.blob, &mut sink).await?;
-    rate("get_mib_per_s", mib, begun);
+    print_rate("get_mib_per_s", mib, begun);
     if sink.bytes != blob.bytes || sink.hasher.finalize().to_hex().as_str() != blob.blob {
         return Err("the blob was changed on the way".into());
     }
-    for ((side, peak), before) in ["sender", "receiver"].into_iter().zip(peaks()?).zip(fresh) {
+
+    for ((side, peak), before) in ["sender", "receiver"].into_iter().zip(rss_peaks_mb(&pair)?).zip(peaks_before) {
         figure(&format!("rss_peak_{side}_mb"), peak);
         figure(&format!("rss_peak_{side}_before_mb"), before);
     }
     Ok(())
 }
 
-async fn timed(client: &mut ApiClient) -> BenchResult<Duration> {
+fn rss_peaks_mb(cluster: &BenchCluster) -> BenchResult<Vec<f64>> {
+    cluster.pids().into_iter().map(rss_peak_mb).collect()
+}
+
+fn print_small_tasks(mut times: Vec<Duration>) {
+    times.sort_unstable();
+    if let Some(longest) = times.last() {
+        figure("small_task_meanwhile_p50_ms", ms(times[times.len() / 2]));
+        figure("small_task_meanwhile_max_ms", ms(*longest));
+    }
+}
+
+async fn time_small_task(client: &mut ApiClient) -> BenchResult<Duration> {
     let begun = Instant::now();
     run_one(client).await?;
     Ok(begun.elapsed())
 }
 
-fn rate(name: &str, mib: u64, begun: Instant) {
+fn print_rate(name: &str, mib: u64, begun: Instant) {
     figure(name, mib as f64 / begun.elapsed().as_secs_f64());
 }

@@ -21,32 +21,54 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
         Some("--quick") => (12, 1, 500_000),
         Some(other) => return Err(format!("{other}: unknown; --quick").into()),
     };
-    let cluster = || movement::cluster(3, &[]);
-    let mut lan = cluster();
-    lan.hosts[0].write("count.sh", COUNT);
-    let submit = |lan: &Lan, flags: &str| {
-        lan.hosts[0]
-            .run(&format!("rc-node exec --detach --in count.sh --checkpoint state {flags} -- sh count.sh {seconds}"))
-    };
 
-    let (began, id) = (Instant::now(), submit(&lan, ""));
+    let mut lan = movement::cluster(3, &[]);
+    lan.hosts[0].write("count.sh", COUNT);
+    measure_reclaims(&lan, seconds)?;
+    measure_lost_node(&mut lan, seconds, every)?;
+    drop(lan);
+
+    figure("state_mb", file_bytes as f64 / 1e4);
+    figure("changed_mb", file_bytes as f64 / 1e6);
+    let sent_times = movement::checkpoint_after_a_change(&movement::cluster(3, &[]), 100, file_bytes);
+    figure("sent_mb", sent_times * file_bytes as f64 / 1e6);
+    Ok(())
+}
+
+/// Starts a count of so many seconds, and returns its task's id.
+fn submit_count(lan: &Lan, seconds: u64, flags: &str) -> String {
+    lan.hosts[0]
+        .run(&format!("rc-node exec --detach --in count.sh --checkpoint state {flags} -- sh count.sh {seconds}"))
+}
+
+/// Measures the time of a count whose device is reclaimed [`RECLAIMS`] times.
+fn measure_reclaims(lan: &Lan, seconds: u64) -> BenchResult<()> {
+    let began = Instant::now();
+    let id = submit_count(lan, seconds, "");
     for reclaim in 1..=RECLAIMS {
         sleep((Duration::from_secs(seconds) * reclaim / (RECLAIMS + 1)).saturating_sub(began.elapsed()));
         lan.hosts[lan.runner(0, &id)].run("rc-node policy pause 1s");
     }
     lan.hosts[0].run(&format!("rc-node wait {id}"));
+
     figure("count_s", seconds as f64);
     figure("count_reclaimed_five_times_s", began.elapsed().as_secs_f64());
     if last_count(&lan.hosts[0].run(&format!("rc-node result {id}"))) != Some(seconds) {
         return Err("the count is wrong".into());
     }
+    Ok(())
+}
 
-    let id = submit(&lan, &format!("--checkpoint-every {every}s --only-device barn,cellar"));
+/// Measures the work that a count loses when its node is killed. It saves a checkpoint once in `every` seconds.
+fn measure_lost_node(lan: &mut Lan, seconds: u64, every: u64) -> BenchResult<()> {
+    let id = submit_count(lan, seconds, &format!("--checkpoint-every {every}s --only-device barn,cellar"));
     // The worst moment is just before a checkpoint.
     sleep(Duration::from_secs(3 * every) - Duration::from_millis(100));
-    let (at, logs) = (lan.runner(0, &id), format!("rc-node logs {id}"));
+    let runner = lan.runner(0, &id);
+    let logs = format!("rc-node logs {id}");
     let counted = last_count(&lan.hosts[0].run(&logs)).ok_or("it has not counted")?;
-    lan.devices[at].kill();
+    lan.devices[runner].kill();
+
     let (resumed, _) = rc_rig::wait::until("it resumes", PATIENCE, || {
         let printed = lan.hosts[0].say(&logs).out;
         let mut starts = printed.lines().filter_map(|line| line.strip_prefix("from ")?.parse::<u64>().ok());
@@ -54,11 +76,6 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     });
     figure("interval_s", every as f64);
     figure("lost_with_its_node_s", counted.saturating_sub(resumed) as f64);
-    drop(lan);
-
-    figure("state_mb", file_bytes as f64 / 1e4);
-    figure("changed_mb", file_bytes as f64 / 1e6);
-    figure("sent_mb", movement::checkpoint_after_a_change(&cluster(), 100, file_bytes) * file_bytes as f64 / 1e6);
     Ok(())
 }
 

@@ -18,7 +18,7 @@ use std::time::Instant;
 
 const NODES: usize = 3;
 const FILE_BYTES: usize = 20_000;
-const OURS: &str = "rc_node";
+const RC_NODE: &str = "rc_node";
 
 /// The times of all rounds, by work and by system.
 #[derive(Default)]
@@ -30,120 +30,162 @@ impl RoundTimes {
     }
 
     fn print(mut self) {
-        let median = |times: &mut Vec<f64>| {
-            times.sort_by(f64::total_cmp);
-            times[times.len() / 2]
-        };
         for (work, systems) in &mut self.0 {
-            let ours = systems.remove(OURS).map_or(f64::NAN, |mut times| median(&mut times));
-            figure(&format!("{work}_{OURS}"), ours);
+            let rc_node = systems.remove(RC_NODE).map_or(f64::NAN, |mut times| median(&mut times));
+            figure(&format!("{work}_{RC_NODE}"), rc_node);
             for (system, times) in systems {
                 figure(&format!("{work}_{system}"), median(times));
-                figure(&format!("{work}_ratio_to_{system}"), ours / median(times));
+                figure(&format!("{work}_ratio_to_{system}"), rc_node / median(times));
             }
         }
     }
 }
 
-pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
-    let (mut files, mut rounds, mut before, mut dir) = (1_000, 3, None, std::env::temp_dir());
-    while let Some(arg) = args.next() {
-        match arg.as_str() {
-            "--quick" => (files, rounds) = (100, 1),
-            "--rounds" => rounds = args.next().ok_or("--rounds N")?.parse()?,
-            "--before" => before = Some(PathBuf::from(args.next().ok_or("--before PROGRAM")?)),
-            "--dir" => dir = args.next().ok_or("--dir DIR")?.into(),
-            other => return Err(format!("{other}: unknown; --quick, --rounds N, --before PROGRAM, --dir DIR").into()),
-        }
-    }
+fn median(times: &mut [f64]) -> f64 {
+    times.sort_by(f64::total_cmp);
+    times[times.len() / 2]
+}
+
+struct CommandsOptions {
+    files: usize,
+    rounds: i32,
+    /// An earlier `rc-node` to compare with.
+    before: Option<PathBuf>,
+    dir: PathBuf,
+}
+
+pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
+    let options = options(args)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+
     let mut times = RoundTimes::default();
-    for _ in 0..rounds {
-        for (system, program) in [(OURS, None)].into_iter().chain(before.clone().map(|path| ("before", Some(path)))) {
-            let mut cluster = BenchCluster::new(&dir, "commands")?;
-            cluster.program = program;
-            runtime.block_on(on_nodes(cluster, system, (files, before.is_some()), &mut times))?;
+    for _ in 0..options.rounds {
+        runtime.block_on(measure_nodes(RC_NODE, None, &options, &mut times))?;
+        if let Some(program) = &options.before {
+            runtime.block_on(measure_nodes("before", Some(program.clone()), &options, &mut times))?;
         }
-        for (system, tasks_per_s, _) in peers::measure(2 * files, 1, Some("/bin/true"))? {
-            times.add("batch_of_true_s", &system, 2.0 * files as f64 / tasks_per_s);
-        }
-        let place = BenchCluster::new(&dir, "commands")?;
-        let jobs = NODES.to_string();
-        let mut xargs = Command::new("sh");
-        xargs.args(["-c", &format!("seq {} | xargs -P {jobs} -n 1 /bin/true", 2 * files)]);
-        times.add("batch_of_true_s", "xargs", seconds(xargs)?);
-        let tools = [
-            ("gnu_parallel", "parallel", &["--will-cite", "-j", &jobs, "gzip -k {}"][..]),
-            ("xargs", "xargs", &["-P", &jobs, "-n", "1", "gzip", "-k"]),
-        ];
-        for (system, program, args) in tools {
-            if Command::new(program).arg("--version").output().is_ok_and(|said| said.status.success()) {
-                let mut command = Command::new(program);
-                command.args(args);
-                times.add("map_gzip_s", system, compress(command, &place.dir.join(system), files)?);
-            }
-        }
+        measure_peers(&options, &mut times)?;
     }
+
     times.print();
     Ok(())
 }
 
-async fn on_nodes(
-    mut cluster: BenchCluster,
-    system: &str,
-    (files, with_echo): (usize, bool),
-    times: &mut RoundTimes,
-) -> BenchResult<()> {
-    cluster.flags = vec!["--allow=command".to_owned()];
-    let (mut client, ticket) = cluster.start_first().await?;
-    (1..NODES).try_for_each(|_| cluster.start_next(&ticket))?;
-    cluster.wait_for_all(&mut client).await?;
-    let level = client.get::<Value>("/v1/cluster").await?["sandbox_level"].take();
-    if level != 2 {
-        eprintln!("bench: the sandbox has level {level} here, not 2");
-    }
-    let batch = |tasks: usize| {
-        let list = cluster.dir.join("tasks.jsonl");
-        fs::write(
-            &list,
-            format!("{}\n", json!({"task_type": "command", "payload": {"argv": ["/bin/true"]}})).repeat(tasks),
-        )?;
-        let mut command = cluster.command(0)?;
-        command.args(["batch", "submit", "--wait"]).arg(list);
-        seconds(command)
-    };
-    // The peers get such a warm-up, too.
-    batch(files)?;
-    times.add("batch_of_true_s", system, batch(2 * files)?);
-    let mut map = cluster.command(0)?;
-    map.args(["map", "gzip -k {}"]);
-    times.add("map_gzip_s", system, compress(map, &cluster.dir.join("files"), files)?);
-    if with_echo {
-        run_batch(&mut client, files).await?;
-        times.add("batch_of_echo_s", system, run_batch(&mut client, 10 * files).await?.as_secs_f64());
-        let mut each = Vec::new();
-        for _ in 0..files {
-            let begun = Instant::now();
-            run_one(&mut client).await?;
-            each.push(begun.elapsed());
+fn options(mut args: BenchArgs) -> BenchResult<CommandsOptions> {
+    let mut options = CommandsOptions { files: 1_000, rounds: 3, before: None, dir: std::env::temp_dir() };
+    while let Some(arg) = args.next() {
+        match arg.as_str() {
+            "--quick" => {
+                options.files = 100;
+                options.rounds = 1;
+            }
+            "--rounds" => options.rounds = args.next().ok_or("--rounds N")?.parse()?,
+            "--before" => options.before = Some(PathBuf::from(args.next().ok_or("--before PROGRAM")?)),
+            "--dir" => options.dir = args.next().ok_or("--dir DIR")?.into(),
+            other => return Err(format!("{other}: unknown; --quick, --rounds N, --before PROGRAM, --dir DIR").into()),
         }
-        times.add("one_echo_ms", system, percentiles(&mut each).0);
+    }
+    Ok(options)
+}
+
+/// Runs one round with the other task systems, `xargs` and GNU parallel.
+fn measure_peers(options: &CommandsOptions, times: &mut RoundTimes) -> BenchResult<()> {
+    let files = options.files;
+    for peer in peers::measure(2 * files, 1, Some("/bin/true"))? {
+        times.add("batch_of_true_s", &peer.name, 2.0 * files as f64 / peer.speed.tasks_per_s);
+    }
+
+    // A cluster without nodes serves as a temporary directory.
+    let scratch = BenchCluster::new(&options.dir, "commands")?;
+    let jobs = NODES.to_string();
+    let mut xargs = Command::new("sh");
+    xargs.args(["-c", &format!("seq {} | xargs -P {jobs} -n 1 /bin/true", 2 * files)]);
+    times.add("batch_of_true_s", "xargs", seconds(xargs)?);
+
+    let tools = [
+        ("gnu_parallel", "parallel", &["--will-cite", "-j", &jobs, "gzip -k {}"][..]),
+        ("xargs", "xargs", &["-P", &jobs, "-n", "1", "gzip", "-k"]),
+    ];
+    for (system, program, args) in tools {
+        if Command::new(program).arg("--version").output().is_ok_and(|output| output.status.success()) {
+            let mut command = Command::new(program);
+            command.args(args);
+            times.add("map_gzip_s", system, compress(command, &scratch.dir.join(system), files)?);
+        }
     }
     Ok(())
 }
 
-/// Runs a program that must succeed.
-fn seconds(mut command: Command) -> BenchResult<f64> {
-    let begun = Instant::now();
-    let said = command.stdout(Stdio::null()).output()?;
-    let took = begun.elapsed().as_secs_f64();
-    if said.status.success() { Ok(took) } else { Err(String::from_utf8_lossy(&said.stderr).into()) }
+/// Runs one round on a new cluster, whose nodes run `program` or else the `rc-node` beside this program.
+async fn measure_nodes(
+    system: &str,
+    program: Option<PathBuf>,
+    options: &CommandsOptions,
+    times: &mut RoundTimes,
+) -> BenchResult<()> {
+    let files = options.files;
+    let mut cluster = BenchCluster::new(&options.dir, "commands")?;
+    cluster.program = program;
+    cluster.flags = vec!["--allow=command".to_owned()];
+    let (mut client, ticket) = cluster.start_first().await?;
+    for _ in 1..NODES {
+        cluster.start_next(&ticket)?;
+    }
+    cluster.wait_for_all(&mut client).await?;
+
+    let level = client.get::<Value>("/v1/cluster").await?["sandbox_level"].take();
+    if level != 2 {
+        eprintln!("bench: the sandbox has level {level} here, not 2");
+    }
+
+    // The peers get such a warm-up, too.
+    time_batch_of_true(&cluster, files)?;
+    times.add("batch_of_true_s", system, time_batch_of_true(&cluster, 2 * files)?);
+
+    let mut map = cluster.command(0)?;
+    map.args(["map", "gzip -k {}"]);
+    times.add("map_gzip_s", system, compress(map, &cluster.dir.join("files"), files)?);
+
+    if options.before.is_some() {
+        run_batch(&mut client, files).await?;
+        times.add("batch_of_echo_s", system, run_batch(&mut client, 10 * files).await?.as_secs_f64());
+
+        let mut single_times = Vec::new();
+        for _ in 0..files {
+            let begun = Instant::now();
+            run_one(&mut client).await?;
+            single_times.push(begun.elapsed());
+        }
+        times.add("one_echo_ms", system, percentiles(&mut single_times).p50_ms);
+    }
+    Ok(())
 }
 
-/// Gives a program the names of new files, which it must compress. They have digits, which shrink to a half.
+/// Submits a batch of `/bin/true`, and returns the seconds until all have ended.
+fn time_batch_of_true(cluster: &BenchCluster, tasks: usize) -> BenchResult<f64> {
+    let list = cluster.dir.join("tasks.jsonl");
+    let line = format!("{}\n", json!({"task_type": "command", "payload": {"argv": ["/bin/true"]}}));
+    fs::write(&list, line.repeat(tasks))?;
+
+    let mut command = cluster.command(0)?;
+    command.args(["batch", "submit", "--wait"]).arg(list);
+    seconds(command)
+}
+
+/// Runs a program that must succeed, and returns its seconds.
+fn seconds(mut command: Command) -> BenchResult<f64> {
+    let begun = Instant::now();
+    let output = command.stdout(Stdio::null()).output()?;
+    let took = begun.elapsed().as_secs_f64();
+    if output.status.success() { Ok(took) } else { Err(String::from_utf8_lossy(&output.stderr).into()) }
+}
+
+/// Gives a program the names of new files, which it must compress. Returns its seconds. The files contain
+/// random digits, so they shrink to half their size.
 fn compress(mut command: Command, dir: &Path, files: usize) -> BenchResult<f64> {
     fs::create_dir(dir)?;
-    let (mut names, mut number) = (String::new(), 1_u64);
+    let mut names = String::new();
+    let mut number = 1_u64;
     for file in 0..files {
         let mut text = String::new();
         while text.len() < FILE_BYTES {
@@ -156,8 +198,10 @@ fn compress(mut command: Command, dir: &Path, files: usize) -> BenchResult<f64> 
     fs::write(dir.join("names"), &names)?;
     // Otherwise a program that syncs its results would also wait for these files.
     seconds(Command::new("sync"))?;
+
     command.current_dir(dir).stdin(File::open(dir.join("names"))?);
     let took = seconds(command)?;
+
     let made = names.lines().filter(|name| dir.join(format!("{name}.gz")).exists()).count();
     if made == files { Ok(took) } else { Err(format!("{made} of {files} files are compressed").into()) }
 }

@@ -2,6 +2,7 @@
 //! the cost of what happened between them.
 
 use super::BenchResult;
+use rc_node::client::ApiClient;
 use serde_json::Value;
 use std::fs;
 use std::ops::Sub;
@@ -35,12 +36,13 @@ impl ResourceCost {
             for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
                 // A thread may end while its directory is read.
                 let Ok(status) = fs::read_to_string(thread?.path().join("status")) else { continue };
-                cost.wakes += number(&status, "voluntary_ctxt_switches:").unwrap_or(0.0);
+                cost.wakes += number_after(&status, "voluntary_ctxt_switches:").unwrap_or(0.0);
             }
             cost.cpu_s += cpu_s(*pid)?;
             let io = fs::read_to_string(format!("/proc/{pid}/io"))?;
-            cost.disk_bytes += number(&io, "write_bytes:").ok_or("no write_bytes")?;
+            cost.disk_bytes += number_after(&io, "write_bytes:").ok_or("no write_bytes")?;
         }
+
         let net = fs::read_to_string("/proc/net/dev")?;
         // Multicast leaves through the interface of the idle benchmark, and every node receives it.
         for (interface, receivers) in [("lo:", 1.0), ("rc-air:", pids.len() as f64)] {
@@ -52,12 +54,21 @@ impl ResourceCost {
         Ok(cost)
     }
 
+    /// The current totals of the counters that some nodes report.
+    pub(crate) async fn reported_by(nodes: &mut [ApiClient]) -> BenchResult<Self> {
+        let mut cost = Self::default();
+        for node in nodes {
+            cost.add_reported(&node.get("/v1/cluster").await?);
+        }
+        Ok(cost)
+    }
+
     /// Adds the counters in a node's answer to `/v1/cluster`.
-    pub(crate) fn add_told(&mut self, status: &Value) {
-        let told = |name: &str| status[name].as_f64().unwrap_or(0.0);
-        self.syncs += told("disk_syncs");
-        self.frames += told("frames_out");
-        self.frame_bytes += told("frame_bytes_out");
+    pub(crate) fn add_reported(&mut self, status: &Value) {
+        let counter = |name: &str| status[name].as_f64().unwrap_or(0.0);
+        self.syncs += counter("disk_syncs");
+        self.frames += counter("frames_out");
+        self.frame_bytes += counter("frame_bytes_out");
     }
 }
 
@@ -78,7 +89,7 @@ impl Sub for ResourceCost {
     }
 }
 
-/// Linux counts it in hundredths of a second.
+/// The CPU seconds of a process. Linux counts them in hundredths.
 fn cpu_s(pid: u32) -> BenchResult<f64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     let (_, after_name) = stat.rsplit_once(')').ok_or("no name of the process")?;
@@ -91,6 +102,15 @@ pub(crate) fn rss_mb(pid: u32) -> BenchResult<f64> {
     memory_mb(pid, "VmRSS:")
 }
 
+/// The highest current memory of some processes, in MB.
+pub(crate) fn rss_max_mb(pids: &[u32]) -> BenchResult<f64> {
+    let mut max: f64 = 0.0;
+    for pid in pids {
+        max = max.max(rss_mb(*pid)?);
+    }
+    Ok(max)
+}
+
 /// Peak memory of a process in MB (`VmHWM`).
 pub(crate) fn rss_peak_mb(pid: u32) -> BenchResult<f64> {
     memory_mb(pid, "VmHWM:")
@@ -98,11 +118,11 @@ pub(crate) fn rss_peak_mb(pid: u32) -> BenchResult<f64> {
 
 fn memory_mb(pid: u32, word: &str) -> BenchResult<f64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    Ok(number(&status, word).ok_or_else(|| format!("no {word}"))? / 1024.0)
+    Ok(number_after(&status, word).ok_or_else(|| format!("no {word}"))? / 1024.0)
 }
 
 /// The number after a word at the start of a line.
-fn number(text: &str, word: &str) -> Option<f64> {
+fn number_after(text: &str, word: &str) -> Option<f64> {
     let line = text.lines().find_map(|line| line.strip_prefix(word))?;
     line.split_whitespace().next()?.parse().ok()
 }

@@ -4,7 +4,7 @@
 //! `crowd [--quick] [--devices N] [--only mdns|peer]`. Times count from the start. The task is submitted at once and
 //! must run on another device; `exec --all` follows when its device sees all others.
 
-use super::cost::{ResourceCost, rss_mb};
+use super::cost::{ResourceCost, rss_max_mb};
 use super::net::{self, Family, Net};
 use super::nodes::alive;
 use super::{BenchArgs, BenchResult, figure};
@@ -21,54 +21,74 @@ const POLL_PAUSE: Duration = Duration::from_millis(250);
 const DEVICES_MAX: usize = 254;
 
 pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
-    let (mut count, mut ways) = (100, vec!["mdns", "peer"]);
+    let mut count = 100;
+    let mut discoveries = vec!["mdns", "peer"];
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--quick" => count = 6,
             "--devices" => count = args.next().ok_or("--devices N")?.parse()?,
             "--only" => {
                 let only = args.next();
-                ways.retain(|way| only.as_deref() == Some(way));
+                discoveries.retain(|discovery| only.as_deref() == Some(discovery));
             }
             other => return Err(format!("{other}: unknown; --quick, --devices N, --only mdns|peer").into()),
         }
     }
-    if ways.is_empty() || !(2..=DEVICES_MAX).contains(&count) {
+    if discoveries.is_empty() || !(2..=DEVICES_MAX).contains(&count) {
         return Err(format!("choose mdns or peer, and 2 to {DEVICES_MAX} devices").into());
     }
+
     net::require_tools();
     let net = Net::new(count, Family::Both);
-    for way in ways {
+    for discovery in discoveries {
         let dir = tempfile::tempdir()?;
-        let mut devices = join(&net, dir.path(), count, way);
+        let mut devices = create_devices(&net, dir.path(), count, discovery);
         for start in ["first_start", "power_returns"] {
-            measure(&net, &mut devices, &dir.path().join(start), &format!("{way}_{start}"))?;
-            // All stop before the first one dies, so that none notices a loss.
-            for pid in processes(&net, count)?.into_iter().filter_map(|pid| Pid::from_raw(pid.cast_signed())) {
-                // An error means that the process has ended.
-                let _ = kill_process(pid, Signal::STOP);
-            }
-            devices.iter_mut().for_each(Device::kill);
-            (0..count).for_each(|host| net.signal(host, Signal::KILL));
+            measure(&net, &mut devices, &dir.path().join(start), &format!("{discovery}_{start}"))?;
+            cut_power(&net, &mut devices)?;
         }
     }
     Ok(())
 }
 
-/// Devices of one cluster that have never met.
-fn join(net: &Net, dir: &Path, count: usize, way: &str) -> Vec<Device> {
-    let device = |host| Device::new(dir, &format!("pc{host}"), &["nsenter", &namespace(net, host)]);
-    let mut devices: Vec<_> = (0..count).map(device).collect();
-    devices.iter_mut().for_each(|device| device.variables.clear());
+/// Kills all processes of all hosts.
+fn cut_power(net: &Net, devices: &mut [Device]) -> BenchResult<()> {
+    // All processes stop before the first one dies, so that no node notices a loss.
+    for pid in processes(net, devices.len())?.into_iter().filter_map(|pid| Pid::from_raw(pid.cast_signed())) {
+        // An error means that the process has ended.
+        let _ = kill_process(pid, Signal::STOP);
+    }
+
+    devices.iter_mut().for_each(Device::kill);
+    for host in 0..devices.len() {
+        net.signal(host, Signal::KILL);
+    }
+    Ok(())
+}
+
+/// Creates devices that belong to one cluster, but have never been connected.
+fn create_devices(net: &Net, dir: &Path, count: usize, discovery: &str) -> Vec<Device> {
+    let mut devices = Vec::new();
+    for host in 0..count {
+        let mut device = Device::new(dir, &format!("pc{host}"), &["nsenter", &namespace(net, host)]);
+        device.variables.clear();
+        devices.push(device);
+    }
+
     // The ticket names no address that the others can use.
     devices[0].flags = ["--no-mdns", "--listen", "127.0.0.1:0", "--http", "off"].map(String::from).into();
     devices[0].start();
     let ticket = devices[0].ticket();
     devices[0].kill();
-    devices[1..].iter().for_each(|device| device.join(&ticket));
+    for device in &devices[1..] {
+        device.join(&ticket);
+    }
+
     let peer = format!("--no-mdns --listen 0.0.0.0:4001 --peer {}:4001", net.address(0));
-    let flags = format!("--http off --allow command {}", if way == "peer" { &peer } else { "" });
-    devices.iter_mut().for_each(|device| device.flags = flags.split_whitespace().map(String::from).collect());
+    let flags = format!("--http off --allow command {}", if discovery == "peer" { &peer } else { "" });
+    for device in &mut devices {
+        device.flags = flags.split_whitespace().map(String::from).collect();
+    }
     devices
 }
 
@@ -76,49 +96,65 @@ fn namespace(net: &Net, host: usize) -> String {
     format!("--net=/run/netns/{}", net.host(host))
 }
 
-/// Starts all devices by unlocking the file `gate`.
+/// Starts all devices at once by unlocking the file `gate`, and prints how soon the cluster works.
 #[expect(clippy::disallowed_methods, reason = "no phone runs the benchmarks")]
 fn measure(net: &Net, devices: &mut [Device], gate: &Path, name: &str) -> BenchResult<()> {
-    let (lock, count) = (File::create(gate)?, devices.len());
+    let count = devices.len();
+    let lock = File::create(gate)?;
     lock.lock()?;
     for (host, device) in devices.iter_mut().enumerate() {
         let wait = ["flock", "--shared", "--no-fork", &gate.to_string_lossy(), "nsenter", &namespace(net, host)];
         device.prefix = wait.map(String::from).into();
         device.spawn();
     }
-    let (accepted_before, offline_before) = (accepted(net, count)?, offline(devices));
+
+    let accepted_before = accepted_connections(net, count)?;
+    let offline_before = offline_reports(devices);
     let begun = Instant::now();
     lock.unlock()?;
-    let tell = |what: &str, value: f64| figure(&format!("{name}_{what}"), value);
-    let wait = |is_done: &dyn Fn() -> bool| {
-        while !is_done() {
-            if begun.elapsed() > TIME_MAX {
-                return Err(format!("{name}: the cluster does not settle"));
-            }
-            std::thread::sleep(POLL_PAUSE);
-        }
-        Ok(())
-    };
+
+    let report = |what: &str, value: f64| figure(&format!("{name}_{what}"), value);
+    let wait = |is_done: &dyn Fn() -> bool| wait_until(name, begun, is_done);
     let sees_all = |device: &Device| device.get("/v1/peers").is_ok_and(|peers| alive(&peers) == count);
+
     let user = &devices[count / 2];
     wait(&|| user.get("/v1/peers").is_ok())?;
     // Its exit code says whether another device is known yet.
     user.command(&["submit", "echo", "--exclude-devices", &user.name]).output()?;
     wait(&|| user.get("/v1/tasks/last").is_ok_and(|task| task["status"] == "completed"))?;
-    tell("task_s", begun.elapsed().as_secs_f64());
+    report("task_s", begun.elapsed().as_secs_f64());
+
     wait(&|| sees_all(user))?;
     let reached = output(user.command(&["exec", "--all", "--", "echo", "reached"]))?.matches("reached").count();
     if reached != count {
         return Err(format!("{name}: exec --all has reached {reached} of {count} devices").into());
     }
-    tell("exec_all_s", begun.elapsed().as_secs_f64());
-    devices.iter().try_for_each(|device| wait(&|| sees_all(device)))?;
-    tell("all_see_all_s", begun.elapsed().as_secs_f64());
+    report("exec_all_s", begun.elapsed().as_secs_f64());
+
+    for device in devices.iter() {
+        wait(&|| sees_all(device))?;
+    }
+    report("all_see_all_s", begun.elapsed().as_secs_f64());
+
     let pids = processes(net, count)?;
-    tell("cpu_s", ResourceCost::of(&pids)?.cpu_s);
-    tell("handshakes_per_pair", (accepted(net, count)? - accepted_before) / (count * (count - 1) / 2) as f64);
-    tell("false_deaths", (offline(devices) - offline_before) as f64);
-    tell("rss_mb_max", pids.into_iter().try_fold(0.0, |max, pid| rss_mb(pid).map(|rss| rss.max(max)))?);
+    report("cpu_s", ResourceCost::of(&pids)?.cpu_s);
+    report(
+        "handshakes_per_pair",
+        (accepted_connections(net, count)? - accepted_before) / (count * (count - 1) / 2) as f64,
+    );
+    report("false_deaths", (offline_reports(devices) - offline_before) as f64);
+    report("rss_mb_max", rss_max_mb(&pids)?);
+    Ok(())
+}
+
+/// Polls a condition, and fails [`TIME_MAX`] after `begun`.
+fn wait_until(name: &str, begun: Instant, is_done: &dyn Fn() -> bool) -> BenchResult<()> {
+    while !is_done() {
+        if begun.elapsed() > TIME_MAX {
+            return Err(format!("{name}: the cluster does not settle").into());
+        }
+        std::thread::sleep(POLL_PAUSE);
+    }
     Ok(())
 }
 
@@ -142,20 +178,24 @@ fn processes(net: &Net, count: usize) -> BenchResult<Vec<u32>> {
 }
 
 /// How often a device has declared another one lost.
-fn offline(devices: &[Device]) -> usize {
+fn offline_reports(devices: &[Device]) -> usize {
     devices.iter().map(|device| device.log().matches("device offline").count()).sum()
 }
 
 /// The TCP connections that the hosts have accepted.
-fn accepted(net: &Net, count: usize) -> BenchResult<f64> {
+fn accepted_connections(net: &Net, count: usize) -> BenchResult<f64> {
     let mut sum = 0.0;
     for host in 0..count {
         let mut cat = Command::new("nsenter");
         cat.args([&namespace(net, host), "cat", "/proc/net/snmp"]);
         let table = output(cat)?;
-        let mut rows = table.lines().filter(|line| line.starts_with("Tcp:")).map(|line| line.split(' '));
-        let mut columns = rows.next().into_iter().flatten().zip(rows.next().into_iter().flatten());
-        sum += columns.find(|(name, _)| *name == "PassiveOpens").ok_or("no counters of TCP")?.1.parse::<f64>()?;
+
+        // The first row has the names of the counters, and the second row has their values.
+        let mut rows = table.lines().filter(|line| line.starts_with("Tcp:"));
+        let names = rows.next().unwrap_or_default().split(' ');
+        let values = rows.next().ok_or("no counters of TCP")?.split(' ');
+        let (_, opens) = names.zip(values).find(|(name, _)| *name == "PassiveOpens").ok_or("no counters of TCP")?;
+        sum += opens.parse::<f64>()?;
     }
     Ok(sum)
 }

@@ -4,6 +4,7 @@
 //! `data [--quick]`: files of 100 MB and a model of 300 MB; a twentieth of that with `--quick`. A figure that ends in
 //! `_times` is a multiple of the files' size.
 
+use super::lan::Lan;
 use super::net::Link;
 use super::rig::movement::{self, ELSEWHERE, HERE};
 use super::{BenchArgs, BenchResult, figure, ms};
@@ -24,6 +25,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     let [first, edited] = movement::directory_and_edit(&lan, bytes / 10);
     figure("directory_times", first);
     figure("directory_after_an_edit_times", edited);
+
     figure("file_mb", bytes as f64 / 1e6);
     figure("exec_here_times", movement::one_file(&lan, bytes, &format!("exec {HERE}")));
     figure("exec_elsewhere_times", movement::one_file(&lan, bytes, &format!("exec {ELSEWHERE}")));
@@ -34,17 +36,8 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
 
     figure("model_mb", 3.0 * bytes as f64 / 1e6);
     figure("model_for_30_tasks_most_written_times", movement::most_written_for_data(&lan, 3 * bytes, TASKS));
-    let median_ms = |flags: &str| {
-        let line = format!("for n in $(seq {TASKS}); do rc-node exec {ELSEWHERE} {flags} -- true || exit; done");
-        let mut rounds = [(); 5].map(|()| {
-            let begun = Instant::now();
-            lan.hosts[0].run(&line);
-            ms(begun.elapsed()) / TASKS as f64
-        });
-        rounds.sort_by(f64::total_cmp);
-        rounds[2]
-    };
-    let (without, with) = (median_ms(""), median_ms("--data model"));
+    let without = median_task_ms(&lan, "");
+    let with = median_task_ms(&lan, "--data model");
     figure("task_without_model_ms", without);
     figure("task_with_model_more_ms", with - without);
     drop(lan);
@@ -59,4 +52,18 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     let lan = movement::cluster(3, &["--blobs-max-bytes", &limit]);
     figure("films_left_after_prune_times", movement::left_of_films(&lan, bytes));
     Ok(())
+}
+
+/// The time of one `exec` with these flags on another device, as the median of five rounds.
+fn median_task_ms(lan: &Lan, flags: &str) -> f64 {
+    let line = format!("for n in $(seq {TASKS}); do rc-node exec {ELSEWHERE} {flags} -- true || exit; done");
+    let mut rounds = Vec::new();
+    for _ in 0..5 {
+        let begun = Instant::now();
+        lan.hosts[0].run(&line);
+        rounds.push(ms(begun.elapsed()) / TASKS as f64);
+    }
+
+    rounds.sort_by(f64::total_cmp);
+    rounds[2]
 }

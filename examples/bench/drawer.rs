@@ -40,9 +40,8 @@ pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
     if words.is_empty() && !quick.is_empty() {
         words = ["2", "calm"].map(String::from).into();
     }
-    let is_named = |name: &&str| words.iter().any(|word| word == name);
-    let [counts, mut tools, events] =
-        CHOICES.map(|all| Vec::from_iter(all.iter().copied().filter(|it| is_named(it) || !all.iter().any(is_named))));
+
+    let [counts, mut tools, events] = CHOICES.map(|choices| chosen(choices, &words));
     if output_of("test -x /usr/sbin/sshd && parallel --version").is_err() {
         eprintln!("bench: left out: the peer needs GNU parallel and sshd");
         tools.retain(|tool| *tool == "map");
@@ -59,14 +58,22 @@ pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
     Ok(())
 }
 
+/// The choices that `words` names, or all choices if it names none.
+fn chosen(choices: &[&'static str], words: &[String]) -> Vec<&'static str> {
+    let named = Vec::from_iter(choices.iter().copied().filter(|choice| words.iter().any(|word| word == choice)));
+    if named.is_empty() { choices.to_vec() } else { named }
+}
+
+/// Returns the seconds of one job on new hosts.
 fn measure(devices: usize, tool: &str, event: &str, clips: u32) -> BenchResult<f64> {
-    // The groups can be removed only after the hosts.
+    // The quotas are declared first, because their control groups can be removed only after the hosts.
     let mut quotas = Vec::new();
     let mut lan = Lan::new(devices, Family::Both);
     for (host, name) in NAMES.iter().enumerate().take(devices) {
         install_work(&lan.hosts[host], &format!("{ENCODE} && printf '\\n{name}\\n' >> $1.out"));
         quotas.push(CpuQuota::of_host(&mut lan, host, CORES)?);
     }
+
     let ssh;
     let line = if tool == "map" {
         lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
@@ -78,8 +85,9 @@ fn measure(devices: usize, tool: &str, event: &str, clips: u32) -> BenchResult<f
         format!("parallel --will-cite -j {devices} sh ../on-slot {{%}} {{}} {others} ::: *.in")
     };
     share_link(&lan, "rate 40mbit burst 64kb latency 50ms")?;
+
     let laptop = &lan.hosts[0];
-    // An empty box of MP4 makes the files differ.
+    // Each copy ends with an MP4 `free` box that holds its number, so that the files differ.
     let copy = r"(cat clip; printf '\0\0\0\020free%08d' $n) > w/$n.in";
     laptop.run(&format!("{CLIP} && mkdir w && for n in $(seq {clips}); do {copy}; done"));
 
@@ -91,7 +99,7 @@ fn measure(devices: usize, tool: &str, event: &str, clips: u32) -> BenchResult<f
             }
             lan.net.link_down(devices - 1);
         }
-        Ok(job.join().map_err(|_| "the job's thread failed")??.0)
+        Ok(job.join().map_err(|_| "the job's thread failed")??.seconds)
     })
 }
 
@@ -130,8 +138,8 @@ pub(super) fn start_ssh(lan: &Lan, quotas: &[CpuQuota]) -> BenchResult<SshConnec
         });
         let master = laptop.run(&format!("ssh {address} true >/dev/null 2>&1 && ssh -O check {address} 2>&1"));
 
-        for (quota, said) in [(&quotas[number], server), (&quotas[0], master)] {
-            let pid = said.trim_matches(|c: char| !c.is_ascii_digit());
+        for (quota, printed) in [(&quotas[number], server), (&quotas[0], master)] {
+            let pid = printed.trim_matches(|c: char| !c.is_ascii_digit());
             ssh.processes.extend(Pid::from_raw(pid.parse()?));
             quota.add(pid)?;
         }

@@ -27,13 +27,15 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
         Some("--quick") => 300,
         Some(other) => return Err(format!("{other}: unknown; --quick").into()),
     };
-    // The groups can be removed only after the hosts.
+
+    // The quotas are declared first, because their control groups can be removed only after the hosts.
     let mut quotas = Vec::new();
     let mut lan = Lan::new(2, Family::Both);
     for host in 0..2 {
         quotas.push(CpuQuota::of_host(&mut lan, host, 2.0)?);
     }
     lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
+
     let has_peer = std::path::Path::new("/usr/sbin/sshd").exists();
     let _ssh = if has_peer {
         Some(super::drawer::start_ssh(&lan, &quotas)?)
@@ -43,23 +45,26 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     };
     share_link(&lan, "rate 40mbit burst 64kb latency 50ms")?;
 
-    let (laptop, there) = (&lan.hosts[0], lan.net.address(1));
+    let laptop = &lan.hosts[0];
+    let remote = lan.net.address(1);
     laptop.run(&format!(
         "mkdir -p here/src; head -c {files}0000 /dev/urandom > here/data.db
         shuf -rn {files}00 -i 1-999999999999 | sed 's|.*|GET /shop/item/& HTTP/1.1 200 Mozilla/5.0 (X11)|' | split -l 100 -a 3 - here/src/
         cp -a here rsync; sync -f here"
     ));
-    let moved = || laptop.run("awk '/eth0/ { print ($2 + $10) / 1e6 }' /proc/net/dev").trim().parse::<f64>();
+
+    let traffic_mb = || laptop.run("awk '/eth0/ { print ($2 + $10) / 1e6 }' /proc/net/dev").trim().parse::<f64>();
     for [step, edit, command] in STEPS {
         let lines = [
             ("here", format!("rc-node exec --here --only-device {} -- sh -c '{command}'", NAMES[1])),
-            ("rsync", format!("rsync -az . {there}:w && ssh {there} 'cd w; {command}' && rsync -az {there}:w/ .")),
+            ("rsync", format!("rsync -az . {remote}:w && ssh {remote} 'cd w; {command}' && rsync -az {remote}:w/ .")),
         ];
         for (tool, line) in lines.into_iter().filter(|(tool, _)| has_peer || *tool == "here") {
-            let (before, began) = (moved()?, Instant::now());
+            let before = traffic_mb()?;
+            let began = Instant::now();
             laptop.run(&format!("cd {tool}; {edit}; {line}"));
             figure(&format!("{tool}_{step}_s"), began.elapsed().as_secs_f64());
-            figure(&format!("{tool}_{step}_mb"), moved()? - before);
+            figure(&format!("{tool}_{step}_mb"), traffic_mb()? - before);
         }
     }
     Ok(())

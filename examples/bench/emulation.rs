@@ -10,20 +10,30 @@ use std::time::Instant;
 
 const QUOTA_PERIOD_US: f64 = 20_000.0;
 
-/// Runs a line in the directory `w`, where it must leave so many files `*.out`. Returns its seconds, and the last line of
-/// each file, which names a device.
-pub(crate) fn time_job(laptop: &Host, quota: Option<&CpuQuota>, line: &str, files: u32) -> BenchResult<(f64, String)> {
+/// The result of [`time_job`].
+pub(crate) struct TimedJob {
+    pub(crate) seconds: f64,
+    /// The last line of each result file, which names the device that has made the file.
+    pub(crate) devices: String,
+}
+
+/// Times a shell line in the directory `w`. The line must leave `files` result files named `*.out`.
+pub(crate) fn time_job(laptop: &Host, quota: Option<&CpuQuota>, line: &str, files: u32) -> BenchResult<TimedJob> {
+    // The shell waits for the end of its input, so that the job starts only when the shell has its quota.
     let mut shell = laptop.shell(&format!("read -r _; cd w && ({line}) 2>&1"));
     let begun = Instant::now();
     let child = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-    quota.iter().try_for_each(|quota| quota.add(&child.id().to_string()))?;
-    let (output, seconds) = (child.wait_with_output()?, begun.elapsed().as_secs_f64());
+    if let Some(quota) = quota {
+        quota.add(&child.id().to_string())?;
+    }
+    let output = child.wait_with_output()?;
+    let seconds = begun.elapsed().as_secs_f64();
 
     let devices = laptop.say("tail -qn1 w/*.out").out;
     if devices.lines().count() != files as usize {
         return Err(format!("{line}: results are missing: {}", String::from_utf8_lossy(&output.stdout)).into());
     }
-    Ok((seconds, devices))
+    Ok(TimedJob { seconds, devices })
 }
 
 /// Installs a shell script as the program `work`.
@@ -38,7 +48,8 @@ pub(crate) fn limit_link(lan: &Lan, host: usize, limit: &str) -> BenchResult<()>
     output_of(&format!("tc -n {} qdisc replace dev p{host} root tbf {limit}", lan.net.switch())).map(drop)
 }
 
-/// The same for all traffic together: every packet crosses one wire before it reaches the switch.
+/// Limits the traffic of all hosts together, with these settings of `tbf`. Every packet crosses one wire before it
+/// reaches the switch.
 pub(crate) fn share_link(lan: &Lan, limit: &str) -> BenchResult<()> {
     let switch = lan.net.switch();
     output_of(&format!("ip -n {switch} link add name air up type ifb"))?;
@@ -59,8 +70,10 @@ pub(crate) fn output_of(line: &str) -> BenchResult<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// A control group with the processes of a host.
-pub(crate) struct CpuQuota(PathBuf);
+/// A control group that limits the CPU time of a host's processes.
+pub(crate) struct CpuQuota {
+    dir: PathBuf,
+}
 
 impl CpuQuota {
     /// Limits a host before its node starts, because a node measures its device then.
@@ -72,22 +85,24 @@ impl CpuQuota {
     }
 
     fn new(namespace: &str, cores: f64) -> BenchResult<Self> {
-        let (root, quota) = (Path::new("/sys/fs/cgroup"), (cores * QUOTA_PERIOD_US).round());
+        let root = Path::new("/sys/fs/cgroup");
         let is_version_1 = root.join("cpu/cpu.cfs_quota_us").exists();
-        let group = Self(root.join(if is_version_1 { "cpu" } else { "" }).join(namespace));
-        fs::create_dir(&group.0)?;
+        let group = Self { dir: root.join(if is_version_1 { "cpu" } else { "" }).join(namespace) };
+        fs::create_dir(&group.dir)?;
+
+        let quota = (cores * QUOTA_PERIOD_US).round();
         if is_version_1 {
-            fs::write(group.0.join("cpu.cfs_period_us"), QUOTA_PERIOD_US.to_string())?;
-            fs::write(group.0.join("cpu.cfs_quota_us"), quota.to_string())?;
+            fs::write(group.dir.join("cpu.cfs_period_us"), QUOTA_PERIOD_US.to_string())?;
+            fs::write(group.dir.join("cpu.cfs_quota_us"), quota.to_string())?;
         } else {
-            fs::write(group.0.join("cpu.max"), format!("{quota} {QUOTA_PERIOD_US}"))?;
+            fs::write(group.dir.join("cpu.max"), format!("{quota} {QUOTA_PERIOD_US}"))?;
         }
         Ok(group)
     }
 
-    /// Shows the groups to a host, whose own `/sys` has none.
+    /// The shell line that mounts the control groups on a host, whose own `/sys` has none.
     fn mount_line(&self) -> &'static str {
-        if self.0.starts_with("/sys/fs/cgroup/cpu") {
+        if self.dir.starts_with("/sys/fs/cgroup/cpu") {
             "g=/sys/fs/cgroup; mount -t tmpfs none $g && mkdir $g/cpu &&
             mount -t cgroup -o $(cut -d: -f2 /proc/self/cgroup | grep -w cpu) none $g/cpu"
         } else {
@@ -97,16 +112,16 @@ impl CpuQuota {
 
     /// The words that start a program in this group.
     fn prefix(&self) -> [String; 4] {
-        ["sh", "-c", "echo $$ > $0/cgroup.procs && exec \"$@\"", &self.0.to_string_lossy()].map(String::from)
+        ["sh", "-c", "echo $$ > $0/cgroup.procs && exec \"$@\"", &self.dir.to_string_lossy()].map(String::from)
     }
 
     pub(crate) fn add(&self, pid: &str) -> std::io::Result<()> {
-        fs::write(self.0.join("cgroup.procs"), pid)
+        fs::write(self.dir.join("cgroup.procs"), pid)
     }
 }
 
 impl Drop for CpuQuota {
     fn drop(&mut self) {
-        drop(fs::remove_dir(&self.0));
+        drop(fs::remove_dir(&self.dir));
     }
 }

@@ -31,7 +31,7 @@ pub(crate) fn serve() -> BenchResult<()> {
     Ok(())
 }
 
-/// The milliseconds from connecting to the last byte.
+/// Asks the service for some bytes, and returns the milliseconds from connecting to the last byte.
 fn fetch(address: &str, bytes: u64) -> BenchResult<f64> {
     let begun = Instant::now();
     let mut stream = TcpStream::connect(address)?;
@@ -41,44 +41,50 @@ fn fetch(address: &str, bytes: u64) -> BenchResult<f64> {
     if is_whole { Ok(ms(begun.elapsed())) } else { Err("the answer is short".into()) }
 }
 
-fn measure(name: &str, address: &str, part: u64) -> BenchResult<()> {
-    let mut times = (0..2_000 / part).map(|_| fetch(address, 1)).collect::<BenchResult<Vec<_>>>()?;
+/// Prints the time of a connection and the throughput. `divisor` reduces the work for `--quick`.
+fn measure(name: &str, address: &str, divisor: u64) -> BenchResult<()> {
+    let mut times = (0..2_000 / divisor).map(|_| fetch(address, 1)).collect::<BenchResult<Vec<_>>>()?;
     times.sort_by(f64::total_cmp);
     figure(&format!("{name}_connection_ms"), times[times.len() / 2]);
-    let megabytes = 1_000 / part;
+
+    let megabytes = 1_000 / divisor;
     figure(&format!("{name}_mb_per_s"), megabytes as f64 * 1e3 / fetch(address, megabytes * 1_000_000)?);
     Ok(())
 }
 
 pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
-    let part = match args.next().as_deref() {
+    let divisor = match args.next().as_deref() {
         None => 1,
         Some("--quick") => 20,
         Some(other) => return Err(format!("{other}: unknown; --quick").into()),
     };
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(bench(part))
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(bench(divisor))
 }
 
-async fn bench(part: u64) -> BenchResult<()> {
-    let (mut cluster, program) = (BenchCluster::new(&std::env::temp_dir(), "forward")?, std::env::current_exe()?);
+async fn bench(divisor: u64) -> BenchResult<()> {
+    let mut cluster = BenchCluster::new(&std::env::temp_dir(), "forward")?;
+    let program = std::env::current_exe()?;
     cluster.flags = ["--allow", "command,serve"].map(String::from).into();
     let (mut client, ticket) = cluster.start_first().await?;
     cluster.start_next(&ticket)?;
     cluster.wait_for_all(&mut client).await?;
 
-    let (listener, front) = (TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?);
-    let (direct, proxy) = (listener.local_addr()?.to_string(), front.local_addr()?.to_string());
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let proxy_listener = TcpListener::bind("127.0.0.1:0")?;
+    let direct = listener.local_addr()?.to_string();
+    let proxy = proxy_listener.local_addr()?.to_string();
     std::thread::spawn(move || answer_all(&listener));
-    measure("direct", &direct, part)?;
+    measure("direct", &direct, divisor)?;
 
-    let (config, times) = (cluster.dir.join("haproxy.cfg"), "timeout connect 9s\ntimeout client 9s\ntimeout server 9s");
+    let config = cluster.dir.join("haproxy.cfg");
+    let timeouts = "timeout connect 9s\ntimeout client 9s\ntimeout server 9s";
     std::fs::write(
         &config,
-        format!("global\nmaxconn 100\nlisten bench\nmode tcp\n{times}\nbind fd@0\nserver one {direct}\n"),
+        format!("global\nmaxconn 100\nlisten bench\nmode tcp\n{timeouts}\nbind fd@0\nserver one {direct}\n"),
     )?;
-    let haproxy = Command::new("haproxy").args(["-db", "-f"]).arg(config).stdin(OwnedFd::from(front)).spawn();
+    let haproxy = Command::new("haproxy").args(["-db", "-f"]).arg(config).stdin(OwnedFd::from(proxy_listener)).spawn();
     cluster.children.push(haproxy.map_err(|error| format!("haproxy: {error}"))?);
-    measure("haproxy", &proxy, part)?;
+    measure("haproxy", &proxy, divisor)?;
 
     let mut add = cluster.command(0)?;
     add.args(["serve", "add", "bytes", "--port", "8000", "--only-devices", "bench-0", "--in", "rc-bench"]);
@@ -86,15 +92,19 @@ async fn bench(part: u64) -> BenchResult<()> {
     if !add.status()?.success() {
         return Err("the service did not start".into());
     }
+
     for (device, name) in ["here", "there"].into_iter().enumerate() {
-        let (mut forward, mut address) = (cluster.command(device)?, String::new());
-        let mut forward =
-            forward.args(["forward", "bytes", "--listen", "127.0.0.1:0"]).stdout(Stdio::piped()).spawn()?;
+        let mut command = cluster.command(device)?;
+        command.args(["forward", "bytes", "--listen", "127.0.0.1:0"]).stdout(Stdio::piped());
+        let mut forward = command.spawn()?;
         let output = forward.stdout.take().ok_or("no pipe")?;
         cluster.children.push(forward);
+
+        let mut address = String::new();
         BufReader::new(output).read_line(&mut address)?;
-        measure(name, address.trim(), part)?;
+        measure(name, address.trim(), divisor)?;
     }
+
     // A killed node would leave the replica's files.
     cluster.command(0)?.args(["serve", "rm", "bytes"]).status()?;
     while client.get::<Vec<serde_json::Value>>("/v1/tasks?status=cancelled").await?.is_empty() {

@@ -12,7 +12,8 @@ const FILE_BYTES: usize = 50_000;
 const FILES_PER_DIRECTORY: usize = 50;
 
 pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
-    let (mut files, mut dir) = (10_000, std::env::temp_dir());
+    let mut files = 10_000;
+    let mut dir = std::env::temp_dir();
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--quick" => files = 300,
@@ -20,6 +21,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
             other => return Err(format!("{other}: unknown; --quick, --dir DIR").into()),
         }
     }
+
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(bench(files, &dir))
 }
 

@@ -7,9 +7,10 @@
 //! bare networks still have all links at the end. If the system allows it, everything runs in a separate network
 //! namespace, so that no other traffic is counted; there, all nodes also use multicast DNS.
 
-use super::cost::{ResourceCost, rss_mb};
+use super::cost::{ResourceCost, rss_max_mb};
 use super::nodes::{BenchCluster, alive};
 use super::{BenchArgs, BenchResult, figure};
+use rc_node::client::ApiClient;
 use rc_p2p::{ClusterSecret, Keypair, Multiaddr, NetworkConfig, NetworkEvent};
 use serde_json::Value;
 use std::io::{BufRead, BufReader};
@@ -20,20 +21,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// Time for start-up traffic (look-ups, first gossip) to end before measuring, and more for each node.
+/// Time for start-up traffic (look-ups, first gossip) to end before measuring.
 const SETTLE: Duration = Duration::from_secs(12);
+/// Extra time to settle for each node.
 const SETTLE_EACH: Duration = Duration::from_secs(1);
-/// More time for each node of a large cluster. Joining kept the shared CPU busy, and it takes two pauses of rule
-/// 19c until all nodes have told each other that it is idle.
+/// Extra time for each node of a large cluster. Joining keeps the shared CPU busy, and the nodes need two pauses of
+/// rule 19c to tell each other that the CPU is idle again.
 const READINGS_EACH: Duration = Duration::from_secs(2);
+/// A cluster with at least this many nodes counts as large.
 const LARGE: usize = 17;
-/// Time in which all bare networks must find each other, and more for each: every two connect, on one machine.
+/// Time limit for all bare networks to find each other.
 const LINK_TIME_MAX: Duration = Duration::from_secs(30);
+/// Extra time for each bare network, because every pair connects, all on one machine.
 const LINK_TIME_EACH: Duration = Duration::from_secs(2);
 /// First argument of a bare network's process.
 pub(crate) const BARE: &str = "__bare";
 /// Environment variable that is set inside the network namespace.
-const APART: &str = "RC_BENCH_APART";
+const IN_NAMESPACE: &str = "RC_BENCH_APART";
 /// Gives the namespace a network on which multicast works, with the address [`LAN`].
 const NETWORK: &str = "ip link set lo up && ip link add rc-air type veth peer name rc-end && ip link set rc-air up \
     && ip link set rc-end addrgenmode none && ip link set rc-end up && ip address add 192.0.2.1/24 dev rc-air";
@@ -47,10 +51,12 @@ struct IdleOptions {
 
 pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
     let options = options(args)?;
-    if std::env::var_os(APART).is_none() && can_be_apart() {
-        let mut again = Command::new("unshare");
-        again.args(["--net", "--", "sh", "-c", &format!("{NETWORK} && exec \"$0\" \"$@\"")]);
-        return Err(again.arg(std::env::current_exe()?).args(std::env::args().skip(1)).env(APART, "1").exec().into());
+    if std::env::var_os(IN_NAMESPACE).is_none() && can_create_namespace() {
+        // Replaces this process with the same program in a new network namespace.
+        let mut unshare = Command::new("unshare");
+        unshare.args(["--net", "--", "sh", "-c", &format!("{NETWORK} && exec \"$0\" \"$@\"")]);
+        unshare.arg(std::env::current_exe()?).args(std::env::args().skip(1)).env(IN_NAMESPACE, "1");
+        return Err(unshare.exec().into());
     }
     runtime()?.block_on(bench(&options))
 }
@@ -72,6 +78,7 @@ fn options(mut words: BenchArgs) -> BenchResult<IdleOptions> {
             other => return Err(format!("{other}: unknown; --quick, --seconds N, --devices N, --dir DIR").into()),
         }
     }
+
     if options.nodes == 0 || options.time.is_zero() {
         return Err("at least one node and one second".into());
     }
@@ -79,27 +86,20 @@ fn options(mut words: BenchArgs) -> BenchResult<IdleOptions> {
 }
 
 /// Whether this process may create a network namespace.
-fn can_be_apart() -> bool {
-    let mut try_it = Command::new("unshare");
-    try_it.args(["--net", "--", "sh", "-c", NETWORK]).stderr(Stdio::null());
-    try_it.status().is_ok_and(|status| status.success())
+fn can_create_namespace() -> bool {
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--net", "--", "sh", "-c", NETWORK]).stderr(Stdio::null());
+    unshare.status().is_ok_and(|status| status.success())
 }
 
 async fn bench(options: &IdleOptions) -> BenchResult<()> {
-    figure("apart_from_other_traffic", f64::from(u8::from(std::env::var_os(APART).is_some())));
-    let time = options.time.min(Duration::from_secs(120));
-    let bare = {
-        let mut networks = BareNetworks::start(options.nodes)?;
-        networks.wait_for_all().await?;
-        settle(options.nodes).await;
-        let spent = measure(&networks.pids(), time).await?;
-        networks.check()?;
-        spent
-    };
-    tell("libp2p_alone", bare, time, options.nodes);
+    figure("apart_from_other_traffic", f64::from(u8::from(std::env::var_os(IN_NAMESPACE).is_some())));
+    let bare_time = options.time.min(Duration::from_secs(120));
+    let bare = measure_bare_networks(options.nodes, bare_time).await?;
+    print_cost("libp2p_alone", bare, bare_time, options.nodes);
 
     let mut cluster = BenchCluster::new(&options.dir, "idle")?;
-    cluster.lan = std::env::var_os(APART).map(|_| LAN);
+    cluster.lan = std::env::var_os(IN_NAMESPACE).map(|_| LAN);
     let begun = Instant::now();
     let (mut first, ticket) = cluster.start_first().await?;
     let mut clients = vec![cluster.client(0).await?];
@@ -111,37 +111,46 @@ async fn bench(options: &IdleOptions) -> BenchResult<()> {
         clients.push(client);
     }
     figure("all_know_each_other_s", begun.elapsed().as_secs_f64());
-    let mut told = [ResourceCost::default(), ResourceCost::default()];
+
     settle(options.nodes).await;
     if options.nodes >= LARGE {
         tokio::time::sleep(READINGS_EACH * options.nodes as u32).await;
     }
-    for client in &mut clients {
-        told[0].add_told(&client.get("/v1/cluster").await?);
-    }
-    let spent = measure(&cluster.pids(), options.time).await?;
-    for client in &mut clients {
-        told[1].add_told(&client.get("/v1/cluster").await?);
-    }
-    tell("node", spent, options.time, options.nodes);
-    let ours = told[1] - told[0];
-    let per_second = |value: f64| value / options.time.as_secs_f64() / options.nodes as f64;
-    figure("frames_per_s", per_second(ours.frames));
-    figure("frame_bytes_per_s", per_second(ours.frame_bytes));
-    let rate = |cost: ResourceCost, time: Duration, of: fn(&ResourceCost) -> f64| {
-        of(&cost) / time.as_secs_f64() / options.nodes as f64
-    };
-    let beyond = |of: fn(&ResourceCost) -> f64| rate(spent, options.time, of) - rate(bare, time, of);
-    figure("beyond_libp2p_thread_wakes_per_s", beyond(|cost| cost.wakes));
-    figure("beyond_libp2p_air_bytes_per_s", beyond(|cost| cost.wire_bytes));
 
-    let rss: Vec<f64> = cluster.pids().into_iter().map(rss_mb).collect::<BenchResult<_>>()?;
-    figure("rss_mb_max", rss.into_iter().fold(0.0, f64::max));
+    let reported_before = ResourceCost::reported_by(&mut clients).await?;
+    let spent = measure(&cluster.pids(), options.time).await?;
+    let reported = ResourceCost::reported_by(&mut clients).await? - reported_before;
+
+    print_cost("node", spent, options.time, options.nodes);
+    let rate = |value: f64| value / options.time.as_secs_f64() / options.nodes as f64;
+    let bare_rate = |value: f64| value / bare_time.as_secs_f64() / options.nodes as f64;
+    figure("frames_per_s", rate(reported.frames));
+    figure("frame_bytes_per_s", rate(reported.frame_bytes));
+    figure("beyond_libp2p_thread_wakes_per_s", rate(spent.wakes) - bare_rate(bare.wakes));
+    figure("beyond_libp2p_air_bytes_per_s", rate(spent.wire_bytes) - bare_rate(bare.wire_bytes));
+    figure("rss_mb_max", rss_max_mb(&cluster.pids())?);
+
+    check_no_false_deaths(&cluster, &mut first).await
+}
+
+async fn measure_bare_networks(nodes: usize, time: Duration) -> BenchResult<ResourceCost> {
+    let mut networks = BareNetworks::start(nodes)?;
+    networks.wait_for_all().await?;
+    settle(nodes).await;
+
+    let spent = measure(&networks.pids(), time).await?;
+    networks.check()?;
+    Ok(spent)
+}
+
+/// Prints how often a node has declared another one lost, and fails if that has happened at all.
+async fn check_no_false_deaths(cluster: &BenchCluster, first: &mut ApiClient) -> BenchResult<()> {
     let mut deaths = 0;
-    for index in 0..options.nodes {
+    for index in 0..cluster.children.len() {
         let log = std::fs::read_to_string(cluster.log(index))?;
         deaths += log.lines().filter(|line| line.contains("device offline")).count();
     }
+
     figure("false_deaths", deaths as f64);
     figure("devices_alive_at_the_end", alive(&first.get::<Value>("/v1/peers").await?) as f64);
     if deaths > 0 { Err("a running device was declared lost".into()) } else { Ok(()) }
@@ -158,7 +167,7 @@ async fn measure(pids: &[u32], time: Duration) -> BenchResult<ResourceCost> {
 }
 
 /// Prints the cost per node and second.
-fn tell(what: &str, spent: ResourceCost, time: Duration, nodes: usize) {
+fn print_cost(what: &str, spent: ResourceCost, time: Duration, nodes: usize) {
     let per_second = |value: f64| value / time.as_secs_f64() / nodes as f64;
     figure(&format!("{what}_cpu_percent_of_a_core"), per_second(spent.cpu_s) * 100.0);
     figure(&format!("{what}_thread_wakes_per_s"), per_second(spent.wakes));
@@ -192,16 +201,19 @@ impl BareNetworks {
             let mut command = Command::new(std::env::current_exe()?);
             command.arg(BARE).args(&first).stdout(Stdio::piped());
             started.children.push(command.spawn()?);
+
             let out = started.children.last_mut().and_then(|child| child.stdout.take()).ok_or("no output")?;
             let mut out = BufReader::new(out);
             let mut address = String::new();
             out.read_line(&mut address)?;
             first.get_or_insert_with(|| address.trim().to_owned());
+
             let links = Arc::new(AtomicUsize::new(0));
             started.links.push(Arc::clone(&links));
             std::thread::spawn(move || {
-                let told = out.lines().map_while(std::result::Result::ok).filter_map(|line| line.parse().ok());
-                told.for_each(|count| links.store(count, Relaxed));
+                for count in out.lines().map_while(Result::ok).filter_map(|line| line.parse().ok()) {
+                    links.store(count, Relaxed);
+                }
             });
         }
         Ok(started)
@@ -230,24 +242,30 @@ impl BareNetworks {
                 return Err(format!("a bare network has ended: {status}").into());
             }
         }
+
         let links: Vec<_> = self.links.iter().map(|links| links.load(Relaxed)).collect();
-        let whole = links.iter().all(|count| count + 1 == self.children.len());
-        if whole { Ok(()) } else { Err(format!("some networks are not linked to all others: {links:?}").into()) }
+        let are_all_linked = links.iter().all(|count| count + 1 == self.children.len());
+        if are_all_linked {
+            Ok(())
+        } else {
+            Err(format!("some networks are not linked to all others: {links:?}").into())
+        }
     }
 }
 
 /// Runs a bare network: prints its address, joins the network at the given address, and prints its number of links
 /// whenever that changes.
 pub(crate) fn bare(peers: BenchArgs) -> BenchResult<()> {
-    runtime()?.block_on(stay(&peers.collect::<Vec<_>>()))
+    runtime()?.block_on(run_bare_network(&peers.collect::<Vec<_>>()))
 }
 
-async fn stay(peers: &[String]) -> BenchResult<()> {
+async fn run_bare_network(peers: &[String]) -> BenchResult<()> {
     let listen: Multiaddr = "/ip4/127.0.0.1/tcp/0".parse()?;
     let mut config = NetworkConfig::new(Keypair::generate_ed25519(), ClusterSecret::from([7; 32]));
     config.listen = vec![listen];
     config.mdns = false;
     config.peers = peers.iter().map(|peer| peer.parse()).collect::<std::result::Result<_, _>>()?;
+
     let (client, mut events) = rc_p2p::start(config).await?;
     while let Some(event) = events.next().await {
         match event {

@@ -22,7 +22,7 @@ const WORK: Duration = Duration::from_secs(60);
 const BREAK_AFTER: Duration = Duration::from_secs(45);
 const BREAK: Duration = Duration::from_secs(15);
 const HOT_AFTER: Duration = Duration::from_secs(20);
-const LOOK_EVERY: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 #[derive(Clone, Copy)]
 enum Interruption {
@@ -35,40 +35,54 @@ enum Interruption {
     Heat,
 }
 
-/// Each with the number of breaks in which the command cannot work.
-const INTERRUPTIONS: [(&str, Interruption, u32); 7] = [
-    ("calm", Interruption::None, 0),
-    ("wifi", Interruption::Wifi, 0),
-    ("router", Interruption::Router, 0),
-    ("asleep", Interruption::PhoneSleeps, 0),
-    ("laptop_asleep", Interruption::LaptopSleeps, 0),
-    ("charger", Interruption::Charger, 1),
-    ("heat", Interruption::Heat, 2),
+struct InterruptionRow {
+    name: &'static str,
+    interruption: Interruption,
+    /// The number of breaks in which the command cannot work.
+    breaks: u32,
+}
+
+const INTERRUPTIONS: [InterruptionRow; 7] = [
+    InterruptionRow { name: "calm", interruption: Interruption::None, breaks: 0 },
+    InterruptionRow { name: "wifi", interruption: Interruption::Wifi, breaks: 0 },
+    InterruptionRow { name: "router", interruption: Interruption::Router, breaks: 0 },
+    InterruptionRow { name: "asleep", interruption: Interruption::PhoneSleeps, breaks: 0 },
+    InterruptionRow { name: "laptop_asleep", interruption: Interruption::LaptopSleeps, breaks: 0 },
+    InterruptionRow { name: "charger", interruption: Interruption::Charger, breaks: 1 },
+    InterruptionRow { name: "heat", interruption: Interruption::Heat, breaks: 2 },
 ];
 
-/// Each with the priority of the long job, and the line that waits.
-const WAITS: [(&str, &str, &str); 5] = [
-    ("exec", "normal", "rc-node exec -- echo hi"),
-    ("urgent", "background", "rc-node exec --priority urgent -- echo hi"),
-    ("echo", "normal", "rc-node submit echo hi --wait"),
-    ("all", "normal", "rc-node exec --all -- echo hi"),
-    ("short_map", "normal", "rc-node map 'sleep 1; echo hi {}' ::: 1 2 3 4 5 6"),
+struct WaitRow {
+    name: &'static str,
+    /// The priority of the long job.
+    priority: &'static str,
+    /// The shell line that waits behind the long job.
+    line: &'static str,
+}
+
+const WAITS: [WaitRow; 5] = [
+    WaitRow { name: "exec", priority: "normal", line: "rc-node exec -- echo hi" },
+    WaitRow { name: "urgent", priority: "background", line: "rc-node exec --priority urgent -- echo hi" },
+    WaitRow { name: "echo", priority: "normal", line: "rc-node submit echo hi --wait" },
+    WaitRow { name: "all", priority: "normal", line: "rc-node exec --all -- echo hi" },
+    WaitRow { name: "short_map", priority: "normal", line: "rc-node map 'sleep 1; echo hi {}' ::: 1 2 3 4 5 6" },
 ];
 
 pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
     let chosen = Vec::from_iter(args.map(|arg| if arg == "--quick" { "urgent".to_owned() } else { arg }));
-    let rows = [&INTERRUPTIONS.map(|(name, ..)| name)[..], &WAITS.map(|(name, ..)| name)].concat();
+    let rows = [&INTERRUPTIONS.map(|row| row.name)[..], &WAITS.map(|row| row.name)].concat();
     if let Some(other) = chosen.iter().find(|word| !rows.contains(&word.as_str())) {
         return Err(format!("{other}: unknown; --quick; {}", rows.join(", ")).into());
     }
     let is_chosen = |name: &str| chosen.is_empty() || chosen.iter().any(|word| word == name);
 
-    for (name, interruption, breaks) in INTERRUPTIONS.into_iter().filter(|(name, ..)| is_chosen(name)) {
+    for InterruptionRow { name, interruption, breaks } in INTERRUPTIONS.into_iter().filter(|row| is_chosen(row.name)) {
         let took = Phones::start().time_film(interruption)?;
         figure(&format!("{name}_s"), took.as_secs_f64());
         figure(&format!("{name}_times_ideal"), took.div_duration_f64(WORK + BREAK * breaks));
     }
-    for (name, priority, line) in WAITS.into_iter().filter(|(name, ..)| is_chosen(name)) {
+
+    for WaitRow { name, priority, line } in WAITS.into_iter().filter(|row| is_chosen(row.name)) {
         let lan = Lan::cluster(3, &["--allow=command", "--max-concurrent-tasks=2"]);
         figure(&format!("{name}_idle_s"), time_to_output(&lan, line)?.as_secs_f64());
         fill_all_slots(&lan, priority);
@@ -77,7 +91,7 @@ pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
     Ok(())
 }
 
-/// A command that counts its own run time.
+/// The long command. It sleeps in steps of a second, so that it makes no progress while it is suspended.
 fn film() -> String {
     format!("for tick in $(seq {}); do sleep 1; done; echo done {{}}", WORK.as_secs())
 }
@@ -104,7 +118,7 @@ fn time_to_output(lan: &Lan, line: &str) -> BenchResult<Duration> {
 /// A laptop that runs no commands, and two phones with the default policy.
 struct Phones {
     lan: Lan,
-    /// By host.
+    /// The sensors of each host.
     sensors: [PhoneSensors; 3],
 }
 
@@ -116,8 +130,8 @@ impl Phones {
             lan.devices[phone].prefix.extend(sensors[phone].prefix());
         }
 
-        let of_phone = ["--allow=command", "--role=mobile"].map(String::from);
-        lan.start_cluster(|name| if name == NAMES[LAPTOP] { Vec::new() } else { of_phone.to_vec() });
+        let phone_flags = ["--allow=command", "--role=mobile"].map(String::from);
+        lan.start_cluster(|name| if name == NAMES[LAPTOP] { Vec::new() } else { phone_flags.to_vec() });
         Self { lan, sensors }
     }
 
@@ -146,7 +160,7 @@ impl Phones {
         });
 
         match ended.into_inner() {
-            Some((said, took)) if said.out == "done film\n" => Ok(took),
+            Some((output, took)) if output.out == "done film\n" => Ok(took),
             other => Err(format!("the command has not ended: {other:?}").into()),
         }
     }
@@ -169,7 +183,7 @@ impl Phones {
 
     fn warm_up_from_work(&self, phone: usize, has_ended: impl Fn() -> bool) {
         while !has_ended() {
-            sleep(LOOK_EVERY);
+            sleep(POLL_INTERVAL);
             if !self.is_working(phone) {
                 continue;
             }
@@ -177,7 +191,7 @@ impl Phones {
             sleep(HOT_AFTER);
             self.sensors[phone].set_celsius(42);
             while self.is_working(phone) {
-                sleep(LOOK_EVERY);
+                sleep(POLL_INTERVAL);
             }
             sleep(BREAK);
             self.sensors[phone].set_celsius(30);

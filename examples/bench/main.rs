@@ -49,9 +49,10 @@ type BenchResult<T> = std::result::Result<T, Box<dyn Error>>;
 type BenchArgs = std::iter::Skip<std::env::Args>;
 
 fn main() -> ExitCode {
-    let what = std::env::args().nth(1).unwrap_or_default();
+    let name = std::env::args().nth(1).unwrap_or_default();
     let mut args = std::env::args().skip(2);
-    let ended = match what.as_str() {
+
+    let result = match name.as_str() {
         "balance" => balance::run(args),
         "checkpoints" => checkpoints::run(args),
         "cluster" => cluster::run(args),
@@ -82,11 +83,12 @@ fn main() -> ExitCode {
         "__worker" => return rc_node::worker_main(&args.next().unwrap_or_default()),
         idle::BARE => idle::bare(args),
         _ => Err(format!(
-            "unknown benchmark `{what}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, here, speedup, rough, long, drawer, edit, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
+            "unknown benchmark `{name}`; choose balance, checkpoints, cluster, commands, crowd, load, idle, map, here, speedup, rough, long, drawer, edit, watch, state, sweep, blobs, data, forward, round-trips, swarm, volumes, workers or sandbox"
         )
         .into()),
     };
-    match ended {
+
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("bench: {error}");
@@ -95,6 +97,7 @@ fn main() -> ExitCode {
     }
 }
 
+/// Prints a figure as a JSON line, rounded to three decimals.
 fn figure(name: &str, value: f64) {
     println!("{}", json!({"figure": name, "value": (value * 1e3).round() / 1e3}));
 }

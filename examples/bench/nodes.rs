@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 const START_TIME_MAX: Duration = Duration::from_secs(60);
-/// More time for each node, as every two connect.
+/// Extra time for each node, because every pair of nodes connects.
 const START_TIME_EACH: Duration = Duration::from_secs(3);
 /// Submits one task and waits for its result.
 pub(crate) const RUN: &str = "/v1/tasks?wait=60";
@@ -22,9 +22,9 @@ pub(crate) struct BenchCluster {
     pub(crate) children: Vec<Child>,
     /// Additional flags for each node.
     pub(crate) flags: Vec<String>,
-    /// The address of a network of their own, on which all nodes use multicast DNS; otherwise they stay on loopback.
+    /// The address of a private network on which the nodes use multicast DNS. Without one, they stay on loopback.
     pub(crate) lan: Option<&'static str>,
-    /// Another `rc-node` than the one beside this program.
+    /// The `rc-node` binary to run instead of the one beside this program.
     pub(crate) program: Option<PathBuf>,
 }
 
@@ -68,11 +68,15 @@ impl BenchCluster {
     fn start(&mut self, index: usize) -> BenchResult<()> {
         let listen = format!("{}:0", self.lan.unwrap_or("127.0.0.1"));
         let log = File::create(self.log(index))?;
+
         let mut command = self.command(index)?;
         command.args(["run", "--name", &format!("bench-{index}"), "--listen", &listen, "--http", "off"]);
         command.args(&self.flags);
-        command.args(self.lan.is_none().then_some("--no-mdns"));
+        if self.lan.is_none() {
+            command.arg("--no-mdns");
+        }
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+
         self.children.push(command.spawn()?);
         Ok(())
     }
@@ -80,7 +84,10 @@ impl BenchCluster {
     /// The command line of a node.
     pub(crate) fn command(&self, index: usize) -> BenchResult<Command> {
         let data_dir = self.data_dir(index);
-        self.program.as_ref().map_or_else(|| rc_node(&data_dir), |program| Ok(command_of(program, &data_dir)))
+        match &self.program {
+            Some(program) => Ok(command_of(program, &data_dir)),
+            None => rc_node(&data_dir),
+        }
     }
 
     /// Waits until a node sees all the others online.
@@ -148,6 +155,7 @@ pub(crate) fn alive(peers: &Value) -> usize {
     peers.as_array().map_or(0, |peers| peers.iter().filter(takes_work).count())
 }
 
+/// Sleeps between two polls, or fails if the start has taken too long.
 async fn pause(begun: Instant, nodes: usize) -> BenchResult<()> {
     if begun.elapsed() > START_TIME_MAX + START_TIME_EACH * nodes as u32 {
         return Err("the nodes take too long to start; see their logs".into());

@@ -6,9 +6,23 @@ use std::process::{Command, Stdio};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/python/benchmarks/peers.py");
 
-/// The name of each system, its tasks a second in a batch, and the median of single tasks in milliseconds. A task runs
-/// `program`, or only answers.
-pub(crate) fn measure(batch: usize, sequential: usize, program: Option<&str>) -> BenchResult<Vec<(String, f64, f64)>> {
+/// The speed of a task system.
+pub(crate) struct SystemSpeed {
+    /// The throughput in a batch.
+    pub(crate) tasks_per_s: f64,
+    /// The median time of tasks that run one after the other.
+    pub(crate) p50_ms: f64,
+}
+
+/// The result of another task system.
+pub(crate) struct PeerResult {
+    pub(crate) name: String,
+    pub(crate) speed: SystemSpeed,
+}
+
+/// Gives each installed system `batch` tasks at once, and `sequential` tasks one after the other. A task runs
+/// `program`, or returns at once without one.
+pub(crate) fn measure(batch: usize, sequential: usize, program: Option<&str>) -> BenchResult<Vec<PeerResult>> {
     let mut python = Command::new("python3");
     python.args([SCRIPT, &batch.to_string(), &sequential.to_string()]).args(program).stderr(Stdio::inherit());
     let output = match python.output() {
@@ -18,16 +32,22 @@ pub(crate) fn measure(batch: usize, sequential: usize, program: Option<&str>) ->
     if !output.status.success() {
         return Err("the benchmark of another system failed".into());
     }
-    Ok(String::from_utf8(output.stdout)?.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
+
+    let mut results = Vec::new();
+    for line in String::from_utf8(output.stdout)?.lines() {
+        let (name, tasks_per_s, p50_ms) = serde_json::from_str(line)?;
+        results.push(PeerResult { name, speed: SystemSpeed { tasks_per_s, p50_ms } });
+    }
+    Ok(results)
 }
 
-/// Each pair is a number of tasks and the figure of rc-node: for a batch, and for one task after the other.
-pub(crate) fn compare((batch, tasks_per_s): (usize, f64), (sequential, p50_ms): (usize, f64)) -> BenchResult<()> {
-    for (name, their_tasks_per_s, their_p50_ms) in measure(batch, sequential, None)? {
-        figure(&format!("{name}_batch_tasks_per_s"), their_tasks_per_s.round());
-        figure(&format!("{name}_sequential_p50_ms"), their_p50_ms);
-        figure(&format!("batch_ratio_to_{name}"), tasks_per_s / their_tasks_per_s);
-        figure(&format!("sequential_p50_ratio_to_{name}"), p50_ms / their_p50_ms);
+/// Measures the other systems with these numbers of tasks, and prints their figures and the ratios of rc-node to them.
+pub(crate) fn compare(batch: usize, sequential: usize, rc_node: &SystemSpeed) -> BenchResult<()> {
+    for PeerResult { name, speed } in measure(batch, sequential, None)? {
+        figure(&format!("{name}_batch_tasks_per_s"), speed.tasks_per_s.round());
+        figure(&format!("{name}_sequential_p50_ms"), speed.p50_ms);
+        figure(&format!("batch_ratio_to_{name}"), rc_node.tasks_per_s / speed.tasks_per_s);
+        figure(&format!("sequential_p50_ratio_to_{name}"), rc_node.p50_ms / speed.p50_ms);
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use super::lan::{Lan, NAMES};
 use super::net::Family;
 use super::ways::{self, SubmitWay, WAYS};
 use super::{BenchArgs, BenchResult, figure};
-use std::thread::{self, sleep};
+use std::thread::{self, ScopedJoinHandle, sleep};
 use std::time::{Duration, Instant};
 
 const FILES: u32 = 64;
@@ -60,6 +60,7 @@ pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
     if words.is_empty() && !quick.is_empty() {
         words = ["map", "throttled"].map(String::from).into();
     }
+
     let is_named = |name: &&str| words.iter().any(|word| word == name);
     let is_chosen = |name, among: &[&str]| among.contains(&name) && (is_named(&name) || !among.iter().any(is_named));
 
@@ -94,22 +95,30 @@ fn measure(way: &SubmitWay, event: Option<DeviceEvent>) -> BenchResult<f64> {
         host.run_as_root("echo 1 > /usr/local/seconds");
     }
     lan.start_cluster(|_| ["--allow=command", "--max-concurrent-tasks=2", "--speed=100"].map(String::from).into());
-    (0..lan.hosts.len()).try_for_each(|host| shape(&lan, host, "40mbit"))?;
+    for host in 0..lan.hosts.len() {
+        shape(&lan, host, "40mbit")?;
+    }
+
     let laptop = &lan.hosts[0];
     ways::install(laptop, FILES)?;
     laptop.run(&format!("mkdir w; for n in $(seq {FILES}); do head -c 150000 /dev/urandom > w/$n.in; done"));
 
     thread::scope(|scope| {
         let job = scope.spawn(|| time_job(laptop, None, way.line, FILES).map_err(|error| error.to_string()));
-        let pause = |time| {
-            let end = Instant::now() + time;
-            while Instant::now() < end && !job.is_finished() {
-                sleep(Duration::from_millis(20));
-            }
-            !job.is_finished()
-        };
+        let pause = |time| sleep_while_running(&job, time);
         pause(TROUBLE_AFTER);
-        event.map_or(Ok(()), |event| event(&lan, &pause))?;
-        Ok(job.join().map_err(|_| "the job's thread failed")??.0)
+        if let Some(event) = event {
+            event(&lan, &pause)?;
+        }
+        Ok(job.join().map_err(|_| "the job's thread failed")??.seconds)
     })
+}
+
+/// Sleeps for `time`, or until the job has ended. Returns whether the job still runs.
+fn sleep_while_running<T>(job: &ScopedJoinHandle<'_, T>, time: Duration) -> bool {
+    let end = Instant::now() + time;
+    while Instant::now() < end && !job.is_finished() {
+        sleep(Duration::from_millis(20));
+    }
+    !job.is_finished()
 }

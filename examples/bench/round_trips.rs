@@ -7,6 +7,7 @@
 
 mod cases;
 
+use super::lan::Lan;
 use super::{BenchArgs, BenchResult, figure};
 use cases::{DelayedLan, ExecJob, RoundTrips};
 
@@ -19,25 +20,32 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
         Some("--quick") => 1,
         Some(other) => return Err(format!("{other}: unknown; --quick").into()),
     };
-    let jobs = |lan: &_| {
-        let with_files = FILES_KB.map(|kb| ExecJob::with_files(lan, kb * 1_000));
-        [ExecJob::without_files()].into_iter().chain(with_files).collect()
-    };
+
     let lan = DelayedLan::new(100, jobs);
     let names = ["without_files".to_owned()].into_iter().chain(FILES_KB.map(|kb| format!("{kb}_kb_in_and_out")));
     for (job, name) in names.enumerate() {
-        let all: Vec<_> = (0..runs).map(|_| lan.measure(job)).collect();
-        let median = |of: fn(&RoundTrips) -> f64| {
-            let mut counts: Vec<_> = all.iter().map(of).collect();
-            counts.sort_by(f64::total_cmp);
-            counts[runs / 2]
-        };
-        figure(&format!("round_trips_{name}"), median(|counted| counted.first));
-        figure(&format!("round_trips_{name}_next"), median(|counted| counted.next));
-        // Other work on the machine can only raise the count.
-        if job < 2 && !all.iter().copied().chain((0..3).map(|_| lan.measure(job))).any(|counted| counted.first < 2.75) {
+        let counts: Vec<_> = (0..runs).map(|_| lan.measure(job)).collect();
+        figure(&format!("round_trips_{name}"), median(&counts, |count| count.first));
+        figure(&format!("round_trips_{name}_next"), median(&counts, |count| count.next));
+
+        // Other work on the machine can only raise the count, so one good run is enough, with up to three more tries.
+        let is_good = |count: RoundTrips| count.first < 2.75;
+        if job < 2 && !counts.into_iter().any(is_good) && !(0..3).any(|_| is_good(lan.measure(job))) {
             return Err(format!("{name}: more than two round trips").into());
         }
     }
     Ok(())
+}
+
+/// A job without files, and one for each length in [`FILES_KB`].
+fn jobs(lan: &Lan) -> Vec<ExecJob> {
+    let mut jobs = vec![ExecJob::without_files()];
+    jobs.extend(FILES_KB.map(|kb| ExecJob::with_files(lan, kb * 1_000)));
+    jobs
+}
+
+fn median(counts: &[RoundTrips], field: fn(&RoundTrips) -> f64) -> f64 {
+    let mut values: Vec<_> = counts.iter().map(field).collect();
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
 }

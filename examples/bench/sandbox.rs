@@ -28,9 +28,10 @@ mod linux {
     #[tokio::main]
     pub(super) async fn run(rounds: usize) {
         let dir = std::env::temp_dir().join(format!("rc-node-bench-{}", std::process::id()));
-        make(&dir, 0o711, false);
+        make_dir(&dir, 0o711);
         println!("/bin/true, {rounds} runs in sequence, microseconds");
         println!("{:<22} {:>8} {:>8} {:>8}", "", "mean", "p50", "p99");
+
         let mut plain = Vec::new();
         for _ in 0..rounds {
             let begin = Instant::now();
@@ -38,28 +39,32 @@ mod linux {
             assert!(output.status.success());
             plain.push(begin.elapsed());
         }
-        let base = report("plain spawn", plain);
+        let plain_mean = report("plain spawn", plain);
+
         for tier in [SandboxTier::Limits, SandboxTier::Filters, SandboxTier::Namespaces] {
             let program = own_executable().expect("it is known");
             let config = SandboxConfig { program, work_root: dir.clone(), tier_max: tier };
-            let shelter = Sandbox::new(config).await.expect("a thread");
-            if shelter.tier() != tier {
-                println!("{:<22} not available: {:?}", tier.text(), shelter.shortfalls());
+            let sandbox = Sandbox::new(config).await.expect("a thread");
+            if sandbox.tier() != tier {
+                println!("{:<22} not available: {:?}", tier.text(), sandbox.shortfalls());
                 continue;
             }
+
             let work = dir.join(format!("work-{}", tier as u8));
-            make(&work, 0o700, true);
-            let mut taken = Vec::new();
+            make_dir(&work, 0o700);
+            give_to_task_user(&work);
+            let mut times = Vec::new();
             for _ in 0..rounds {
-                taken.push(once(&shelter, &work).await);
+                times.push(time_launch(&sandbox, &work).await);
             }
-            let mean = report(tier.text(), taken);
-            println!("{:<22} {:>8}", "  more than plain", mean.saturating_sub(base).as_micros());
+            let mean = report(tier.text(), times);
+            println!("{:<22} {:>8}", "  more than plain", mean.saturating_sub(plain_mean).as_micros());
         }
+
         let _ = std::fs::remove_dir_all(dir);
     }
 
-    async fn once(shelter: &Sandbox, work: &Path) -> Duration {
+    async fn time_launch(sandbox: &Sandbox, work: &Path) -> Duration {
         let begin = Instant::now();
         let program = ProgramSpec {
             program: "/bin/true".into(),
@@ -69,7 +74,7 @@ mod linux {
             stdin: false,
             limits: ProcessLimits { file_bytes: Some(100_000_000), open_files: Some(256), ..ProcessLimits::default() },
         };
-        let hold = AccessPolicy {
+        let policy = AccessPolicy {
             work: work.to_owned(),
             network: false,
             read: Vec::new(),
@@ -77,7 +82,8 @@ mod linux {
             processes_max: 64,
             groups: Vec::new(),
         };
-        let mut process = shelter.launch(program, &hold).await.expect("it starts");
+
+        let mut process = sandbox.launch(program, &policy).await.expect("it starts");
         drain(&mut process).await;
         let exit = process.wait().await.expect("it ends");
         assert_eq!(exit.code(), 0);
@@ -94,21 +100,22 @@ mod linux {
         }
     }
 
-    fn report(name: &str, mut taken: Vec<Duration>) -> Duration {
-        taken.sort_unstable();
-        let mean = taken.iter().sum::<Duration>() / u32::try_from(taken.len().max(1)).unwrap_or(u32::MAX);
-        let at = |percent: usize| taken.get(taken.len() * percent / 100).copied().unwrap_or_default().as_micros();
+    fn report(name: &str, mut times: Vec<Duration>) -> Duration {
+        times.sort_unstable();
+        let mean = times.iter().sum::<Duration>() / u32::try_from(times.len().max(1)).unwrap_or(u32::MAX);
+        let at = |percent: usize| times.get(times.len() * percent / 100).copied().unwrap_or_default().as_micros();
         println!("{name:<22} {:>8} {:>8} {:>8}", mean.as_micros(), at(50), at(99));
         mean
     }
 
-    fn make(path: &Path, mode: u32, theirs: bool) {
+    fn make_dir(path: &Path, mode: u32) {
         use std::os::unix::fs::PermissionsExt;
         std::fs::create_dir_all(path).expect("a directory");
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).expect("its mode");
+    }
+
+    fn give_to_task_user(path: &Path) {
         let user = rc_node::sandbox::task_user();
-        if theirs {
-            std::os::unix::fs::chown(path, Some(user.uid), Some(user.gid)).expect("its owner");
-        }
+        std::os::unix::fs::chown(path, Some(user.uid), Some(user.gid)).expect("its owner");
     }
 }

@@ -26,5 +26,5 @@ pub(crate) fn median_ms(command: &mut Command, runs: usize) -> BenchResult<f64> 
             return Err(String::from_utf8_lossy(&output.stderr).into());
         }
     }
-    Ok(percentiles(&mut times).0)
+    Ok(percentiles(&mut times).p50_ms)
 }

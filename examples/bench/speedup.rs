@@ -5,12 +5,14 @@
 //! and a link of 40 Mbit/s each way. `--quick` takes a tenth of the files. Without a [way](ways::WAYS), `ways`
 //! takes all that the machine has, and the other jobs take `map`.
 
-use super::emulation::{CpuQuota, install_work, limit_link, output_of, share_link, time_job};
+use super::emulation::{CpuQuota, TimedJob, install_work, limit_link, output_of, share_link, time_job};
+use super::host::Host;
 use super::lan::{Lan, NAMES};
 use super::net::Family;
 use super::ways::{self, SubmitWay, WAYS};
 use super::{BenchArgs, BenchResult, figure};
 
+/// The time that each device takes for a command, as a multiple of the first device's time.
 const SLOWNESS: [f64; 3] = [1.0, 2.0, 6.0];
 const SLOTS: usize = 2;
 /// The payload of a link for each Mbit/s, in kB a second.
@@ -57,7 +59,7 @@ struct SpeedupJob {
     name: &'static str,
     files: u32,
     input_kb: u32,
-    /// On the first device.
+    /// The time of one command on the first device.
     seconds: f64,
     result_kb: u32,
     setting: JobSetting,
@@ -65,27 +67,31 @@ struct SpeedupJob {
 
 const fn job(
     name: &'static str,
-    (files, input_kb, seconds, result_kb): (u32, u32, f64, u32),
+    files: u32,
+    input_kb: u32,
+    seconds: f64,
+    result_kb: u32,
     setting: JobSetting,
 ) -> SpeedupJob {
     SpeedupJob { name, files, input_kb, seconds, result_kb, setting }
 }
 
+/// The columns are: name, files, kB of an input, seconds of a command, kB of a result, setting.
 const JOBS: [SpeedupJob; 14] = [
-    job("imagemagick", (40, 1_500, 1.0, 200), JobSetting::ImageMagick),
-    job("ways", (50, 3_000, 0.3, 1), JobSetting::Plain),
-    job("logs", (40, 6_000, 0.48, 1), JobSetting::Logs),
-    job("largest_last", (37, 100, 0.6, 1), JobSetting::LargestLast),
-    job("notes", (300, 20, 0.1, 1), JobSetting::Plain),
-    job("photos", (80, 3_000, 0.3, 200), JobSetting::Plain),
-    job("checksums", (24, 40_000, 0.4, 1), JobSetting::Plain),
-    job("home", (40, 20_000, 0.2, 1), JobSetting::Home),
-    job("clips", (18, 8_000, 4.0, 2_000), JobSetting::Plain),
-    job("unpack", (20, 100, 1.0, 20_000), JobSetting::Plain),
-    job("cpu", (60, 200, 0.6, 20), JobSetting::CpuQuotas),
-    job("wifi", (60, 2_000, 0.5, 1_000), JobSetting::SharedLink),
-    job("far_notes", (120, 20, 0.1, 1), JobSetting::SlowLink),
-    job("far_scans", (40, 300, 0.3, 20), JobSetting::SlowLink),
+    job("imagemagick", 40, 1_500, 1.0, 200, JobSetting::ImageMagick),
+    job("ways", 50, 3_000, 0.3, 1, JobSetting::Plain),
+    job("logs", 40, 6_000, 0.48, 1, JobSetting::Logs),
+    job("largest_last", 37, 100, 0.6, 1, JobSetting::LargestLast),
+    job("notes", 300, 20, 0.1, 1, JobSetting::Plain),
+    job("photos", 80, 3_000, 0.3, 200, JobSetting::Plain),
+    job("checksums", 24, 40_000, 0.4, 1, JobSetting::Plain),
+    job("home", 40, 20_000, 0.2, 1, JobSetting::Home),
+    job("clips", 18, 8_000, 4.0, 2_000, JobSetting::Plain),
+    job("unpack", 20, 100, 1.0, 20_000, JobSetting::Plain),
+    job("cpu", 60, 200, 0.6, 20, JobSetting::CpuQuotas),
+    job("wifi", 60, 2_000, 0.5, 1_000, JobSetting::SharedLink),
+    job("far_notes", 120, 20, 0.1, 1, JobSetting::SlowLink),
+    job("far_scans", 40, 300, 0.3, 20, JobSetting::SlowLink),
 ];
 
 pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
@@ -96,15 +102,19 @@ pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
         return Err(format!("{other}: unknown; --quick; {known}").into());
     }
 
-    let mut chosen = JOBS.into_iter().filter(|job| names.is_empty() || names.iter().any(|name| name == job.name));
-    chosen.try_for_each(|job| {
-        let is_chosen = |way: &&SubmitWay| match &ways[..] {
-            [] => way.name == "map" || job.name == "ways",
-            ways => ways.iter().any(|name| name == way.name),
-        };
+    for job in JOBS.into_iter().filter(|job| names.is_empty() || names.iter().any(|name| name == job.name)) {
         let files = if quick.is_empty() { job.files } else { job.files / 10 };
-        measure(SpeedupJob { files, ..job }, WAYS.iter().filter(is_chosen))
-    })
+        measure(SpeedupJob { files, ..job }, WAYS.iter().filter(|way| is_way_chosen(way, job, &ways)))?;
+    }
+    Ok(())
+}
+
+/// Whether a job runs through this client. `named` has the clients that the arguments name.
+fn is_way_chosen(way: &SubmitWay, job: SpeedupJob, named: &[String]) -> bool {
+    if named.is_empty() {
+        return way.name == "map" || job.name == "ways";
+    }
+    named.iter().any(|name| name == way.name)
 }
 
 /// A line that makes new files in `w`, so that no device has them yet.
@@ -130,26 +140,29 @@ fn measure<'a>(job: SpeedupJob, ways: impl Iterator<Item = &'a SubmitWay>) -> Be
         eprintln!("bench: left out: {} needs ImageMagick", job.name);
         return Ok(());
     }
-    // The groups can be removed only after the hosts.
+
+    // The quotas are declared first, because their control groups can be removed only after the hosts.
     let mut quotas = Vec::new();
     let lan = cluster(job, &mut quotas)?;
 
     let laptop = &lan.hosts[0];
     ways::install(laptop, job.files)?;
     let figure = |name: String, value| figure(&format!("{}_{name}", job.name), value);
-    let time = |line: &str| -> BenchResult<(f64, String)> {
-        laptop.run(&new_files(job));
-        time_job(laptop, quotas.first(), line, job.files)
-    };
+    let time = |line: &str| time_with_new_files(laptop, quotas.first(), job, line);
 
-    let (alone, _) = time(&format!("ls *.in | xargs -P{SLOTS} -n1 work"))?;
+    let alone = time(&format!("ls *.in | xargs -P{SLOTS} -n1 work"))?.seconds;
     figure("alone_s".to_owned(), alone);
     if !matches!(job.setting, JobSetting::Logs | JobSetting::LargestLast | JobSetting::ImageMagick) {
         figure("ideal_s".to_owned(), ideal(job));
     }
+
     for SubmitWay { name, line, own_line, .. } in ways.filter(|way| way.is_possible(laptop)) {
-        let alone = own_line.map(&time).transpose()?.map_or(alone, |(seconds, _)| seconds);
-        let (together, devices) = time(line)?;
+        let alone = match own_line {
+            Some(own_line) => time(own_line)?.seconds,
+            None => alone,
+        };
+        let TimedJob { seconds: together, devices } = time(line)?;
+
         figure(format!("{name}_s"), together);
         figure(format!("{name}_times_alone"), together / alone);
         for (host, device) in NAMES.iter().enumerate().take(SLOWNESS.len()) {
@@ -159,46 +172,54 @@ fn measure<'a>(job: SpeedupJob, ways: impl Iterator<Item = &'a SubmitWay>) -> Be
     Ok(())
 }
 
-/// Three devices with the program `work`, whose result ends with the name of its device.
+fn time_with_new_files(laptop: &Host, quota: Option<&CpuQuota>, job: SpeedupJob, line: &str) -> BenchResult<TimedJob> {
+    laptop.run(&new_files(job));
+    time_job(laptop, quota, line, job.files)
+}
+
+/// The shell line that does the work for the file `$1` on a device of this slowness.
+fn work_line(job: SpeedupJob, slowness: f64) -> String {
+    match job.setting {
+        JobSetting::CpuQuotas => {
+            let cpu_seconds = job.seconds * QUOTA / SLOTS as f64;
+            format!("perl -e 'do {{ $x += sqrt for 1..9999 }} while (times)[0] < {cpu_seconds}'")
+        }
+        JobSetting::LargestLast => {
+            let usual_ms = (job.seconds * slowness * 1e3).round();
+            format!("sleep $(($(stat -Lc%s $1) / {} * {usual_ms}))e-6", job.input_kb)
+        }
+        JobSetting::ImageMagick => "convert jpg:$1 -auto-orient -resize '1200x1200>' -quality 85 jpg:$1.out".to_owned(),
+        _ => format!("sleep {}", job.seconds * slowness),
+    }
+}
+
+/// The flags of the node on the device `name`.
+fn node_flags(setting: JobSetting, name: &str) -> Vec<String> {
+    if setting == JobSetting::ImageMagick {
+        return vec!["--allow=command".to_owned()];
+    }
+
+    let device = NAMES.iter().zip(SLOWNESS).find(|(other, _)| **other == name);
+    let speed = device.map_or(100.0, |(_, slowness)| 100.0 / slowness);
+    let flags = format!("--allow command --max-concurrent-tasks {SLOTS} --speed {speed:.0}");
+    flags.split(' ').map(str::to_owned).collect()
+}
+
+/// Starts three devices with the program `work`, whose result ends with the name of its device.
 fn cluster(job: SpeedupJob, quotas: &mut Vec<CpuQuota>) -> BenchResult<Lan> {
     let mut lan = Lan::new(SLOWNESS.len(), Family::Both);
     for ((host, slowness), name) in lan.hosts.iter().zip(SLOWNESS).zip(NAMES) {
-        let work = match job.setting {
-            JobSetting::CpuQuotas => {
-                format!(
-                    "perl -e 'do {{ $x += sqrt for 1..9999 }} while (times)[0] < {}'",
-                    job.seconds * QUOTA / SLOTS as f64
-                )
-            }
-            JobSetting::LargestLast => {
-                format!(
-                    "sleep $(($(stat -Lc%s $1) / {} * {}))e-6",
-                    job.input_kb,
-                    (job.seconds * slowness * 1e3).round()
-                )
-            }
-            JobSetting::ImageMagick => {
-                "convert jpg:$1 -auto-orient -resize '1200x1200>' -quality 85 jpg:$1.out".to_owned()
-            }
-            _ => format!("sleep {}", job.seconds * slowness),
-        };
+        let work = work_line(job, slowness);
         let result = format!("(test -e $1.out || head -c {}000 /dev/urandom > $1.out)", job.result_kb);
         install_work(host, &format!("test -s $1 && {work} && {result} && printf '\\n{name}\\n' >> $1.out"));
     }
 
-    for (host, slowness) in SLOWNESS.iter().enumerate().filter(|_| job.setting.has_quotas()) {
-        quotas.push(CpuQuota::of_host(&mut lan, host, QUOTA / slowness)?);
-    }
-    lan.start_cluster(|name| {
-        if job.setting == JobSetting::ImageMagick {
-            return vec!["--allow=command".to_owned()];
+    if job.setting.has_quotas() {
+        for (host, slowness) in SLOWNESS.iter().enumerate() {
+            quotas.push(CpuQuota::of_host(&mut lan, host, QUOTA / slowness)?);
         }
-        let speed = NAMES.iter().zip(SLOWNESS).find(|(other, _)| **other == name).map_or(100.0, |(_, it)| 100.0 / it);
-        format!("--allow command --max-concurrent-tasks {SLOTS} --speed {speed:.0}")
-            .split(' ')
-            .map(str::to_owned)
-            .collect()
-    });
+    }
+    lan.start_cluster(|name| node_flags(job.setting, name));
 
     let limit = format!("rate {}mbit burst 64kb latency 50ms", job.setting.mbit());
     if job.setting == JobSetting::SharedLink {
@@ -211,17 +232,31 @@ fn cluster(job: SpeedupJob, quotas: &mut Vec<CpuQuota>) -> BenchResult<Lan> {
 
 /// The seconds of a schedule that gives each file to the slot that brings its result back first.
 fn ideal(job: SpeedupJob) -> f64 {
-    let [there, back] =
-        [job.input_kb, job.result_kb].map(|kb| f64::from(kb) / (KB_PER_S_PER_MBIT * job.setting.mbit()));
-    let (mut free, mut link, mut link_back, mut last) = ([0.0_f64; SLOWNESS.len() * SLOTS], 0.0, 0.0, 0.0_f64);
+    let kb_per_s = KB_PER_S_PER_MBIT * job.setting.mbit();
+    let upload_s = f64::from(job.input_kb) / kb_per_s;
+    let download_s = f64::from(job.result_kb) / kb_per_s;
+    // On a shared link, a result also delays the next input.
+    let uplink_busy_s = if job.setting == JobSetting::SharedLink { upload_s + download_s } else { upload_s };
+
+    // These times are seconds since the start of the job.
+    let mut slot_free_at = [0.0_f64; SLOWNESS.len() * SLOTS];
+    let mut uplink_free_at = 0.0;
+    let mut downlink_free_at = 0.0;
+    let mut last_result_at = 0.0_f64;
+
     for _ in 0..job.files {
-        let remote = |slot: usize, seconds: f64| if slot < SLOTS { 0.0 } else { seconds };
-        let done = |slot: usize| free[slot].max(remote(slot, link + there)) + job.seconds * SLOWNESS[slot / SLOTS];
-        let end = |slot: usize| done(slot).max(remote(slot, link_back)) + remote(slot, back);
-        let best = (0..free.len()).min_by(|a, b| end(*a).total_cmp(&end(*b))).unwrap_or(0);
-        (last, free[best]) = (last.max(end(best)), done(best));
-        link_back += remote(best, back);
-        link += remote(best, there + if job.setting == JobSetting::SharedLink { back } else { 0.0 });
+        // The first device has the files, so its slots need no link.
+        let if_remote = |slot: usize, seconds: f64| if slot < SLOTS { 0.0 } else { seconds };
+        let start_at = |slot: usize| slot_free_at[slot].max(if_remote(slot, uplink_free_at + upload_s));
+        let done_at = |slot: usize| start_at(slot) + job.seconds * SLOWNESS[slot / SLOTS];
+        let result_at =
+            |slot: usize| done_at(slot).max(if_remote(slot, downlink_free_at)) + if_remote(slot, download_s);
+        let best = (0..slot_free_at.len()).min_by(|a, b| result_at(*a).total_cmp(&result_at(*b))).unwrap_or(0);
+
+        last_result_at = last_result_at.max(result_at(best));
+        slot_free_at[best] = done_at(best);
+        downlink_free_at += if_remote(best, download_s);
+        uplink_free_at += if_remote(best, uplink_busy_s);
     }
-    last
+    last_result_at
 }

@@ -45,7 +45,11 @@ fn options(mut args: BenchArgs) -> BenchResult<StateOptions> {
     let mut options = StateOptions { tasks: 1_000_000, live: 100_000, keep: 100_000, dir: std::env::temp_dir() };
     while let Some(arg) = args.next() {
         match arg.as_str() {
-            "--quick" => (options.tasks, options.live, options.keep) = (10_000, 2_000, 2_000),
+            "--quick" => {
+                options.tasks = 10_000;
+                options.live = 2_000;
+                options.keep = 2_000;
+            }
             "--tasks" => options.tasks = args.next().ok_or("--tasks N")?.parse()?,
             "--live" => options.live = args.next().ok_or("--live N")?.parse()?,
             "--keep" => options.keep = args.next().ok_or("--keep N")?.parse()?,
@@ -58,52 +62,68 @@ fn options(mut args: BenchArgs) -> BenchResult<StateOptions> {
 
 async fn bench(options: &StateOptions) -> BenchResult<()> {
     let scratch = ScratchDir(options.dir.join(format!("rc-bench-state-{}", std::process::id())));
-    let ended = scratch.0.join("ended");
-    let node = start(&ended, options.keep).await?;
+    measure_finished_tasks(options, &scratch.0.join("ended")).await?;
+    measure_waiting_tasks(options, &scratch.0.join("live")).await
+}
+
+async fn measure_finished_tasks(options: &StateOptions, dir: &Path) -> BenchResult<()> {
+    let node = start(dir, options.keep).await?;
     figure("start_empty", json!({ "rss_mb": rss_mb(std::process::id())? }));
-    through(&node, options, &ended).await?;
+    run_all_tasks(&node, options, dir).await?;
+
     // By then, finished tasks are evicted from memory and those above the limit are purged.
     tokio::time::sleep(Duration::from_secs(12)).await;
     let status = node.handle().status().await?;
     figure(
         "at_rest",
-        json!({ "rss_mb": rss_mb(std::process::id())?, "disk_mb": disk_mb(&ended)?, "kept": status.tasks_kept, "open": status.tasks_open }),
+        json!({ "rss_mb": rss_mb(std::process::id())?, "disk_mb": disk_mb(dir)?, "kept": status.tasks_kept, "open": status.tasks_open }),
     );
+
     let begun = Instant::now();
     let stats = node.handle().stats(StatsAsk { period: Duration::from_hours(24), by: GroupBy::Type }).await?;
-    let (took, counted) = (begun.elapsed().as_secs_f64(), stats.counts.all.completed);
+    let took = begun.elapsed().as_secs_f64();
+    let counted = stats.counts.all.completed;
     figure("stats_of_a_day", json!({ "seconds": took, "tasks": counted, "partial": !stats.partial.is_empty() }));
-    node.stop().await;
-    restart("restart_ended", &ended, options.keep).await?;
 
-    let live = scratch.0.join("live");
-    let node = start(&live, options.keep).await?;
-    let mut nobody = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
-    nobody.requirements = Requirements { required_tags: ["nobody".to_owned()].into(), ..Requirements::default() };
+    node.stop().await;
+    restart("restart_ended", dir, options.keep).await
+}
+
+async fn measure_waiting_tasks(options: &StateOptions, dir: &Path) -> BenchResult<()> {
+    let node = start(dir, options.keep).await?;
+
+    // No device has the tag, so the tasks keep waiting.
+    let mut unplaceable = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
+    unplaceable.requirements = Requirements { required_tags: ["nobody".to_owned()].into(), ..Requirements::default() };
     for _ in 0..options.live.div_ceil(CHUNK) {
-        node.handle().submit(tasks(&nobody), Some(1)).await?;
+        node.handle().submit(chunk_of(&unplaceable), Some(1)).await?;
     }
     figure(
         "waiting",
-        json!({ "tasks": options.live, "rss_mb": rss_mb(std::process::id())?, "disk_mb": disk_mb(&live)? }),
+        json!({ "tasks": options.live, "rss_mb": rss_mb(std::process::id())?, "disk_mb": disk_mb(dir)? }),
     );
+
     node.stop().await;
-    restart("restart_live", &live, options.keep).await
+    restart("restart_live", dir, options.keep).await
 }
 
 /// Runs all tasks, and prints ten interim reports.
-async fn through(node: &Node, options: &StateOptions, dir: &Path) -> BenchResult<()> {
+async fn run_all_tasks(node: &Node, options: &StateOptions, dir: &Path) -> BenchResult<()> {
     let echo = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
     let step = (options.tasks / 10).max(CHUNK);
-    let (mut done, mut next, begun) = (0, step, Instant::now());
+    let begun = Instant::now();
+    let mut next_report = step;
+    let mut done = 0;
     let mut ahead = std::collections::VecDeque::new();
     let mut submitted = 0;
+
     while done < options.tasks {
         while submitted < options.tasks && ahead.len() < AHEAD {
-            let accepted = node.handle().submit(tasks(&echo), Some(1)).await?;
+            let accepted = node.handle().submit(chunk_of(&echo), Some(1)).await?;
             ahead.push_back(node.handle().wait_many(accepted.tasks).await?);
             submitted += CHUNK;
         }
+
         let Some(mut ends) = ahead.pop_front() else { break };
         for _ in 0..CHUNK {
             let (task, report) = ends.recv().await.ok_or("the node went away")?;
@@ -112,8 +132,9 @@ async fn through(node: &Node, options: &StateOptions, dir: &Path) -> BenchResult
             }
         }
         done += CHUNK;
-        if done >= next {
-            next += step;
+
+        if done >= next_report {
+            next_report += step;
             let rate = (done as f64 / begun.elapsed().as_secs_f64()).round();
             figure(
                 "through",
@@ -148,7 +169,7 @@ async fn restart(name: &str, dir: &Path, keep: usize) -> BenchResult<()> {
     Ok(())
 }
 
-fn tasks(spec: &TaskSpec) -> Vec<NewTask> {
+fn chunk_of(spec: &TaskSpec) -> Vec<NewTask> {
     let payload = br#"{"message":"hello, is anybody there?"}"#;
     (0..CHUNK).map(|_| NewTask::new(spec.clone(), payload.as_slice().into())).collect()
 }

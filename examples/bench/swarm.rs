@@ -33,26 +33,38 @@ fn seven_devices(lan: &Lan, bytes: u64) -> BenchResult<()> {
             return Err("cannot limit a link".into());
         }
     }
-    let sent = || lan.hosts.iter().map(|host| host.traffic().sent).collect::<Vec<_>>();
-    let report = |name: &str, seconds: f64, before: Vec<u64>| {
-        let most = sent().into_iter().zip(before).map(|(now, before)| now - before).max().unwrap_or(0);
-        figure(&format!("seven_devices_{name}_s"), seconds);
-        figure(&format!("seven_devices_{name}_most_sent_times"), most as f64 / bytes as f64);
-    };
+
     figure("seven_devices_mib", (bytes / MIB) as f64);
-    let (hash, before) = (new_film(lan, bytes), sent());
-    report("rc_node", fetch(lan, &hash, || ())?, before);
+    let hash = new_film(lan, bytes);
+    let sent_before = sent_bytes(lan);
+    let seconds = fetch(lan, &hash, || ())?;
+    print_distribution(lan, "rc_node", bytes, seconds, &sent_before);
+
     if !lan.hosts[0].shell(&format!("{PYTHON} -c 'import libtorrent'")).output()?.status.success() {
         eprintln!("bench: libtorrent is left out, because python3-libtorrent is not installed");
         return Ok(());
     }
-    let (shared, before) = (lan.shared(), sent());
-    let seconds = beside(lan, "torrent", |host| {
+    let shared = lan.shared();
+    let sent_before = sent_bytes(lan);
+    let seconds = time_peer_program(lan, "torrent", |host| {
         let earlier: Vec<_> = (0..host).map(|peer| lan.net.address(peer)).collect();
         format!("{} {} {}", lan.net.address(host), shared.display(), earlier.join(" "))
     })?;
-    report("libtorrent", seconds, before);
+    print_distribution(lan, "libtorrent", bytes, seconds, &sent_before);
     Ok(())
+}
+
+/// The bytes that each host has sent so far.
+fn sent_bytes(lan: &Lan) -> Vec<u64> {
+    lan.hosts.iter().map(|host| host.traffic().sent).collect()
+}
+
+/// Prints the time in which a program has distributed `bytes`, and the traffic of the busiest sender, as a multiple of
+/// `bytes`.
+fn print_distribution(lan: &Lan, name: &str, bytes: u64, seconds: f64, sent_before: &[u64]) {
+    let most = sent_bytes(lan).into_iter().zip(sent_before).map(|(now, before)| now - before).max().unwrap_or(0);
+    figure(&format!("seven_devices_{name}_s"), seconds);
+    figure(&format!("seven_devices_{name}_most_sent_times"), most as f64 / bytes as f64);
 }
 
 fn slow_link(bytes: u64) -> BenchResult<()> {
@@ -63,19 +75,21 @@ fn slow_link(bytes: u64) -> BenchResult<()> {
         lan.net.shape(0, Link { delay_ms: 20, jitter_ms, loss_percent, mbit: Some(20) });
         lan.start_cluster(|_| Vec::new());
         let lan = &lan;
-        let figure = |name: &str, value| figure(&format!("slow_link_{case}_{name}"), value);
+
         let hash = new_film(lan, bytes);
-        let tcp = beside(lan, "tcp", |_| lan.net.address(0))?;
-        let mut small = Vec::new();
+        let tcp = time_peer_program(lan, "tcp", |_| lan.net.address(0))?;
+        let mut small_task_times = Vec::new();
         let seconds = fetch(lan, &hash, || {
             let begun = Instant::now();
             lan.hosts[0].run("rc-node submit echo --only-device barn --wait");
-            small.push(begun.elapsed());
+            small_task_times.push(begun.elapsed());
         })?;
+
+        let figure = |name: &str, value| figure(&format!("slow_link_{case}_{name}"), value);
         figure("tcp_mbit_per_s", bytes as f64 * 8e-6 / tcp);
         figure("rc_node_mbit_per_s", bytes as f64 * 8e-6 / seconds);
         figure("percent_of_tcp", 100.0 * tcp / seconds);
-        figure("small_task_meanwhile_max_ms", ms(small.into_iter().max().unwrap_or_default()));
+        figure("small_task_meanwhile_max_ms", ms(small_task_times.into_iter().max().unwrap_or_default()));
     }
     Ok(())
 }
@@ -85,60 +99,72 @@ fn new_film(lan: &Lan, bytes: u64) -> String {
     lan.hosts[0].run(&format!("head -c {bytes} /dev/urandom > film; rc-node blob put film | cut -c-64"))
 }
 
-/// Has all other hosts fetch a blob at once, and returns the seconds that this takes. Repeats `meanwhile`.
+/// Has all other hosts fetch a blob at once, and returns the seconds that this takes. Calls `meanwhile` twice a
+/// second while it waits.
 fn fetch(lan: &Lan, hash: &str, mut meanwhile: impl FnMut()) -> BenchResult<f64> {
     // Reading a single byte of a blob brings all of it to the device.
     let line = format!("rc-node blob get {hash} | head -c 1 | wc -c");
     let begun = Instant::now();
     std::thread::scope(|scope| {
-        let start = |host: usize| {
+        let mut fetches = Vec::new();
+        for host in &lan.hosts[1..] {
             let line = &line;
-            scope.spawn(move || (lan.hosts[host].run(line) == "1").then(|| begun.elapsed().as_secs_f64()))
-        };
-        let fetches: Vec<_> = (1..lan.hosts.len()).map(start).collect();
+            fetches.push(scope.spawn(move || (host.run(line) == "1").then(|| begun.elapsed().as_secs_f64())));
+        }
+
         while !fetches.iter().all(std::thread::ScopedJoinHandle::is_finished) {
             meanwhile();
             std::thread::sleep(std::time::Duration::from_millis(500));
         }
-        let mut ends = fetches.into_iter().map(|fetch| fetch.join().ok().flatten());
-        Ok(ends.try_fold(0.0, |last, end| Some(f64::max(last, end?))).ok_or("a device did not get the blob")?)
+
+        let mut longest: f64 = 0.0;
+        for fetch in fetches {
+            let seconds = fetch.join().ok().flatten().ok_or("a device did not get the blob")?;
+            longest = longest.max(seconds);
+        }
+        Ok(longest)
     })
 }
 
 /// A program of [`PEER_SCRIPT`], which is ended when this is dropped.
-struct PeerProgram(Child);
+struct PeerProgram {
+    child: Child,
+}
 
 impl PeerProgram {
-    fn expect(&mut self, word: &str) -> BenchResult<()> {
+    fn wait_for_line(&mut self, word: &str) -> BenchResult<()> {
         let mut line = String::new();
         // A program prints its next line only after it has read one, so the buffer takes nothing away.
-        BufReader::new(self.0.stdout.as_mut().ok_or("no output")?).read_line(&mut line)?;
+        BufReader::new(self.child.stdout.as_mut().ok_or("no output")?).read_line(&mut line)?;
         if line.trim() == word { Ok(()) } else { Err(format!("the other program ended before it was {word}").into()) }
     }
 }
 
 impl Drop for PeerProgram {
     fn drop(&mut self) {
-        drop(self.0.kill());
-        drop(self.0.wait());
+        drop(self.child.kill());
+        drop(self.child.wait());
     }
 }
 
 /// Has another program bring `film` from the first host to all others, and returns the seconds that this takes.
-fn beside(lan: &Lan, program: &str, arguments: impl Fn(usize) -> String) -> BenchResult<f64> {
+fn time_peer_program(lan: &Lan, program: &str, arguments: impl Fn(usize) -> String) -> BenchResult<f64> {
     let mut programs = Vec::new();
     for (number, host) in lan.hosts.iter().enumerate() {
         host.write("swarm.py", PEER_SCRIPT);
         let role = if number == 0 { "seed" } else { "leech" };
         let mut shell = host.shell(&format!("exec {PYTHON} swarm.py {program} {role} {}", arguments(number)));
-        let mut started = PeerProgram(shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
-        started.expect("ready")?;
+        let mut started = PeerProgram { child: shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()? };
+        started.wait_for_line("ready")?;
         programs.push(started);
     }
+
     let begun = Instant::now();
     for program in &mut programs {
-        program.0.stdin.as_mut().ok_or("no input")?.write_all(b"\n")?;
+        program.child.stdin.as_mut().ok_or("no input")?.write_all(b"\n")?;
     }
-    programs.iter_mut().try_for_each(|program| program.expect("done"))?;
+    for program in &mut programs {
+        program.wait_for_line("done")?;
+    }
     Ok(begun.elapsed().as_secs_f64())
 }

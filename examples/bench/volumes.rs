@@ -13,19 +13,14 @@ const MIB: f64 = (1 << 20) as f64;
 
 pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     let (mib, seconds) = match args.next().as_deref() {
-        // Stores write their notes of uses up to a minute late.
+        // A store records the uses of its blobs up to a minute late.
         None => (100, 65),
         Some("--quick") => (10, 2),
         Some(other) => return Err(format!("{other}: unknown; --quick").into()),
     };
+
     let lan = Lan::cluster(3, &SERVING);
-    let rest = |name: &str| {
-        let [sent, written] = at_rest(&lan, seconds);
-        figure(&format!("{name}_sent_kib"), sent / 1024.0);
-        figure(&format!("{name}_written_kib"), written / 1024.0);
-        written
-    };
-    let written_without = rest("without_volume");
+    let written_without = measure_at_rest(&lan, "without_volume", seconds);
 
     let database = ServedDatabase::start(&lan, mib);
     let (sent, mut pauses): (Vec<_>, Vec<_>) = (1..=5).map(|part| database.change_row(part * mib * 200)).unzip();
@@ -33,7 +28,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     figure("volume_mib", mib as f64);
     figure("row_sent_to_two_devices_mib", sent.into_iter().fold(0.0, f64::max) / MIB);
     figure("pause_ms", pauses[pauses.len() / 2]);
-    if rest("unchanged") > written_without && seconds > 60 {
+    if measure_at_rest(&lan, "unchanged", seconds) > written_without && seconds > 60 {
         return Err("an unchanged volume writes to the disk".into());
     }
 
@@ -41,11 +36,21 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     host.run("rc-node volume get rows before");
     database.change_row(mib * 500);
     host.run("rc-node volume get rows after");
+
     let began = Instant::now();
-    let told = host.run("rsync -r --no-whole-file --inplace --ignore-times --stats --no-human-readable after/ before/");
+    let stats =
+        host.run("rsync -r --no-whole-file --inplace --ignore-times --stats --no-human-readable after/ before/");
     figure("rsync_ms", ms(began.elapsed()));
     let bytes =
-        told.lines().filter_map(|line| line.strip_prefix("Total bytes ")?.rsplit(' ').next()?.parse::<f64>().ok());
+        stats.lines().filter_map(|line| line.strip_prefix("Total bytes ")?.rsplit(' ').next()?.parse::<f64>().ok());
     figure("rsync_sent_to_one_device_mib", bytes.sum::<f64>() / MIB);
     Ok(())
+}
+
+/// Prints the bytes that an idle cluster sends and writes in so many seconds. Returns the written bytes.
+fn measure_at_rest(lan: &Lan, name: &str, seconds: u64) -> f64 {
+    let [sent, written] = at_rest(lan, seconds);
+    figure(&format!("{name}_sent_kib"), sent / 1024.0);
+    figure(&format!("{name}_written_kib"), written / 1024.0);
+    written
 }

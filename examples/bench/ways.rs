@@ -5,13 +5,14 @@
 use crate::BenchResult;
 use crate::emulation::output_of;
 use crate::host::Host;
-use serde_json::json;
+use serde_json::{Value, json};
 
 pub(super) struct SubmitWay {
     pub(super) name: &'static str,
     pub(super) line: &'static str,
     /// The same tool without the cluster, if it costs more than `xargs`.
     pub(super) own_line: Option<&'static str>,
+    /// The Python module that the client needs.
     module: Option<&'static str>,
 }
 
@@ -65,30 +66,37 @@ rule work:
 
 impl SubmitWay {
     pub(super) fn is_possible(&self, laptop: &Host) -> bool {
-        let lacking = self.module.filter(|module| laptop.say(&format!("python3 -c 'import {module}'")).code != 0);
-        lacking.inspect(|module| eprintln!("bench: left out: {} needs Python with {module}", self.name)).is_none()
+        if let Some(module) = self.module
+            && laptop.say(&format!("python3 -c 'import {module}'")).code != 0
+        {
+            eprintln!("bench: left out: {} needs Python with {module}", self.name);
+            return false;
+        }
+        true
     }
+}
+
+/// The task of the flow that runs `work` for one file.
+fn flow_task(number: u32) -> Value {
+    let file = format!("{number}.in");
+    let payload = json!({ "argv": ["work", file], "in": [file], "out": ["*.out"] });
+    json!({ "name": format!("file{number}"), "task_type": "command", "payload": payload })
 }
 
 /// Gives the laptop the scripts of all ways, and the Python package.
 pub(super) fn install(laptop: &Host, files: u32) -> BenchResult<()> {
-    let step = |number| {
-        let file = format!("{number}.in");
-        let payload = json!({ "argv": ["work", file], "in": [file], "out": ["*.out"] });
-        json!({ "name": format!("file{number}"), "task_type": "command", "payload": payload })
-    };
     laptop.run("mkdir jobs");
-    laptop.write("flow.json", json!({ "tasks": Vec::from_iter((1001..=1000 + files).map(step)) }).to_string());
+    laptop.write("flow.json", json!({ "tasks": Vec::from_iter((1001..=1000 + files).map(flow_task)) }).to_string());
     laptop.write("jobs/calls.py", CALLS);
     laptop.write("Snakefile", SNAKEFILE);
 
     let site = laptop.say("mkdir -p $(python3 -m site --user-site) && python3 -m site --user-site").out;
     let home = laptop.run("echo $HOME/");
     if let Some(site) = site.trim().strip_prefix(&home) {
-        let (own, to) = (concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/python"), laptop.path(site));
+        let sources = concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/python");
         output_of(&format!(
-            "cp -a '{own}'/*rc_node ${{RC_BENCH_PACKAGES:+\"$RC_BENCH_PACKAGES\"/*}} '{}'",
-            to.display()
+            "cp -a '{sources}'/*rc_node ${{RC_BENCH_PACKAGES:+\"$RC_BENCH_PACKAGES\"/*}} '{}'",
+            laptop.path(site).display()
         ))?;
         laptop.run_as_root(&format!("python3 -m compileall -q {home}{site}/*rc_node"));
     }

@@ -31,46 +31,50 @@ pub(crate) fn run() -> BenchResult<()> {
     Ok(runtime.block_on(async { tokio::spawn(measure()).await })?)
 }
 
+/// A pool with a single worker.
+fn pool(kind: &'static str, limits: PoolLimits) -> WorkerPool {
+    let launcher = Arc::new(PlainLauncher::new().expect("the system gives a thread"));
+    let program = WorkerPool::own_executable().expect("this program has a file");
+    // No limit on requests, so that no worker is replaced during the benchmark.
+    let limits = PoolLimits { requests_max: u32::MAX, workers_max: 1, ..limits };
+    WorkerPool::new(kind, launcher, program, limits)
+}
+
 async fn measure() {
-    let pool = |kind, limits| {
-        let launcher = Arc::new(PlainLauncher::new().expect("the system gives a thread"));
-        let program = WorkerPool::own_executable().expect("this program has a file");
-        // No limit on requests, so that no worker is replaced during the benchmark.
-        let limits = PoolLimits { requests_max: u32::MAX, workers_max: 1, ..limits };
-        WorkerPool::new(kind, launcher, program, limits)
-    };
     let python = PythonEval::new(pool(python::WORKER_KIND, PoolLimits::default()));
-    report("python_eval, first one", once(&python, &json!({"expression": "1 + 1"})).await, 1);
-    each(&python, "python_eval 1 + 1", &json!({"expression": "1 + 1"})).await;
+    report("python_eval, first one", time_call(&python, &json!({"expression": "1 + 1"})).await, 1);
+    report_percentiles(&python, "python_eval 1 + 1", &json!({"expression": "1 + 1"})).await;
     let begin = Instant::now();
-    once(&python, &json!({"expression": "sum(range(1000000))"})).await;
+    time_call(&python, &json!({"expression": "sum(range(1000000))"})).await;
     report("python_eval sum(range(1000000))", begin.elapsed(), 1);
 
     let wasm = WasmHandler::new(pool(wasm::WORKER_KIND, WasmHandler::pool_limits()));
     let module = data_encoding::BASE64.encode(&wat::parse_str(MODULE).expect("it is valid"));
     let call = |name: &str, n: u32| json!({"module": module, "function": name, "args": [n]});
-    report("wasm, first one", once(&wasm, &call("same", 1)).await, 1);
-    each(&wasm, "wasm same(1)", &call("same", 1)).await;
-    report("wasm fib(30)", once(&wasm, &call("fib", 30)).await, 1);
-    report("wasm loop of 10,000,000 rounds", once(&wasm, &call("rounds", 10_000_000)).await, 1);
+    report("wasm, first one", time_call(&wasm, &call("same", 1)).await, 1);
+    report_percentiles(&wasm, "wasm same(1)", &call("same", 1)).await;
+    report("wasm fib(30)", time_call(&wasm, &call("fib", 30)).await, 1);
+    report("wasm loop of 10,000,000 rounds", time_call(&wasm, &call("rounds", 10_000_000)).await, 1);
 }
 
-async fn once(handler: &dyn TaskHandler, payload: &Value) -> Duration {
+async fn time_call(handler: &dyn TaskHandler, payload: &Value) -> Duration {
     let begin = Instant::now();
-    let done = handler.execute(TaskContext::detached("bench"), payload.clone()).await;
+    let result = handler.execute(TaskContext::detached("bench"), payload.clone()).await;
     let elapsed = begin.elapsed();
-    assert!(done.is_ok(), "{done:?}");
+    assert!(result.is_ok(), "{result:?}");
     elapsed
 }
 
-async fn each(handler: &dyn TaskHandler, what: &str, payload: &Value) {
+async fn report_percentiles(handler: &dyn TaskHandler, what: &str, payload: &Value) {
     for _ in 0..WARM_UP {
-        once(handler, payload).await;
+        time_call(handler, payload).await;
     }
+
     let mut times = Vec::with_capacity(ROUNDS);
     for _ in 0..ROUNDS {
-        times.push(once(handler, payload).await);
+        times.push(time_call(handler, payload).await);
     }
+
     times.sort_unstable();
     report(&format!("{what}, p50"), times[ROUNDS / 2], ROUNDS);
     report(&format!("{what}, p99"), times[ROUNDS * 99 / 100], ROUNDS);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 /// Longer than a credit is valid, so that the next task has to ask for one.
 const IDLE_TIME: Duration = Duration::from_millis(2_050);
 
-/// A command for `exec`, with the line that checks what it has left.
+/// A command for `exec`, with the shell line that checks its output.
 pub struct ExecJob {
     line: String,
     check: String,
@@ -48,10 +48,16 @@ pub struct RoundTrips {
     pub next: f64,
 }
 
+/// A job with its shortest time without the delay.
+struct CalibratedJob {
+    job: ExecJob,
+    undelayed: Duration,
+}
+
 /// A cluster whose first host has a delayed link, and the times of some jobs without the delay.
 pub struct DelayedLan {
     lan: Lan,
-    jobs: Vec<(ExecJob, Duration)>,
+    jobs: Vec<CalibratedJob>,
     round_trip: Duration,
 }
 
@@ -59,22 +65,28 @@ impl DelayedLan {
     pub fn new(delay_ms: u32, jobs: impl FnOnce(&Lan) -> Vec<ExecJob>) -> Self {
         rc_rig::needs!(Program("ping"));
         let mut lan = Lan::cluster(3, &["--allow", "command"]);
-        let timed = |job: ExecJob| {
-            let least = (0..5).map(|_| job.time(&lan)).min().unwrap_or_default();
-            (job, least)
-        };
-        let jobs = jobs(&lan).into_iter().map(timed).collect();
+
+        let mut calibrated = Vec::new();
+        for job in jobs(&lan) {
+            let undelayed = (0..5).map(|_| job.time(&lan)).min().unwrap_or_default();
+            calibrated.push(CalibratedJob { job, undelayed });
+        }
+
         lan.net.shape(0, Link { delay_ms, ..Link::default() });
         let pings = lan.hosts[0].run_as_root(&format!("ping -n -q -c 4 -i 0.1 {}", lan.net.address(2)));
         let least_ms = pings.rsplit_once("= ").and_then(|(_, times)| times.split('/').next()?.parse::<f64>().ok());
-        Self { lan, jobs, round_trip: Duration::from_secs_f64(least_ms.expect("ping prints its times") / 1e3) }
+        Self {
+            lan,
+            jobs: calibrated,
+            round_trip: Duration::from_secs_f64(least_ms.expect("ping prints its times") / 1e3),
+        }
     }
 
     /// Runs a job twice. Other work on the machine can only raise the figures.
     pub fn measure(&self, job: usize) -> RoundTrips {
-        let (job, direct) = &self.jobs[job];
+        let CalibratedJob { job, undelayed } = &self.jobs[job];
         sleep(IDLE_TIME);
-        let count = || job.time(&self.lan).saturating_sub(*direct).div_duration_f64(self.round_trip);
+        let count = || job.time(&self.lan).saturating_sub(*undelayed).div_duration_f64(self.round_trip);
         RoundTrips { first: count(), next: count() }
     }
 }
