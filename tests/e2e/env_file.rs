@@ -1,4 +1,4 @@
-//! `--env-file`. The oracle is the shell, for the lines that it can read.
+//! The variables of a command. The oracle for `--env-file` is the shell, for the lines that it can read.
 
 use crate::map::shell;
 use crate::trio::device;
@@ -34,5 +34,34 @@ fn files_are_read_as_people_save_them() {
     for mistake in ["A: hush", "A=\"hush", "A='hush'x", "A=“hush”", "A=${hush}", "hush"] {
         let said = run(format!("B='\n'\n{mistake}").as_bytes(), line);
         assert!(said.code == 2 && said.err.contains(".env: line 3: ") && !said.err.contains("hush"), "{said:?}");
+    }
+}
+
+#[test]
+fn an_exported_variable_that_does_not_travel_is_named() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut node = device(&dir, "attic", &["--allow", "command"]);
+    node.start();
+    let run = |line: &str| finish(shell(&node, dir.path(), &format!("export QUALITY=80; {line}")), b"");
+    let notice = "$QUALITY does not go along; to send it, add --env QUALITY";
+
+    for line in [
+        "rc-node exec -- sh -c 'echo $QUALITY'",
+        "rc-node exec --detach -- bash -ec 'echo \"${QUALITY}\"'",
+        "rc-node exec --dry-run -- sh -c 'echo $QUALITY'",
+        "rc-node map 'echo $QUALITY {}' ::: 1",
+    ] {
+        let said = run(line);
+        assert_eq!((said.code, said.err.matches(notice).count()), (0, 1), "{line}: {said:?}");
+    }
+
+    for (line, printed) in [
+        ("rc-node exec --env QUALITY -- sh -c 'echo $QUALITY'", "80\n"),
+        ("rc-node exec -- sh -c 'QUALITY=9; echo $QUALITY'", "9\n"),
+        ("rc-node exec -- sh -c 'test -d $HOME && echo $NOT_EXPORTED'", "\n"),
+        ("rc-node exec -- echo '$QUALITY'", "$QUALITY\n"),
+    ] {
+        let said = run(line);
+        assert_eq!((said.out.as_str(), said.err.as_str()), (printed, ""), "{line}");
     }
 }

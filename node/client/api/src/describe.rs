@@ -15,6 +15,7 @@ pub mod software_lists;
 mod spec;
 pub mod template;
 pub mod values;
+pub mod variables;
 
 pub use device_path::DevicePath;
 pub use error::MapError;

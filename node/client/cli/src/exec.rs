@@ -10,7 +10,7 @@ mod rerun;
 mod terminal;
 
 use crate::args::ExecArgs;
-use crate::describe::command_files::{CommandFiles, print_preview, unsent_notice, warn_ahead};
+use crate::describe::command_files::{CommandFiles, print_preview, unsent_notice, warn_ahead, warn_of_variables};
 use crate::describe::request::{self, RequestBody};
 use crate::error::{CliError, ExitKind};
 use crate::follow::logs::CommandRuns;
@@ -78,6 +78,8 @@ pub(crate) async fn with_task(
     }
     if args.detach {
         warn_ahead(&files.spec, &files.stager, &command(&args));
+    } else {
+        warn_of_variables(&files.spec, &command(&args));
     }
 
     let with_exit_code = |error| if args.is_queued { error } else { as_internal_error(error) };

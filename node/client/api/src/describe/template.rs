@@ -8,14 +8,12 @@ pub use rc_node_base::shell::values::{assignment, quoted};
 
 use super::MapError;
 use super::replacement::{FileNamePart, ReplacementString, UnknownString};
+use super::variables::{notice_if_exported, unsent_variables};
 use rc_node_base::shell::{ShellLine, ShellQuoting, ShellWord, WordPiece, WordRole, takes_line};
 use repeat::QuotedCommand;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
-
-/// Variables that a command has on every device, or that have no meaning there.
-const DEVICE_VARIABLES: [&str; 8] = ["PATH", "PWD", "OLDPWD", "TMPDIR", "LANG", "IFS", "SHLVL", "_"];
 
 /// The things that a command can do with a file that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -265,31 +263,20 @@ impl CommandTemplate {
         same_command.find(|other| other.role == WordRole::Program).and_then(ShellWord::text).unwrap_or_default()
     }
 
-    /// Whether the command seems to set a variable itself: a word is the variable's name, or begins with `NAME=`.
-    fn sets_variable(&self, name: &str) -> bool {
-        self.line.words.iter().any(|word| {
-            let WordPiece::Text(text) = &word.pieces[0] else { return false };
-            text.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('='))
-        })
-    }
-
     /// Notices about parts of the command that mean something else on the devices than locally. `sent` has the names of
     /// the variables that are sent.
     pub fn differences(&self, sent: &[&str]) -> Vec<String> {
         let mut all = self.notices.clone();
 
-        for name in self.line.variables.iter().map(String::as_str) {
-            if sent.contains(&name) || DEVICE_VARIABLES.contains(&name) || self.sets_variable(name) {
-                continue;
-            }
+        for name in unsent_variables(&self.line, sent) {
             if name == "HOME" {
                 all.push(
                     "~ and $HOME are an empty directory on the device, and files in it do not come back".to_owned(),
                 );
             } else if name.starts_with("PARALLEL_") {
                 all.push(format!("${name} is set only by GNU parallel"));
-            } else if std::env::var_os(name).is_some() {
-                all.push(format!("${name} does not go along; to send it, add --env {name}"));
+            } else {
+                all.extend(notice_if_exported(name));
             }
         }
 

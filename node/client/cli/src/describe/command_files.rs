@@ -15,6 +15,7 @@ use rc_node_client::deliver::SentInputs;
 use rc_node_client::describe::env_file::{EnvVariables, read_env_file};
 use rc_node_client::describe::guess::InputNaming;
 use rc_node_client::describe::input::NamedInput;
+use rc_node_client::describe::variables::variable_of;
 use rc_node_client::describe::{CommandSpec, DataSpec, input_name, patterns};
 use rc_node_client::prepare::{InputStager, JobOutline, PreparedJob};
 use rc_node_client::{ClientPolicy, FilesError, LocalNode};
@@ -54,7 +55,7 @@ impl CommandFlags {
     pub(crate) fn expand_env_files(&mut self) -> Result<Vec<String>, CliError> {
         let mut variables = EnvVariables::new();
         self.env_files.drain(..).try_for_each(|path| read_env_file(&path, &mut variables))?;
-        variables.retain(|name, _| !self.env.iter().chain(&self.secrets).any(|it| it.split('=').next() == Some(name)));
+        variables.retain(|name, _| !self.env.iter().chain(&self.secrets).any(|it| variable_of(it) == name));
         self.env.extend(variables.iter().map(|(name, value)| format!("{name}={value}")));
         Ok(variables.into_keys().collect())
     }
@@ -158,6 +159,14 @@ pub(crate) fn warn_ahead(spec: &CommandSpec, stager: &InputStager, payload: &Com
     let unsent = spec.unsent(stager, payload).into_iter().filter(|path| !is_result(path));
     let shell = crate::deliver::hints::shell(&payload.argv.clone().read().unwrap_or_default(), None);
     unsent.map(|path| unsent_notice(&path)).chain(shell).for_each(|text| ProgressReporter::stderr().notice(&text));
+    warn_of_variables(spec, payload);
+}
+
+/// Names the exported variables that a command reads, and that do not go along.
+pub(crate) fn warn_of_variables(spec: &CommandSpec, payload: &CommandPayload<'_>) {
+    for text in spec.variable_notices(payload) {
+        ProgressReporter::stderr().notice(&format!("rc-node: {text}"));
+    }
 }
 
 pub(crate) fn unsent_notice(path: &Path) -> String {

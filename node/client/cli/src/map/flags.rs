@@ -21,6 +21,7 @@ use rc_node_client::describe::guess::InputNaming;
 use rc_node_client::describe::input::without_data;
 use rc_node_client::describe::replacement::{ReplacementString, is_in, left_for_group};
 use rc_node_client::describe::template::CommandTemplate;
+use rc_node_client::describe::variables::variable_of;
 use rc_node_client::describe::{input_name, patterns};
 use rc_node_client::prepare::JobOutline;
 use rc_node_map::inputs::InputCache;
@@ -120,7 +121,7 @@ pub(super) fn of_line(
     let hash = String::from(ShortHash::of(&identity.join(&0)));
     let label = format!("{} #{}", &line[..line.floor_char_boundary(NAME_CHARS_MAX)], &hash[..6]);
 
-    let sent: Vec<_> = files.env.iter().map(|text| text.split('=').next().unwrap_or_default()).collect();
+    let sent: Vec<_> = files.env.iter().chain(&files.secrets).map(|entry| variable_of(entry)).collect();
     // JSON has braces of its own.
     let (unfilled, own_env): (Vec<_>, _) =
         files.env.iter().filter(|text| is_in(text)).cloned().partition(|text| text.contains('"'));

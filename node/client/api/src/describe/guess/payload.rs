@@ -12,11 +12,15 @@ use std::path::{Path, PathBuf};
 /// Words after which a directory has to exist.
 const BEFORE_DIRECTORY: [&str; 4] = ["cd", "-C", "--outdir", "-path"];
 
-/// The words of a payload's line for a shell, in either of its spellings.
-fn shell_words(payload: &CommandPayload<'_>) -> Vec<ShellWord<()>> {
+/// A payload's line for a shell, in either of its spellings.
+pub(in crate::describe) fn shell_line(payload: &CommandPayload<'_>) -> Option<ShellLine> {
     let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
     let line = payload.command.clone().read().or_else(|| line_of(&argv).map(str::to_owned));
-    line.map(|line| ShellLine::plain(&line).words).unwrap_or_default()
+    line.map(|line| ShellLine::plain(&line))
+}
+
+fn shell_words(payload: &CommandPayload<'_>) -> Vec<ShellWord<()>> {
+    shell_line(payload).map(|line| line.words).unwrap_or_default()
 }
 
 /// The words of a payload's command, and of its line for a shell. The list is empty with `--here`, and for a command that

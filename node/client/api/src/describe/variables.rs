@@ -1,0 +1,55 @@
+//! Finds the variables that a shell line reads, and that do not travel with it.
+
+use super::CommandSpec;
+use super::guess::shell_line;
+use rc_node_base::shell::{ShellLine, WordPiece};
+use rc_node_model::command_payload::CommandPayload;
+
+/// Variables that a command has on every device, or that have no meaning there.
+const DEVICE_VARIABLES: [&str; 9] = ["PATH", "PWD", "OLDPWD", "TMPDIR", "LANG", "TERM", "IFS", "SHLVL", "_"];
+
+/// The variable that an entry of `--env` or `--secret` sets.
+pub fn variable_of(entry: &str) -> &str {
+    entry.split_once('=').map_or(entry, |(name, _)| name)
+}
+
+/// Whether a line seems to set a variable itself: a word is the variable's name, or begins with `NAME=`.
+fn sets_variable<T>(line: &ShellLine<T>, name: &str) -> bool {
+    line.words.iter().any(|word| {
+        let WordPiece::Text(text) = &word.pieces[0] else { return false };
+        variable_of(text) == name
+    })
+}
+
+/// The variables that a line reads, although neither the line, nor the device, nor `sent` sets them.
+pub(super) fn unsent_variables<'a, T>(line: &'a ShellLine<T>, sent: &[&str]) -> Vec<&'a str> {
+    line.variables
+        .iter()
+        .map(String::as_str)
+        .filter(|name| !sent.contains(name) && !DEVICE_VARIABLES.contains(name) && !sets_variable(line, name))
+        .collect()
+}
+
+/// The notice for an unsent variable, if it is exported here.
+pub(super) fn notice_if_exported(name: &str) -> Option<String> {
+    // The device sets these itself.
+    if name == "HOME" || name.starts_with("RC_") {
+        return None;
+    }
+
+    std::env::var_os(name).map(|_| format!("${name} does not go along; to send it, add --env {name}"))
+}
+
+impl CommandSpec {
+    /// Notices about the exported variables that the shell line of a payload reads, and that do not go along.
+    pub fn variable_notices(&self, payload: &CommandPayload<'_>) -> Vec<String> {
+        let Some(line) = shell_line(payload) else { return Vec::new() };
+
+        let payload_env = payload.env.clone().read().unwrap_or_default();
+        let payload_secrets = payload.secrets.clone().read().unwrap_or_default();
+        let entries = self.env.keys().chain(payload_env.keys()).chain(&self.secrets).chain(&payload_secrets);
+        let sent: Vec<_> = entries.map(|entry| variable_of(entry)).collect();
+
+        unsent_variables(&line, &sent).into_iter().filter_map(notice_if_exported).collect()
+    }
+}
