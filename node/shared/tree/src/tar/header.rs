@@ -1,5 +1,13 @@
 //! Reads the headers of a tar archive as GNU tar, bsdtar, git and Python write them: ustar, with the extensions of GNU
 //! and pax. Bounds every length before it reads.
+//!
+//! The `tar` crate cannot read an upload from a client in its place:
+//!
+//! - `tar::Archive` reads long names, pax records and sparse maps into memory without a limit. Its raw mode leaves them
+//!   to the caller, but then ignores the size in a pax record, and so loses its position after a file of 8 GiB or more.
+//! - It takes the end of the input at a block boundary for the end of the archive, so a truncated upload would be stored.
+//! - It needs a blocking reader, and the archive arrives as an async stream.
+//! - `tar::PaxExtensions` splits records at newlines, and so rejects a file name that contains one.
 
 use crate::error::TreeError;
 use rc_node_base::archive::{number, skip_padding, sum};

@@ -60,6 +60,16 @@ async fn an_archive_gives_the_root_of_its_directory_in_any_format_and_order() {
 }
 
 #[tokio::test]
+async fn a_pax_record_may_contain_a_newline() {
+    let place = TestPlace::new();
+    let blobs = repository(&place);
+
+    // The name does not fit into a header, so it gets a pax record.
+    sh(&place.top, &format!("echo text > 'first\n{}'", "n".repeat(120)));
+    assert_eq!(stored(&place, &blobs, "tar -c --format=pax .").await, Ok(place.store().await));
+}
+
+#[tokio::test]
 async fn a_wrong_archive_is_refused_with_its_cause() {
     let place = TestPlace::new();
     let blobs = repository(&place);
