@@ -46,7 +46,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("software install", "a command names its software: `rc-node exec --all --with PACKAGE -- true`"),
     ("software list", "`rc-node software ls`"),
     ("software show", "`rc-node software ls ID`"),
-    ("blob rm", "a blob that no task uses is deleted by itself: `rc-node help files`"),
+    ("blob rm", "a blob that no task uses is deleted by itself: `rc-node help storage`"),
     ("flow cancel", "a flow is also a batch: `rc-node cancel ID`"),
     ("flow retry-failed", "a flow is also a batch: `rc-node retry ID`"),
     ("flow retry", "a flow is also a batch: `rc-node retry ID`"),
