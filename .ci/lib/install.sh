@@ -23,7 +23,7 @@ from_debian() {
 # from_conda PROGRAM [VERSION]: for the programs that Debian lacks.
 from_conda() {
     command -v micromamba >/dev/null ||
-        { left_out "checks that need $1 from micromamba; node/docs/guides/jobs/software.md says how to install that"; return; }
+        { left_out "checks that need $1 from micromamba; node/docs/guides/software.md says how to install that"; return; }
     [ -x "$cache/$1/bin/$1" ] || micromamba create -qy --no-rc -p "$cache/$1" -c conda-forge "$1${2:-}" || return
     cp "$cache/$1/bin/$1" "$RC_CI_TMP/bin"
 }

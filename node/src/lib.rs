@@ -44,7 +44,7 @@
 //! }
 //! ```
 //!
-//! `rc-node help rust` is the guide. The modules below have the parts of a node, for programs that need more control:
+//! `rc-node help rust` has the details. The modules below have the parts of a node, for programs that need more control:
 //! [`node::Node`] runs one without a socket, and [`driver::NodeHandle`] takes tasks without the checks of the API.
 
 #![forbid(unsafe_code)]
@@ -74,7 +74,7 @@ use std::process::ExitCode;
 
 /// Compiles the examples of the manual's page on Rust.
 #[cfg(doctest)]
-#[doc = include_str!("../docs/guides/programs/rust.md")]
+#[doc = include_str!("../docs/reference/programs/rust.md")]
 struct RustGuide;
 
 /// Entry point of worker processes, which the node starts as `rc-node __worker KIND`. [`App::main`] calls it, and a program

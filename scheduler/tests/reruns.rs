@@ -4,7 +4,7 @@ use rc_scheduler::{OutsideGrant, RerunCause, RunSandboxes, TaskSpec, TaskTraits,
 use serde_json::{Value, json};
 
 const CASES: &str = include_str!("../../tests/cases/reruns.json");
-const MANUAL: &str = include_str!("../../node/docs/concepts/retries.md");
+const MANUAL: &str = include_str!("../../node/docs/reference/concepts/retries.md");
 
 /// Each grant of the cases, with the permission that a task then requires.
 const GRANTS: [(&str, &str); 6] = [

@@ -323,7 +323,7 @@ fn an_update_is_installed_while_the_old_replica_fills_the_device() {
 #[test]
 #[ignore = "builds images as root"]
 fn the_first_example_of_the_manual_runs_with_images_of_our_own() {
-    let example = include_str!("../../node/docs/guides/jobs/images.md").split("```").nth(1).unwrap();
+    let example = include_str!("../../node/docs/reference/jobs/images.md").split("```").nth(1).unwrap();
     let lines = example["sh".len()..].replace("image:", "image:$R/").replace(" --publish", "");
     let made = r#"base; begin base; echo 'cat "$1"' | script /bin/python; publish python:3.13; echo passed >test.py
         begin base; publish example/app --cmd '["httpd", "-f", "-p", "8080"]'

@@ -238,7 +238,7 @@ fn each_accepted_difference_has_a_line_a_reason_and_an_expected_answer() {
 
 #[test]
 fn each_step_of_an_upgrade_has_a_compared_line() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/docs/guides/devices/upgrading.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/docs/reference/devices/upgrading.md");
     let page = fs::read_to_string(page).expect("the page is there");
     let section = page.split("\n### ").find(|it| it.starts_with("To keep things working")).expect("the section");
     let steps = Vec::from_iter(section.split("\n- ").skip(1));

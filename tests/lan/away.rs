@@ -4,7 +4,7 @@
 use crate::home::{Home, HomeDevice, Namespace, Segment, meet};
 use rc_rig::wait::{PATIENCE, until};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/docs/guides/devices/away-from-home.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/docs/reference/devices/away-from-home.md");
 
 /// `nas` and `pi` at home, `laptop` in a café. The home router has the address 203.0.113.1.
 struct Places {

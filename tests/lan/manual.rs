@@ -28,7 +28,9 @@ fn opening_examples() -> Vec<(String, PageSession)> {
     let mut examples = Vec::new();
     for (topic, path) in manual::pages(repository()) {
         let is_in = |name| path.parent().is_some_and(|folder| folder.ends_with(name));
-        if LISTS.contains(&topic.as_str()) || topic == "tutorial" || is_in("cookbook") || is_in("contributing") {
+        // The example for a page of details is that of its guide.
+        let needs_none = LISTS.contains(&topic.as_str()) || topic.ends_with("-details") || is_in("contributing");
+        if needs_none || topic == "tutorial" || is_in("cookbook") {
             continue;
         }
 

@@ -12,7 +12,7 @@ import rc_node
 from rc_node._paths import data_dir, socket_path
 from support import environment, run_script
 
-MANUAL = [Path(__file__).parents[2] / "docs/guides/programs" / page for page in ("python.md", "executor.md")]
+MANUAL = [Path(__file__).parents[2] / "docs/reference/programs" / page for page in ("python.md", "executor.md")]
 
 
 class Embedded(unittest.TestCase):

@@ -278,7 +278,7 @@ class PageTest(PageCase):
         page = context.new_page()
         page.goto(f"{self.nodes[0].url}/docs?page=tasks#results")
         expect(page.get_by_role("heading", name="Results", exact=True)).to_be_in_viewport()
-        expect(page.locator("nav strong")).to_contain_text(["Start", "Concepts", "Reference"])
+        expect(page.locator("nav strong")).to_contain_text(["Guides", "Cookbook", "Reference"])
         page.get_by_role("searchbox").fill("<b> uninstall")
         page.keyboard.press("Enter")
         expect(page.get_by_role("heading", name="Search: <b> uninstall")).to_be_visible()

@@ -267,7 +267,7 @@ class Workers(unittest.TestCase):
         return json.loads(subprocess.run(line, capture_output=True, check=True, timeout=PATIENCE).stdout)
 
     def test_the_workers_of_the_manual_and_the_examples(self):
-        pages = SOURCES.parent / "docs/guides/programs"
+        pages = SOURCES.parent / "docs/reference/programs"
         scripts = [(EXAMPLES / "handlers/worker.py").read_text()]
         for page in ["task-types.md", "retire-cluster.md"]:
             blocks = (pages / page).read_text().split("```")

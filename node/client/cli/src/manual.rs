@@ -76,6 +76,21 @@ fn hits(query: &str, text: &dyn ManualText, columns: usize) -> Result<String, Cl
     Ok(listed.join("\n"))
 }
 
+/// The page that has a section, and the section's Markdown. The sections of a guide include those of its details.
+fn find_section(
+    page: &'static ManualPage,
+    anchor: &str,
+    text: &dyn ManualText,
+) -> Result<(&'static ManualPage, &'static str), CliError> {
+    for page in [Some(page), page.details()].into_iter().flatten() {
+        if let Some(markdown) = section_text(text.markdown(page), anchor) {
+            return Ok((page, markdown));
+        }
+    }
+    let what = format!("the page has no section {anchor:?}");
+    Err(CliError::new(ExitKind::NotFound, what, "", format!("rc-node help {}", page.topic)))
+}
+
 fn html_section<'a>(html: &'a str, anchor: &str) -> Option<&'a str> {
     let rest = &html[html[..html.find(&format!(" id=\"{anchor}\""))?].rfind("<h")?..];
     let ends = ('1'..=rest.chars().nth(2)?).filter_map(|level| rest[1..].find(&format!("<h{level}")));
@@ -88,20 +103,12 @@ pub(super) fn print(request: &ManualRequest, text: &dyn ManualText) -> Result<u8
     let answer = match (request, style.columns.map(|columns| columns.min(COLUMNS_MAX))) {
         (ManualRequest::Search(query), columns) => hits(query, text, columns.unwrap_or(COLUMNS_MAX))?,
         (ManualRequest::Section(page, anchor), columns) => {
-            let missing = || {
-                CliError::new(
-                    ExitKind::NotFound,
-                    format!("the page has no section {anchor:?}"),
-                    "",
-                    format!("rc-node help {}", page.topic),
-                )
-            };
-
-            let markdown = section_text(text.markdown(page), anchor).ok_or_else(missing)?;
+            let (page, markdown) = find_section(page, anchor, text)?;
             let html = text.html(page);
-            columns
-                .zip(html_section(&html, anchor))
-                .map_or_else(|| markdown.to_owned(), |(columns, html)| to_terminal(html, columns, style.colour))
+            match columns.zip(html_section(&html, anchor)) {
+                Some((columns, html)) => to_terminal(html, columns, style.colour),
+                None => markdown.to_owned(),
+            }
         }
         (ManualRequest::Page(page), Some(columns)) => to_terminal(&text.html(page), columns, style.colour),
         (ManualRequest::Page(page), None) => text.markdown(page).to_owned(),

@@ -28,6 +28,11 @@ impl ManualPage {
         PAGES.iter().find(|page| page.topic == topic)
     }
 
+    /// The page of the reference that continues this guide.
+    pub fn details(&self) -> Option<&'static Self> {
+        Self::find(&format!("{}-details", self.topic))
+    }
+
     /// The path of its file, below `node/docs`.
     pub fn path(&self) -> String {
         format!("{}/{}.md", self.folder, self.topic)
@@ -86,53 +91,23 @@ pub fn sections() -> impl Iterator<Item = (&'static str, &'static [ManualPage])>
 
 /// All pages of `node/docs`, in the order in which they are listed. A page may have a summary for the index.
 pub static PAGES: &[ManualPage] = pages! {
-    "Start" in "start" {
-        "install": "the hardware that is enough, a NAS or a Pi, uninstalling"
+    "Guides" in "guides" {
+        "install": "on a PC, a Pi or a NAS, and uninstalling"
         "tutorial": "from three devices to the first jobs"
-        "which-command"
-        "getting-help"
-    }
-    "Guides: devices" in "guides/devices" {
-        "getting-started": "join, find each other, stop, leave"
-        "phone": "Termux, starting at boot, battery, what Android withholds"
-        "laptop": "the lid, sleep, the battery, Macs"
-        "windows": "installing, commands without a shell, file names, what is missing"
-        "away-from-home": "one forwarded port, dynamic DNS, WireGuard, Tailscale"
-        "owner-policy": "battery, hours, pause, drain"
-        "web-page": "the cluster in a browser and on a phone"
-        "watching"
-        "notifications": "a message when a job fails or a device is in trouble"
-        "troubleshooting": "from symptom to cause"
-        "upgrading": "what to know when you install a new version"
-    }
-    "Guides: jobs" in "guides/jobs" {
-        "running-commands": "output, exit codes, terminals"
-        "files": "inputs and results of commands, directories, data, caches"
-        "undoing": "restore the files that a run has changed"
-        "software": "programs and Python packages that go where the task goes"
-        "images": "commands and services in a container image, without Docker"
+        "devices": "add and remove devices, and decide what they run"
+        "phones-and-laptops": "keep them awake, and spare their batteries"
+        "one-command": "run it on another device, with its files"
         "many-files": "a command for each of them, with map"
-        "map-jobs": "a map that goes on without you, and the files of a NAS"
-        "new-files": "a command for each new file of a directory, with watch"
-        "batches-and-flows": "many tasks, every device, tasks that use each other's results"
-        "sweeps": "a command for each row of a table, and a table of results"
+        "software": "programs and Python packages that go where the task goes"
+        "jobs-and-undo": "follow a job, retry it, and take back its results"
         "schedules": "something every night, whichever devices are online"
         "services": "a web site, a bot or a language model that stays up"
-        "volumes": "databases and other files that follow a service or a schedule"
-        "checkpoints": "long jobs that resume on another device"
-        "secrets": "tokens and keys that only named devices can read"
+        "python-and-rust": "use the cluster from a program"
+        "troubleshooting": "from symptom to cause"
+        "architecture": "discovery, gossip, scoring and leases"
+        "promises": "what survives a failure, and whom a cluster trusts"
     }
-    "Guides: programs" in "guides/programs" {
-        "python": "a client for the cluster"
-        "rust": "your own task types and a typed client"
-        "executor": "a pool of processes that spans the cluster"
-        "celery": "the tasks of an existing application"
-        "temporal": "the activities of a workflow"
-        "assistants": "let an assistant run commands on the devices"
-        "task-types": "in Python, in any language, as a WebAssembly module"
-        "retire-cluster": "old calls, commands and fields, and what replaces them"
-    }
-    "Guides: cookbook" in "guides/cookbook" {
+    "Cookbook" in "guides/cookbook" {
         "cookbook": "the cluster of the recipes, and how they are tested"
         "recipe-photos"
         "recipe-music"
@@ -149,16 +124,8 @@ pub static PAGES: &[ManualPage] = pages! {
         "recipe-dask"
         "recipe-snakemake"
     }
-    "Concepts" in "concepts" {
-        "architecture": "discovery, gossip, scoring and leases"
-        "tasks": "states, results, how long they are kept"
-        "placement": "scores, turns, fast and slow devices"
-        "retries": "when a task runs again"
-        "storage": "what devices keep and drop, freeing space, slow links"
-        "sandbox": "what a command can reach"
-        "security": "whom a cluster trusts, and with what"
-    }
     "Reference" in "reference" {
+        "which-command"
         "commands": "every command with its arguments and examples"
         "configuration": "all settings, the configuration file, running as a service"
         "conventions"
@@ -170,6 +137,56 @@ pub static PAGES: &[ManualPage] = pages! {
         "http-api": "routes, errors, the token"
         "figures": "measurements with their methods"
         "glossary": "what the words mean"
+        "getting-help"
+    }
+    "Reference: devices" in "reference/devices" {
+        "install-details": "packages for each architecture, and what setup adds to a device"
+        "getting-started": "join, find each other, stop, leave"
+        "phone": "Termux, starting at boot, battery, what Android withholds"
+        "laptop": "the lid, sleep, the battery, Macs"
+        "windows": "installing, commands without a shell, file names, what is missing"
+        "away-from-home": "one forwarded port, dynamic DNS, WireGuard, Tailscale"
+        "owner-policy": "battery, hours, pause, drain"
+        "web-page": "the cluster in a browser and on a phone"
+        "watching"
+        "notifications": "a message when a job fails or a device is in trouble"
+        "troubleshooting-details": "rarer symptoms and their causes"
+        "upgrading": "what to know when you install a new version"
+    }
+    "Reference: jobs" in "reference/jobs" {
+        "running-commands": "output, exit codes, terminals"
+        "files": "inputs and results of commands, directories, data, caches"
+        "undoing": "restore the files that a run has changed"
+        "software-details": "sources of packages, versions, mirrors, disk space"
+        "images": "commands and services in a container image, without Docker"
+        "many-files-details": "replacement strings, lists of values, differences from GNU parallel"
+        "map-jobs": "a map that goes on without you, and the files of a NAS"
+        "new-files": "a command for each new file of a directory, with watch"
+        "batches-and-flows": "many tasks, every device, tasks that use each other's results"
+        "sweeps": "a command for each row of a table, and a table of results"
+        "schedules-details": "times, missed and overlapping runs"
+        "services-details": "ports, health checks, updates, autoscaling"
+        "volumes": "databases and other files that follow a service or a schedule"
+        "checkpoints": "long jobs that resume on another device"
+        "secrets": "tokens and keys that only named devices can read"
+    }
+    "Reference: programs" in "reference/programs" {
+        "python": "a client for the cluster"
+        "rust": "your own task types and a typed client"
+        "executor": "a pool of processes that spans the cluster"
+        "celery": "the tasks of an existing application"
+        "temporal": "the activities of a workflow"
+        "assistants": "let an assistant run commands on the devices"
+        "task-types": "in Python, in any language, as a WebAssembly module"
+        "retire-cluster": "old calls, commands and fields, and what replaces them"
+    }
+    "Reference: concepts" in "reference/concepts" {
+        "tasks": "states, results, how long they are kept"
+        "placement": "scores, turns, fast and slow devices"
+        "retries": "when a task runs again"
+        "storage": "what devices keep and drop, freeing space, slow links"
+        "sandbox": "what a command can reach"
+        "security": "whom a cluster trusts, and with what"
     }
     "Contributing" in "contributing" {
         "code-map": "the crates, and the path of a task through them"

@@ -61,7 +61,7 @@ Examples:
   rc-node open --phone         print a QR code that signs a phone in
   rc-node open --list          list the signed-in browsers
   rc-node open --end all       sign them all out
-A phone needs a node that was started with `--page lan`.")]
+For a phone, first run `rc-node config set page lan`.")]
 pub(crate) struct OpenArgs {
     /// Print a QR code for a browser on another device
     #[arg(long)]

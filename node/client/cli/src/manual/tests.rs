@@ -185,10 +185,21 @@ fn topics_keep_their_names() {
                  batches-and-flows schedules services placement owner-policy sandbox web-page watching notifications \
                  http-api python celery temporal assistants security troubleshooting upgrading glossary architecture \
                  figures retire-cluster tutorial windows cookbook many-files new-files map-jobs sweeps volumes \
-                 commands executor";
+                 commands executor install which-command getting-help images undoing limits systems rust devices \
+                 phones-and-laptops one-command jobs-and-undo python-and-rust promises";
     for topic in known.split(' ') {
         assert!(asked_for(["help", topic].map(OsString::from).into_iter()).is_some(), "{topic}");
     }
+}
+
+#[test]
+fn a_section_of_the_details_opens_under_the_topic_of_its_guide() {
+    let guide = ManualPage::find("many-files").unwrap();
+    let topic_with = |anchor| find_section(guide, anchor, &CheckoutManual).map(|(page, _)| page.topic).ok();
+
+    assert_eq!(topic_with("name-the-results"), Some("many-files"));
+    assert_eq!(topic_with("replacement-strings"), Some("many-files-details"));
+    assert_eq!(topic_with("no-such-section"), None);
 }
 
 #[test]

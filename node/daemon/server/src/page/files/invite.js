@@ -20,7 +20,7 @@ export function invite(body, _query, signal) {
     el(
       "p",
       {},
-      el("a", { href: "/docs?page=getting-started" }, t("Install rc-node on the other device.")),
+      el("a", { href: "/docs?page=install" }, t("Install rc-node on the other device.")),
       " ",
       t("Then run this on it, in the same network:"),
     )

@@ -1,0 +1,2 @@
+# An unsorted list.
+printf '%s\n' Linus Ada Grace > names.txt
