@@ -14,6 +14,22 @@ fn typed_lines() -> Vec<String> {
     lines.filter(|line| !line.starts_with("cargo ")).map(str::to_owned).collect()
 }
 
+/// Types the line that starts a node on every host, and the words of the first node into the others.
+fn start_plain_nodes(users: &Newcomers, line: &str) {
+    let command = line.split('#').next().unwrap_or_default();
+    for screen in &users.screens {
+        screen.enter(&format!("{command}; echo the node has ended: $?"));
+    }
+
+    let words = users.shown_after(0, "  rc-node join ");
+    for screen in &users.screens[1..] {
+        screen.shows("this device is alone in its cluster");
+        screen.enter(&words);
+        screen.shows("this device is in a cluster with");
+    }
+    users.lan.all_see_all();
+}
+
 fn type_readme(users: &Newcomers, lines: &[String]) {
     let first = &users.lan.hosts[0];
     first.run("mkdir -p job/photos");
@@ -22,14 +38,21 @@ fn type_readme(users: &Newcomers, lines: &[String]) {
     first.write("job/photos/a.jpg", "P1 2 1 0 1\n");
     users.type_line(0, "cd job", &[]);
 
-    for line in lines {
-        if line.contains("on every other device") {
-            let line = line.replace("canal ozone lizard", &users.shown_after(0, "  rc-node setup "));
-            assert!((1..3).all(|host| users.type_line(host, &line, &[]).contains("a test task has run")));
-        } else {
-            let shown = users.type_line(0, line, &[]);
-            assert!(line != "rc-node peers" || shown.contains("barn") && shown.contains("cellar"), "{shown}");
-        }
+    let setup = lines.iter().position(|line| line.starts_with("rc-node setup ")).expect("a line with setup");
+    start_plain_nodes(users, &lines[0]);
+    // These are typed into a second terminal.
+    let shown = Vec::from_iter(lines[1..setup].iter().map(|line| first.run(line))).join("\n");
+    assert!(["499500", "barn", "cellar"].iter().all(|word| shown.contains(word)), "{shown}");
+
+    for (host, screen) in users.screens.iter().enumerate() {
+        screen.tmux(&["send-keys", "C-c"]);
+        screen.shows("the node has ended: 0");
+        users.type_line(host, &lines[setup], &[]);
+    }
+    users.lan.all_see_all();
+
+    for line in &lines[setup + 1..] {
+        users.type_line(0, line, &[]);
     }
     assert_eq!(first.run("cat job/tested"), "a.jpg");
 }
