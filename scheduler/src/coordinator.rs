@@ -1,4 +1,13 @@
 //! Coordinates tasks: leases each to a device, decides how it ended, and commits the decision.
+//!
+//! Words that the modules below share (`scheduler/protocol/terms.md` has more):
+//!
+//! - A *credit* is a device's permission to lease it one more task.
+//! - A *line* is the part of the queue that holds the tasks of one class. Its *head* is the task whose turn is next.
+//! - A *copy* of an attempt runs the same task on a second device at the same time.
+//! - A *job* is a group of tasks that were submitted together, such as a batch or the commands of one `map`.
+//! - A *round* is the life of a task from its submit, or from the moment at which it is reopened, to its end.
+//! - A device's *record* describes its resources and load; a task's *record* is the set of the task's facts.
 
 mod account;
 mod borrow;
@@ -75,10 +84,11 @@ pub(crate) struct Coordinator {
     leased: BTreeMap<(DeviceId, TaskId), TimeSpan>,
     /// Devices that had no room, and will offer credits as soon as they have some.
     full: BTreeSet<DeviceId>,
-    /// The queued tasks that need no room, and some that have left the queue.
+    /// The queued commands that will run beside a replica of a service. They share its slot, and so need no credit. A task
+    /// that leaves the queue stays in this set until the next placement.
     beside: BTreeSet<TaskId>,
     borrowed: BorrowedSlots,
-    /// How often waiting leases were asked back.
+    /// Counts the rebalancing passes that found an idle device, so that the idle devices can take turns.
     moves: usize,
     /// When it was last reported that the cluster could use another device.
     shortage_reported: Option<MonoTime>,
@@ -87,7 +97,7 @@ pub(crate) struct Coordinator {
     jobs: JobLessons,
     siblings: SiblingOutcomes,
     transfers: PlannedTransfers,
-    /// Until this time, the disks of the other devices count as slow (rule 25).
+    /// Until this time, a commit waits only briefly for a second disk, because an earlier commit waited in vain (rule 25).
     copies_late_until: MonoTime,
     /// Where the leases of this device have taken data.
     sightings: BlobSightings,
@@ -185,6 +195,7 @@ impl Coordinator {
 
 /// A lease's hash, for comparing the leases held with a peer (rule 19).
 pub(crate) fn lease_hash(task: TaskId, epoch: Epoch) -> u64 {
+    // Folds the id and the epoch into 64 bits, and scrambles them with the first steps of SplitMix64.
     let id = u128::from_le_bytes(task.0);
     let mut z = (id as u64) ^ ((id >> 64) as u64).rotate_left(31) ^ epoch.0.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

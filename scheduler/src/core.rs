@@ -87,8 +87,9 @@ impl Scheduler {
         self.env.set_bulk_command_test(test);
     }
 
-    /// Lets the core read from a specification and a payload the permission without which a device would run the task in
-    /// another way (rule 23a). To be called before the first input.
+    /// Lets the core ask which devices a task prefers (rule 23a). `reader` gets a specification and a payload. If older
+    /// versions would run that task differently, it returns a permission that only the newer ones list. A device
+    /// without this permission then gets the task only if no other device fits. To be called before the first input.
     #[doc(hidden)]
     pub const fn read_preferences_with(&mut self, reader: fn(&TaskSpec, &[u8]) -> Option<&'static str>) {
         self.env.read_preference = reader;
@@ -99,6 +100,7 @@ impl Scheduler {
     pub fn handle(&mut self, now: ClockTimes, input: SchedulerInput) {
         self.advance(now);
         match input {
+            // A tick only brings the time, which `advance` has handled.
             SchedulerInput::Tick => {}
             SchedulerInput::PeerUp(device) => self.peer_up(device),
             SchedulerInput::PeerDown(device) => self.peer_down(device),
@@ -110,6 +112,7 @@ impl Scheduler {
             SchedulerInput::Attempt { task, epoch, event } => self.handle_attempt(task, epoch, event),
             SchedulerInput::Capacity(capacity) => self.handle_capacity(*capacity),
             SchedulerInput::OwnUsage { cpu_ppm } => self.handle_own_usage(cpu_ppm),
+            // Sends `Look` to the peers, which answer with the readings of their sensors (`show_readings`, rule 19c).
             SchedulerInput::RefreshReadings => self.look(),
             SchedulerInput::Reclaim => self.reclaim(),
             SchedulerInput::Persisted { upto } => self.handle_persisted(upto),
@@ -121,12 +124,15 @@ impl Scheduler {
 
     /// Moves the clock on, and handles the timers that are due.
     pub(crate) fn advance(&mut self, now: ClockTimes) {
-        // A late echo sets a deadline that has already passed, which is no sign of sleep.
+        // A call that comes much later than the core has asked for means that the device has slept (rule 1). But a
+        // deadline may be in the past already when it is set, as that for a peer's silence is after a late echo of a
+        // heartbeat. So the delay counts from the previous input at the earliest.
         let planned = self.agenda.planned().map(|planned| planned.max(self.env.now()));
         let slack = self.peers.slack();
-        let overslept = planned.is_some_and(|planned| now.mono > planned + self.env.config().isolated + slack);
-        let slept_since = if overslept { planned } else { None };
-        self.env.advance(now, slept_since.unwrap_or(now.mono));
+        let slept_since = planned.filter(|&planned| now.mono > planned + self.env.config().isolated + slack);
+        let overslept = slept_since.is_some();
+        let awake_until = slept_since.unwrap_or(now.mono);
+        self.env.advance(now, awake_until);
 
         if let Some(planned) = slept_since {
             self.discount_sleep(now.mono.since(planned));
@@ -150,6 +156,8 @@ impl Scheduler {
     /// Derives everything that follows from an input.
     pub(crate) fn finish(&mut self) {
         self.find_neighbours();
+        // First the tasks that the input has touched, so that an attempt whose lease is superseded is stopped and not
+        // resumed. Suspended attempts then get free slots before any waiting lease does (rule 27f).
         self.settle_dirty();
         self.resume_isolated();
         self.return_lent_slots();
@@ -160,11 +168,14 @@ impl Scheduler {
         self.lend_slots();
         self.review_cpu();
         self.publish_reservations();
+        // The steps above may have written facts, such as leases and releases, whose tasks are now marked in turn.
         self.settle_dirty();
         self.settle_quiet();
         self.purger().purge_surplus();
         self.flush_grants();
 
+        // The remaining steps write and send what has piled up. Facts go out before asks and answers, which must follow
+        // all facts that are known here.
         if let Some(effect) = self.disk.flush(self.env.now()) {
             self.agenda.emit(effect);
         }
@@ -183,7 +194,8 @@ impl Scheduler {
         }
     }
 
-    /// Re-evaluates every task that something happened to.
+    /// Re-evaluates every task that is marked on the agenda ("dirty"), until none is left. "Settle" here means to take
+    /// the task's next steps, not only to decide its end.
     pub(crate) fn settle_dirty(&mut self) {
         while let Some(task) = self.agenda.next_task() {
             self.commands.touch(task);
@@ -193,14 +205,15 @@ impl Scheduler {
             }
             self.replicator().refresh_replica_set(task);
 
-            // These steps come before `hold`, which would stop an attempt that should go on.
+            // The next three steps may set aside an end or a lease of another device, so that the attempt here goes on.
+            // `hold` would stop the attempt for that end or lease, and so comes after them.
             self.reopen_if_mistaken(task);
             self.reopen_if_overtaken(task);
             self.keep_attempt(task);
             self.hold(task);
 
-            // The push comes first, because a device that is about to receive the record may be the one that has to
-            // act.
+            // The record is pushed to its replicas before `coordinate`, because a device that is being sent the record
+            // counts when the task's coordinator is determined (rule 22).
             self.replicator().push(task);
             self.coordinate(task);
             self.report_end(task);
@@ -237,6 +250,8 @@ impl Scheduler {
             TimerKind::Sync => self.sync_due(),
             TimerKind::Task(task) => agenda.recheck(task),
             TimerKind::Ack => commands.touch_late(env.now()),
+            // These timers only make the driver call the core. Their work is done by steps of `finish`, which look at
+            // the clock after every input.
             TimerKind::Gossip | TimerKind::Quiet | TimerKind::Recall | TimerKind::Review | TimerKind::Probe(_) => {}
             TimerKind::Readings => self.readings_due(),
             TimerKind::Copies => coordinator.recheck_copies(),
@@ -249,6 +264,7 @@ impl Scheduler {
     }
 
     fn handle_message(&mut self, from: DeviceId, message: PeerMessage) {
+        // Only these two messages are accepted from a device that is not in session yet.
         match message {
             PeerMessage::Hello(hello) if from != self.env.me() => return self.handle_hello(from, hello),
             PeerMessage::Members(members) => {
@@ -271,6 +287,7 @@ impl Scheduler {
         // A handler that needs only a few parts gets no others.
         let Self { env, agenda, store, replication, peers, disk, coordinator, holder, commands, .. } = self;
         match message {
+            // Handled above, except for a hello under this device's own id, which is ignored.
             PeerMessage::Hello(_) | PeerMessage::Members(_) => {}
             PeerMessage::Beat(beat) => self.handle_beat(from, beat),
             PeerMessage::Facts(facts) => self.handle_facts(from, facts),
@@ -320,7 +337,8 @@ impl Scheduler {
     }
 
     fn handle_storage(&mut self, healthy: bool) {
-        if self.disk.set_healthy(healthy) {
+        let has_changed = self.disk.set_healthy(healthy);
+        if has_changed {
             if !healthy {
                 self.refuse_unwritten();
             }

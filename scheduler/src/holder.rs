@@ -1,4 +1,8 @@
 //! Runs the tasks leased to this device and grants credits for more.
+//!
+//! A *run* is a lease that this device holds, whether it waits or has started. A *credit* allows a coordinator to lease
+//! one more task to this device (rule 28). A *replica* here is a running instance of a service, not a device that
+//! stores a record.
 
 mod beside;
 mod cpu;
@@ -53,7 +57,7 @@ pub(crate) struct LeaseHolder {
     runs: HeldLeases,
     /// The number of attempts that have started and not ended, without the attempts in `beside`.
     active: u32,
-    /// Attempts that share the slot of a replica.
+    /// Commands that run *beside* a replica: they share its slot, and need none of their own (rule 33j).
     beside: BTreeSet<TaskId>,
     /// Suspended attempts. They count as active, so that no new lease takes their place.
     suspended: BTreeMap<TaskId, Suspension>,
@@ -66,12 +70,13 @@ pub(crate) struct LeaseHolder {
     cpu: CpuLedger,
     /// Whether the next lease waits for cores or memory.
     lacks_room: bool,
-    /// The attempt beside which no other task has run so far.
+    /// The attempt that has had the device to itself since its start, apart from replicas. If it runs out of memory,
+    /// the device is too small for it (rule 24g).
     alone: Option<TaskId>,
     /// Whether the device takes leases beyond its slots, so that their data is fetched meanwhile (rule 28f).
     fetches_ahead: bool,
     /// Consecutive measurements above the overload threshold.
-    overloaded: u8,
+    high_readings: u8,
     /// Task types completed here recently, the latest last.
     affinity: VecDeque<String>,
     credits: CreditLedger,
@@ -85,15 +90,19 @@ impl LeaseHolder {
 
     /// The number of slots in use, out of `slots`, and the number of leases that wait for one.
     pub(crate) fn load(&self, slots: u32) -> (u32, u32) {
+        // A device that could start nothing more shows all its slots as taken.
         let busy = if self.starts_nothing() || self.cpu.is_full() { slots } else { self.occupied_slots(slots) };
-        (busy, ((self.runs.len() - self.beside.len()) as u32).saturating_sub(self.active))
+        let waiting = ((self.runs.len() - self.beside.len()) as u32).saturating_sub(self.active);
+        (busy, waiting)
     }
 
-    /// The number of slots, out of `slots`, that attempts have left while their results are transferred (rule 28f).
+    /// The number of slots, out of `slots`, that attempts have freed early because only the transfer of their results
+    /// remains (rule 28f). These are not the loans of rule 27f, which `lenders` lists.
     pub(crate) fn lent_slots(&self, slots: u32) -> u32 {
         (self.delivering.len() as u32).min(slots)
     }
 
+    /// The number of attempts that count against `slots`, suspended ones included.
     fn busy_slots(&self, slots: u32) -> u32 {
         self.active.saturating_sub(self.lent_slots(slots))
     }
@@ -105,6 +114,7 @@ impl LeaseHolder {
 
     /// The waiting leases whose data the driver should fetch already.
     pub(crate) fn to_fetch_ahead(&self) -> impl Iterator<Item = TaskId> {
+        // All leases or none: the condition is the same for each.
         let held = self.runs.iter().take_while(|_| self.fetches_ahead || self.cpu.is_full());
         held.filter(|(_, run)| run.phase == LeasePhase::Waiting).map(|(task, _)| task)
     }
@@ -113,9 +123,10 @@ impl LeaseHolder {
     /// changed.
     pub(crate) fn note_usage(&mut self, cpu_ppm: u32) -> Option<bool> {
         let was_overloaded = self.is_overloaded();
-        // Commands that fill the cores keep further ones waiting already (rule 26c).
+        // A device whose commands fill its cores already makes further commands wait (rule 26c), so it need not be
+        // blocked as overloaded, too.
         let is_high = cpu_ppm > OVERLOAD_PPM && self.active > 0 && !self.cpu.is_full();
-        self.overloaded = if is_high { self.overloaded.saturating_add(1) } else { 0 };
+        self.high_readings = if is_high { self.high_readings.saturating_add(1) } else { 0 };
 
         let is_overloaded = self.is_overloaded();
         (is_overloaded != was_overloaded).then_some(is_overloaded)
@@ -123,7 +134,7 @@ impl LeaseHolder {
 
     /// Whether the attempts overload the device.
     pub(crate) const fn is_overloaded(&self) -> bool {
-        self.overloaded >= OVERLOAD_LOOKS
+        self.high_readings >= OVERLOAD_LOOKS
     }
 
     /// How many more leases a coordinator may grant to this device.
@@ -155,7 +166,8 @@ impl LeaseHolder {
         let Some(run) = self.runs.get_mut(task) else { return };
         run.phase = LeasePhase::Stopping(why);
 
-        // A suspended command may clean up like any other, unless a successor may already run.
+        // A suspended command is resumed first, so that it can clean up when it is told to stop. It stays suspended if
+        // the task may be running on another device by now.
         if let Some(suspension) = suspension
             && why != StopReason::Superseded
             && !suspension.has(SuspensionCause::Isolation)
@@ -181,6 +193,7 @@ impl LeaseHolder {
         let started = self.runs.iter().filter(|(_, run)| run.phase != LeasePhase::Waiting);
         let active = started.filter(|(task, _)| !self.beside.contains(task)).count() as u32;
         check(active == self.active, || format!("{active} attempts run, {} are counted", self.active))?;
+        // An exclusive task may run beside sleeping replicas, which `active_tasks` leaves out (rule 33h).
         check(!self.exclusive || active == 1 || self.active_tasks() == 1, || {
             format!("an exclusive attempt runs beside {active}")
         })?;
@@ -202,19 +215,25 @@ impl LeaseHolder {
 /// A lease held by this device.
 #[derive(Clone, Debug)]
 pub(crate) struct HeldLease {
+    /// The current lease. It changes if the attempt continues under a later one (rule 27).
     pub(crate) epoch: Epoch,
     /// The lease under which the attempt started. The driver knows the attempt by this epoch.
     pub(crate) started_as: Epoch,
+    /// The incarnation of this device that the lease names.
     pub(crate) inc: Incarnation,
+    /// The coordinator that granted the lease.
     pub(crate) by: DeviceId,
     /// Whether it is a copy of another attempt.
     pub(crate) is_copy: bool,
     pub(crate) phase: LeasePhase,
     /// The GPU of its attempt.
     pub(crate) gpu: Option<usize>,
-    /// The devices that were told the latest progress.
+    /// The devices that were told the latest progress. Clearing the list makes the next heartbeats bring the report
+    /// again.
     pub(crate) live_told: Vec<DeviceId>,
+    /// `command_started` by the wall clock.
     pub(crate) started_wall_ms: Option<u64>,
+    /// While the lease waits, when it was taken. Afterwards, when it got its slot; its data may arrive later.
     pub(crate) started: MonoTime,
     /// When its command began to run, after its data had arrived.
     command_started: Option<MonoTime>,
@@ -222,7 +241,8 @@ pub(crate) struct HeldLease {
     pub(crate) suspended_for: TimeSpan,
     /// When it will have made up for the time in which it lent its slot (rule 27f).
     repaid_at: MonoTime,
-    /// Whether the attempt compares its progress with its copy, or with its original (rule 27e).
+    /// Whether the attempt races its copy, or its original, on another device: both holders publish their run times,
+    /// and the one with less work done stops (rule 27e).
     is_racing: bool,
     pub(crate) percent: Option<u8>,
     pub(crate) text: String,

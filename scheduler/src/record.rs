@@ -1,6 +1,10 @@
 //! The replicated record of a task: a grow-only set of facts, its merge, and its meaning.
 //!
-//! Each fact occupies a numbered slot that does not change, so that the facts stored by a peer are a bit mask.
+//! Each fact occupies a numbered slot that does not change, so that the facts stored by a peer are a bit mask. These
+//! slots have nothing to do with those in which a device runs tasks.
+//!
+//! The *normal form* bounds a record's size: it keeps only a few facts of each kind, the same ones on every device
+//! (rule 9).
 
 mod decided;
 mod fact;
@@ -132,6 +136,7 @@ impl FactRecord {
     pub(crate) fn facts_in(&self, mut slots: SlotSet) -> impl Iterator<Item = (usize, &Fact)> {
         let slot_numbers = core::iter::from_fn(move || {
             let slot = (slots != 0).then_some(slots.trailing_zeros() as usize)?;
+            // Clears the lowest bit.
             slots &= slots - 1;
             Some(slot)
         });
@@ -207,11 +212,12 @@ impl FactRecord {
         let decided_epoch = state.settled.and_then(|settled| settled.verdict.epoch());
         self.slots()
             .filter(|(_, fact)| match fact {
+                // A decision is "marked" when it is committed.
                 Fact::Settled(settled) => self.is_marked(settled),
                 Fact::Closed(closed) => Some(closed.epoch) == decided_epoch,
                 _ => false,
             })
-            .fold(0, |mask, (slot, _)| mask | 1 << slot)
+            .fold(0, |mask, (slot, _)| mask | (1 << slot))
     }
 
     /// Normalises the record (rule 9) and returns the dropped facts with their former slots.
@@ -333,7 +339,9 @@ impl SurplusFacts {
         if keeps_highest {
             group.reverse();
         }
-        group.sort_by_key(|entry| self.pinned & 1 << entry.slot == 0);
+        // Moves the pinned facts to the front. The sort is stable, so the order by key remains.
+        let is_pinned = |entry: &KeyedSlot| self.pinned & (1 << entry.slot) != 0;
+        group.sort_by_key(|entry| !is_pinned(entry));
 
         for entry in group.drain(limit..) {
             self.add(entry);
@@ -350,7 +358,8 @@ fn take_duplicate_dependencies(dependencies: &mut Vec<KeyedSlot>) -> Vec<KeyedSl
     let mut previous = None;
     dependencies.retain(|entry| {
         let FactKey::DepDone(dependency, _) = entry.key else { return true };
-        let is_duplicate = previous.replace(dependency) == Some(dependency);
+        let is_duplicate = previous == Some(dependency);
+        previous = Some(dependency);
         if is_duplicate {
             duplicates.push(*entry);
         }

@@ -31,7 +31,7 @@ pub(super) struct CreditAccount {
     /// The device answered that it is full, and remembers the request until this time.
     denied_until: MonoTime,
     /// When this coordinator last granted the device a lease.
-    leased: MonoTime,
+    last_leased: MonoTime,
 }
 
 /// The consequences of a device's answer to a request for credits.
@@ -98,7 +98,7 @@ impl CreditAccount {
         self.asked.is_some_and(|asked| now < asked + ASK_AGAIN)
     }
 
-    /// Whether the device was last asked for room for less urgent tasks, or never.
+    /// Whether the last request to the device had a lower priority than this one. Also true if it was never asked.
     pub(super) fn was_asked_below(&self, priority: Priority) -> bool {
         self.asked_for < Some(priority)
     }
@@ -116,15 +116,17 @@ impl CreditAccount {
 
     /// Notes that the device is granted a lease.
     pub(super) const fn lease(&mut self, now: MonoTime) {
-        self.leased = now;
+        self.last_leased = now;
     }
 
     /// Notes how many leases the device accepts until `until`.
     pub(super) fn grant(&mut self, limit: u32, now: MonoTime, until: MonoTime) -> GrantOutcome {
         let is_lower = limit < self.limit(now);
         let is_full = limit <= self.leases;
-        // The request may have overtaken a lease, which was written to disk first. The answer then omits that lease.
-        let overtook = self.asked.take().is_some_and(|asked| asked < self.leased + ASK_PATIENCE);
+        // A lease is sent only after it is on disk, so a request that follows it closely may reach the device first. The
+        // device's answer then does not count that lease, and the request is repeated soon.
+        let asked = self.asked.take();
+        let overtook = asked.is_some_and(|asked| asked < self.last_leased + ASK_PATIENCE);
         let again = now + if overtook { ASK_PATIENCE } else { ASK_AGAIN };
 
         self.limit = limit;

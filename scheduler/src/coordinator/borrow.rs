@@ -1,5 +1,6 @@
-//! Leases a waiting task, without a credit, to a device whose record says that a long command would lend its slot (rule
-//! 27f). The holder decides; a lease that gets no slot waits or is returned like any other.
+//! Borrows slots for tasks that find no free one (rule 27f). A device *lends* a slot by suspending a long command, and
+//! its record says which commands it would suspend. The coordinator leases the task to such a device without a credit.
+//! The device decides about the loan; a lease that gets no slot waits or is returned like any other.
 
 use super::chooser::DeviceChooser;
 use super::faults::traits_of;
@@ -83,7 +84,8 @@ impl Scheduler {
             return None;
         }
 
-        let request = self.request_beside_own_leases(entry);
+        // The best loan suspends a command of lower priority rather than one of equal priority. Then the score decides.
+        let request = self.request_counting_own_leases(entry);
         let adjustments = chooser.adjustments(spec, &fetches);
         let loans = offers.iter().filter_map(|offer| {
             let record = offer.candidate.record;
@@ -96,8 +98,9 @@ impl Scheduler {
         Some(LoanOffer { task, device, score_ppm: adjustments.shown_total(device, terms) })
     }
 
-    /// A task's request for a loan. Each lease of this coordinator counts as a slot in it, unless it is suspended.
-    fn request_beside_own_leases<'a>(&self, entry: &'a RecordEntry) -> LoanRequest<'a> {
+    /// A task's request for a loan. A task may borrow from a command of equal priority only if its own job has no slot.
+    /// Device records do not list short tasks, so this coordinator's leases count as slots too, unless they are suspended.
+    fn request_counting_own_leases<'a>(&self, entry: &'a RecordEntry) -> LoanRequest<'a> {
         let mut request = self.loan_request(entry);
         if traits_of(&self.env, entry).job.is_none() {
             return request;
@@ -114,8 +117,9 @@ impl Scheduler {
         request
     }
 
-    /// Whether the latest lease without a credit has yet to start on a device, whose record then does not show the loan.
-    /// A lease that takes long to start holds up only its own job.
+    /// Whether a task of `job` must not borrow on a device yet, because the previous borrower there has not started. The
+    /// device's record may then still offer the slot that it has just lent. After [`LOAN_SHOWS_AFTER`], only tasks of the
+    /// borrower's own job go on waiting.
     fn awaits_loan_on(&self, device: DeviceId, job: Option<u64>) -> bool {
         let Some(&task) = self.coordinator.borrowed.latest.get(&device) else { return false };
         let Some(entry) = self.store.get(task) else { return false };
@@ -130,8 +134,8 @@ impl Scheduler {
 }
 
 impl DeviceChooser<'_> {
-    /// Removes the devices on which a task would wait behind long commands, if another device would lend it a slot. Such
-    /// devices grant credits in order to fetch data ahead (rule 28f).
+    /// Marks the devices on which a task would wait behind long commands as having no room, if another device would lend
+    /// it a slot. A device may grant credits although all its slots are taken, in order to fetch data ahead (rule 28f).
     pub(super) fn skip_devices_without_loan(&self, entry: &RecordEntry, offers: &mut [DeviceOffer<'_>]) {
         if !offers.iter().any(|offer| self.takes_ahead_of_long_commands(offer)) {
             return;
@@ -152,6 +156,7 @@ impl DeviceChooser<'_> {
         }
     }
 
+    /// Whether a device has granted a credit, although long commands occupy all its slots.
     fn takes_ahead_of_long_commands(&self, offer: &DeviceOffer<'_>) -> bool {
         let record = offer.candidate.record;
         offer.room == LeaseRoom::Yes

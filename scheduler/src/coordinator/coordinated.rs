@@ -19,7 +19,7 @@ pub(super) struct CountedLease {
 /// The coordinator's state for one task.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CoordinatedTask {
-    /// The task's lease and its copy, while they are counted.
+    /// The task's lease and the lease of its copy, in this order, while they count among this device's open leases.
     pub(super) counted: [Option<CountedLease>; 2],
     /// The task's needs of a device besides its requirements.
     pub(super) needs: KnownNeeds,
@@ -40,6 +40,7 @@ impl CoordinatedTask {
         self.size.unwrap_or_default()
     }
 
+    /// Whether a warm worker, a process that keeps running between tasks, could serve the task.
     pub(super) fn wants_warm_process(&self) -> bool {
         matches!(&self.data, KnownData::Large(data) if data.warm.is_some())
     }

@@ -1,10 +1,11 @@
 //! Poison tasks: a task with which devices keep crashing fails before it has taken all of them down (rule 24a), and
 //! goes to another device each time while one fits (rule 23a).
 //!
-//! An incarnation counts if it ended for certain while it held a lease of the task whose end it had not reported: its
-//! device has booted since (and may say so, `Died`), or its host refuses connections, so the process is gone. Silence
-//! and sleep do not count, because the owner may only have closed the lid. Nor does a lease that the device handed back
-//! because it was reclaimed or shut down. Each incarnation counts once, however many leases it held.
+//! An *incarnation* is one run of a device's node, from a start or a wake-up to the next. A *crash* is an incarnation that
+//! certainly ended while it held an open lease of the task. That is certain if the device has booted since (it may then
+//! close the lease with `Died`), or if its host refuses connections. Silence and sleep do not count, because the owner may
+//! only have closed the lid. Nor does a lease that the device handed back because it was reclaimed or shut down. Each
+//! incarnation counts once, however many leases it held.
 
 use crate::core::{LocalContext, Scheduler};
 use crate::id::{DeviceId, Epoch, Incarnation};
@@ -22,6 +23,7 @@ pub(super) fn crashed_too_often(
     record: &FactRecord,
 ) -> Option<usize> {
     let limit = usize::try_from(spec.retry.crash_limit).unwrap_or(usize::MAX);
+    // A crash limit of 0 means no limit.
     if limit == 0 {
         return None;
     }

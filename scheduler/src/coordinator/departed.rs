@@ -12,8 +12,8 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-/// The members must be unchanged for this long. A newcomer counts as shut out until its certificate has arrived, and
-/// results of a device that left may still be on their way.
+/// A task fails only after the list of members has been unchanged for this long. A new member looks like a removed one
+/// until its certificate has arrived, and the results of a device that left may still be on their way.
 const GRACE: TimeSpan = TimeSpan::from_secs(3);
 /// Most devices named in the message.
 const NAMED_MAX: usize = 8;
@@ -62,7 +62,8 @@ impl DecisionInputs<'_> {
         }
     }
 
-    /// Whether a device has left or was removed. One that was only forgotten works as long as it is online.
+    /// Whether a device will run no more tasks. A revoked device is gone at once. A device that has left or was forgotten
+    /// is not locked out and may still work, so it is gone only once it is also offline.
     fn is_gone(&self, device: DeviceId) -> bool {
         let members = self.peers.members();
         let is_lost = || self.peers.get(device).is_some_and(|peer| matches!(peer.life(), PeerLiveness::Lost { .. }));

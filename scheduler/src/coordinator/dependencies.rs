@@ -1,6 +1,9 @@
 //! Dependencies: finds out how the tasks that a coordinated task waits for ended, and tells other coordinators (rule
 //! 29). The end of a task with a record here is known. For any other task, this device asks the replica set, and every
 //! few seconds all peers. Only a committed end counts.
+//!
+//! A task's record has room for few facts, so its dependencies are split into *groups*. One `DepDone` fact, which names
+//! the first task of a group, records that the whole group has completed.
 
 use super::next_action::NextAction;
 use crate::bytes::Bytes;
@@ -19,15 +22,15 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-/// Interval at which all peers are asked. A retried task waits this long before it believes that a dependency has
-/// failed.
-const PERIOD: TimeSpan = TimeSpan::from_secs(5);
+/// Interval at which all peers are asked. A retried task also waits this long before it believes that a dependency has
+/// failed, because the dependency may have been retried too.
+const ASK_ALL_EVERY: TimeSpan = TimeSpan::from_secs(5);
 /// How long a peer that asked is told of ends that come later.
-const WATCH: TimeSpan = TimeSpan::from_secs(12);
+const WATCH_TIME: TimeSpan = TimeSpan::from_secs(12);
 /// Most tasks watched for peers; for more, the answer comes when they ask again.
 const WATCHERS_MAX: usize = 65_536;
 /// Limit for outcome bodies in one message, bytes.
-const BODIES_MAX: usize = 128 * 1024;
+const BODY_BYTES_MAX: usize = 128 * 1024;
 
 /// How a dependency ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -65,7 +68,7 @@ pub(crate) struct DependencyTracker {
     answers: BTreeMap<DeviceId, DependencyReply>,
 }
 
-/// The groups of dependencies not recorded as completed.
+/// The groups of dependencies not recorded as completed. In the record, the first task of a group stands for all of it.
 fn open_groups(entry: &RecordEntry) -> impl Iterator<Item = DependencyGroup> + '_ {
     let groups = dependency_groups(entry.spec()).into_iter();
     groups.filter(|group| !group.tasks.first().is_some_and(|dep| is_recorded_as_done(entry.record(), *dep)))
@@ -133,7 +136,7 @@ impl DependencyTracker {
             let mut part = DependencyReply::default();
             let mut bytes = 0;
             for (task, status, body) in answer.ended {
-                if !part.ended.is_empty() && (part.ended.len() == AWAIT_MAX || bytes + body.len() > BODIES_MAX) {
+                if !part.ended.is_empty() && (part.ended.len() == AWAIT_MAX || bytes + body.len() > BODY_BYTES_MAX) {
                     agenda.send(device, PeerMessage::Awaited(core::mem::take(&mut part)));
                     bytes = 0;
                 }
@@ -141,14 +144,13 @@ impl DependencyTracker {
                 part.ended.push((task, status, body));
             }
 
-            let mut lacking = answer.lacking.chunks(AWAIT_MAX);
-            part.lacking = lacking.next().map(<[TaskId]>::to_vec).unwrap_or_default();
+            // The first chunk of the tasks without a record here shares a message with the last ends.
+            let mut chunks = answer.lacking.chunks(AWAIT_MAX);
+            part.lacking = chunks.next().map(<[TaskId]>::to_vec).unwrap_or_default();
             agenda.send(device, PeerMessage::Awaited(part));
-            for lacking in lacking {
-                agenda.send(
-                    device,
-                    PeerMessage::Awaited(DependencyReply { ended: Vec::new(), lacking: lacking.to_vec() }),
-                );
+            for chunk in chunks {
+                let reply = DependencyReply { ended: Vec::new(), lacking: chunk.to_vec() };
+                agenda.send(device, PeerMessage::Awaited(reply));
             }
         }
     }
@@ -159,12 +161,13 @@ impl DependencyTracker {
             return None;
         }
         if let Some(retried) = entry.seen().retry()
-            && env.now() < retried + PERIOD
+            && env.now() < retried + ASK_ALL_EVERY
             && open_groups(entry).next().is_some()
         {
-            return Some(NextAction::Wait(retried + PERIOD));
+            return Some(NextAction::Wait(retried + ASK_ALL_EVERY));
         }
 
+        // A lane is a chain of tasks that wait for each other only to limit how many tasks of a batch run at once.
         let is_in_lane = entry.spec().required_permissions.contains(crate::Capacity::LANES_CAPABILITY);
         let mut done = Vec::new();
         let mut waits = false;
@@ -173,8 +176,10 @@ impl DependencyTracker {
             let mut is_complete = true;
             for task in &group.tasks {
                 match self.dependencies.get(task).and_then(|dependency| dependency.end.as_ref()) {
+                    // `used`: the waiting task takes this dependency's result as input. Such a group has one member.
                     Some(DependencyOutcome::Completed(body)) if group.used => values = body.clone(),
                     Some(DependencyOutcome::Completed(_)) => {}
+                    // In a lane, a failed predecessor frees its place like a completed one, unless its result is needed.
                     Some(_) if is_in_lane && !group.used => {}
                     Some(DependencyOutcome::Other(status)) => {
                         return Some(failed(format!("dependency {task} did not complete: {status}")));
@@ -209,8 +214,9 @@ impl DependencyTracker {
         task: TaskId,
     ) {
         let Some(entry) = store.get_mut(task) else { return };
-        agenda.set_earlier(TimerKind::Await, env.now() + PERIOD);
-        if core::mem::replace(&mut entry.coordinated_mut().awaits, true) {
+        agenda.set_earlier(TimerKind::Await, env.now() + ASK_ALL_EVERY);
+        let was_started = core::mem::replace(&mut entry.coordinated_mut().awaits, true);
+        if was_started {
             return;
         }
 
@@ -223,7 +229,9 @@ impl DependencyTracker {
                     first_awaited.push(dep);
                 }
                 let is_new = dependency.by.insert(task, number).is_none();
-                *unknown += u32::from(is_new && dependency.end.is_none());
+                if is_new && dependency.end.is_none() {
+                    *unknown += 1;
+                }
             }
         }
 
@@ -235,7 +243,8 @@ impl DependencyTracker {
     /// Stops querying for a task that no longer waits or has another coordinator.
     pub(super) fn stop(&mut self, store: &mut RecordStore, task: TaskId) {
         let Some(entry) = store.get_mut(task) else { return };
-        if !core::mem::take(&mut entry.coordinated_mut().awaits) {
+        let was_started = core::mem::take(&mut entry.coordinated_mut().awaits);
+        if !was_started {
             return;
         }
         self.release(task, &entry.spec().after);
@@ -255,7 +264,8 @@ impl DependencyTracker {
             }
         } else if let Some(cold) = store.cold().record(dep) {
             match cold.status() {
-                // Retried later if there is no room for another read.
+                // Only the status of a cold (evicted) record is in memory. The body of the result is read from disk, and
+                // arrives in `loaded`. If there is no room for another read, `ask_again` repeats the request.
                 Status::Completed => _ = replication.load(store, dep, LoadPurpose::Coordinator),
                 status => self.learn(dep, DependencyOutcome::Other(status), agenda),
             }
@@ -311,7 +321,7 @@ impl DependencyTracker {
         from: DeviceId,
         query: DependencyQuery,
     ) {
-        let until = env.now() + WATCH;
+        let until = env.now() + WATCH_TIME;
         for task in query.tasks {
             if let Some(entry) = store.get(task) {
                 match end_of(entry.record()) {
@@ -319,11 +329,14 @@ impl DependencyTracker {
                     None if self.watchers.len() < WATCHERS_MAX || self.watchers.contains_key(&task) => {
                         self.watchers.entry(task).or_default().insert(from, until);
                     }
+                    // Too many tasks are watched. The peer learns of the end when it asks again.
                     None => {}
                 }
                 continue;
             }
             match store.cold().record(task).map(|cold| cold.status()) {
+                // `loaded` answers once the body of the result is read from disk. If the read is refused, the peer
+                // asks again.
                 Some(Status::Completed) => _ = replication.load(store, task, LoadPurpose::Awaiting(from)),
                 Some(status) => self.tell(from, task, &DependencyOutcome::Other(status)),
                 None => self.answers.entry(from).or_default().lacking.push(task),
@@ -341,10 +354,10 @@ impl DependencyTracker {
         reply: DependencyReply,
     ) {
         for (task, status, body) in reply.ended {
-            let unknown = self.dependencies.get(&task).is_some_and(|dependency| dependency.end.is_none());
+            let is_news = self.dependencies.get(&task).is_some_and(|dependency| dependency.end.is_none());
             match status {
-                Status::Completed if unknown => self.learn(task, DependencyOutcome::Completed(body), agenda),
-                status if unknown && status.is_terminal() => self.learn(task, DependencyOutcome::Other(status), agenda),
+                Status::Completed if is_news => self.learn(task, DependencyOutcome::Completed(body), agenda),
+                status if is_news && status.is_terminal() => self.learn(task, DependencyOutcome::Other(status), agenda),
                 _ => {}
             }
         }
@@ -392,6 +405,7 @@ impl DependencyTracker {
             self.look_for(store, replication, agenda, task);
         }
 
+        // `look_for` has put the dependencies without a record here into `fresh`.
         let fresh: Vec<_> = core::mem::take(&mut self.fresh).into_iter().collect();
         for device in peers.up() {
             send_queries(agenda, device, &fresh);
@@ -403,7 +417,7 @@ impl DependencyTracker {
             }
         }
 
-        agenda.set_earlier(TimerKind::Await, env.now() + PERIOD);
+        agenda.set_earlier(TimerKind::Await, env.now() + ASK_ALL_EVERY);
     }
 
     /// Queries the replica sets of new dependencies, and sends the answers that are due.

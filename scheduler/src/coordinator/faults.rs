@@ -1,5 +1,6 @@
 //! Ranks the devices for a task by what has gone wrong on them (rule 23a). After a failure that was a device's fault, work
-//! of its kind is kept away from the device for a while (rule 24c).
+//! of its kind is kept away from the device for a while (rule 24c). A *kind of work* is a hash of the task's type and its
+//! needs, such as the program of a command.
 
 use super::Coordinator;
 use super::jobs::{is_smaller, memory_needs};
@@ -57,11 +58,12 @@ pub(crate) enum KnownNeeds {
     These(Box<AllNeeds>),
 }
 
-/// Everything that the driver reads from a task about the devices that suit it.
+/// The needs that the node reads from a task's specification and payload, which the scheduler cannot interpret itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AllNeeds {
     pub(super) kind: TaskNeeds,
-    /// A device without this permission would run the task in another way.
+    /// A permission that only newer versions of rc-node list. A device without it may still get the task, but its older
+    /// version would run the task differently.
     preferred: Option<&'static str>,
 }
 
@@ -78,7 +80,7 @@ pub(crate) struct DevicePenalties<'a> {
     needs: Cow<'a, AllNeeds>,
     /// The kind of work, if any device was at fault lately.
     work: Option<u64>,
-    /// Since when a fault of the same kind means that the device need not be tried.
+    /// When the task was submitted or retried. A device that has failed the same kind of work since then counts as tried.
     since: MonoTime,
     /// The memory that the task or its job has turned out to need.
     memory_need: u64,
@@ -86,13 +88,17 @@ pub(crate) struct DevicePenalties<'a> {
     rerun: Option<PendingRerun>,
 }
 
+// Each penalty, or objection, is one bit, and outweighs all lower ones together. So the sets of penalties of two devices
+// can be compared as numbers.
+
 /// The task must not run again there.
 const BARRED: u16 = 512;
 /// The owner does not grant the paths that the task uses.
 const PATHS: u16 = 256;
 /// The device has less memory than the task or its job has turned out to need.
 const SMALL: u16 = 128;
-/// The last holder has named other devices for the task.
+/// The last holder has named the devices that should get the task, e.g. because they have its program, and this device
+/// is not among them.
 pub(super) const UNNAMED: u16 = 64;
 /// The device was at fault with the task, or could not run the same kind of work, since the task was submitted or
 /// retried. Or the task has failed, and is not worth a try there.
@@ -119,16 +125,19 @@ impl DevicePenalties<'_> {
         self.rerun.as_ref().is_some_and(|rerun| !rerun.permits(record))
     }
 
-    /// Whether the last holder has only passed the task on. The task then waits for none of the devices that were
-    /// named.
+    /// Whether the last holder has passed the task on without starting it, because other devices have more of its programs.
+    /// These devices are only preferred: if none of them has a free slot, the task goes elsewhere.
     pub(super) fn is_passed_on(&self) -> bool {
         self.rerun.as_ref().is_some_and(|rerun| rerun.mark.cause == RerunCause::PassedOn)
     }
 
-    /// Whether these objections make the task wait for a better device, even one that is overloaded or has handed it back.
+    /// Whether the objections `against` a device are so serious that the task rather waits for a better device, even if
+    /// the better device is overloaded or has just handed the task back.
     pub(crate) fn are_worth_waiting(&self, against: u16) -> bool {
         let awaits_program = self.rerun.as_ref().is_some_and(|rerun| rerun.mark.cause == RerunCause::AwaitsProgram);
-        against & FAILING != 0 || awaits_program && against & UNNAMED != 0
+        let is_failing = against & FAILING != 0;
+        let is_unnamed = against & UNNAMED != 0;
+        is_failing || (awaits_program && is_unnamed)
     }
 
     /// Whether placement would choose, among these devices, one that was not at fault with the task.
@@ -270,9 +279,11 @@ impl Coordinator {
         self.jobs.learn(env, entry, outcome);
 
         // A device that ran out of memory can still do this work with fewer tasks beside it.
-        if outcome.memory_need().is_some()
-            || fault.is_none() && (!outcome.is_ok() || self.faults.is_over(now, env.config().fault_pause))
-        {
+        if outcome.memory_need().is_some() {
+            return;
+        }
+        // An end without a fault matters only if it is a success, which clears a recent fault of the device.
+        if fault.is_none() && (!outcome.is_ok() || self.faults.is_over(now, env.config().fault_pause)) {
             return;
         }
 
@@ -302,8 +313,9 @@ impl Coordinator {
         job.is_some_and(|job| self.siblings.learn(env.now(), job, entry, holder, outcome))
     }
 
-    /// The number of losses that a lease to `to` counts as, if it hands the task over from a device that was at fault.
-    /// `None` if the lease is a new attempt.
+    /// How the next lease, to the device `to`, is counted after a failure. `Some(n)` if the failure is put down to the last
+    /// device and not to the task: the lease then uses up no attempt, and adds `n` to the task's losses. `None` if the
+    /// lease is a new attempt, or if there was no failure.
     pub(super) fn handed_over(
         &self,
         env: &LocalContext,
@@ -356,7 +368,7 @@ pub(super) fn learn_needs(env: &LocalContext, entry: &mut RecordEntry) {
         let needs = read_needs(env, entry.spec(), entry.record());
         let known = if needs == NOTHING { KnownNeeds::Nothing } else { KnownNeeds::These(Box::new(needs)) };
         entry.coordinated_mut().needs = known;
-        // The job of any other task is quick to read.
+        // Only the traits of commands are cached; those of other tasks are quick to read.
         let traits = (entry.spec().task_type == "command").then(|| Box::new(env.read_traits(entry.spec())));
         entry.coordinated_mut().traits = traits;
     }

@@ -16,7 +16,8 @@ use alloc::collections::BTreeMap;
 
 /// Most jobs that are remembered.
 pub(super) const JOBS_MAX: usize = 64;
-/// The need is halved after this many successes, because one file may be much larger than all others.
+/// A job's memory need is first halved after this many successes: the task that ran out of memory may have had a much
+/// larger input than all others.
 const PATIENCE_FIRST: u32 = 8;
 
 /// The memory that each task of a job is taken to need.
@@ -62,7 +63,8 @@ fn has_job(env: &LocalContext, entry: &RecordEntry) -> bool {
     entry.coordinated().size.is_some() || traits_of(env, entry).wants_second_try
 }
 
-/// The needs that holders have found when a task ran out of memory, since it was submitted or retried.
+/// For each time that a task ran out of memory since it was submitted or retried: the holder, and its estimate of the
+/// bytes that the task needs.
 pub(super) fn memory_needs(record: &FactRecord) -> impl Iterator<Item = (DeviceId, u64)> {
     record.failures().filter_map(|(device, outcome)| Some((device, outcome.memory_need()?)))
 }
@@ -72,8 +74,9 @@ pub(super) fn is_smaller(record: &DeviceRecord, bytes: u64) -> bool {
     record.capacity.memory_total_bytes.is_some_and(|total| total < bytes)
 }
 
-/// Whether a task with these needs has failed alone on a device, or needs clearly more memory than the device has.
-/// Another device of about the same size may have more memory free.
+/// Whether a device has too little memory for a task with these [`memory_needs`]. The device that made an estimate must
+/// have all of it, which it lacks if the task ran out of memory while it ran there alone. Any other device needs only 3/4
+/// of the estimate, because a device of about the same size may have more memory free.
 pub(super) fn is_too_small(record: &DeviceRecord, needs: &[(DeviceId, u64)]) -> bool {
     needs.iter().any(|(holder, bytes)| {
         let required = if *holder == record.device { *bytes } else { bytes / 4 * 3 };
@@ -108,7 +111,9 @@ impl JobLessons {
         };
 
         lesson.until = until;
-        lesson.successes += u32::from(outcome.is_ok());
+        if outcome.is_ok() {
+            lesson.successes += 1;
+        }
         if let Some(bytes) = need {
             let patience = lesson.patience.saturating_mul(if lesson.was_halved { 4 } else { 1 });
             lesson = MemoryLesson { patience, ..MemoryLesson::new(bytes.max(lesson.bytes), until) };
@@ -117,6 +122,7 @@ impl JobLessons {
         }
 
         self.memory.insert(job, lesson);
+        // Drops the lessons whose need has shrunk to nothing and, if there are too many, those that expire first.
         let is_full = self.memory.len() > JOBS_MAX;
         let evicted_until = if is_full { self.memory.values().map(|lesson| lesson.until).min() } else { None };
         self.memory.retain(|_, lesson| lesson.bytes > 0 && Some(lesson.until) != evicted_until);
@@ -127,7 +133,12 @@ impl Coordinator {
     /// The amounts that a task asks for, and the memory that it has turned out to need. A task that has run out of
     /// memory twice reserves all memory.
     pub(crate) fn reservation(&self, env: &LocalContext, entry: &RecordEntry) -> Reservation {
-        let own = memory_needs(entry.record()).map(|(_, bytes)| bytes).reduce(|_, _| u64::MAX).unwrap_or(0);
+        let mut needs = memory_needs(entry.record()).map(|(_, bytes)| bytes);
+        let own = match needs.next() {
+            None => 0,
+            Some(only) if needs.next().is_none() => only,
+            Some(_) => u64::MAX,
+        };
         Reservation { learned_bytes: own.max(self.jobs.memory_need(env, entry)), ..Reservation::of(entry.spec()) }
     }
 
@@ -138,7 +149,8 @@ impl Coordinator {
             let job = job_of(env, entry);
             self.takeovers.forget_ended_jobs(env.now());
             self.siblings.begin_run(job, entry);
-            if self.jobs.timed.replace(job) != Some(job) {
+            let previous_job = self.jobs.timed.replace(job);
+            if previous_job != Some(job) {
                 self.runs.forget(&entry.spec().task_type);
             }
         }
@@ -149,7 +161,7 @@ impl DeviceChooser<'_> {
     /// Whether this coordinator's own leases leave a device no room for a task (rule 26b). Leases of smaller tasks do
     /// not count, because a stream of them would keep the task out for ever.
     pub(super) fn is_booked(&self, wanted: Reservation, record: &DeviceRecord) -> bool {
-        // A lease waits for a GPU at its holder, which knows the makers (rule 26a).
+        // GPUs are left out: only the holder knows which maker's GPUs are free, so a lease waits for one there (rule 26a).
         let wanted = Reservation { gpus: 0, ..wanted };
         if wanted.is_empty() {
             return false;
@@ -158,6 +170,7 @@ impl DeviceChooser<'_> {
         let capacity = &record.capacity;
         let leased = self.coordinator.leased_to(record.device).filter_map(|task| self.store.get(task));
         let tasks = leased.filter(|entry| !is_replica(entry.spec()));
+        // The task takes one slot itself, so only as many leases count as fill the other slots, but at least one.
         let others = tasks.take(capacity.max_concurrent_tasks.saturating_sub(1).max(1) as usize);
         let taken: Reservation =
             others.map(|entry| self.coordinator.reservation(self.env, entry).not_below(wanted)).sum();

@@ -12,20 +12,23 @@ enum LeasePurpose {
     Next,
     /// A copy beside the running attempt.
     Copy,
-    /// The running attempt goes on under a lease of this device.
+    /// The attempt that runs here goes on under a lease of this device, because its coordinator is lost.
     Continuation,
-    /// The running attempt goes on under a lease of this device that outranks the leases of others, with these counts.
+    /// The attempt that runs here goes on after a split, although the other side has replaced it or given it up. The new
+    /// lease outranks all others, and carries these counts.
     Kept { attempt: u32, losses: u32 },
 }
 
 /// The counts that a lease carries.
 struct LeaseCounts {
     attempt: u32,
+    /// How many leases have ended without the task's fault, e.g. because the holder went offline.
     losses: u32,
 }
 
 impl LeaseCounts {
-    /// The counts of the next lease of a task. `handed_over` comes from [`Coordinator::handed_over`].
+    /// The counts of the next lease of a task. `handed_over` is the number of losses to add if the last failure uses up
+    /// no attempt; see [`Coordinator::handed_over`].
     fn next(state: &ResolvedState<'_>, kind: LeasePurpose, handed_over: Option<u32>) -> Self {
         if let LeasePurpose::Kept { attempt, losses } = kind {
             return Self { attempt, losses };
@@ -39,6 +42,7 @@ impl LeaseCounts {
             // The attempt failed, or its copy, or both.
             _ if state.failure().is_some() => (last.attempt.saturating_add(1), last.losses),
             _ if state.data_wait().is_some() => (last.attempt, last.losses),
+            // A release is free if the device was reclaimed by its owner, or was too busy.
             Some(LeaseEnd::Released(why)) if why.is_free() => (last.attempt, last.losses),
             _ => (last.attempt, last.losses.saturating_add(1)),
         };
@@ -57,12 +61,13 @@ impl Scheduler {
         self.grant(task, to, score_ppm, LeasePurpose::Copy);
     }
 
-    /// Leases a task to this device again, which runs it under a lease of a lost coordinator. Returns the new epoch.
+    /// Replaces the lease under which a task runs here, because its coordinator is lost. Returns the new epoch.
     pub(crate) fn lease_again(&mut self, task: TaskId, lease: &LeasedFact) -> Option<Epoch> {
         self.grant(task, self.env.me(), lease.score_ppm, LeasePurpose::Continuation)
     }
 
-    /// Leases a task to this device again, whose attempt goes on in place of all others (rule 27c). Returns the new epoch.
+    /// Leases a task to this device again after a split, so that the attempt that runs here goes on in place of all others
+    /// (rule 27c). Returns the new epoch.
     pub(crate) fn lease_kept(&mut self, task: TaskId, attempt: u32, losses: u32) -> Option<Epoch> {
         self.grant(task, self.env.me(), 0, LeasePurpose::Kept { attempt, losses })
     }
@@ -72,8 +77,9 @@ impl Scheduler {
         let entry = self.store.get(task)?;
         let state = entry.record().resolve();
 
-        // A continuation stays in the term of the lease before it: if another device has taken the task over, in a later
-        // term, its attempt has the newer fencing token and wins.
+        // The new epoch must be above the `fence`, the task's highest lease so far. A continuation stays in the term of
+        // that lease: if another device has taken the task over, in a later term, its attempt has the newer fencing token
+        // and wins.
         let own_term = self.peers.term();
         let (term, n) = match state.fence {
             Some(last) if kind == LeasePurpose::Continuation || last.epoch.term() >= own_term => last.epoch.next(),

@@ -33,11 +33,12 @@ pub(crate) fn handle_live(
     let is_reported = |lease: &LeasedFact| lease.epoch == live.epoch && lease.to == from;
     let is_of_original = state.lease.is_some_and(is_reported) && state.closed.is_none();
     let is_of_copy = state.copy.is_some_and(is_reported);
-    // A copy's progress is shown only when there is none of the original attempt.
+    // A copy's progress is shown only if the original attempt can report none: it has ended, or its holder is offline.
     let shows_copy = is_of_copy
         && state.copy_closed.is_none()
         && (state.closed.is_some() || state.lease.is_some_and(|lease| lease.to != env.me() && !peers.is_up(lease.to)));
 
+    // A delivery means that the command has ended, and that its results are being transferred.
     if live.is_delivery() && (is_of_original || is_of_copy) {
         coordinator.note_delivery(env, entry, from, live.task);
     }

@@ -23,7 +23,8 @@ use alloc::vec::Vec;
 const BELIEVED: TimeSpan = TimeSpan::from_secs(600);
 /// Most pairs of a blob and a device that are remembered.
 const SIGHTINGS_MAX: usize = 4_096;
-/// Each call in a task counts like this much input, because it lengthens the run in the same way (rule 22f).
+/// A task of Python's executor bundles several function calls. Each call counts like this much input, because more calls
+/// lengthen the run just as more input does (rule 22f).
 const BYTES_PER_CALL: u64 = 1 << 20;
 /// Most tasks of a batch that are searched for one whose data a device has.
 const LOOK_AHEAD: usize = 64;
@@ -40,7 +41,8 @@ pub(crate) enum KnownData {
     Large(Box<TaskData>),
 }
 
-/// When the leases of this coordinator last showed that a device has a blob. Not stored.
+/// When the leases of this coordinator last showed that a device has a blob. Not stored. A blob is identified by the first
+/// four bytes of its hash. A warm process, which keeps running between tasks, has such a key too, and counts as a blob.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BlobSightings(BTreeMap<(u32, DeviceId), MonoTime>);
 
@@ -72,6 +74,7 @@ impl BlobSightings {
         match closed.map(|closed| &closed.close) {
             Some(LeaseEnd::Finished(outcome)) if !outcome.waits_for_data() && outcome.device_fault().is_none() => {
                 let results = env.data_reader().read_results(&outcome.body).unwrap_or_default();
+                // The holder has the task's warm process only if the outcome names it.
                 let warm = known_data(entry).and_then(|data| data.warm);
                 let warm = warm.filter(|key| (env.data_reader().results)(&outcome.body).contains_key(key));
                 self.note(blobs_of(entry).chain(results.into_keys()).chain(warm), device, env.now());
@@ -140,7 +143,7 @@ pub(crate) fn data_of<'a>(
 /// Whether a device has a blob of a task according to its record, or because it accepted the task.
 pub(crate) fn is_stored_at(data: &TaskData, acceptor: Option<DeviceId>, record: &DeviceRecord, blob: u32) -> bool {
     let is_input = || data.blobs.contains_key(&blob) && !data.results.contains(&blob);
-    record.capacity.blobs.contains(&blob) || acceptor == Some(record.device) && is_input()
+    record.capacity.blobs.contains(&blob) || (acceptor == Some(record.device) && is_input())
 }
 
 fn acceptor(entry: &RecordEntry) -> Option<DeviceId> {
@@ -161,8 +164,9 @@ impl DeviceChooser<'_> {
         FetchEstimates::of_task(data, &records, |record: &DeviceRecord, blob| self.has_blob(entry, data, record, blob))
     }
 
-    /// Waits longer than usual for the answer of a device that has all the data: on a slow link, where it matters most,
-    /// the answer takes longest.
+    /// Keeps a task waiting for a device that has all its data but has not answered the request for credits, for
+    /// [`ASK_AGAIN`] instead of the usual short time. On a slow link, avoiding a transfer saves most, but the answer also
+    /// takes longest.
     pub(super) fn await_devices_with_data(
         &self,
         class: TaskClass,

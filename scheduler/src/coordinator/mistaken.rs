@@ -1,5 +1,6 @@
-//! Replaces an end that a device decided without knowing what the others did (rule 24i). Like rule 24f, it begins a new
-//! round, which every version prefers.
+//! Corrects the end of a task that a device decided without knowing what the others did, e.g. a failure although the task
+//! succeeded on the other side of a split (rule 24i). A decision cannot be changed. So the task is reopened in a new round,
+//! because every version of rc-node prefers the decision of a later round.
 
 use super::next_action::DecisionInputs;
 use super::overtaken::REPEAT_ROUNDS_MAX;
@@ -14,21 +15,26 @@ impl DecisionInputs<'_> {
     fn overruled_success(&self) -> Option<Epoch> {
         let record = self.entry.record();
         let state = &self.state;
+        // Results that were committed ("marked"), and so may have been reported to a user.
         let reported = record.facts().filter_map(|fact| match fact {
             Fact::Settled(it @ SettledFact { verdict: TaskVerdict::Result(epoch), .. }) if record.is_marked(it) => {
                 Some(*epoch)
             }
             _ => None,
         });
-        // A new round drops the decisions of earlier ones. Rule 24f names the result that it has set aside.
+        // A result may have been set aside for a newer attempt, by beginning this round (rule 24f). Its decision went with
+        // the earlier round, but its lease is still known as the `floor` of this one.
         let set_aside = if state.cancel_asked { None } else { Some(state.floor) };
+        // If the task was withdrawn or retried, a success counts even if it was never committed.
         let unreported = if record.is_withdrawn() || state.round > 0 { record.result(self.entry.spec()) } else { None };
 
         let known = reported.chain(set_aside).filter(|epoch| record.successes().any(|success| success == *epoch));
         known.chain(unreported).max()
     }
 
-    /// Whether a device that was alone has failed the task for a dependency, while the task was waiting here.
+    /// Whether another device, cut off from the rest, has failed the task because of a dependency, while the task was still
+    /// waiting here. The dependency may have a result that the other device could not know of. A commit on only one disk
+    /// shows that the device was alone.
     fn has_failed_apart(&self, settled: &SettledFact) -> bool {
         settled.verdict.error() == Some(ErrorClass::DependencyFailed)
             && settled.by != self.env.me()

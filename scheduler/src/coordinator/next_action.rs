@@ -1,5 +1,8 @@
 //! Decides whether this device coordinates a task and what to do next, from the task's facts and from which peers are
 //! online (rules 22 to 25).
+//!
+//! "Replica" has two meanings here. The replicas of a task are the devices that store its record. [`is_replica`] tells
+//! whether the task is one instance of a service.
 
 use super::Coordinator;
 use super::crash::crashed_too_often;
@@ -74,10 +77,13 @@ impl NextAction {
 pub(super) const LOSS_PAUSE: TimeSpan = TimeSpan::from_ms(250);
 /// Pause before a task looks for its data again although no device has returned: a user may have stored it anew.
 const DATA_PAUSE: TimeSpan = TimeSpan::from_secs(3_600);
-/// The wait for a second disk shortly after one was in vain, and for a task of `map`.
+/// The short wait of a commit for a second disk. It applies to tasks of `map`, and to all tasks for a while after a commit
+/// has waited in vain.
 const LATE_COPY_WAIT: TimeSpan = TimeSpan::from_ms(100);
 /// This many ends without the task's fault cost no pause.
 pub(super) const LOSSES_FREE: u32 = 2;
+/// In place of a time: no other device can be about to write a task's first lease. Earlier than every real time.
+const NO_DISPUTE: MonoTime = MonoTime(0);
 
 /// The state of an attempt: its lease, and the copy of it, if there is one.
 enum AttemptState {
@@ -112,8 +118,8 @@ impl PeerSessions {
             return Some(lease.by);
         }
 
-        // A keyed task may be accepted by two devices at once without either knowing, so the order of its replica set
-        // decides.
+        // A task with an idempotency key (a keyed task) may be accepted by two devices at once without either knowing, so
+        // the order of its replica set decides.
         if entry.spec().idempotency_key.is_some()
             && let Some(first) = entry.replica_set().iter().find(|device| is_willing(**device))
         {
@@ -124,8 +130,8 @@ impl PeerSessions {
             return Some(acceptor);
         }
 
-        // A device that is being sent the record acts as soon as it has it, and may be unable to say so for as long as
-        // its disk takes.
+        // Devices that are still being sent the record count too. Such a device starts to coordinate as soon as it has the
+        // record, and its acknowledgement may come much later if its disk is slow.
         let replicas = entry.replicas().expected();
         replicas
             .chain(entry.is_stored().then_some(self.me()))
@@ -172,18 +178,23 @@ impl DecisionInputs<'_> {
         if state.committed.is_some() {
             return NextAction::Nothing;
         }
+        // The `marker` is the device that has to commit the decision.
         if state.marker() == Some((self.env.me(), self.env.inc())) && state.is_complete() {
             return self.commit();
         }
 
+        // Until this device is synced, its peers may have facts that it has missed. That cannot be so for a task that it
+        // has just accepted itself.
         if self.peers.coordinator_of(self.task, entry, state, self.is_disk_healthy) != Some(self.env.me())
             || !(self.peers.is_synced() || entry.is_accepted_here())
         {
             return NextAction::Nothing;
         }
-        let relayed = self.peers.heard_of() + self.env.config().beat;
-        if self.env.now() < relayed && !entry.is_accepted_here() && self.peers.has_relayed_replica(entry) {
-            return NextAction::Wait(relayed);
+        // `heard_of` is when peers last reported a device as online that this one does not hear. The facts of such a device
+        // come through those peers, and get one heartbeat to arrive.
+        let facts_due = self.peers.heard_of() + self.env.config().beat;
+        if self.env.now() < facts_due && !entry.is_accepted_here() && self.peers.has_relayed_replica(entry) {
+            return NextAction::Wait(facts_due);
         }
 
         if let Some(settled) = state.settled
@@ -226,7 +237,8 @@ impl DecisionInputs<'_> {
     fn action_for_attempt(&self, attempt: AttemptState) -> NextAction {
         let Self { entry, state, .. } = self;
         match (attempt, state.lease) {
-            // No device runs such a task, and in the queue it would wake this device twice a second.
+            // These tasks never run: an entry stores a definition, such as a schedule, and a hold keeps other tasks from
+            // being purged. In the queue, they would wake this device twice a second.
             (AttemptState::NoLease, _) if ENTRY_TYPES.contains(&entry.spec().task_type.as_str()) => NextAction::Nothing,
             (AttemptState::NoLease, _) if is_hold(entry.spec()) => NextAction::Nothing,
             (AttemptState::NoLease, _) | (_, None) => self.first_lease(),
@@ -234,8 +246,9 @@ impl DecisionInputs<'_> {
             (AttemptState::Over, Some(lease)) => match (state.failure(), state.closed) {
                 (Some((closed, outcome)), _) => self.after_failure(lease, closed, outcome),
                 (None, Some(closed)) => self.after_release(lease, closed),
-                // A coordinator that is lost here may still be granting leases, and learn of this device's through the
-                // same relays; without a pause the two would outbid each other in circles.
+                // The lease is lost. If another coordinator granted it, a pause applies: that coordinator may still be at
+                // work, and exchange leases with this one through a third device. Without a pause, each would keep
+                // replacing the other's lease.
                 (None, None) => self.after_loss(lease, (lease.by != self.env.me()).then_some(entry.seen().lease())),
             },
         }
@@ -250,7 +263,8 @@ impl DecisionInputs<'_> {
             return NextAction::Wait(until);
         }
 
-        // While this device is cut off, the others go on with the task, unless it has only been here.
+        // While this device is cut off, it leaves the task to the others, which probably go on with it. It does not wait
+        // with a replica of a service, nor with a task that was accepted only here and never leased.
         if let Some(until) = self.peers.is_cut_off_until(self.env)
             && !is_replica(self.entry.spec())
             && !(self.entry.acceptors().eq([self.env.me()]) && self.state.lease.is_none())
@@ -260,7 +274,8 @@ impl DecisionInputs<'_> {
         NextAction::Lease
     }
 
-    /// When a split has just ended, the holder of an earlier lease that is still open may keep its attempt (rule 27c).
+    /// Until when the next lease waits for the holder of an earlier lease that is still open; `None` if it need not wait.
+    /// When a split has just ended, that holder may still run the task, and announce that it keeps its attempt (rule 27c).
     fn earlier_holder_may_answer_until(&self) -> Option<MonoTime> {
         let record = self.entry.record();
         let current = self.state.lease?.epoch;
@@ -273,7 +288,8 @@ impl DecisionInputs<'_> {
 
     /// The time from which the answer of an earlier lease's holder is awaited.
     fn holder_may_answer_since(&self, earlier: &LeasedFact) -> Option<MonoTime> {
-        // The later lease may have come through a third device, before the return of its granter.
+        // Normally that is when a lost device last returned. But a split ends link by link, so the current lease may have
+        // arrived through a third device before any return. If the earlier holder is online, that arrival counts too.
         let is_online = self.peers.is_online_as(self.env, earlier.to, earlier.to_inc);
         self.peers.returned().max(is_online.then(|| self.entry.seen().lease()))
     }
@@ -294,6 +310,7 @@ impl DecisionInputs<'_> {
     fn commit(&self) -> NextAction {
         let Some(settled) = self.state.settled else { return NextAction::Nothing };
         let replicas = self.entry.replicas();
+        // A bit set of the facts that must be on disk: the decision, and the outcome that it names.
         let needed = self.entry.settlement_slots(settled);
         if replicas.here() & needed != needed {
             return NextAction::Nothing;
@@ -315,9 +332,11 @@ impl DecisionInputs<'_> {
         })
     }
 
-    /// The wait for a second disk; `None` once it is over. The wait has a limit only for a task that was accepted here
-    /// and can have no other result, because a person would then wait for nothing but a disk elsewhere.
+    /// The wait for a second disk to store the decision; `None` once the wait is over. Normally it has no time limit. It
+    /// has one if the task was accepted here and cannot end differently on another device: the second disk then prevents
+    /// no conflict, and would only keep the user waiting.
     fn wait_for_copy(&self, verdict: &TaskVerdict) -> Option<NextAction> {
+        // An awaited task belongs to a job whose client waits for each end before it submits more, as `map` does.
         let is_awaited = traits_of(self.env, self.entry).awaited.is_some();
         let me = self.env.me();
         let winning_backup =
@@ -329,36 +348,40 @@ impl DecisionInputs<'_> {
         let now = self.env.now();
         let is_brief = now < self.coordinator.copies_late_until || is_awaited;
         let wait = if is_brief { LATE_COPY_WAIT } else { self.env.config().ack_timeout };
+        // A deadline that was set for this end of the task stands. An earlier one is left over from a previous end.
         let planned = self.entry.coordinated().copy_due;
         let due = if planned > self.entry.seen().end() { planned } else { now + wait };
         (now < due).then_some(NextAction::AwaitCopy(due))
     }
 
-    /// Whether another device has granted a lease of the task, or has held one that it did not hand back and that
-    /// `winning_backup` has not beaten.
+    /// Whether another device might decide a different end: it has granted a lease of the task, or has held one. A held
+    /// lease does not count if it was handed back, or if `winning_backup`, its copy on this device, has finished first.
     fn may_end_elsewhere(&self, winning_backup: Option<&LeasedFact>) -> bool {
         let me = self.env.me();
         let record = self.entry.record();
         record.leases().any(|lease| {
             let is_handed_back = matches!(record.close_of(lease), Some(LeaseEnd::Released(why)) if why.is_free());
             let is_beaten = winning_backup.is_some_and(|copy| copy.copy_of == Some(lease.epoch));
-            lease.by != me || lease.to != me && !is_handed_back && !is_beaten
+            lease.by != me || (lease.to != me && !is_handed_back && !is_beaten)
         })
     }
 
-    /// Delays the first lease by one beat where another device may be about to write it:
+    /// Delays the first lease by one heartbeat where another device may be about to write it:
     ///
-    /// - The coordinator of a keyed task follows from the members alone. A device that has just learned of a member, or
-    ///   that a member which it does not hear is alive, waits until the others know too.
+    /// - The coordinator of a keyed task is computed from the list of members. This device may just have learned of a new
+    ///   member, or that a member which it does not hear is online. It then waits until the others know that too.
     /// - A replica that has just received the record waits to hear which other devices have it. Several may have got it
     ///   at the same moment, and only one may act.
     /// - Another coordinator that has recorded completed dependencies may be about to grant the lease.
     fn first_lease(&self) -> NextAction {
         let is_by_other = |fact: &Fact| matches!(fact, Fact::DepDone(done) if done.by != self.env.me());
         let recorded_by_other =
-            if self.entry.record().facts().any(is_by_other) { self.entry.seen().change() } else { MonoTime(0) };
-        let due = self.undisputed_since().max(recorded_by_other);
-        self.lease_from(if due == MonoTime(0) { due } else { due + self.env.config().beat })
+            if self.entry.record().facts().any(is_by_other) { self.entry.seen().change() } else { NO_DISPUTE };
+        let since = self.undisputed_since().max(recorded_by_other);
+        if since == NO_DISPUTE {
+            return NextAction::Lease;
+        }
+        self.lease_from(since + self.env.config().beat)
     }
 
     /// Leases the task, but not before this time.
@@ -366,19 +389,23 @@ impl DecisionInputs<'_> {
         if self.env.now() < due { NextAction::Wait(due) } else { NextAction::Lease }
     }
 
-    /// One beat after this time, no other device can be about to write the first lease. Zero if none ever could.
+    /// One heartbeat after this time, no other device can be about to write the first lease. [`NO_DISPUTE`] if none ever
+    /// could.
     fn undisputed_since(&self) -> MonoTime {
         if self.entry.spec().idempotency_key.is_some() {
-            // A split ends link by link: the device for which this one stands in may have been sent the task, too.
+            // This device may coordinate only in place of the first device of the replica set. A split ends link by link,
+            // so that first device may already have got the task through a third one, while this one does not hear it yet.
             let is_healing = self.peers.returned().is_some_and(|at| self.env.now() < at + self.env.config().patience);
             let stands_in = self.entry.replica_set().first() != Some(&self.env.me());
-            let arrived = if is_healing && stands_in { self.entry.seen().record() } else { MonoTime(0) };
-            match self.peers.members().present().nth(1) {
-                Some(_) => self.peers.members_changed().max(self.peers.heard_of()).max(arrived),
-                None => MonoTime(0),
+            let arrived = if is_healing && stands_in { self.entry.seen().record() } else { NO_DISPUTE };
+            let has_several_members = self.peers.members().present().nth(1).is_some();
+            if has_several_members {
+                self.peers.members_changed().max(self.peers.heard_of()).max(arrived)
+            } else {
+                NO_DISPUTE
             }
         } else if self.entry.acceptors().any(|by| by == self.env.me()) {
-            MonoTime(0)
+            NO_DISPUTE
         } else {
             self.entry.seen().record()
         }
@@ -393,7 +420,8 @@ impl DecisionInputs<'_> {
             ));
         }
 
-        // A replica is lost again and again in the course of months.
+        // A replica of a service runs for months, and loses many devices in that time. Its losses are capped, so that they
+        // never fail it and the pause stays short.
         let losses = if is_replica(self.entry.spec()) { lease.losses.min(LOSSES_FREE + 2) } else { lease.losses };
         if losses >= self.env.config().releases_max {
             return NextAction::lost("its devices were lost or gave it back too often".to_string());
@@ -442,20 +470,22 @@ impl DecisionInputs<'_> {
 
         let now = self.env.now();
         let overrun = self.overrun_at(lease, seen).max(self.list_expected_by(lease));
-        let over = if lease.to == self.env.me() {
+        let lost_at = if lease.to == self.env.me() {
             match self.holder.runs().get(self.task) {
                 // A lease that waits or is being stopped here cannot be lost; an attempt that runs too long can.
                 Some(run) if run.phase != LeasePhase::Running => {
                     return AttemptState::Open(now + self.env.config().overrun);
                 }
                 Some(run) => self.overrun_at(lease, run.started + run.suspended_for),
+                // Nothing runs here. A lease to an earlier incarnation of this device is lost at once, but only after the
+                // peers have sent the facts that this device has missed.
                 None if lease.to_inc == self.env.inc() || !self.peers.is_synced() => overrun,
                 None => now,
             }
         } else {
             self.peer_loses_lease_at(lease, seen, overrun)
         };
-        if now >= over { AttemptState::Over } else { AttemptState::Open(over) }
+        if now >= lost_at { AttemptState::Over } else { AttemptState::Open(lost_at) }
     }
 
     /// When an attempt that began at `since` has overrun its timeout. The time in which the holder transfers data or
@@ -478,14 +508,17 @@ impl DecisionInputs<'_> {
             // The holder's membership has not arrived here yet.
             return overrun.min(seen + self.env.config().silent_holder_max);
         };
+        // The holder has restarted or slept since it got the lease, and has sent all its facts without an end of the lease.
         if peer.is_up() && peer.is_synced() && peer.inc() > Some(lease.to_inc) {
             return now;
         }
 
         match peer.life() {
-            // The proof concerns the incarnation known then; a lease to a later one waits for silence.
+            // Proven: the holder's host refused a connection, so its process is gone. That says nothing about a lease to a
+            // later incarnation than the one known here, which is treated like a lease to a silent holder.
             PeerLiveness::Lost { confirmed: true, proven: true } if Some(lease.to_inc) <= peer.inc() => now,
             PeerLiveness::Lost { confirmed: true, .. } => {
+                // A silent holder may still be at work. The older its lease, the longer it is waited for.
                 let patience = TimeSpan(now.since(seen).0 / 4).min(self.env.config().silent_holder_max);
                 let patience = if is_replica(self.entry.spec()) { TimeSpan(0) } else { patience };
                 // A lease that arrives only now shows that somebody has heard its holder or granter.

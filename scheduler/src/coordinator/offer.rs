@@ -48,8 +48,8 @@ pub(super) struct DeviceOffer<'a> {
     pub(super) candidate: PlacementCandidate<'a>,
     /// The objections to the device; see [`DevicePenalties`].
     pub(super) against: u16,
-    /// Whether to avoid the device. At first that holds for any device with objections. Once a device is being chosen,
-    /// it holds only if another device that fits has fewer.
+    /// Whether to avoid the device. [`DeviceChooser::offers`] sets this for every device with objections. Placement then
+    /// narrows it to the devices that have worse objections than the best device that fits.
     pub(super) avoid: bool,
     /// Whether the device has room.
     pub(super) room: LeaseRoom,
@@ -94,6 +94,7 @@ impl<'a, V> SortedLookup<'a, V> {
         Self(map.iter().peekable())
     }
 
+    /// The value for a device. Skips all smaller ids for good, so the calls must come in ascending order.
     fn next(&mut self, device: DeviceId) -> Option<&'a V> {
         while self.0.next_if(|(other, _)| **other < device).is_some() {}
         self.0.next_if(|(other, _)| **other == device).map(|(_, value)| value)
@@ -108,6 +109,7 @@ pub(super) fn past(env: &LocalContext, peers: &PeerSessions, record: &FactRecord
     for fact in record.facts() {
         let Fact::Closed(closed) = fact else { continue };
         match &closed.close {
+            // The device is not to blame if the task's data was out of reach, or if it only passed the task on.
             LeaseEnd::Finished(outcome) if outcome.waits_for_data() || !outcome.cause().is_none_or(is_fault) => {}
             LeaseEnd::Finished(outcome) if !outcome.is_ok() => _ = past.blamed.insert(closed.by),
             LeaseEnd::Released(ReleaseReason::Refused { record_sequence, .. }) => {
@@ -123,7 +125,8 @@ pub(super) fn past(env: &LocalContext, peers: &PeerSessions, record: &FactRecord
     past
 }
 
-/// Removes the devices whose objections are worth a wait, if a better device is online and will soon fit.
+/// Marks the devices with serious objections as having no room, if a better device is online and will soon fit. The task
+/// then waits for that device.
 fn wait_for_better_device(spec: &TaskSpec, objections: &DevicePenalties<'_>, offers: &mut [DeviceOffer<'_>]) {
     if !offers.iter().any(|offer| objections.are_worth_waiting(offer.against)) {
         return;
@@ -192,7 +195,8 @@ impl<'a> DeviceChooser<'a> {
         if open_leases > shown { self.coordinator.slots_used(record).saturating_sub(shown) } else { 0 }
     }
 
-    /// Drops the objection to devices that the last holder has not named, unless a named one can start the task now.
+    /// The last holder has passed the task on, and named the devices that suit it better. If none of them can start the
+    /// task now, this drops the objection to all other devices.
     fn admit_unnamed_devices(&self, spec: &TaskSpec, offers: &mut [DeviceOffer<'_>]) {
         let named_can_start = offers.iter().any(|offer| {
             let has_slot = offer.room.may_be() && self.idle_slots(offer.candidate.record.device) > 0;

@@ -1,5 +1,6 @@
-//! Replaces a decision about an attempt that a newer one has overtaken (rule 24f). It begins a new round, because every
-//! version prefers a later round, whatever the terms of the decisions.
+//! Replaces the decision about a task's end if it rests on an old attempt, although a newer attempt has started, e.g. on
+//! the other side of a split (rule 24f). A decision cannot be changed. So the task is reopened in a new round, because
+//! every version of rc-node prefers the decision of a later round.
 
 use super::next_action::DecisionInputs;
 use crate::core::Scheduler;
@@ -21,19 +22,22 @@ impl DecisionInputs<'_> {
     fn overtaken(&self, decided: Epoch) -> Option<Overtaken> {
         let record = self.entry.record();
         if !self.entry.spec().side_effects {
-            // Any result will do. But if both sides of a split have reported one, one of the two changes anyway.
+            // Without side effects, the result of any attempt will do. But if both sides of a split have reported a result,
+            // one side has to change its answer anyway, and then the newer attempt wins.
             return self.newer_reported_success(decided).map(|epoch| Overtaken { result: Some(epoch) });
         }
 
-        // A decision that may have been reported gives way only to an attempt that has certainly started.
+        // A committed decision may have been reported, so it gives way only to an attempt that has certainly started. An
+        // uncommitted one also gives way to an attempt that may have started, if this device is responsible for it.
         let is_overtaken = record.may_be_overtaken(decided)
             && (self.has_newer_attempt_started(decided)
-                || self.state.committed.is_none() && self.is_up_to_this_device());
+                || (self.state.committed.is_none() && self.is_up_to_this_device()));
         if !is_overtaken {
             return None;
         }
 
-        // A coordinator of an older version may decide the same in the new round; only a result replaces that again.
+        // A coordinator of an older version may make the same decision again in the new round. Its lease is then not above
+        // the `floor`, the highest lease of earlier rounds. Such a repeated decision is replaced only by a newer result.
         let result = record.result(self.entry.spec()).filter(|epoch| record.is_newer(*epoch, decided));
         let may_repeat = result.is_some() && self.state.round < REPEAT_ROUNDS_MAX;
         (may_repeat || decided > self.state.floor).then_some(Overtaken { result })

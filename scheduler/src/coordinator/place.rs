@@ -105,10 +105,11 @@ impl Coordinator {
         }
     }
 
-    /// Makes queue lines eligible again for which something may have changed. `room` is how many more leases this device
-    /// accepts of its own.
+    /// A line of the queue is stuck when its first task cannot be placed. Unsticks the lines for which something may have
+    /// changed. `room` is how many more leases this device accepts of its own.
     fn look_again(&mut self, store: &RecordStore, devices: &DeviceRecords, room: u32) {
-        if room > core::mem::replace(&mut self.room_here, room) {
+        let previous_room = core::mem::replace(&mut self.room_here, room);
+        if room > previous_room {
             self.changed_devices.insert(devices.own().device);
         }
         let changed = core::mem::take(&mut self.changed_devices);
@@ -129,7 +130,7 @@ impl Coordinator {
 }
 
 impl Scheduler {
-    /// Leases the commands beside replicas without credits (rule 33j).
+    /// Leases the commands that run beside a replica of a service. They share its slot, and so need no credit (rule 33j).
     fn place_beside(&mut self) {
         for task in core::mem::take(&mut self.coordinator.beside) {
             if !self.coordinator.queue.contains(task) {
@@ -218,10 +219,12 @@ impl Scheduler {
                 PlacementDecision::Ask { devices, full, why } => {
                     self.coordinator.queue.stick(class, why, self.env.now());
                     self.agenda.set_earlier(TimerKind::Place, self.env.now() + ASK_PATIENCE);
-                    let line = self.coordinator.queue.line_len(class);
-                    let most = line.max(2 * full).clamp(ASK_MIN, ASK_MAX);
+                    // One device is asked for each waiting task. If devices were full, others probably are too, so at least
+                    // twice as many are asked as were full.
+                    let waiting = self.coordinator.queue.line_len(class);
+                    let devices_max = waiting.max(2 * full).clamp(ASK_MIN, ASK_MAX);
                     let count = self.coordinator.queue.len_for(class) as u32;
-                    for device in devices.into_iter().take(most) {
+                    for device in devices.into_iter().take(devices_max) {
                         self.coordinator.want(&self.env, &mut self.agenda, device, count, priority);
                     }
                 }
@@ -279,12 +282,12 @@ impl DeviceChooser<'_> {
             return self.lease_to(class, task, idle, adjustments);
         }
 
-        // Many coordinators have the same view, and so the same best device. Once that device is full, the view of the
-        // other devices is just as old, so the best device with credits is good enough. The same holds in a large
-        // cluster once many devices have answered: each device that was not asked yet may look better than it is (rule
-        // 19c).
+        // The best device has granted no credit yet. It is not worth waiting for if its score is probably out of date:
+        // - A device has answered that it is full. Other coordinators see the same scores, and fill the same devices.
+        // - The cluster is large, so that records are updated rarely (rule 19c), and many devices have granted credits.
+        // The best device with a credit then gets the task, unless it is slower or further from the task's data.
         let full = offers.iter().filter(|offer| offer.room == LeaseRoom::Full).count();
-        if (full > 0 || self.peers.is_large() && count_with_credits(spec, &offers) >= ASK_MAX)
+        if (full > 0 || (self.peers.is_large() && count_with_credits(spec, &offers) >= ASK_MAX))
             && let Some(with_credit) = pick_among(task, &offers, adjustments, |offer| offer.room == LeaseRoom::Yes)
             && adjustments.of(with_credit.device) >= adjustments.of(best.device)
         {
@@ -302,6 +305,7 @@ impl DeviceChooser<'_> {
     /// even a busy one.
     fn online_offers(&self, task: TaskId, spec: &TaskSpec, priority: Priority) -> Vec<DeviceOffer<'_>> {
         let mut offers = self.offers(task);
+        // The first offer is this device's own.
         if self.holder.is_slot_kept_here(self.env, priority)
             && let Some(here) = offers.first_mut()
         {
@@ -310,7 +314,7 @@ impl DeviceChooser<'_> {
         offers.retain(|offer| offer.candidate.reachable);
 
         if offers.iter().any(|offer| offer.avoid) {
-            // The devices that a holder has named are worth a short wait.
+            // If the last holder has named better devices, these count even while they are overloaded or install software.
             let counts = if offers.iter().any(|offer| offer.against & UNNAMED != 0) { fits_soon } else { fits };
             let least = offers.iter().filter(|offer| counts(spec, &offer.candidate)).map(|offer| offer.against).min();
             for offer in &mut offers {

@@ -20,7 +20,7 @@ use crate::timers::TimerKind;
 use alloc::vec::Vec;
 
 /// Interval of the checks while anything waits.
-const EVERY: TimeSpan = TimeSpan::from_ms(500);
+const CHECK_EVERY: TimeSpan = TimeSpan::from_ms(500);
 /// Shortest interval between two reports that a device is missing.
 const REPORT_EVERY: TimeSpan = TimeSpan::from_secs(60);
 
@@ -39,7 +39,7 @@ struct IdleDevice {
 
 /// Schedules a check because leases or tasks of this coordinator may be waiting.
 pub(crate) fn watch_waiting(env: &LocalContext, agenda: &mut PendingWork) {
-    agenda.set_earlier(TimerKind::Rebalance, env.now() + EVERY);
+    agenda.set_earlier(TimerKind::Rebalance, env.now() + CHECK_EVERY);
 }
 
 impl Coordinator {
@@ -47,6 +47,7 @@ impl Coordinator {
     pub(crate) fn waiting_at(&self, devices: &DeviceRecords, device: DeviceId) -> u32 {
         let Some(record) = devices.get(device) else { return 0 };
         let counted = self.slots_used(record);
+        // Leases beyond the device's slots must be waiting. The device's record may show that more of them are.
         counted.saturating_sub(record.capacity.max_concurrent_tasks).max(counted.min(record.queued_tasks))
     }
 }
@@ -91,8 +92,9 @@ impl Scheduler {
             }
         }
 
+        // Every second pass asks further devices even if leases were recalled.
         if !moved || self.coordinator.moves.is_multiple_of(2) {
-            // A waiting task may need a whole device, or fit none of those with idle slots.
+            // The holders may hand nothing back: a task may need a whole device, or fit none of the idle ones known so far.
             self.ask_idle(waiting);
         }
     }
@@ -115,7 +117,7 @@ impl Scheduler {
             return;
         }
         for IdleDevice { device, slots } in self.chooser().idle_unasked().take(ASK_MAX).collect::<Vec<_>>() {
-            // Tasks that wait for their first lease go before tasks that have one.
+            // The lowest priority, so that tasks which wait for their first lease get the credits first.
             self.coordinator.want(&self.env, &mut self.agenda, device, waiting.min(slots), Priority::Background);
         }
     }

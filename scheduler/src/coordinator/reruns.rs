@@ -5,7 +5,6 @@ use super::crash::crashes;
 use super::faults::{DevicePenalties, faults, traits_of};
 use super::jobs::{is_too_small, memory_needs};
 use super::next_action::{DecisionInputs, LOSS_PAUSE, LOSSES_FREE, NextAction};
-use super::siblings::SiblingEvidence;
 use crate::core::LocalContext;
 use crate::device::{DeviceRecord, DeviceRecords};
 use crate::id::{DeviceId, Epoch};
@@ -22,8 +21,9 @@ use alloc::vec::Vec;
 /// Pause before a device that killed a task gets it again, if no other one fits; multiplied by the number of times.
 const KILLED_PAUSE: TimeSpan = TimeSpan::from_secs(1);
 
-/// How long after a device fell silent a task that only it may be able to run waits for it. Longer than most dropouts;
-/// a mistyped program fails that much later.
+/// A task that has failed on the online devices, e.g. for lack of its program, waits this long for an offline device that
+/// might do better. Most dropouts are shorter. The price is that a task that can run nowhere, e.g. because the name of its
+/// program is mistyped, fails that much later.
 const ABSENCE_MAX: TimeSpan = TimeSpan::from_secs(120);
 
 /// The conditions under which a task runs again after its latest failure. They last until a device starts it.
@@ -68,7 +68,8 @@ impl PendingRerun {
     pub(super) fn permits(&self, record: &DeviceRecord) -> bool {
         let cause = match self.mark.cause {
             _ if self.is_retried => RerunCause::RetrySetting,
-            // Any other device only might have the program.
+            // The mark lists the devices that are known to have the missing program. That any other device would do better
+            // is only a guess, so the stricter conditions for a suspicion apply.
             RerunCause::MissingProgram | RerunCause::MissingInPipeline if !self.mark.names(record.device) => {
                 RerunCause::SuspectedDevice
             }
@@ -136,7 +137,9 @@ impl DecisionInputs<'_> {
         let fail = || NextAction::fail(closed.epoch, outcome);
         let is_lost_too_often = lease.losses >= self.env.config().releases_max;
 
-        let moved = match outcome.cause() {
+        // The step that the cause of the failure calls for, which may be to fail the task. `None` leaves the decision to
+        // the retry policy, and then to the second try that a command of a job may get.
+        let step_for_cause = match outcome.cause() {
             Some(Cause::OutOfMemory | Cause::SuspectedMemory)
                 if outcome.memory_need().is_some() && !is_lost_too_often =>
             {
@@ -152,7 +155,7 @@ impl DecisionInputs<'_> {
             Some(cause) => self.on_other_device(cause),
             None => None,
         };
-        moved
+        step_for_cause
             .or_else(|| self.retry_by_policy(lease, outcome))
             .or_else(|| self.on_other_device(Cause::FailureInJob))
             .unwrap_or_else(fail)
@@ -162,6 +165,7 @@ impl DecisionInputs<'_> {
     fn retry_by_policy(&self, lease: &LeasedFact, outcome: &AttemptOutcome) -> Option<NextAction> {
         let spec = self.entry.spec();
         let ended = self.entry.seen().end();
+        // A replica of a service that ran for a long time is not in a crash loop, so it gets the shortest delay.
         let has_served = is_replica(spec) && outcome.run > spec.retry.max_delay;
         let delay = if has_served { spec.retry.base_delay } else { spec.retry.delay(self.task, lease.attempt) };
         is_retried(spec, lease, outcome).then(|| self.lease_from(ended + delay))
@@ -212,8 +216,14 @@ impl DecisionInputs<'_> {
         let ended = self.entry.seen().end();
         let dead = self.env.config().dead;
         let siblings = match cause {
+            // A failure without a known cause gets another try only if the outcomes of the job's other commands, the
+            // siblings, allow it.
             RerunCause::FailureInJob => {
-                Some(self.coordinator.siblings.evidence(self.env, self.entry).filter(SiblingEvidence::may_move)?)
+                let evidence = self.coordinator.siblings.evidence(self.env, self.entry)?;
+                if !evidence.may_move() {
+                    return None;
+                }
+                Some(evidence)
             }
             _ => None,
         };
@@ -226,11 +236,16 @@ impl DecisionInputs<'_> {
                 let own = self.devices.own();
                 let is_worth = |record: &DeviceRecord| siblings.is_worth_trying(record, own.device);
                 let is_proven = |record: &DeviceRecord| siblings.is_proven(record.device) && is_worth(record);
-                // A phone that has a program of its own begins long before the others.
+                // This device is worth a wait, too, while it installs the task's software. A device that already has the
+                // program, such as a phone with its own build, can fail the command long before that is done.
                 let is_installing = self.entry.spec().required_permissions.iter().any(|it| own.capacity.installs(it));
-                is_installing && is_worth(own) || self.devices.all().any(is_proven) && now < ended + ABSENCE_MAX
+                let waits_for_this_device = is_installing && is_worth(own);
+                waits_for_this_device || (self.devices.all().any(is_proven) && now < ended + ABSENCE_MAX)
             }
-            (AlternativeDevice::Silent, None) => return (now < ended + dead).then_some(NextAction::Wait(ended + dead)),
+            // A silent device gets one fixed period to answer: the time after which a peer counts as lost.
+            (AlternativeDevice::Silent, None) if now < ended + dead => return Some(NextAction::Wait(ended + dead)),
+            (AlternativeDevice::Silent, None) => false,
+            // A mere suspicion that another device would do better does not justify a long wait.
             (AlternativeDevice::Absent, None) => cause != RerunCause::SuspectedDevice,
         };
         // No event marks the end of the wait, so the task is evaluated again.
@@ -247,8 +262,8 @@ impl DecisionInputs<'_> {
         let me = self.env.me();
         let spec = self.entry.spec();
         let is_scheduled = spec.idempotency_key.as_ref().is_some_and(|key| key.starts_with(RUN_KEY_PREFIX));
-        let has_left = self.entry.record().leases().any(|lease| lease.to != me);
-        !is_replica(spec) && (is_scheduled || has_left || self.entry.acceptors().any(|by| by != me))
+        let was_leased_elsewhere = self.entry.record().leases().any(|lease| lease.to != me);
+        !is_replica(spec) && (is_scheduled || was_leased_elsewhere || self.entry.acceptors().any(|by| by != me))
     }
 
     /// Whether another device should be tried: placement would choose one that was not at fault with the task.
@@ -282,7 +297,7 @@ impl DecisionInputs<'_> {
     ) -> bool {
         objections.is_best_untried(self.devices.all().filter(|record| {
             let refused =
-                objections.bars(record) || refusals == Refusals::Count && objections.past().is_refused_by(record);
+                objections.bars(record) || (refusals == Refusals::Count && objections.past().is_refused_by(record));
             let may_run = self.peers.members().may_run(record.device);
             let candidate = PlacementCandidate { refused, may_run, ..PlacementCandidate::new(record) };
             is_eligible(record.device) && fits(self.entry.spec(), &candidate)
@@ -295,4 +310,5 @@ impl DecisionInputs<'_> {
     }
 }
 
+/// [`fits`] or [`fits_soon`].
 type Fits = fn(&TaskSpec, &PlacementCandidate<'_>) -> bool;

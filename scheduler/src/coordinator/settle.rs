@@ -62,6 +62,7 @@ impl Coordinator {
         if before == leases {
             return false;
         }
+        // The task no longer has both a lease and a copy.
         if leases.contains(&None) {
             self.end_backup(env.now(), task, entry);
         }
@@ -119,7 +120,8 @@ impl Coordinator {
         self.note_job(env, store, entry);
 
         let kept_from = self.kept_from(env, peers, devices, entry);
-        // While the task waits, a device may turn out to have crashed with it.
+        // A queued task is inserted again if it has devices to avoid, because these are part of its class and may have
+        // changed: while the task waits, a device may turn out to have crashed with it.
         if !self.queue.contains(task) || !kept_from.is_empty() {
             let share = SubmitterShare::of(entry.spec(), entry.acceptors().min());
             let job = traits_of(env, entry).awaited.map(|place| place.job);
@@ -192,6 +194,7 @@ impl Scheduler {
             NextAction::Commit(committed) => {
                 let now = self.env.now();
                 let due = self.store.entries()[&task].coordinated().copy_due;
+                // If this commit has waited for a second disk in vain, the next ones wait only briefly for a while.
                 if due > MonoTime(0) && now >= due.max(self.coordinator.copies_late_until) && committed.disks == 1 {
                     self.coordinator.copies_late_until = now + self.env.config().patience;
                 }
@@ -215,7 +218,8 @@ impl Scheduler {
         if let Some(other) = outbid.filter(|other| self.peers.is_up(*other))
             && let Some(entry) = self.store.get_mut(task)
         {
-            // With the same facts the other device would not have decided, so it lacks some that it has acknowledged.
+            // The other device is online, and would not have decided if it had all the facts that this one has. So it must
+            // have lost some that it once acknowledged, and is sent the whole record again.
             entry.replicas_mut().doubt(other);
         }
 

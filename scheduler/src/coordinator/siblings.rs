@@ -1,5 +1,8 @@
 //! Keeps one device from spoiling a job (rule 24j). A device that lacks something fails fast, and so would get most of a
 //! job's commands. Only the outcomes on other devices tell its failures from those of the commands. Nothing is stored.
+//!
+//! The *siblings* of a command are the other commands of its job. A device is *dropped* from a job if commands that failed
+//! there have succeeded elsewhere. It is *proven* if a command of the job has succeeded there, and it is not dropped.
 
 use super::faults::traits_of;
 use super::jobs::JOBS_MAX;
@@ -126,6 +129,7 @@ impl SiblingOutcomes {
         if !outcome.is_ok() {
             own.failures = own.failures.saturating_add(1);
             job.has_failures = true;
+            // Only the first failures of a device without a success cross a threshold.
             return own.successes == 0 && own.failures <= FAILURES_MAX;
         }
         own.successes = own.successes.saturating_add(1);
@@ -199,7 +203,8 @@ impl SiblingEvidence<'_> {
             return false;
         }
 
-        // A device that fails fast would use up the job before the first success.
+        // Another device does better if it mostly succeeds, or if it works on the job and has hardly failed. The second
+        // case is needed because a device that fails fast would use up the job before the first success anywhere.
         let mut at_work = self.leases.iter().filter(|(_, job)| Some(**job) == self.traits.job);
         self.job.devices.values().any(|other| other.successes > other.failures)
             || at_work.any(|((device, _), _)| self.on(*device).failures < FIRST_FAILURES)
@@ -216,13 +221,17 @@ impl SiblingEvidence<'_> {
         if self.failed_on.contains(&record.device) || self.failed_on.len() >= TRIES_MAX {
             return false;
         }
+        // After a failure on a proven device, the command itself is probably at fault. It gets a second try on another
+        // proven device, but no third.
         if self.failed_on.iter().any(|device| self.is_proven(*device)) {
             return there.is_proven() && self.failed_on.len() == 1;
         }
 
-        // The first failures come before any success, which may take hours.
+        // Failures come quickly, while the job's first success may take hours. So a device that is not proven yet may try
+        // too: the coordinator, or, for the second try only, a device on which a repeated run can do no harm.
         let is_unknown = there.failures < FAILURES_MAX && !there.is_dropped();
         let is_confined = self.traits.is_idempotent || record.capacity.confines();
-        there.is_proven() || is_unknown && (is_confined && self.failed_on.len() == 1 || record.device == me)
+        let is_harmless_second_try = is_confined && self.failed_on.len() == 1;
+        there.is_proven() || (is_unknown && (is_harmless_second_try || record.device == me))
     }
 }

@@ -1,6 +1,6 @@
-//! Skips slow devices when faster ones would finish sooner (rule 22c): a device gets no task that the others would
-//! complete, together with all queued work of at least that length, before it does. Durations are estimated from past
-//! attempts; a wrong estimate costs time and nothing else.
+//! Skips slow devices when faster ones would finish sooner (rule 22c). A device does not get a task if, in the time that it
+//! would need, the other devices could complete this task and all queued tasks that are at least as long. Durations are
+//! estimated from past attempts; a wrong estimate costs time and nothing else.
 
 use super::Coordinator;
 use super::chooser::DeviceChooser;
@@ -23,11 +23,11 @@ const HELD_MAX: TimeSpan = TimeSpan::from_secs(600);
 /// Work that a device is given beyond its slots: enough to go on with while the end of an attempt is in flight to the
 /// coordinator and to its disk.
 const AHEAD: TimeSpan = TimeSpan::from_ms(200);
-/// An attempt that has run longer than expected is assumed to go on for this fraction of its run time.
-const MORE: u64 = 4;
+/// An attempt that has run longer than expected is assumed to go on for its run time so far, divided by this.
+const OVERDUE_DIVISOR: u64 = 4;
 /// With more attempts than this on a device, they are not examined one by one: all its slots count as free when the
 /// work it was given is done.
-const EACH_MAX: u32 = 64;
+const EXAMINED_LEASES_MAX: u32 = 64;
 
 /// Shorter tasks are counted in fractions of the task that is placed; this is the denominator.
 const PARTS: u64 = 64;
@@ -66,7 +66,8 @@ impl SlotForecast {
         by_group.fold(0, u64::saturating_add)
     }
 
-    /// The earliest of the devices' ends before which all the work that is left would be done.
+    /// The earliest entry of `ends` that is too late: all the work that is left would be done before it. A device that
+    /// would complete the task then or later only delays the job. `None` if every device is needed.
     fn first_late_end(&self, left: &WorkLeft) -> Option<u64> {
         // Shorter tasks fill the gaps that the others leave.
         let all_parts = left.alike.saturating_mul(PARTS).saturating_add(left.shorter);
@@ -98,7 +99,7 @@ impl Coordinator {
 }
 
 impl DeviceChooser<'_> {
-    /// Removes the devices that should not be given this task now.
+    /// Marks the devices that should not be given this task now as having no room.
     pub(super) fn skip_slow_devices(
         &self,
         task: TaskId,
@@ -118,6 +119,8 @@ impl DeviceChooser<'_> {
         let fetches_matter = offers.iter().any(|offer| fetches.time(offer.candidate.record.device) >= FETCH_MIN)
             && traits.is_job_command;
         self.skip_busy_devices(entry, fetches, offers, |device| self.coordinator.transfers.go_to(device));
+        // Even a single task is kept from slow devices if transfers or speeds make a difference, and no less urgent task
+        // waits.
         if is_single
             && !((fetches_matter || runs.speeds().matter_for(spec)) && queue.may_go_last(task, TimeSpan::ZERO, now))
         {
@@ -125,6 +128,7 @@ impl DeviceChooser<'_> {
         }
 
         let takes_any_core = is_single && !traits.is_job_command;
+        // The task's place in a job that its client submits bit by bit, as `map` does.
         let place = traits.awaited;
         if spec.batch.is_some() || place.is_some() {
             self.skip_busy_devices(entry, fetches, offers, |_| true);
@@ -146,8 +150,8 @@ impl DeviceChooser<'_> {
             return;
         }
 
-        // A task outside a batch skips busy devices only this late: the more devices have room, the likelier it is that
-        // one of them has the task's type warm.
+        // For a task outside a batch or a `map`, busy devices are skipped only now that few tasks are left. Until then they
+        // stay candidates, because one of them may have run this type of task lately, which placement prefers.
         self.skip_busy_devices(entry, fetches, offers, |_| true);
         // Examining all running attempts is costly, and among equally fast devices a free one finishes first anyway.
         if !fetches_matter
@@ -161,6 +165,7 @@ impl DeviceChooser<'_> {
         let held = queue.held_since(class).map_or(TimeSpan::ZERO, |since| now.since(since));
         for (offer, end) in offers.iter_mut().zip(forecast.ends) {
             let is_exempt = takes_any_core && offer.candidate.active_tasks() < cores_of(offer.candidate.record);
+            // A task is not held back for longer than it would take on the slow device: the estimate was wrong then.
             if !is_exempt && end.is_some_and(|end| end >= late && held.0 < HELD_MAX.0.min(end)) {
                 offer.room = LeaseRoom::No;
             }
@@ -201,6 +206,7 @@ impl DeviceChooser<'_> {
         let Coordinator { queue, runs, .. } = self.coordinator;
         let now = self.env.now();
         let task_type = &entry.spec().task_type;
+        // The duration of a task with this input size, in units of which `own` has `PARTS`.
         let parts = |size| runs.usual_for(task_type, size, now).unwrap_or(own).0.saturating_mul(PARTS) / own.0.max(1);
 
         let mut left =
@@ -210,6 +216,8 @@ impl DeviceChooser<'_> {
             left.shorter += count * parts(size).min(PARTS);
         }
 
+        // The client has said how many tasks follow this one, and how much smaller their inputs are. Some of them may be
+        // in the queue already, so the two counts are not added: the larger one applies.
         if let Some(JobPlace { following, smaller_by, .. }) = place {
             let each = parts(entry.coordinated().size().less(smaller_by));
             if smaller_by == 0 || each >= PARTS {
@@ -247,19 +255,20 @@ impl DeviceChooser<'_> {
                 .any(|wait| *wait <= lead)
     }
 
-    /// Removes the devices that `which` selects, if they have enough queued work of at least this task's priority.
+    /// Marks devices as having no room if they have enough queued work of at least this task's priority. Only the devices
+    /// for which `is_checked` holds are looked at.
     fn skip_busy_devices(
         &self,
         entry: &RecordEntry,
         fetches: &FetchEstimates,
         offers: &mut [DeviceOffer<'_>],
-        which: impl Fn(DeviceId) -> bool,
+        is_checked: impl Fn(DeviceId) -> bool,
     ) {
         for offer in offers.iter_mut().filter(|offer| offer.room == LeaseRoom::Yes) {
             let device = offer.candidate.record.device;
             let slots = slots_of(offer);
             let most = AHEAD.0 * u64::from(slots);
-            if which(device)
+            if is_checked(device)
                 && self.coordinator.slots_used(offer.candidate.record) >= slots
                 && (self.coordinator.work_at(device) > most || self.coordinator.transfers.go_to(device))
                 && self.coordinator.has_leases(self.store, device, slots, entry.spec().priority)
@@ -296,7 +305,7 @@ impl DeviceChooser<'_> {
             all.push(SlotGroup { count: idle, wait: 0, takes });
         }
 
-        if counted > EACH_MAX || counted > slots && !self.coordinator.transfers.go_to(device) {
+        if counted > EXAMINED_LEASES_MAX || (counted > slots && !self.coordinator.transfers.go_to(device)) {
             let busy = counted.min(slots);
             all.push(SlotGroup { count: busy, wait: self.coordinator.work_at(device) / u64::from(busy.max(1)), takes });
             return;
@@ -314,10 +323,12 @@ impl DeviceChooser<'_> {
             let Some(usual) = self.coordinator.usual_time(entry, now) else { continue };
             let takes = pace.takes(usual).0;
             let transfer = self.coordinator.transfers.get(device, task);
+            // The start lies in the future while the data is on its way, and is `None` while the lease waits for a slot.
             match transfer.map_or(Some(entry.seen().lease()), PlannedTransfer::command_starts) {
                 Some(start) => {
                     let ran = now.since(start + entry.seen().suspended_for()).0;
-                    waits.push(start.since(now).0 + takes.saturating_sub(ran).max(ran / MORE));
+                    let remaining = takes.saturating_sub(ran).max(ran / OVERDUE_DIVISOR);
+                    waits.push(start.since(now).0 + remaining);
                 }
                 None => queued.push(takes),
             }
@@ -336,8 +347,8 @@ impl DeviceChooser<'_> {
 pub(super) fn fits_when_free(spec: &TaskSpec, offer: &DeviceOffer<'_>) -> bool {
     let is_overload = |unmet: &_| matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. });
     fits(spec, &offer.candidate)
-        || offer.candidate.record.capacity.blocked.contains(&Blocked::Busy)
-            && unmet(spec, &offer.candidate).iter().all(is_overload)
+        || (offer.candidate.record.capacity.blocked.contains(&Blocked::Busy)
+            && unmet(spec, &offer.candidate).iter().all(is_overload))
 }
 
 /// The whole cores of a device; as many as it has slots if it does not say.

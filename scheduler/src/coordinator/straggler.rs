@@ -90,11 +90,12 @@ impl DecisionInputs<'_> {
 
         let now = self.env.now();
         let config = self.env.config();
-        let Some(usual) = self.coordinator.runs.most_take(&self.entry.spec().task_type, config.straggler_samples)
+        let Some(percentile_95) =
+            self.coordinator.runs.most_take(&self.entry.spec().task_type, config.straggler_samples)
         else {
             return NextAction::Wait(until.min(now + UNKNOWN_EVERY));
         };
-        let threshold = TimeSpan(usual.0.saturating_mul(u64::from(config.straggler_percent)) / 100);
+        let threshold = TimeSpan(percentile_95.0.saturating_mul(u64::from(config.straggler_percent)) / 100);
         let since = running + self.entry.seen().suspended_for() + threshold.max(config.straggler_floor);
         if now < since { NextAction::Wait(until.min(since)) } else { NextAction::Copy { since, until } }
     }
@@ -124,6 +125,8 @@ fn has_used_up_copies(entry: &RecordEntry) -> bool {
     copies_of(entry).count() >= COPIES_MAX || !copies_of(entry).all(|copy| is_returned(entry, copy))
 }
 
+/// Whether the holder has given a copy back, so that another copy may be made. For a task that asked for copies itself
+/// (`speculative`), only a refusal before the start counts.
 fn is_returned(entry: &RecordEntry, copy: &LeasedFact) -> bool {
     match entry.record().close_of(copy) {
         Some(LeaseEnd::Released(why)) => matches!(why, ReleaseReason::Refused { .. }) || !entry.spec().speculative,
@@ -175,8 +178,8 @@ impl Scheduler {
         }
 
         for (device, count) in asked {
-            // Tasks that wait for their first lease go before tasks that have one.
             let count = count.min(self.chooser().idle_slots(device));
+            // The lowest priority, so that tasks which wait for their first lease get the credits first.
             self.coordinator.want(&self.env, &mut self.agenda, device, count, Priority::Background);
             self.agenda.set_earlier(TimerKind::Copies, now + ASK_PATIENCE);
         }

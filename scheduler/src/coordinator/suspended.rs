@@ -17,12 +17,13 @@ pub(crate) fn suspension_of(devices: &DeviceRecords, task: TaskId, lease: &Lease
 }
 
 impl Scheduler {
-    /// Handles the new list of a device's long commands.
+    /// Handles a new record of a device, which lists its long commands and their suspensions. `before` is the old list.
     pub(crate) fn follow_suspensions(&mut self, device: DeviceId, before: &[(TaskId, AttemptNote)]) {
         let Some(record) = self.devices.get(device) else { return };
         let state = |note: &AttemptNote| (note.cause, note.wants_copy, note.suspended_for);
 
-        // The end of a suspended attempt may arrive after the list that no longer has it.
+        // An attempt that was suspended until now is noted even if the new list lacks it. It may have ended, and its
+        // outcome may arrive after this list; meanwhile the time of the suspension must not count toward its timeout.
         let was_suspended = before.iter().copied().filter(|(_, note)| note.cause.is_some());
         let changed = listed_attempts(&record.capacity).filter(|(task, note)| {
             let earlier = before.iter().find(|(other, _)| other == task);
@@ -39,8 +40,9 @@ impl Scheduler {
 }
 
 impl DecisionInputs<'_> {
-    /// Until when the holder's list may lack a suspension that began during a split; zero if there was no split. A split
-    /// ends link by link, so the list may come well after the first answer of another peer.
+    /// The time before which a lease must not time out after a split; zero if there was no split. The holder may have
+    /// suspended the attempt during the split, which only its list of long commands tells. A split ends link by link, so
+    /// that list may arrive well after the first answer of another peer.
     pub(super) fn list_expected_by(&self, lease: &LeasedFact) -> MonoTime {
         let reunited = self.peers.returned().unwrap_or_default().max(self.peers.heard_of());
         let has_list = || self.devices.get(lease.to).is_some_and(|record| suspends_commands(&record.capacity));

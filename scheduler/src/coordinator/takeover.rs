@@ -1,6 +1,9 @@
 //! Keeps one device from making a job late (rule 28e). A slot that would stay idle takes over the work that is expected
 //! to arrive last, like the backup tasks of MapReduce. It gets a copy of the attempt if [`may_rerun`] allows that, and
 //! otherwise the lease itself if the command has not started.
+//!
+//! Such a copy is a *backup*. A *recall* asks the holder to hand back a lease that has not started. A *trial* is a backup
+//! with a time limit, which finds out whether an overdue command is long or its device has become slow.
 
 mod arrival;
 mod ledger;
@@ -48,7 +51,8 @@ fn may_run_twice(env: &LocalContext, entry: &RecordEntry, cause: RerunCause, san
         && needs.requires_sensors.is_empty()
 }
 
-/// Whether a task can run on this device beside another attempt.
+/// Whether `device` may run a task while another device runs it too. The other device's sandbox is taken for granted, so
+/// both devices have to be checked.
 pub(crate) fn may_run_twice_on(env: &LocalContext, entry: &RecordEntry, device: &Capacity) -> bool {
     may_run_twice(env, entry, RerunCause::SlowDevice, RunSandboxes { earlier: true, next: device.confines() })
 }
@@ -59,10 +63,10 @@ pub(crate) fn may_redo(env: &LocalContext, entry: &RecordEntry, earlier: &Capaci
     may_run_twice(env, entry, RerunCause::SlowResults, sandboxes)
 }
 
-/// Whether rule 28e applies to a task.
+/// Whether an idle slot may take a task over: it is a command of a job, or it computes and has asked for copies.
 fn is_watched(env: &LocalContext, entry: &RecordEntry) -> bool {
-    entry.coordinated().size.is_some() && traits_of(env, entry).is_job_command
-        || entry.spec().may_be_copied() && entry.spec().computes()
+    let is_job_command = entry.coordinated().size.is_some() && traits_of(env, entry).is_job_command;
+    is_job_command || entry.spec().may_be_copied() && entry.spec().computes()
 }
 
 impl Coordinator {
@@ -98,6 +102,7 @@ impl Scheduler {
         }
         self.agenda.set_earlier(TimerKind::Copies, now + SEARCH_EVERY);
         for TrialPair { device, holder } in self.coordinator.takeovers.failed_trials(now) {
+            // The count 0 tells `device` to stop its copies of the attempts that run on `holder`.
             self.send_move(device, MoveOffer { count: 0, to: holder });
         }
 
@@ -119,6 +124,8 @@ impl Scheduler {
                 self.settle_dirty();
                 continue;
             }
+
+            // The best device has granted no credit yet. The search ends here, and is repeated after its answer.
             if plan.room == LeaseRoom::Unknown {
                 let count = self.coordinator.takeovers.watched().len() as u32;
                 self.coordinator.want(&self.env, &mut self.agenda, device, count, Priority::Background);
@@ -155,14 +162,15 @@ impl DeviceChooser<'_> {
         let returned = entry.record().resolve().closed.filter(|closed| {
             matches!(closed.close, LeaseEnd::Released(_)) && may_wait && is_job_with_data(self.env, entry)
         });
-        // The transfer of the command's input has stalled, so the command should run where the input is.
+        // If the job avoids the device that returned the command, the command was recalled because the transfer of its
+        // input had stalled. It should then run on this device, which has the input.
         let is_recalled = returned.zip(job).is_some_and(|(closed, job)| job.avoids(closed.by, now));
 
         let is_late = |offer: &DeviceOffer<'_>| {
             let device = offer.candidate.record.device;
             job.is_some_and(|job| job.avoids(device, now))
                 || returned.is_some_and(|closed| closed.by == device)
-                || is_recalled && device != self.env.me()
+                || (is_recalled && device != self.env.me())
                 || self.peers.unresponsive_since(self.env, device).is_some()
         };
         if !offers.iter().any(is_late) {

@@ -21,7 +21,8 @@ const TASKS_KEPT: usize = 1024;
 pub(crate) struct PendingWork {
     effects: VecDeque<Effect>,
     timers: TimerTable,
-    /// Peers that were sent more than heartbeats.
+    /// Peers that were sent a message that calls for heartbeats. In a large cluster, only neighbours and devices that
+    /// work together exchange them (rule 19a).
     talked_to: BTreeSet<DeviceId>,
     /// Tasks to evaluate again before this input is finished, as often as they were marked.
     tasks: BinaryHeap<Reverse<TaskId>>,
@@ -54,12 +55,12 @@ impl PendingWork {
         self.emit(Effect::Reply { id, reply });
     }
 
-    /// Sets a deadline, replacing an earlier one.
+    /// Sets the deadline of a timer, replacing any that it had.
     pub(crate) fn set(&mut self, timer: TimerKind, at: MonoTime) {
         self.timers.set(timer, at);
     }
 
-    /// Sets a deadline unless an earlier one is set.
+    /// Sets the deadline of a timer, unless the timer is due sooner already.
     pub(crate) fn set_earlier(&mut self, timer: TimerKind, at: MonoTime) {
         self.timers.set_earlier(timer, at);
     }
@@ -76,7 +77,8 @@ impl PendingWork {
 
     /// Marks a task to be evaluated again.
     pub(crate) fn recheck(&mut self, task: TaskId) {
-        // Saves most duplicates, because the facts of a task come in a row; `next_task` skips the rest.
+        // The facts of a task come in a row, and each marks it. So a look at the end of the heap's array, where `push`
+        // adds an entry, avoids most duplicates. `next_task` skips the rest.
         if self.tasks.as_slice().last() != Some(&Reverse(task)) {
             self.tasks.push(Reverse(task));
         }
@@ -117,7 +119,7 @@ impl PendingWork {
         self.counters
     }
 
-    /// Takes the peers that were sent more than heartbeats.
+    /// Takes the peers that were sent a message that calls for heartbeats.
     pub(super) fn take_talked_to(&mut self) -> BTreeSet<DeviceId> {
         core::mem::take(&mut self.talked_to)
     }

@@ -69,7 +69,7 @@ impl LocalContext {
         &self.data_reader
     }
 
-    /// Replaces the reader that knows only the blobs of specifications.
+    /// Replaces the default reader, which finds only the blobs that a specification names.
     pub(super) const fn set_data_reader(&mut self, reader: DataReader) {
         self.data_reader = reader;
     }
@@ -126,7 +126,8 @@ impl LocalContext {
         self.sleeps
     }
 
-    /// Takes up an incarnation that others know and this device's disk has forgotten; a later one must follow at once.
+    /// Sets the incarnation to one that peers know, but that this device has forgotten because its disk was restored.
+    /// That incarnation has been used before, so the caller must call [`Self::begin_incarnation`] next (rule 1).
     pub(crate) const fn remember_incarnation(&mut self, inc: Incarnation) {
         self.inc = inc;
     }

@@ -1,4 +1,6 @@
 //! Starts a command beside a replica at once, on that replica's slot (rule 33j).
+//!
+//! A replica is a running instance of a service. A command that runs *beside* one needs no slot or credit of its own.
 
 use super::LeasePhase;
 use super::run::start_of;

@@ -13,8 +13,9 @@ use alloc::collections::BTreeMap;
 const CORE_MILLI: u32 = 1_000;
 /// Less than this part of a core does not count as free.
 const FREE_MILLI_MIN: u32 = 250;
-/// A command that has not been measured counts as one core: while its data travels, and after its start.
+/// A command that has not been measured counts as one core for this long while its data travels.
 const FETCH_COUNTS_FOR: TimeSpan = TimeSpan::from_secs(10);
+/// A command that has not been measured counts as one core for this long after its start.
 const START_COUNTS_FOR: TimeSpan = TimeSpan::from_secs(1);
 /// After this time, a command holds up only the commands of its own job.
 const HOLDS_UP_OTHERS_FOR: TimeSpan = TimeSpan::from_secs(5);
@@ -64,7 +65,8 @@ impl CpuLedger {
         self.is_full
     }
 
-    /// Forgets a command whose program has ended after the time `run`.
+    /// Forgets a command whose program has ended after the time `run`. That is `None` for a command that has failed or
+    /// never started, which does not count as quick.
     pub(super) fn note_end(&mut self, task: TaskId, run: Option<TimeSpan>, now: MonoTime) {
         if let Some(command) = self.commands.remove(&task) {
             self.quick = run.is_some_and(|run| run < QUICK).then_some(QuickCommand { job: command.job, ended: now });
@@ -144,13 +146,14 @@ impl Scheduler {
         let Some(entry) = self.store.get(task) else { return };
         if is_watched(entry.spec(), &self.devices.own().capacity) {
             let job = traits_of(&self.env, entry).job;
+            // A command of a quick job counts as measured at zero, so that it holds up no other.
             let milli = self.holder.cpu.is_quick(job, self.env.now()).then_some(0);
             self.holder.cpu.commands.insert(task, CommandDemand { job, priority: entry.spec().priority, milli });
         }
     }
 
-    /// Updates whether the CPU is full. A full device stays full while the successor of a command has not been
-    /// measured.
+    /// Updates whether the CPU is full. Only measurements make a device full. Once it is full, a command that has not
+    /// been measured counts as a core, or the device would seem free each time that one command replaces another.
     pub(crate) fn review_cpu(&mut self) {
         let capacity = &self.devices.own().capacity;
         let now = self.env.now();
@@ -158,6 +161,7 @@ impl Scheduler {
 
         self.holder.cpu.is_full = holder.lacks_cpu(capacity, |task, command| {
             if command.job.is_none() && !holder.holds_up_others(task, now) {
+                // A long single command holds up nobody, and so does not make the device full.
                 0
             } else if holder.cpu.is_full {
                 holder.expected_milli(task, command, now)

@@ -1,5 +1,9 @@
 //! Grants credits to coordinators (rule 28). A device accepts about a second of work ahead, but never less than its
 //! slots: tiny tasks stream, long ones spread over devices. More urgent requests are served first.
+//!
+//! A *credit* allows a coordinator one more lease on this device. It is granted as a *limit* on the coordinator's open
+//! leases here, so the *outstanding* credits are the limit less the leases held. The *window* is the number of leases
+//! that the device accepts in total.
 
 mod window;
 
@@ -20,9 +24,9 @@ use alloc::vec::Vec;
 const BUCKET: TimeSpan = TimeSpan::from_ms(100);
 /// Number of buckets.
 const BUCKETS: usize = 10;
-/// With this many ends per second and more leases waiting, the exact moment at which each end is on disk does not
-/// matter.
-const STREAM: u32 = 50;
+/// A device is *streaming* if at least this many attempts end per second while more leases wait. It then does not
+/// matter at which exact moment each end is on disk.
+const STREAMING_RATE_MIN: u32 = 50;
 
 /// Credits unused for this long are recalled when other coordinators have none: a coordinator that has not leased by
 /// then has most likely found another device. They remain valid until they are returned or expire.
@@ -59,7 +63,8 @@ struct GrantedCredits {
     until: MonoTime,
     /// When credits were last added or used.
     used: MonoTime,
-    /// Recalled down to this limit.
+    /// During a recall, the lower limit that the coordinator was sent. It replaces `limit` when the coordinator
+    /// confirms it.
     recalled: Option<u32>,
 }
 
@@ -123,7 +128,8 @@ impl CreditLedger {
         self.answered(to, given.until);
     }
 
-    /// Notes that a coordinator gets an answer. It does not ask again for a while, so its request lasts longer.
+    /// Notes that a coordinator gets an answer. The coordinator does not repeat an answered request for a while, so the
+    /// request stays valid until `until`.
     fn answered(&mut self, device: DeviceId, until: MonoTime) {
         if let Some(want) = self.wants.get_mut(&device) {
             want.answered = true;
@@ -131,8 +137,9 @@ impl CreditLedger {
         }
     }
 
-    /// Lowers the limits of coordinators that have more than their share; returns the new limits.
-    fn level(&mut self, targets: &BTreeMap<DeviceId, u32>, now: MonoTime) -> Vec<(DeviceId, u32)> {
+    /// Lowers the limits of coordinators that have more than their share of the window, given in `targets`; returns the
+    /// new limits.
+    fn lower_to_targets(&mut self, targets: &BTreeMap<DeviceId, u32>, now: MonoTime) -> Vec<(DeviceId, u32)> {
         let Self { given, kept, .. } = self;
         let mut lower = Vec::new();
         for (device, given) in given {
@@ -163,6 +170,7 @@ impl CreditLedger {
         self.completed[(self.bucket % BUCKETS as u64) as usize] += 1;
     }
 
+    /// Moves the ring on to the present, and empties the buckets that are used again.
     fn advance(&mut self, now: MonoTime) {
         let bucket = now.0 / BUCKET.0;
         let stale = bucket.saturating_sub(self.bucket).min(BUCKETS as u64);
@@ -175,9 +183,10 @@ impl CreditLedger {
     /// Attempts completed in the last second.
     pub(super) fn rate(&self, now: MonoTime) -> u32 {
         let bucket = now.0 / BUCKET.0;
+        // The buckets since the last completed attempt are skipped: they still have the counts of the ring's last turn.
         let stale = bucket.saturating_sub(self.bucket).min(BUCKETS as u64) as usize;
-        let slot = |age: usize| ((bucket + (BUCKETS - age) as u64) % BUCKETS as u64) as usize;
-        (stale..BUCKETS).map(|age| self.completed[slot(age)]).sum()
+        let index_of = |age: usize| ((bucket + (BUCKETS - age) as u64) % BUCKETS as u64) as usize;
+        (stale..BUCKETS).map(|age| self.completed[index_of(age)]).sum()
     }
 
     /// Notes that a lease of `from` arrived.
@@ -186,7 +195,9 @@ impl CreditLedger {
             given.used = now;
             given.recalled = None;
         }
-        // A request that waits for its answer may have overtaken the lease, which was written to disk first.
+        // The coordinator now wants one lease fewer. But a lease leaves its coordinator only once it is on disk, so a
+        // later request can overtake it. A request that has not been answered may be such a one, and already leave this
+        // lease out.
         if let Some(want) = self.wants.get_mut(&from).filter(|want| want.answered) {
             want.count = want.count.saturating_sub(1);
         }
@@ -200,7 +211,7 @@ impl CreditLedger {
 impl LeaseHolder {
     /// Whether short attempts complete here in quick succession while more wait for a slot.
     pub(crate) fn is_streaming(&self, env: &LocalContext) -> bool {
-        self.queue.len() > 0 && self.credits.rate(env.now()) >= STREAM
+        self.queue.len() > 0 && self.credits.rate(env.now()) >= STREAMING_RATE_MIN
     }
 
     /// Handles a request for credits.
@@ -217,9 +228,10 @@ impl LeaseHolder {
         agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
     }
 
-    /// Lowers the limit of a coordinator for which a slot was kept, or its next lease would take the place of the more
-    /// urgent one. `window` is the number of leases that this device accepts.
-    pub(super) fn take_kept_back(
+    /// Takes back the credits beyond the window that came with a kept slot (rule 28d), once no slot is kept for the
+    /// coordinator any more. Otherwise it would use them for its next task, however little urgent. `window` is the
+    /// number of leases that this device accepts.
+    pub(super) fn take_back_kept_credits(
         &mut self,
         env: &LocalContext,
         agenda: &mut PendingWork,
@@ -261,6 +273,8 @@ impl LeaseHolder {
         let recalled = unused.iter().filter(|credits| credits.is_recalled);
         let returning = recalled.map(|credits| self.outstanding(credits.device, now)).fold(0, u32::saturating_add);
         let room = window.saturating_sub(self.runs.len() as u32);
+        // One credit for each starved coordinator, as far as the window has room, less those that are being recalled
+        // already.
         let mut missing = starved.min(room).saturating_sub(returning);
 
         for UnusedCredits { used, device, is_recalled } in unused {
@@ -268,6 +282,8 @@ impl LeaseHolder {
                 continue;
             }
             if now < used + IDLE {
+                // The list is sorted by last use, so the remaining coordinators have not been idle for long enough
+                // either.
                 agenda.set_earlier(TimerKind::Recall, used + IDLE);
                 return;
             }
@@ -302,8 +318,9 @@ impl Scheduler {
         if starved > 0 {
             let window = self.window().size();
             self.holder.recall(&self.env, &mut self.agenda, window, starved);
-            // Ended leases will not be replaced, because another coordinator has none.
-            for (device, limit) in self.holder.credits.level(&targets, now) {
+            // A coordinator has no credit. So those with more than their share get lower limits, and cannot replace
+            // their leases as these end.
+            for (device, limit) in self.holder.credits.lower_to_targets(&targets, now) {
                 self.agenda.send(device, PeerMessage::Grant(CreditGrant { limit }));
             }
         }
@@ -318,9 +335,10 @@ impl Scheduler {
 
         let window = self.window();
         let shares: BTreeMap<_, _> = window.shares(window.free()).into_iter().collect();
-        // Leases accepted when the rate was higher are not replaced as they end.
+        // The window shrinks when fewer attempts complete. The leases beyond it are taken off the limits, so that they
+        // are not replaced as they end.
         let over = (self.holder.runs.len() as u32).saturating_sub(window.size());
-        let step = (window.size() / 8).max(1);
+        let top_up_min = (window.size() / 8).max(1);
 
         let mut starved = 0;
         for (device, want) in wants {
@@ -330,7 +348,10 @@ impl Scheduler {
             let outstanding = self.holder.outstanding(device, now);
             let more = shares.get(&device).copied().unwrap_or(0);
             starved += u32::from(outstanding + more == 0);
-            if want.answered && (more == 0 || (outstanding > 0 && more < step)) {
+            // Every request gets one answer. Further grants must be worth a message: the coordinator has run out of
+            // credits and gets some, or it gets many.
+            let is_worth_sending = more > 0 && (outstanding == 0 || more >= top_up_min);
+            if want.answered && !is_worth_sending {
                 continue;
             }
 

@@ -12,6 +12,7 @@ impl Scheduler {
         let Some(entry) = self.store.get(task) else { return };
         let state = entry.record().resolve();
         let Some(lease) = state.lease else { return };
+        // If this device has granted the lease itself, it settles the task as its coordinator.
         if lease.by == self.env.me() || !self.peers.is_online_as(&self.env, lease.by, lease.by_inc) {
             return;
         }

@@ -1,5 +1,10 @@
 //! Decides when a suspended command is no longer worth waiting for (rule 27e). The holder decides, because the laptop
 //! that has granted the lease may be away for the day, or run an older version.
+//!
+//! To *give way* is to stop the attempt and release its lease, so that the task runs elsewhere. Before that, a
+//! suspended command may get a copy on another device. The two are then *rivals* in a *race*: both holders publish
+//! their run times, and the one with less work gives way. A *lender* is a command that is suspended because it has lent
+//! its slot to another task (rule 27f).
 
 use super::long_commands::REVIEW_EVERY;
 use crate::core::Scheduler;
@@ -33,7 +38,8 @@ impl Rival<'_> {
         self.note.is_some_and(|note| note.cause.is_some())
     }
 
-    /// Whether the rival reports its progress, which it does from the start of a suspension to the end of the race.
+    /// Whether the rival has begun the race. Its note has a run time only while it is suspended or races, and a
+    /// suspension for isolation begins no race.
     fn races(&self) -> bool {
         self.note.is_some_and(|note| note.ran > TimeSpan::ZERO && note.cause != Some(SuspensionCause::Isolation))
     }
@@ -67,16 +73,17 @@ impl Scheduler {
             }
         }
 
-        // Only one attempt gives way at a time, or all would do so for one free slot or one reading.
+        // For the remaining reasons, only one attempt gives way at a time, with a pause afterwards. Otherwise all would
+        // leave for the same free slot elsewhere, or for the same reading of low memory.
         let now = self.env.now();
-        if now < self.holder.long_commands.settles_at {
+        if now < self.holder.long_commands.next_give_way_at {
             return;
         }
         let suspended = self.holder.suspended.keys().copied();
         let dispensable = suspended.filter(|task| self.is_memory_needed(*task) || self.has_waited_enough(*task));
         if let Some(task) = dispensable.min_by_key(|task| self.holder.run_time(*task, now)) {
             self.holder.stop(task, StopReason::Drained, &mut self.agenda);
-            self.holder.long_commands.settles_at = now + REVIEW_EVERY + REVIEW_EVERY;
+            self.holder.long_commands.next_give_way_at = now + REVIEW_EVERY + REVIEW_EVERY;
         }
     }
 
@@ -94,14 +101,16 @@ impl Scheduler {
         Some(Rival { capacity, note: AttemptNote::of(capacity, task, lease.epoch) })
     }
 
-    /// Begins a race if an attempt or its rival is suspended. Without a suspension, a backup is meant to overtake from
-    /// behind (rule 28e).
+    /// Begins a race if an attempt or its rival is suspended, or ends it if the rival is gone. An ordinary backup (rule
+    /// 28e) does not race: it starts behind and is meant to overtake, so it must not stop for having less work.
     fn join_race(&mut self, task: TaskId) {
         let begins = self.rival_of(task).map(|rival| rival.races() || self.is_set_aside(task));
         let Some(run) = self.holder.runs.get_mut(task) else { return };
         match begins {
             Some(begins) => run.is_racing |= begins,
-            // The original may get another backup, whereas a copy that has won is the attempt for good.
+            // The rival is gone. An original stops racing, because its next copy may be an ordinary backup. A copy
+            // keeps the flag: it is now the only attempt, and the flag keeps it running if the device switches to
+            // battery (`stop_copies`).
             None => run.is_racing &= run.is_copy,
         }
     }
@@ -127,6 +136,7 @@ impl Scheduler {
     fn is_memory_needed(&self, task: TaskId) -> bool {
         let capacity = &self.devices.own().capacity;
         let Some(suspension) = self.holder.suspended.get(&task) else { return false };
+        // Memory is short if it is below the floor, and has also fallen by a quarter since the suspension began.
         let least = memory_floor_bytes(capacity).min(suspension.free_bytes / 4 * 3);
         self.is_set_aside(task) && capacity.memory_available_bytes.is_some_and(|free| free < least)
     }
@@ -141,7 +151,8 @@ impl Scheduler {
         self.is_set_aside(task) && has_waited && !self.rest_ends_within(ran)
     }
 
-    /// Whether the device's hours begin so soon that no other device would catch up with this much work.
+    /// Whether the hours in which the owner lets the device work begin in less than `ran`. Another device would need
+    /// that long just to redo the work.
     fn rest_ends_within(&self, ran: TimeSpan) -> bool {
         let until = self.devices.own().capacity.blocked_until_wall_ms.get(&Blocked::Policy);
         until.is_some_and(|until| until.saturating_sub(self.env.wall_ms()) < ran.as_ms())
@@ -154,7 +165,8 @@ impl Scheduler {
         if self.is_set_aside(task) && self.rival_of(task).is_none_or(may_leave) { self.store.get(task) } else { None }
     }
 
-    /// Whether a resting command has too little work to hold up its job for.
+    /// Whether a command on a resting device (rule 27d) moves without waiting: it has done so little that starting over
+    /// elsewhere is better than holding up its job.
     fn moves_at_once(&self, task: TaskId) -> bool {
         self.stranded(task).is_some_and(|entry| {
             self.holder.suspension_cause(task) == Some(SuspensionCause::Policy)
@@ -175,18 +187,20 @@ impl Scheduler {
             return false;
         }
 
-        // A lender that borrowed elsewhere would only make the next command wait, and then lose its work.
+        // Only a command on a resting device may move to a slot that it has to borrow. If a lender did so, it would
+        // lose its work only to suspend another command, which would be the next to move.
         let may_borrow = suspension.has(SuspensionCause::Policy);
         let request = self.loan_request(entry);
         self.successors(entry).any(|record| {
             let capacity = &record.capacity;
             let has_slot = record.active_tasks.saturating_add(record.queued_tasks) < capacity.max_concurrent_tasks;
-            has_slot && capacity.blocked.is_empty() && has_room_for(entry.spec(), capacity)
-                || may_borrow && request.lenders_on(capacity).is_some()
+            let is_free = has_slot && capacity.blocked.is_empty() && has_room_for(entry.spec(), capacity);
+            is_free || (may_borrow && request.lenders_on(capacity).is_some())
         })
     }
 
-    /// The online devices that could run a task once they have a slot. A volume follows when its command has stopped.
+    /// The online devices that could run a task once they have a slot. They need not have the task's volume yet,
+    /// because it can follow when the command here has stopped.
     fn successors<'a>(&'a self, entry: &'a RecordEntry) -> impl Iterator<Item = &'a DeviceRecord> {
         let objections = self.coordinator.objections(&self.env, &self.peers, &self.devices, entry);
         self.devices.others().map(|(_, record)| record).filter(move |record| {

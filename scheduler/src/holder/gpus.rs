@@ -10,12 +10,12 @@ pub(super) struct GpusInUse;
 
 impl LeaseHolder {
     /// The index in [`Capacity::gpus`] for a task that starts now; `None` if it needs none, or the device hands none out.
-    /// `counts` chooses the attempts that keep their GPUs.
+    /// `keeps_gpu` says whether another attempt's GPU counts as in use; a sleeping replica may lend its own (rule 33h).
     pub(super) fn free_gpu(
         &self,
         spec: &TaskSpec,
         capacity: &Capacity,
-        counts: impl Fn(TaskId) -> bool,
+        keeps_gpu: impl Fn(TaskId) -> bool,
     ) -> Result<Option<usize>, GpusInUse> {
         if !spec.requirements.requires_gpu {
             return Ok(None);
@@ -27,9 +27,8 @@ impl LeaseHolder {
         if suitable.peek().is_none() {
             return Ok(None);
         }
-        suitable
-            .find(|gpu| self.runs.iter().all(|(task, run)| run.gpu != Some(*gpu) || !counts(task)))
-            .map(Some)
-            .ok_or(GpusInUse)
+
+        let is_free = |gpu: &usize| self.runs.iter().all(|(task, run)| run.gpu != Some(*gpu) || !keeps_gpu(task));
+        suitable.find(is_free).map(Some).ok_or(GpusInUse)
     }
 }

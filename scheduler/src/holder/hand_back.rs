@@ -32,6 +32,8 @@ pub(super) fn order_inputs<'a>(
 impl Scheduler {
     /// Handles a coordinator's request to move its leases from this device to an idle one.
     pub(crate) fn handle_move(&mut self, granter: DeviceId, offer: MoveOffer) {
+        // An offer to move nothing has another meaning: the coordinator gives up the copies here whose originals run on
+        // `offer.to`.
         if offer.count == 0 {
             return self.end_trials(granter, offer.to);
         }
@@ -39,7 +41,9 @@ impl Scheduler {
         let count = offer.count as usize;
 
         let mut going = self.long_waiting_leases(granter, target, count);
-        // Rule 28e: the device with the data is at least as fast, and has run out of work.
+        // The coordinator asks for its leases itself, so it has run out of work. If it is at least as fast, it also
+        // gets the commands that have not started here and whose data it has, however briefly they have waited (rule
+        // 28e).
         let speeds = self.coordinator.runs().speeds();
         if offer.to == granter && speeds.class_of(granter) >= speeds.class_of(self.env.me()) {
             self.add_unstarted_leases(target, &mut going);
@@ -50,6 +54,7 @@ impl Scheduler {
             if self.holder.queue.contains(task) {
                 self.release(task, why);
             } else {
+                // The attempt has a slot, but is still waiting for its data.
                 self.holder.stop(task, StopReason::Drained, &mut self.agenda);
             }
         }
@@ -62,16 +67,16 @@ impl Scheduler {
         let after = self.env.config().move_after;
         let slots = u64::from(self.devices.own().capacity.max_concurrent_tasks.max(1));
 
-        let mut ahead = TimeSpan::ZERO;
+        let mut work_ahead = TimeSpan::ZERO;
         let mut going = Vec::new();
         for (task, takes) in self.holder.queue.in_order(&order_inputs(&self.env, &self.devices, &self.coordinator)) {
             if going.len() >= count {
                 break;
             }
-            let waits = TimeSpan(ahead.0 / slots);
-            ahead.0 += takes.0;
+            let expected_wait = TimeSpan(work_ahead.0 / slots);
+            work_ahead.0 += takes.0;
             let Some(run) = self.holder.runs.get(task).filter(|run| run.by == granter) else { continue };
-            if now.since(run.started) < after && waits < after {
+            if now.since(run.started) < after && expected_wait < after {
                 continue;
             }
             if self.store.get(task).is_some_and(|entry| self.could_start_on(entry, target)) {
@@ -102,18 +107,20 @@ impl Scheduler {
         entry.acceptors().eq([source.device])
             && is_job_with_data(&self.env, entry)
             && self.could_start_on(entry, source)
-            && !has_been_at(entry, self.env.me())
+            && !has_failed_or_released(entry, self.env.me())
     }
 
     fn could_start_on(&self, entry: &RecordEntry, target: &DeviceRecord) -> bool {
         let objections = self.coordinator.objections(&self.env, &self.peers, &self.devices, entry);
         fits(entry.spec(), &PlacementCandidate::new(target))
             && has_room_for(entry.spec(), &target.capacity)
-            && !has_been_at(entry, target.device)
+            && !has_failed_or_released(entry, target.device)
             && !objections.are_worth_waiting(objections.against(target))
     }
 
-    /// Gives up the copies of a coordinator's attempts that go on at `holder` (rule 28e).
+    /// Stops the copies that a coordinator has leased to this device, if their originals still run on `holder`. Such a
+    /// copy was a *trial*: the original seemed late, but the copy has not finished in the time that it was given (rule
+    /// 28e).
     fn end_trials(&mut self, granter: DeviceId, holder: DeviceId) {
         let goes_on = |entry: &RecordEntry| entry.record().resolve().lease_to(holder).is_some();
         let copies = self.holder.runs.iter().filter(|(_, run)| run.is_copy && run.by == granter);
@@ -129,7 +136,7 @@ impl Scheduler {
 }
 
 /// Whether a device failed the task or gave it back before, so that moving it there is pointless.
-fn has_been_at(entry: &RecordEntry, device: DeviceId) -> bool {
+fn has_failed_or_released(entry: &RecordEntry, device: DeviceId) -> bool {
     entry.record().facts().any(|fact| match fact {
         Fact::Closed(closed) => {
             closed.by == device && !matches!(&closed.close, LeaseEnd::Finished(outcome) if outcome.is_ok())

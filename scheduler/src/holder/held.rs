@@ -6,11 +6,12 @@ use crate::id::{DeviceId, TaskId};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-/// Held leases by task. The coordinator of a lease does not change while it is held, so the counts can only go wrong
-/// here.
+/// Held leases by task. The coordinator of a lease does not change while it is held, so only `insert` and `remove` have
+/// to update the counts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HeldLeases {
     runs: BTreeMap<TaskId, HeldLease>,
+    /// The number of leases of each coordinator that has any.
     by: BTreeMap<DeviceId, u32>,
 }
 

@@ -22,13 +22,16 @@ impl Scheduler {
             return;
         }
 
-        // After many other leases, the record may have dropped the lease of this attempt.
+        // After many other leases, the record may have dropped the lease of this attempt. It then counts as the first
+        // attempt, without losses.
         let (attempt, losses) = match record.slot_of(&FactKey::Leased(run.epoch)).and_then(|slot| record.get(slot)) {
             Some(Fact::Leased(own)) => (own.attempt, own.losses),
             _ => (1, 0),
         };
         let goes_on = match (state.settled, state.lease) {
             (Some(settled), _) if matches!(settled.verdict, TaskVerdict::Result(_)) => false,
+            // The task was ended by a device that may not have known of this attempt: it has withdrawn the task (rule
+            // 24h), or has committed the end on its own disk alone.
             (Some(_), _) => record.is_withdrawn() || state.committed.is_some_and(|committed| committed.disks == 1),
             (None, Some(rival)) if rival.to != self.env.me() => self.wins_over(entry, &state, rival, losses),
             (None, _) => false,
@@ -37,7 +40,8 @@ impl Scheduler {
             return;
         }
 
-        // With a loss, the lease counts as the newest attempt, so that its success is the result (rule 24).
+        // A lease with the same counts would only continue the old one, and keep its low fencing token. With one more
+        // loss, it counts as the newest attempt, so that its success becomes the result (rule 24).
         let losses = losses.saturating_add(u32::from(!is_replica(entry.spec())));
         self.begin_round(task);
         if let Some(epoch) = self.lease_kept(task, attempt, losses) {
@@ -48,14 +52,20 @@ impl Scheduler {
     /// Whether the attempt here, whose lease counts `losses` losses, wins over a higher lease of another device.
     fn wins_over(&self, entry: &RecordEntry, state: &ResolvedState<'_>, rival: &LeasedFact, losses: u32) -> bool {
         let was_alone = self.peers.absence() == OwnAbsence::Alone;
-        // A third device may pass the lease on before its holder's hello arrives.
+        // The rival's hello shows whether it has been away, but its lease may arrive earlier, through a third device.
+        // So a rival that is still lost counts as away, too. That proves nothing if this device was alone, because it
+        // has then lost everybody.
         let is_rival_lost = !was_alone && self.peers.get(rival.to).is_some_and(PeerSession::is_confirmed_lost);
         let was_rival_away = is_rival_lost || self.peers.inc_of(rival.to) > Some(rival.to_inc);
         let is_rival_over = state.closed.is_some() && state.good.is_none();
 
         if is_replica(entry.spec()) {
+            // Two replicas that both run: if only one holder was away, the other one's replica stays. Otherwise this
+            // one stays if fewer losses came before its lease.
             is_rival_over || (was_alone, losses) < (was_rival_away, rival.losses)
         } else {
+            // Any other task wins only over a lease that a device gave to itself and that has ended without a success.
+            // It loses if only this device was away.
             is_rival_over && rival.by == rival.to && (was_rival_away || !was_alone)
         }
     }

@@ -13,10 +13,11 @@ use crate::timers::TimerKind;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-/// How long a slot is kept: a credit, two writes to slow disks and a lease take less on a slow Wi-Fi.
+/// How long a slot is kept. That is enough for the credit to reach the coordinator and for its lease to come back, even
+/// with a slow Wi-Fi and slow disks.
 const KEPT_FOR: TimeSpan = TimeSpan::from_ms(500);
-/// A kept slot comes with credits for the attempts that ended in the last second, divided by this number.
-const BATCH: u32 = 8;
+/// A kept slot comes with one credit for every this many attempts that ended in the last second.
+const RATE_PER_CREDIT: u32 = 8;
 
 /// A free slot in which no less urgent lease starts.
 #[derive(Clone, Copy, Debug)]
@@ -25,8 +26,8 @@ pub(super) struct KeptSlot {
     pub(super) coordinator: DeviceId,
     priority: Priority,
     pub(super) until: MonoTime,
-    /// How many tasks this device may still lease to itself.
-    own: u32,
+    /// How many tasks this device may still lease to itself; 0 if the slot is kept for another coordinator.
+    own_leases_left: u32,
     /// Whether this device has leased itself a task, and that lease is not on disk yet.
     leased: bool,
 }
@@ -43,13 +44,13 @@ impl LeaseHolder {
     /// Whether a slot is kept here for this device's own tasks of this priority.
     pub(crate) fn is_slot_kept_here(&self, env: &LocalContext, priority: Priority) -> bool {
         let now = env.now();
-        self.credits.kept.iter().any(|slot| slot.own > 0 && priority >= slot.priority && now < slot.until)
+        self.credits.kept.iter().any(|slot| slot.own_leases_left > 0 && priority >= slot.priority && now < slot.until)
     }
 
     /// Notes that this device has leased a task to itself.
     pub(crate) fn leased_here(&mut self) {
-        if let Some(slot) = self.credits.kept.iter_mut().find(|slot| slot.own > 0) {
-            slot.own -= 1;
+        if let Some(slot) = self.credits.kept.iter_mut().find(|slot| slot.own_leases_left > 0) {
+            slot.own_leases_left -= 1;
             slot.leased = true;
         }
     }
@@ -63,7 +64,7 @@ impl Scheduler {
     }
 
     fn keep_slot_for(&mut self, claimants: Claimants) {
-        // Nearly always, all tasks are equally urgent.
+        // A cheap test first: nearly always, no task is more urgent than the least urgent lease that waits here.
         let Some(least) = self.holder.queue.least_urgent() else { return };
         let most_urgent = self.coordinator.queue().most_urgent().max(self.holder.credits.most_urgent());
         if most_urgent.is_none_or(|most| most <= least) {
@@ -83,22 +84,26 @@ impl Scheduler {
         claims.retain(|claim| {
             claim.priority > next.priority && (claimants == Claimants::All || claim.who != self.env.me())
         });
-        // Equally urgent coordinators take turns.
+        // Equally urgent coordinators take turns in the order of their ids: those after `last` come first, because
+        // `false` sorts before `true`.
         let last = self.holder.credits.last_kept_for;
         let first = claims.into_iter().min_by_key(|claim| (Reverse(claim.priority), claim.who <= last, claim.who));
         let Some(CapacityClaim { who: coordinator, priority, needs, .. }) = first else { return };
 
-        // Each kept slot costs a round trip, which is long for short tasks.
-        let leases = needs.min(self.holder.credits.rate(now) / BATCH).max(1);
-        let own = if coordinator == self.env.me() { leases } else { 0 };
-        self.holder.credits.kept.push(KeptSlot { coordinator, priority, until: now + KEPT_FOR, own, leased: false });
+        // A kept slot stands idle for a round trip, which is long compared with short tasks. So a device that completes
+        // many of them grants several leases at once.
+        let leases = needs.min(self.holder.credits.rate(now) / RATE_PER_CREDIT).max(1);
+        let own_leases_left = if coordinator == self.env.me() { leases } else { 0 };
+        let slot = KeptSlot { coordinator, priority, until: now + KEPT_FOR, own_leases_left, leased: false };
+        self.holder.credits.kept.push(slot);
         self.holder.credits.last_kept_for = coordinator;
         if coordinator != self.env.me() {
             self.holder.grant_kept(&self.env, &mut self.agenda, coordinator, leases);
         }
     }
 
-    /// Whether the remaining free slots are kept for tasks more urgent than this.
+    /// Whether the remaining free slots are kept for tasks more urgent than this. Also gives up the kept slots that are
+    /// no longer needed, and sets a timer for when the next one expires.
     pub(super) fn are_slots_kept_from(&mut self, priority: Priority) -> bool {
         if self.holder.credits.kept.is_empty() {
             return false;
@@ -126,12 +131,13 @@ impl Scheduler {
 
         for slot in needless {
             if slot.coordinator == me {
+                // Another coordinator may have an urgent task for the slot.
                 self.keep_slot_for(Claimants::OnlyOthers);
             } else {
                 // The coordinator must ask again before another slot is kept for it.
                 self.holder.credits.forget_want(slot.coordinator);
                 let window = self.window().size();
-                self.holder.take_kept_back(&self.env, &mut self.agenda, window, slot.coordinator);
+                self.holder.take_back_kept_credits(&self.env, &mut self.agenda, window, slot.coordinator);
             }
         }
     }
@@ -156,7 +162,7 @@ impl Scheduler {
                 self.holder.credits.lower_want(coordinator, priority);
             }
             let window = self.window().size();
-            self.holder.take_kept_back(&self.env, &mut self.agenda, window, coordinator);
+            self.holder.take_back_kept_credits(&self.env, &mut self.agenda, window, coordinator);
         }
     }
 }

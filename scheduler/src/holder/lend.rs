@@ -1,4 +1,7 @@
 //! Lends the slot of a long command to a waiting task, and returns it afterwards (rule 27f).
+//!
+//! The long command, the *lender*, is suspended while the *borrower* runs. Afterwards it is owed run time, its *debt*,
+//! and does not lend again until it has had most of that. So a stream of borrowers slows it down, but cannot stop it.
 
 use super::LeaseHolder;
 use super::long_commands::LONG_AFTER;
@@ -42,7 +45,8 @@ impl Scheduler {
     /// From when on an attempt would lend its slot; `None` if it would not.
     pub(super) fn lends_from(&self, task: TaskId) -> Option<MonoTime> {
         let capacity = &self.devices.own().capacity;
-        // An owner who allows one task may rely on no two overlapping.
+        // A device with one slot lends none, because its owner may rely on no two tasks overlapping. The extra slot
+        // that the driver offers for each sleeping replica does not count (rule 33h).
         let may_overlap = capacity.max_concurrent_tasks as usize > 1 + sleeping_replicas(capacity).count();
         let runs = self.holder.is_at_work(task) && !self.holder.suspended.contains_key(&task);
         if !may_overlap || !runs || !may_lend(self.store.get(task)?.spec()) {
@@ -50,7 +54,9 @@ impl Scheduler {
         }
 
         let run = self.holder.runs.get(task)?;
-        Some((run.command_started? + run.suspended_for + LONG_AFTER).max(run.repaid_at - DEBT_TOLERATED))
+        let becomes_long = run.command_started? + run.suspended_for + LONG_AFTER;
+        let nearly_repaid = run.repaid_at - DEBT_TOLERATED;
+        Some(becomes_long.max(nearly_repaid))
     }
 
     /// Whether this device has a slot to lend. An overloaded one has, too, because a loan adds no load.
@@ -78,6 +84,7 @@ impl Scheduler {
         for task in self.holder.queue.most_urgent_heads() {
             let Some(due) = self.holder.runs.get(task).map(|run| run.started + SHORT_WAIT) else { continue };
             if has_short_attempts && self.env.now() < due {
+                // This timer only makes the driver call the core, which then comes here again.
                 self.agenda.set_earlier(TimerKind::Recall, due);
             } else {
                 self.start_on_loan(task);
@@ -92,6 +99,7 @@ impl Scheduler {
         let capacity = &self.devices.own().capacity;
         let wanted = self.coordinator.reservation(&self.env, entry);
 
+        // The cores are left out here: the task may use those of its lenders, which `lenders_for` checks.
         let may_start = lease.copy_of.is_none()
             && self.peers.is_online_as(&self.env, lease.by, lease.by_inc)
             && self.holder.has_room_for(Reservation { cores_milli: 0, ..wanted }, capacity);
@@ -127,7 +135,8 @@ impl Scheduler {
         }
 
         let lenders = request.lenders_on(&self.devices.own().capacity)?;
-        // The list does not show yet what has happened in this input.
+        // The lenders were chosen from the list in this device's record, which may not show yet what has happened in
+        // this input. So each is checked again.
         lenders.iter().all(|(task, _)| self.lends_from(*task).is_some()).then_some(lenders)
     }
 
@@ -153,6 +162,8 @@ impl Scheduler {
             return;
         };
 
+        // The running command is suspended first, to see whether that makes room for the lender. If not, it resumes at
+        // once.
         self.lend(relieved, SuspensionCause::Share, lender);
         if self.has_room_to_resume(lender) {
             self.end_loan(lender);
@@ -177,6 +188,7 @@ impl Scheduler {
     fn has_room_to_resume(&self, lender: TaskId) -> bool {
         let capacity = &self.devices.own().capacity;
         let borrower = self.holder.suspended.get(&lender).and_then(|suspension| suspension.borrower);
+        // A busy CPU keeps the lender waiting only as long as its borrower is still here.
         let is_busy = self.holder.is_overloaded() || self.holder.may_lack_cpu(capacity, self.env.now());
         let lacks_cpu = is_busy && borrower.is_some_and(|task| self.holder.runs.get(task).is_some());
 
@@ -185,6 +197,8 @@ impl Scheduler {
             && !lacks_cpu
     }
 
+    /// Resumes a lender, unless it is also suspended for another cause, and adds the loan to the run time that it is
+    /// owed.
     fn end_loan(&mut self, lender: TaskId) {
         let Some(suspension) = self.holder.suspended.get_mut(&lender) else { return };
         let Some(run) = self.holder.runs.get_mut(lender) else { return };
@@ -196,7 +210,8 @@ impl Scheduler {
         } else {
             (SuspensionCause::Share, 100)
         };
-        let debt = run.repaid_at.since(suspension.since) + now.since(suspension.since).percent(percent);
+        let earlier_debt = run.repaid_at.since(suspension.since);
+        let debt = earlier_debt + now.since(suspension.since).percent(percent);
         run.repaid_at = now + debt.min(DEBT_MAX);
         self.lift_suspension(lender, cause);
     }

@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 
 /// A command is long once it has run for this time.
 pub(super) const LONG_AFTER: TimeSpan = TimeSpan::from_secs(2);
-/// Interval of the reviews while an attempt is suspended or races.
+/// Interval of the reviews while an attempt is suspended, or races its copy (see `give_way.rs`).
 pub(super) const REVIEW_EVERY: TimeSpan = TimeSpan::from_secs(3);
 /// Most commands in a record; each adds about 90 bytes.
 const LISTED_MAX: usize = 48;
@@ -28,8 +28,9 @@ const LISTED_MAX: usize = 48;
 pub(super) struct LongCommands {
     pub(super) listed: BTreeMap<TaskId, AttemptNote>,
     review_at: Option<MonoTime>,
-    /// Until then, readings and records may not show the effect of the last attempt that gave way.
-    pub(super) settles_at: MonoTime,
+    /// The earliest time at which a further attempt may give way after a wait or for memory. Until then, readings and
+    /// records may not show the effect of the last one that did.
+    pub(super) next_give_way_at: MonoTime,
 }
 
 impl LongCommands {
@@ -90,6 +91,7 @@ impl Scheduler {
             }
         }
 
+        // Either the review was not due yet, or it has planned the next one.
         if let Some(next) = self.holder.long_commands.review_at {
             self.agenda.set(TimerKind::Review, next.max(self.env.now()));
         }
@@ -104,6 +106,8 @@ impl Scheduler {
                 self.holder.long_commands.review_by(next);
             }
         }
+        // If not all fit into the list, commands that are suspended or race come first, because only their notes have a
+        // run time. Then come those that would lend their slots, the lowest priority first.
         notes.sort_by_key(|(_, note)| (note.ran == TimeSpan::ZERO, !note.lends, note.priority));
         let listed = notes.into_iter().take(LISTED_MAX).collect();
         if listed == self.holder.long_commands.listed {
@@ -112,9 +116,11 @@ impl Scheduler {
 
         let suspended_before = self.holder.long_commands.suspended();
         self.holder.long_commands.listed = listed;
+        // Handling the unchanged capacity again writes the new list into the record (`note_long_commands`).
         self.handle_capacity(self.devices.own().capacity.clone());
         if self.holder.long_commands.suspended() != suspended_before {
-            // Gossip may be late or lost, and coordinators count timeouts by this news.
+            // Coordinators must learn of a suspension at once, because its time does not count toward the task's
+            // timeout. Gossip may be late or lost.
             self.send_record_to_all();
         }
     }
@@ -136,6 +142,7 @@ impl Scheduler {
             epoch: run.epoch,
             since_wall_ms: suspension.map_or(0, |it| it.since_wall_ms),
             suspended_for: run.suspended_for,
+            // The run time is listed only when others need it, or the record would change all the time.
             ran: if suspension.is_some() || self.is_in_race(task) { ran } else { TimeSpan::ZERO },
             priority: entry.spec().priority,
             job: traits_of(&self.env, entry).job,
@@ -173,7 +180,8 @@ impl Scheduler {
                 && may_coordinate
                 && (is_left_out || !reads_list)
             {
-                // With a start time, the report would mean that the command has ended.
+                // A report of a transfer that has a start time would mean that the command has ended, and is delivering
+                // its results. So the start time is left out.
                 let text = format!("suspended ({cause})");
                 let live = ProgressUpdate { task, epoch: run.epoch, started_wall_ms: None, percent: None, text };
                 self.agenda.send(to, PeerMessage::Live(live));

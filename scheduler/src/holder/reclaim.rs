@@ -1,5 +1,7 @@
 //! Reclaiming and draining: when the owner wants the device back or it is being drained, its work goes elsewhere (rule
 //! 27a). While the device only rests, its commands are suspended instead (rule 27d).
+//!
+//! A device *rests* while heat, its battery, its charger or its owner's hours forbid all work.
 
 use super::LeasePhase;
 use crate::core::Scheduler;
@@ -22,8 +24,8 @@ impl Scheduler {
         is_blocked(&self.peers, &self.devices)
     }
 
-    /// Handles a change in whether this device is available. All peers hear of it before a lease that is handed back is
-    /// leased again.
+    /// Handles a change in whether this device is blocked. The heartbeats go out before the waiting leases are handed
+    /// back, so that no coordinator leases such a task to this device again.
     pub(crate) fn blocked_changed(&mut self) {
         self.beat_all();
         if self.is_blocked() {
@@ -35,7 +37,8 @@ impl Scheduler {
         }
     }
 
-    /// Stops copies, because the device may now run on battery. A copy of a suspended attempt may have most of the work.
+    /// Stops copies, because the device may now run on battery. A copy that races a suspended original stays, because
+    /// it may have done more of the work than the original (rule 27e).
     pub(crate) fn stop_copies(&mut self) {
         self.stop_where(StopReason::Drained, |run| run.is_copy && !run.is_racing);
     }
@@ -52,17 +55,18 @@ impl Scheduler {
         }
     }
 
-    /// Resumes the resting commands. If the owner has lowered the limit of tasks meanwhile, the youngest wait like
-    /// lenders.
+    /// Resumes the resting commands. If the owner has lowered the limit of tasks meanwhile, those with the least run
+    /// time stay suspended until a slot is free, as if they had lent their slots to the one with the most (rule 27f).
     pub(crate) fn end_rest(&mut self) {
         let slots = self.devices.own().capacity.max_concurrent_tasks;
         let mut resting = self.holder.suspended_by(SuspensionCause::Policy);
         resting.sort_by_key(|task| self.holder.run_time(*task, self.env.now()));
-        let Some(&oldest) = resting.last() else { return };
+        let Some(&longest_running) = resting.last() else { return };
 
         for task in resting {
+            // Each further lender lowers `occupied_slots` by one.
             if self.holder.occupied_slots(slots) > slots && self.holder.lenders().all(|lender| lender != task) {
-                self.lend(task, SuspensionCause::Share, oldest);
+                self.lend(task, SuspensionCause::Share, longest_running);
             }
             self.lift_suspension(task, SuspensionCause::Policy);
         }

@@ -1,4 +1,7 @@
 //! Counts the cores and the memory that the attempts on this device reserve (rule 26b).
+//!
+//! A *replica* is a running instance of a service, and does not end by itself. While it *sleeps* for lack of
+//! connections, tasks may use the room that it has reserved (rule 33h).
 
 use super::{LeaseHolder, LeasePhase};
 use crate::core::Scheduler;
@@ -25,14 +28,16 @@ pub(super) struct ReservationLedger {
     replicas: BTreeMap<TaskId, Reservation>,
     /// The replicas that lend their room to tasks (rule 33h).
     sleeping: BTreeSet<TaskId>,
-    /// The attempts whose `min_memory_bytes` is only a requirement.
+    /// The attempts that require their `min_memory_bytes`, but do not reserve it; see [`Scheduler::waive_memory`].
     waived: BTreeSet<TaskId>,
     /// The free memory at the last time when no memory was reserved, bytes.
     free_before: u64,
     /// The memory that reservations may add up to, bytes.
     budget: u64,
-    /// The end of the time in which readings may count memory that was given back.
+    /// Until then, the reading of the free memory may not include memory that an attempt has given back, and must not
+    /// lower the budget.
     doubted_until: Option<MonoTime>,
+    /// Whether the reservations have changed since they were last written into this device's record.
     is_unpublished: bool,
 }
 
@@ -70,10 +75,12 @@ impl ReservationLedger {
         self.replicas.iter().filter(|(task, _)| !self.is_asleep(**task)).map(|(_, held)| *held)
     }
 
+    /// The sum of the reservations of the sleeping replicas.
     fn lent(&self) -> Reservation {
         self.sleeping.iter().filter_map(|task| self.replicas.get(task)).copied().sum()
     }
 
+    /// The reservations that count now: those of the tasks, and of the replicas that do not sleep.
     fn all(&self) -> impl Iterator<Item = Reservation> {
         self.tasks.values().copied().chain(self.of_replicas())
     }
@@ -92,7 +99,8 @@ impl LeaseHolder {
 
     /// Whether a task can start beside the attempts here.
     pub(super) fn has_room_for(&self, wanted: Reservation, capacity: &Capacity) -> bool {
-        // Every task counts one byte, so that a task that needs all memory runs alone.
+        // A task that has run out of memory twice reserves all of it, and must run alone (rule 24g). But `fits_beside`
+        // compares an amount only if both sides reserve some. So every task counts as reserving one more byte.
         let bytes = |learned_bytes| Reservation { learned_bytes, ..Reservation::default() };
         let taken = self.reserved.all().sum::<Reservation>() + bytes(self.active_tasks().into());
         (wanted + bytes(1)).fits_beside(taken, Reservation::limit_of(capacity))
@@ -111,6 +119,7 @@ impl LeaseHolder {
     /// Whether a task could not start even after all attempts but the replicas have ended.
     pub(super) fn is_held_by_replicas(&self, spec: &TaskSpec, capacity: &Capacity) -> bool {
         let ledger = &self.reserved;
+        // A sleeping replica lends its room to a task, but not to another replica, which would never give it back.
         let counts = |task| ledger.replicas.contains_key(&task) && (is_replica(spec) || !ledger.is_asleep(task));
         let mut replicas = ledger.replicas.iter().filter(|(task, _)| counts(**task)).map(|(_, held)| *held).peekable();
         replicas.peek().is_some()
@@ -123,6 +132,8 @@ impl LeaseHolder {
     pub(crate) fn has_room_to_wake(&self, replica: TaskId, capacity: &Capacity) -> bool {
         let ledger = &self.reserved;
         let Some(own) = ledger.replicas.get(&replica) else { return false };
+        // The driver must first list the replica as waking. From then on its reservation counts again, so that no
+        // further task takes its room.
         if ledger.is_asleep(replica) {
             return false;
         }
@@ -145,6 +156,7 @@ impl LeaseHolder {
         ledger.sleeping = replicas
             .filter(|task| store.get(*task).is_some_and(|entry| lends_its_room(entry.spec(), capacity)))
             .collect();
+        // A replica has fallen asleep and given its memory back, which the reading may not show yet.
         if ledger.lent().memory_bytes > lent_before {
             ledger.doubted_until = Some(now + READING_AGE_MAX);
         }
@@ -156,14 +168,20 @@ impl LeaseHolder {
         let free = capacity.memory_available_bytes.unwrap_or(0);
         let all: Reservation = ledger.all().sum();
         let replicas: Reservation = ledger.of_replicas().sum();
-        ledger.doubted_until.take_if(|until| now >= *until);
+        if ledger.doubted_until.is_some_and(|until| now >= until) {
+            ledger.doubted_until = None;
+        }
         ledger.is_unpublished = false;
 
-        if all.memory_bytes == replicas.memory_bytes && ledger.doubted_until.is_none() {
+        // The budget does not fall while a task has reserved memory. What the task uses is missing from `free`, and would
+        // be counted twice.
+        let only_replicas_reserve = all.memory_bytes == replicas.memory_bytes;
+        if only_replicas_reserve && ledger.doubted_until.is_none() {
             if all.memory_bytes == 0 {
                 ledger.free_before = free;
             }
-            // A replica runs for months, in which other programs grow.
+            // A replica may run for months, during which other programs take more memory. So the budget is at most what
+            // is free now plus what the replicas have reserved.
             ledger.budget = ledger.free_before.min(free.saturating_add(replicas.memory_bytes));
         }
         ledger.budget = ledger.budget.max(free);
@@ -179,8 +197,9 @@ impl LeaseHolder {
 }
 
 impl Scheduler {
-    /// Gives back the memory that an attempt has reserved, because the release that stored its work only required it
-    /// (rule 26b). To be called for its [`Effect::Start`](crate::Effect::Start); takes effect with the next input.
+    /// Gives back the memory that an attempt has reserved. This is for work that version 0.2.0 has stored: there,
+    /// `min_memory_bytes` only required free memory and reserved none (rule 26b). To be called for the attempt's
+    /// [`Effect::Start`](crate::Effect::Start); takes effect with the next input.
     #[doc(hidden)]
     pub fn waive_memory(&mut self, task: TaskId) {
         let ledger = &mut self.holder.reserved;
@@ -195,9 +214,11 @@ impl Scheduler {
     pub(crate) fn publish_reservations(&mut self) {
         let ledger = &self.holder.reserved;
         if ledger.is_unpublished || ledger.doubted_until.is_some_and(|until| self.env.now() >= until) {
+            // Handling the unchanged capacity again writes the reservations into the record (`note_reservations`).
             self.handle_capacity(self.devices.own().capacity.clone());
         }
         if let Some(until) = self.holder.reserved.doubted_until {
+            // This timer only makes the driver call the core, which then comes here again.
             self.agenda.set_earlier(TimerKind::Recall, until);
         }
     }
@@ -207,6 +228,7 @@ impl Scheduler {
     pub(super) fn with_memory_need(&self, task: TaskId, outcome: AttemptOutcome) -> AttemptOutcome {
         let Some(total) = self.devices.own().capacity.memory_total_bytes else { return outcome };
         let was_alone = self.holder.alone == Some(task);
+        // The attempt that has ended is no longer counted as active. If it was not alone, there were at least two.
         let tasks = u64::from(self.holder.active_tasks() + 1).max(2);
         outcome.with_memory_need(if was_alone { total.saturating_add(total / 8) } else { total / tasks + 1 })
     }

@@ -43,7 +43,7 @@ pub(super) const fn released(why: StopReason) -> ReleaseReason {
     }
 }
 
-/// The results that a task uses, if all of them are here.
+/// The results of its dependencies that a task uses, if all of them are here.
 fn inputs(entry: &RecordEntry) -> Option<Vec<(TaskId, Bytes)>> {
     let used = entry.spec().uses.iter().filter_map(|index| entry.spec().after.get(*index as usize));
     used.map(|dep| Some((*dep, result_of(entry, *dep)?.clone()))).collect()
@@ -91,12 +91,15 @@ impl LeaseHolder {
         self.delivering.remove(&task);
         if !self.beside.remove(&task) {
             self.active -= 1;
+            // Only sleeping replicas run beside an exclusive attempt (rule 33h). If such a replica has ended, the
+            // exclusive attempt goes on. Otherwise it is the exclusive attempt itself that has ended.
             self.exclusive &= self.reserved.has_replica(task) && self.active > 0;
         }
 
         let stopped = match run.phase {
             LeasePhase::Stopping(why) => Some(why),
-            // The attempt could not be suspended.
+            // The driver stops an attempt that it cannot suspend, and reports it as preempted. The cause of the
+            // suspension is then the reason for the stop.
             _ if outcome.is_preempted() => suspension.map(|suspension| {
                 if suspension.has(SuspensionCause::Isolation) { StopReason::Isolated } else { StopReason::Drained }
             }),
@@ -106,7 +109,7 @@ impl LeaseHolder {
     }
 
     /// Notes that a task of this type was completed. Returns the types completed recently, if they or their order change.
-    fn complete(&mut self, task_type: &String) -> Option<impl Iterator<Item = &String>> {
+    fn note_completed_type(&mut self, task_type: &String) -> Option<impl Iterator<Item = &String>> {
         if self.affinity.back() == Some(task_type) {
             return None;
         }
@@ -159,6 +162,8 @@ impl Scheduler {
             if current && !pointless {
                 return;
             }
+            // This device has taken the task over, and has leased it to itself again. The attempt continues under the
+            // new lease as soon as that is on disk (rule 27).
             if let Some(lease) = lease
                 && !pointless
                 && goes_on(entry.record(), run.epoch, &lease)
@@ -179,8 +184,8 @@ impl Scheduler {
 
         let Some(lease) = lease else { return };
         if lease.to_inc != self.env.inc() {
-            // The lease belongs to an earlier incarnation. Its attempt is gone, and the peers have been asked for
-            // whatever it left behind.
+            // A lease of an earlier incarnation has no attempt any more. It is closed only after the peers have been
+            // asked, because they may have facts that the earlier incarnation wrote, such as the attempt's outcome.
             if self.peers.is_synced() && lease.to_inc < self.env.inc() {
                 let died = lease.to_inc.boots < self.env.inc().boots;
                 let why = if died { ReleaseReason::Died } else { ReleaseReason::Stale };
@@ -194,7 +199,7 @@ impl Scheduler {
         } else if let Some(why) = self.reason_to_decline(task, entry, &lease) {
             self.close(task, &lease, LeaseEnd::Released(why));
         } else if inputs(entry).is_none() {
-            // The task's inputs are still in flight.
+            // The results of the task's dependencies have not arrived yet. When they do, the task is evaluated again.
         } else if durable || lease.by != self.env.me() || !self.store.entries()[&task].spec().side_effects {
             // A lease of this device to itself may start before it is on disk only if running the task twice does no
             // harm.
@@ -208,6 +213,8 @@ impl Scheduler {
             return Some(ReleaseReason::Stale);
         }
 
+        // A copy may run beside its original if the task asks for copies, if the original has ended and only its
+        // results are late (`redoes`), or if running it twice at once is harmless here (rules 28c, 28e).
         let is_forbidden_copy = lease.copy_of.is_some()
             && !entry.spec().may_be_copied()
             && !self.coordinator.redoes(task, entry)
@@ -228,9 +235,11 @@ impl Scheduler {
         let capacity = &self.devices.own().capacity;
 
         let mut held = self.holder.runs.iter().filter_map(|(task, _)| ReplicaId::of(self.store.get(task)?.spec()));
+        // A rival is a replica of the same service with which this one must not share a device (rule 33b).
         let has_rival = ReplicaId::of(spec).is_some_and(|replica| held.any(|other| replica.excludes(spec, other)));
         let is_copy = lease.copy_of.is_some() && !self.coordinator.redoes(task, entry);
         let is_taken = has_rival || self.is_volume_held(task);
+        // The last condition keeps copies off a device that may be on battery (rule 28c).
         if is_taken || self.holder.is_held_by_replicas(spec, capacity) || is_copy && !capacity.mains {
             return Some(RefusalGrounds::Busy);
         }
@@ -239,6 +248,8 @@ impl Scheduler {
             Some(UnmetRequirement::TaskType { .. }) => Some(RefusalGrounds::TaskType),
             Some(UnmetRequirement::Permissions { .. }) => Some(RefusalGrounds::Permissions),
             Some(_) => Some(RefusalGrounds::Sandbox),
+            // An overloaded device counts as blocked. It still takes a command that shares a replica's slot (rule 33j),
+            // and, while it has a slot to lend, a task that may borrow one (rule 27f).
             None if is_beside(spec) && is_available(capacity) && self.peers.members().may_run(self.env.me()) => {
                 (!self.is_disk_healthy()).then_some(RefusalGrounds::Busy)
             }
@@ -277,7 +288,8 @@ impl Scheduler {
         let is_exclusive = self.holder.exclusive || entry.spec().requirements.exclusive;
         // A task may have to wait for a GPU, or behind one that does.
         let may_wait_for_others = is_exclusive || !self.devices.own().capacity.gpus.is_empty();
-        let waits = run.by == self.env.me() && (others >= slots || may_wait_for_others && others > 0);
+        let may_wait = others >= slots || (may_wait_for_others && others > 0);
+        let is_own_and_may_wait = run.by == self.env.me() && may_wait;
         let granter = run.by;
         let priority = entry.spec().priority;
 
@@ -286,7 +298,7 @@ impl Scheduler {
             return self.start_beside(task, lease);
         }
         if self.holder.is_overloaded() && self.offers_loans() {
-            // No lease waits on an overloaded device.
+            // No lease waits on an overloaded device: it starts in a borrowed slot at once, or it goes back.
             self.start_on_loan(task);
             if self.holder.queue.contains(task) {
                 self.release(task, too_busy(&self.devices));
@@ -294,7 +306,8 @@ impl Scheduler {
             return;
         }
         self.fill_kept_slot(granter, priority);
-        if waits {
+        if is_own_and_may_wait {
+            // As the lease's coordinator, this device will look for an idle device to move it to (rule 28a).
             watch_waiting(&self.env, &mut self.agenda);
         }
     }
@@ -303,6 +316,7 @@ impl Scheduler {
     pub(crate) fn start_next(&mut self) {
         let slots = self.devices.own().capacity.max_concurrent_tasks;
         self.holder.lacks_room = false;
+        // Fetching ahead ends when the device holds no lease any more (rule 28f).
         self.holder.fetches_ahead &= self.holder.runs.len() > 0;
 
         while self.holder.busy_slots(slots) < slots
@@ -332,15 +346,19 @@ impl Scheduler {
             if entry.spec().requirements.exclusive && self.holder.active_tasks() > 0 {
                 return;
             }
-            let keeps_gpu = |task| is_replica(entry.spec()) || !self.holder.reserved.is_asleep(task);
+            // A sleeping replica lends its GPU to tasks, but not to replicas, which would never give it back (rule 33h).
+            let keeps_gpu = |other| is_replica(entry.spec()) || !self.holder.reserved.is_asleep(other);
             let Ok(gpu) = self.holder.free_gpu(entry.spec(), &self.devices.own().capacity, keeps_gpu) else { return };
             let wanted = self.coordinator.reservation(&self.env, entry);
             if !self.holder.has_room_for(wanted, &self.devices.own().capacity) {
                 self.holder.lacks_room = true;
-                return watch_waiting(&self.env, &mut self.agenda);
+                // The lease has to wait, so a check is scheduled whether it can move to another device (rule 28a).
+                watch_waiting(&self.env, &mut self.agenda);
+                return;
             }
             if self.awaits_cpu(task) {
-                return watch_waiting(&self.env, &mut self.agenda);
+                watch_waiting(&self.env, &mut self.agenda);
+                return;
             }
 
             let Some(start) = start_of(task, entry, &lease) else { return };
@@ -363,6 +381,7 @@ impl Scheduler {
             run.gpu = gpu;
             run.started = self.env.now();
             if run.is_copy {
+                // If its original is suspended, the two begin to race (rule 27e).
                 self.holder.long_commands.review_now();
             }
         }
@@ -407,12 +426,15 @@ impl Scheduler {
         let Some(run) = self.holder.runs.get_mut(task) else { return };
         run.started_wall_ms = Some(self.env.wall_ms());
         run.command_started = Some(self.env.now());
-        // Peers may have been told of a transfer.
+        // The last progress report may have been about the transfer of the data. That is over, so the peers get a new
+        // one.
         run.text.clear();
         run.live_told.clear();
 
         if let Some(entry) = self.store.get(task) {
             if run.by != self.env.me() && is_job_with_data(&self.env, entry) {
+                // If the slot stood idle while the data arrived, the data of further leases is fetched ahead (rule
+                // 28f).
                 self.holder.fetches_ahead |= self.env.now().since(run.started) >= FETCH_MIN;
                 run.tell_granter(task, &self.peers, &mut self.agenda);
             }
@@ -439,7 +461,9 @@ impl Scheduler {
             let now = self.env.now();
             let live = run.live(task);
             let ran = run.command_started.map(|started| now.since(started));
-            if live.is_delivery() && traits_of(&self.env, entry).is_job_command && self.holder.delivering.insert(task) {
+            let frees_slot = live.is_delivery() && traits_of(&self.env, entry).is_job_command;
+            // Adding the task to `delivering` frees the slot. The rest is done once, for the first such report.
+            if frees_slot && self.holder.delivering.insert(task) {
                 run.tell_granter(task, &self.peers, &mut self.agenda);
                 self.holder.reserved.remove(task, now);
                 self.holder.long_commands.note_end(task);
@@ -469,21 +493,24 @@ impl Scheduler {
         }
         if let Some(entry) = self.store.get(task) {
             let task_type = &entry.spec().task_type;
-            // A device that fails at once is not a fast one.
+            // An attempt that was stopped, or failed because of the device, says nothing about speed. Otherwise a
+            // device that fails everything at once would look fast.
             if stopped.is_none() && outcome.is_measurement() && !is_replica(entry.spec()) {
                 self.coordinator.learn_run(entry, me, outcome.run, ok);
                 self.holder.credits.completed(self.env.now());
             }
-            if ok && let Some(recent) = self.holder.complete(task_type) {
+            if ok && let Some(recent) = self.holder.note_completed_type(task_type) {
                 self.devices.set_affinity(recent.cloned().collect());
             }
         }
+        // The slot that has become free may be kept for a more urgent task than those that wait here (rule 28d).
         self.keep_slot();
 
         // A success counts even if the attempt was told to stop meanwhile (rule 27).
         let has_data = self.store.get(task).is_some_and(|entry| is_job_with_data(&self.env, entry));
         let close = match stopped {
-            // Only the transfer of its input was broken off, so the next attempt is no repetition.
+            // The attempt was stopped while its data was still arriving. Its lease is refused like one that only
+            // waited, which tells the coordinator that the command has not run.
             Some(StopReason::Drained) if !ok && has_data && run.started_wall_ms.is_none() => {
                 LeaseEnd::Released(too_busy(&self.devices))
             }

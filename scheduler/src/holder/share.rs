@@ -1,5 +1,8 @@
 //! Divides free places among claims: the most urgent first, and among equal ones the claimant with the fewest.
 //! Independent of devices.
+//!
+//! Equally urgent claims are filled like vessels with water: each is raised to a common *level*, a number of places
+//! that includes those it has, but gets no more than it needs.
 
 use crate::task::Priority;
 use alloc::vec::Vec;
@@ -24,7 +27,7 @@ pub(super) fn share_out<T: Copy + Ord>(mut free: u32, mut claims: Vec<CapacityCl
     claims.sort_by_key(|claim| (Reverse(claim.priority), claim.has, claim.who));
     let mut shares = Vec::with_capacity(claims.len());
     for equals in claims.chunk_by(|a, b| a.priority == b.priority) {
-        let level = level(free, equals);
+        let level = highest_level(free, equals);
         let first = shares.len();
         shares.extend(equals.iter().map(|claim| (claim.who, up_to(claim, level))));
         free -= shares[first..].iter().map(|(_, share)| share).sum::<u32>();
@@ -44,8 +47,8 @@ fn up_to<T>(claim: &CapacityClaim<T>, level: u32) -> u32 {
     level.saturating_sub(claim.has).min(claim.needs)
 }
 
-/// The highest level to which all claims can be filled.
-fn level<T>(free: u32, claims: &[CapacityClaim<T>]) -> u32 {
+/// The highest level to which `free` places can fill all claims, found by bisection.
+fn highest_level<T>(free: u32, claims: &[CapacityClaim<T>]) -> u32 {
     let takes = |level| claims.iter().map(|claim| u64::from(up_to(claim, level))).sum::<u64>();
     let highest = claims.iter().map(|claim| claim.has).max().unwrap_or(0).saturating_add(free);
     let mut low = 0;

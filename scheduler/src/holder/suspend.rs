@@ -1,7 +1,8 @@
 //! Suspends attempts instead of stopping them, and resumes each when its last cause has ended.
 //!
-//! One cause is decided here: another device may be about to start the task again, and a short silence must not cost its
-//! work (rule 27). `reclaim.rs` and `lend.rs` have the other causes.
+//! One cause, *isolation*, is decided here. When this device hears nobody or has been away, another device may be about
+//! to start the task again, so the attempt must not go on. It is only suspended, so that a short silence does not cost
+//! its work (rule 27). `reclaim.rs` and `lend.rs` have the other causes.
 
 use super::run::released;
 use super::{HeldLease, LeaseHolder, LeasePhase};
@@ -43,7 +44,8 @@ fn must_not_overlap(entry: Option<&RecordEntry>, me: DeviceId) -> bool {
 }
 
 impl LeaseHolder {
-    /// Why an attempt is suspended, if it is.
+    /// Why an attempt is suspended, if it is. Of several causes this is the first in their order, so it is `Isolation`
+    /// only if there is no other.
     pub(crate) fn suspension_cause(&self, task: TaskId) -> Option<SuspensionCause> {
         self.suspended.get(&task)?.causes.first().copied()
     }
@@ -56,8 +58,9 @@ impl LeaseHolder {
     /// How long the command of an attempt has run, without its suspensions.
     pub(super) fn run_time(&self, task: TaskId, now: MonoTime) -> TimeSpan {
         let until = self.suspended.get(&task).map_or(now, |suspension| suspension.since);
-        let since = self.runs.get(task).and_then(|run| Some(run.command_started? + run.suspended_for));
-        until.since(since.unwrap_or(until))
+        // Moving the start by the length of the past suspensions leaves them out. Without a start, the time is zero.
+        let shifted_start = self.runs.get(task).and_then(|run| Some(run.command_started? + run.suspended_for));
+        until.since(shifted_start.unwrap_or(until))
     }
 
     /// Continues an attempt under a later lease of this device to itself, which is on disk.
@@ -100,6 +103,7 @@ impl Scheduler {
         let length = self.env.now().since(suspension.since);
         self.holder.suspended.remove(&task);
         let Some(run) = self.holder.runs.get_mut(task) else { return };
+        // A suspension before the start of the command has taken nothing from its run time.
         if run.command_started.is_some() {
             run.suspended_for = run.suspended_for + length;
         }
@@ -136,11 +140,13 @@ impl Scheduler {
         });
     }
 
+    /// Suspends the running attempts that `which` selects, and releases the selected leases that still wait.
     fn suspend_where(&mut self, why: StopReason, which: impl Fn(Option<&RecordEntry>, &HeldLease) -> bool) {
         let runs = self.holder.runs.iter().filter(|(task, run)| {
-            // A copy that runs has no side effects (rules 28c, 28e).
-            (!run.is_copy || run.phase == LeasePhase::Waiting && why == StopReason::Woke)
-                && which(self.store.get(*task), run)
+            // Only tasks that may run twice at once get copies (rules 28c, 28e), so a copy is never suspended here. One
+            // that still waits is released after a wake, like any other lease of the earlier incarnation.
+            let is_void = run.phase == LeasePhase::Waiting && why == StopReason::Woke;
+            (!run.is_copy || is_void) && which(self.store.get(*task), run)
         });
         let runs: Vec<_> = runs.map(|(task, run)| (task, run.phase)).collect();
 
@@ -165,15 +171,16 @@ impl Scheduler {
         let limit = self.env.config().isolated;
         let hears = self.peers.all().values().any(|peer| peer.is_up() && now.since(peer.heard()) < limit);
         for task in isolated {
-            if hears || self.has_taken_over(task) {
+            if hears || self.try_to_take_over(task) {
                 self.lift_suspension(task, SuspensionCause::Isolation);
             }
         }
     }
 
-    /// Whether this device, which hears nobody, runs a suspended task under a lease of its own. If it has come to
-    /// coordinate the task, it grants itself such a lease, so that the attempt continues instead of starting anew.
-    fn has_taken_over(&mut self, task: TaskId) -> bool {
+    /// For a device that hears nobody: if it has come to coordinate a suspended task, it leases the task to itself, so
+    /// that the attempt continues instead of starting anew. Returns whether the attempt runs under such a lease. That
+    /// is so only in a later call, when the lease is on disk and `hold` has moved the attempt to it.
+    fn try_to_take_over(&mut self, task: TaskId) -> bool {
         let Some(entry) = self.store.get(task) else { return false };
         let state = entry.record().resolve();
         let Some(lease) = state.lease_to(self.env.me()).copied() else { return false };

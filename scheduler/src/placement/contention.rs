@@ -62,7 +62,7 @@ pub struct ContentionTerms {
     pub cpu: u32,
     /// The share of the bandwidth.
     pub io: u32,
-    /// Seconds of waiting, at most one.
+    /// The share of one second that the task has waited.
     pub wait: u32,
 }
 
@@ -83,6 +83,7 @@ pub fn contention(demand: ResourceDemand, supply: ResourceSupply, wait: TimeSpan
     ContentionTerms {
         cpu: share(demand.cpu_milli.into(), supply.cpu_milli),
         io: share(demand.io_kbps, supply.io_kbps),
+        // A microsecond is one part per million of a second, so the wait needs no conversion.
         wait: u32::try_from(wait.0).map_or(PPM, |micros| micros.min(PPM)),
     }
 }

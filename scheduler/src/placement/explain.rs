@@ -59,6 +59,8 @@ pub struct ExplanationRow {
 
 /// Returns one row per candidate. The devices that fit come first, from best to worst and with avoided devices last.
 /// The other devices follow, sorted by id.
+///
+/// `failed` has the devices to avoid, for whatever reason: they get the task only if no other device fits (rule 23a).
 #[must_use]
 pub fn explain<'a>(
     task: TaskId,

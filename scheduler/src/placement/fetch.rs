@@ -1,5 +1,8 @@
 //! Estimates how long a device would take to fetch the data of a task that it lacks, and how much score that costs
 //! (rule 22d). Knows nothing about how the caller learned which device has what.
+//!
+//! A *warm* process keeps running between tasks. It counts like data that only the devices with that process have, and
+//! a task names it by a *key*.
 
 use crate::device::{Capacity, DeviceRecord};
 use crate::id::DeviceId;
@@ -10,6 +13,7 @@ use alloc::vec::Vec;
 
 /// The rate that is assumed for a link while no device has measured one, bytes per second. It matches a poor Wi-Fi.
 const RATE_ASSUMED: u64 = 5_000_000;
+const BYTES_PER_KILOBIT: u64 = 125;
 /// The cost of the transfer time in microseconds.
 const TIME_COST: CostCurve = CostCurve { max_ppm: 500_000, half_at: 10_000_000 };
 /// The cost of the transferred bytes. Bytes occupy the shared Wi-Fi and wear out flash however fast they move. Without
@@ -35,8 +39,9 @@ impl CostCurve {
     }
 }
 
-/// Devices that a task prefers as if they had its warm process. Older coordinators find no device with such a key, and
-/// so ignore the preference.
+/// Devices that a task prefers. The task carries a key for them in place of the key of a warm process, and they count
+/// as having that process. To an older coordinator, it is the key of a process that no device has, so the preference
+/// has no effect.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum PreferredDevices<'a> {
@@ -89,7 +94,8 @@ impl FetchEstimate {
 pub(crate) struct FetchEstimates(BTreeMap<DeviceId, FetchEstimate>);
 
 impl FetchEstimates {
-    /// Makes an estimate for each of `devices`, which must be online. `has` says whether a device has a blob.
+    /// Makes an estimate for each of `devices`, which must be online. `has` says whether a device has the blob with
+    /// this short hash, or the warm process with this key.
     pub(crate) fn of_task(
         data: &TaskData,
         devices: &[&DeviceRecord],
@@ -116,6 +122,8 @@ impl FetchEstimates {
         let mut estimates: BTreeMap<DeviceId, FetchEstimate> = BTreeMap::new();
         for (blob, bytes) in data {
             let sources = devices.iter().filter(|record| has(record, *blob));
+            // The fastest device that has the blob sends it. If none is known, only the receiver's link limits the
+            // rate.
             let source_rate = sources.map(|record| send_rate(&record.capacity, default_rate)).max().unwrap_or(u64::MAX);
 
             for record in devices.iter().filter(|record| !has(record, *blob)) {
@@ -159,7 +167,7 @@ fn median_rate(devices: &[&DeviceRecord]) -> u64 {
 
 /// The rate of a device's link, bytes per second: as measured, else as advertised, else `default_rate`.
 fn link_rate(capacity: &Capacity, default_rate: u64) -> u64 {
-    let advertised = capacity.bandwidth_kbps.map(|kbps| kbps.saturating_mul(125));
+    let advertised = capacity.bandwidth_kbps.map(|kbps| kbps.saturating_mul(BYTES_PER_KILOBIT));
     capacity.receive_rate.or(advertised).unwrap_or(default_rate)
 }
 

@@ -3,6 +3,8 @@
 //! One implementation serves two purposes: [`fits`] stops at the first unmet requirement and allocates nothing,
 //! [`unmet`] collects all of them. An unknown value never satisfies a requirement. A device without free slots still
 //! fits: that lowers its score, and leases wait for its credits.
+//!
+//! Throughout, `needs` is what the task requires, and `has` is what the device offers.
 
 use super::candidate::PlacementCandidate;
 use super::score::{PPM, share_ppm};
@@ -86,6 +88,7 @@ pub struct Requirements {
 #[must_use]
 pub fn unmet(spec: &TaskSpec, candidate: &PlacementCandidate<'_>) -> Vec<UnmetRequirement> {
     let mut all = Vec::new();
+    // A vector never stops the checks, so the result says nothing.
     let _: ControlFlow<()> = check(spec, candidate, &mut all);
     all
 }
@@ -141,6 +144,8 @@ fn check(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl Un
     let has = &candidate.record.capacity;
 
     check_state(spec, candidate, sink)?;
+    // The device would refuse a replica of a service that must not join one that it has (rule 33b). If it has refused
+    // the task already, `check_state` has reported that.
     if !candidate.refused && has_rival(spec, has) {
         sink.add(|| UnmetRequirement::Refused)?;
     }
@@ -171,8 +176,11 @@ fn check_state(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut i
 
     let has = &candidate.record.capacity;
     for by in &has.blocked {
+        // A command that shares the slot of a service's replica starts even on an overloaded device (rule 33j).
         let is_exempt = *by == Blocked::Busy && is_beside(spec);
-        if !is_exempt && (candidate.reachable || has.stays_blocked(*by)) {
+        // The record of an offline device is old. Only its owner's orders will still hold when it returns.
+        let still_holds = candidate.reachable || has.stays_blocked(*by);
+        if !is_exempt && still_holds {
             sink.add(|| UnmetRequirement::Blocked {
                 by: *by,
                 why: has.blocked_why.get(by).cloned().unwrap_or_default(),
@@ -243,6 +251,8 @@ fn check_minimums(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) ->
         sink.add(|| UnmetRequirement::MinCpuCores { needed_milli, actual_milli: has.cpu_cores_milli })?;
     }
 
+    // The budget is the memory that was free before the attempts there reserved theirs (rule 26b). It is read only for
+    // a task that asks for memory.
     let free = if needs.min_memory_bytes.is_some() { memory_budget(has) } else { None };
     if let Some(needed_bytes) = below(needs.min_memory_bytes, free) {
         sink.add(|| UnmetRequirement::MinMemory {

@@ -1,8 +1,8 @@
 //! The work that keeps a task from running on a device: services that hold its memory (rule 26b), or another user of
 //! the task's volume (rule 35a).
 //!
-//! Released programs match all variants of [`UnmetRequirement`], so an occupant cannot have its own variant. It is
-//! stored as `KIND:NAME` in the details of [`UnmetRequirement::Blocked`], and only this file knows that.
+//! Programs that use this crate may match all variants of [`UnmetRequirement`], and a new variant would break them. So
+//! an occupant is stored as `KIND:NAME` in the details of [`UnmetRequirement::Blocked`], and only this file knows that.
 
 use super::UnmetRequirement;
 use crate::device::{Blocked, Capacity};

@@ -78,14 +78,17 @@ pub(crate) fn pick_adjusted<'a>(
         let terms = score(spec, &candidate);
         let total = adjustments.net_total(candidate.record.device, terms);
 
-        // Most devices lose by their totals, which are cheaper to compare than the strings in the filter. In a large
-        // group with the same total, only the first two devices are filtered here.
+        // The filter compares strings and is slow, so it runs as rarely as possible. A device is skipped if two that
+        // fit have higher totals. A device that ties with two or more at the top joins them unfiltered; `best_two`
+        // filters it only if it wins the tie-break.
         let is_beaten = second.beats(total) || (first.beats(total) && first.devices.len() > 1);
         let is_one_of_many = total == first.total && first.devices.len() > 1;
         if is_beaten || !(is_one_of_many || fits(spec, &candidate)) {
             continue;
         }
 
+        // A new highest total pushes the first group down to second place. A new second highest total replaces the
+        // second group.
         if first.devices.is_empty() || total > first.total {
             second = mem::replace(&mut first, TiedDevices { total, devices: Vec::new() });
         }

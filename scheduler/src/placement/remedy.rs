@@ -46,7 +46,8 @@ impl From<FlagChange> for PlacementRemedy {
 }
 
 impl PlacementRemedy {
-    /// Names `--cores` in place of `--min-cpu-cores` if the task's minimum comes from its reservation.
+    /// A task that reserves cores with `--cores` also gets them as its minimum. The remedy then names `--cores`, the
+    /// flag that the user gave, in place of `--min-cpu-cores`.
     pub(super) fn for_task(self, spec: &crate::task::TaskSpec) -> Self {
         let reserved_milli = crate::reservation::Reservation::of(spec).cores_milli;
         match self {
@@ -109,6 +110,7 @@ impl UnmetRequirement {
     #[must_use]
     pub fn flag_change(&self, device: DeviceId, name: &str) -> Option<FlagChange> {
         match self {
+            // A flag is suggested only if the CPU limit is all that the device cannot enforce.
             Self::Sandbox { missing, .. } => (missing == &["cpu"]).then(|| FlagChange::Without("--cpu-limit".into())),
             Self::ExcludeDevices => {
                 Some(FlagChange::Without(format!("--exclude-devices {}", device_word(device, name))))
@@ -121,7 +123,8 @@ impl UnmetRequirement {
 
 /// Names a device in a shell command: by its quoted name if that is printable, else by its id.
 fn device_word(device: DeviceId, name: &str) -> String {
-    // A peer wrote the name, and unprintable characters could control a terminal.
+    // A peer wrote the name, and unprintable characters could control a terminal. `escape_debug` expands those, but
+    // also quotes and backslashes, which are printable.
     let is_printable = |c: char| "'\"\\".contains(c) || c.escape_debug().count() == 1;
     if !name.is_empty() && name.chars().all(is_printable) { shell_word(name) } else { device.to_string() }
 }

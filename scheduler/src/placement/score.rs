@@ -49,6 +49,7 @@ pub fn score(spec: &TaskSpec, candidate: &PlacementCandidate<'_>) -> ScoreTerms 
 
     let idle = capacity.cpu_usage_ppm.map_or(0, |usage| PPM.saturating_sub(usage));
     let available = capacity.memory_available_bytes.unwrap_or(0);
+    // The free memory at which the term is full: the task's minimum, or else all that the device has.
     let enough = needs.min_memory_bytes.filter(|bytes| *bytes > 0).or(capacity.memory_total_bytes);
     let slots = capacity.max_concurrent_tasks;
     let free = slots.saturating_sub(candidate.active_tasks());
@@ -57,6 +58,7 @@ pub fn score(spec: &TaskSpec, candidate: &PlacementCandidate<'_>) -> ScoreTerms 
         cpu: if idle < needs.min_cpu_available_ppm.unwrap_or(0) { 0 } else { idle },
         memory: share_ppm(available, enough.unwrap_or(0)),
         load: share_ppm(free.into(), slots.into()),
+        // A microsecond is one part per million of a second, so this is `1 − latency / 1 s`.
         network: record.latency_us.filter(|latency| *latency < LATENCY_US_MAX).map_or(0, |latency| PPM - latency),
         affinity: if record.affinity.contains(&spec.task_type) { PPM } else { 0 },
     }

@@ -143,7 +143,8 @@ impl DeviceSpeeds {
 /// between neighbours, so that its border does not separate identical machines.
 const fn joins_class_of(faster: ClassifiedSpeed, speed: u32) -> bool {
     let has_gap = 10 * faster.speed >= 11 * speed;
-    2 * faster.class < 3 * speed || (!has_gap && faster.class < 2 * speed)
+    let is_within_one_and_a_half = 2 * faster.class < 3 * speed;
+    is_within_one_and_a_half || (!has_gap && faster.class < 2 * speed)
 }
 
 /// [`BONUS_PER_DOUBLING`] for each doubling from `slowest` to `speed`.
@@ -158,6 +159,7 @@ fn advertised(record: &DeviceRecord) -> Option<u32> {
 /// The binary logarithm in thousandths, linear between powers of two.
 const fn log2_milli(speed: u32) -> u32 {
     let bits = speed.ilog2();
+    // `speed >> bits` would be between 1 and 2; what it has above 1 is taken as the logarithm's fraction.
     1_000 * bits + ((1_000 * speed) >> bits) - 1_000
 }
 

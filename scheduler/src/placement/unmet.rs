@@ -120,6 +120,7 @@ impl UnmetRequirement {
     #[must_use]
     pub fn awaited_software(&self) -> Option<&str> {
         let Self::Permissions { missing } = self else { return None };
+        // The filter lists software only if nothing else is missing (`missing_permissions`), so the first name tells.
         missing.first().map(String::as_str).filter(|name| name.starts_with(Capacity::SOFTWARE_PREFIX))
     }
 
@@ -141,7 +142,8 @@ impl UnmetRequirement {
         if let [only] = &missing[..] { only.strip_prefix(VOLUME_PREFIX) } else { None }
     }
 
-    /// Whether the device may fit later without any change to what it offers.
+    /// Whether the device only has to come online, be resumed or become less busy. This is for explanations, and is not
+    /// the opposite of [`Self::is_lasting`]: too little free storage, for example, is neither.
     pub(super) fn is_temporary(&self) -> bool {
         *self == Self::Unreachable || self.reason() != Reason::NoEligibleDevice
     }
@@ -178,6 +180,7 @@ impl UnmetRequirement {
             | Self::Blocked { by: Blocked::Busy, .. }
             | Self::MaxCpuUsage { actual_ppm: Some(_), .. }
             | Self::MaxMemoryUsage { actual_ppm: Some(_), .. } => Reason::Resources,
+            // Waiting helps only if an idle device would have enough: at most its whole CPU, or its total memory.
             Self::MinCpuAvailable { needed_ppm, actual_ppm: Some(_) } if *needed_ppm <= super::PPM => Reason::Resources,
             Self::MinMemory { needed_bytes, actual_bytes: Some(_), total_bytes: Some(total) }
                 if needed_bytes <= total =>
@@ -423,10 +426,10 @@ fn write_blocked(f: &mut fmt::Formatter<'_>, by: Blocked, why: &str) -> fmt::Res
         Blocked::Busy => "too busy",
     })?;
 
-    match (by, why.is_empty()) {
-        (_, true) => Ok(()),
-        // A peer wrote the details, so they are escaped to keep a terminal from interpreting them.
-        (Blocked::Paused, _) => write!(f, " {}", why.escape_debug()),
+    // A peer wrote the details, so they are escaped to keep a terminal from interpreting them.
+    match by {
+        _ if why.is_empty() => Ok(()),
+        Blocked::Paused => write!(f, " {}", why.escape_debug()),
         _ => write!(f, ": {}", why.escape_debug()),
     }
 }

@@ -17,10 +17,13 @@ impl FactRecord {
         let (by, by_inc) =
             self.closes().filter(|closed| closed.epoch == epoch).map(|closed| (closed.by, closed.by_inc)).min()?;
 
-        // Attempts are counted from the start of the lease's round.
+        // Attempts are counted from the start of the lease's round, which is above the epoch `floor`. The start of an
+        // earlier round is not known, so for a lease of such a round all lower leases count.
         let current_floor = self.resolve().floor;
         let floor = if current_floor < epoch { current_floor } else { Epoch::default() };
         let is_earlier = |other: Epoch| floor < other && other < epoch;
+
+        // The attempt's number is that of the last known lease before it, plus the failures from that lease on.
         let previous = self.leases().filter(|lease| is_earlier(lease.epoch)).max_by_key(|lease| lease.epoch);
         let (since, attempt, losses) =
             previous.map_or((floor, 1, 0), |lease| (lease.epoch, lease.attempt, lease.losses));

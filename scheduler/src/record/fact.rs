@@ -286,6 +286,8 @@ impl Fact {
     /// values for one key. It is not cryptographic, because digests only trigger repairs and prove nothing.
     #[must_use]
     pub fn hash(&self) -> u64 {
+        // Each arm adds fields to `mix` and returns it. An arm that is only `&mut mix` adds nothing to the hash of the
+        // key.
         let mut mix = KeyHasher(self.key().hash());
         match self {
             Self::Submitted(f) => mix.word(f.number),

@@ -41,7 +41,8 @@ impl RerunCause {
         matches!(self, Self::Kill | Self::SuspectedKill | Self::OutOfMemory | Self::SuspectedMemory)
     }
 
-    /// The fault that versions without causes see. They return a task to the same device only after a kill.
+    /// The fault that older versions see, which do not know causes. They give a task to the same device again only
+    /// after a kill. A fallback has to run on the same device, so it is shown to them as a kill.
     #[must_use]
     pub const fn fault(self) -> DeviceFault {
         if self.is_kill() || matches!(self, Self::Fallback) { DeviceFault::Killed } else { DeviceFault::Unable }
@@ -65,6 +66,7 @@ impl RerunMark {
         Self { cause, devices }
     }
 
+    /// Whether `device` is among the devices that should get the task.
     pub(crate) fn names(&self, device: DeviceId) -> bool {
         self.devices.contains(&device)
     }
@@ -147,6 +149,8 @@ impl AttemptOutcome {
     fn fault_details(&self, fault: DeviceFault) -> FaultDetails<'_> {
         let fields = &self.body[..self.body.len() - fault.mark().len()];
 
+        // The body is searched from its end, without a JSON parser. The fields end with
+        // `"rerun":"…","memory_need":123,`, of which either may be missing.
         let last_value_start = fields.iter().rposition(|byte| *byte == b':').map_or(0, |colon| colon + 1);
         let (before_last_value, last_value) = fields.split_at(last_value_start);
         let (earlier_fields, memory_need) = match before_last_value.strip_suffix(MEMORY_NEED.as_bytes()) {
@@ -181,7 +185,9 @@ impl AttemptOutcome {
     #[must_use]
     pub fn with_rerun_mark(self, RerunMark { cause, devices }: &RerunMark) -> Self {
         match cause {
+            // A failure that is marked already keeps its mark.
             _ if self.device_fault().is_some() => self,
+            // These causes need no field: `rerun_mark` derives them from the fault and the error message.
             RerunCause::NotStarted | RerunCause::Kill | RerunCause::OutOfMemory => self.marked(cause.fault().mark()),
             _ => {
                 let rerun_field = format!("{RERUN}\"{}\"}}", comma_separated(Some(cause.word()), devices));
@@ -295,7 +301,7 @@ impl AttemptOutcome {
 
     /// Appends a last field to the body. `mark` includes the closing brace.
     fn marked(self, mark: &[u8]) -> Self {
-        // A body that is not a JSON object is empty.
+        // The field is spliced in before the closing brace. A body without one counts as an empty object.
         let object = self.body.strip_suffix(b"}").unwrap_or(b"{");
         let mut body = Vec::with_capacity(object.len() + 1 + mark.len());
         body.extend_from_slice(object);

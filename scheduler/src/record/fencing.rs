@@ -17,7 +17,8 @@ impl FactRecord {
         }
 
         let newest = self.successes().max_by_key(|epoch| (self.token(*epoch), *epoch))?;
-        // The normal form would drop the outcome of a further attempt.
+        // A record keeps only the lowest few successes (rule 9), and would drop that of a further attempt. So once it
+        // has that many, the newest counts even if a newer attempt may have started.
         let is_last = self.successes().count() >= keep::OK_OUTCOMES;
         (is_last || !self.may_be_overtaken(newest)).then_some(newest)
     }
@@ -67,8 +68,9 @@ impl FactRecord {
             .unwrap_or(epoch)
     }
 
-    /// Whether `epoch` comes directly after the lease `earlier` or its copy, as the epoch of a continuation does. Only
-    /// this tells a continuation from the lease of a device that takes the task over without having received its lease.
+    /// Whether `epoch` comes directly after the lease `earlier` or its copy, as the epoch of a continuation does. A
+    /// device may also take a task over without having received the lease that was granted to it. Its own lease then
+    /// looks like a continuation except for the epoch, but begins a new attempt.
     fn directly_follows(&self, epoch: Epoch, earlier: Epoch) -> bool {
         let mut before = self.leases().filter(|lease| lease.copy_of.unwrap_or(lease.epoch) == earlier);
         before.any(|lease| lease.epoch.next() == (epoch.term(), epoch.n()))

@@ -34,8 +34,9 @@ fn unkeyed_task_id(task: TaskId, submitted: &SubmittedFact) -> TaskId {
     task_id(task.wall_ms(), &submitted.spec, &submitted.payload, submitted.by, submitted.nonce)
 }
 
-/// Whether a `Submitted` that was verified before still matches its id. Parsing would cost more than the rest of
-/// reading a record, and is only needed to find an idempotency key.
+/// Whether a `Submitted` that was verified before it was stored still matches its id. Most tasks have no idempotency
+/// key, and hashing is enough for them. Only if that fails is the specification parsed to find the key, which costs
+/// more than all the rest of reading a record.
 #[must_use]
 pub(crate) fn is_still(task: TaskId, submitted: &SubmittedFact) -> bool {
     unkeyed_task_id(task, submitted) == task || verify(task, submitted).is_some()

@@ -110,7 +110,8 @@ macro_rules! facts {
             #[inline]
             fn parts(&self, mut next: impl FnMut(KeyPart)) {
                 match *self {
-                    // The first round is left out, so that the key is the same as in versions without rounds.
+                    // A cancel of round 0 leaves the round out, so that its key is the same as in versions without
+                    // rounds.
                     Self::CancelAsked(by, 0) => {
                         next(KeyPart::Byte(FactKind::CancelAsked as u8));
                         next(by.into());

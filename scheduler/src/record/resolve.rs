@@ -12,7 +12,8 @@ use crate::task::{ErrorClass, Status};
 pub struct ResolvedState<'a> {
     /// How often the task was retried after it had ended.
     pub round: u32,
-    /// The highest lease of all rounds; the next one has to be above it.
+    /// The highest lease of all rounds. Its epoch is the highest fencing token so far, and the next lease has to be
+    /// above it.
     pub fence: Option<&'a LeasedFact>,
     /// The highest lease of earlier rounds; zero if there was none.
     pub floor: Epoch,
@@ -155,7 +156,9 @@ impl FactRecord {
         let mut seen_kinds = [false; FactKey::KINDS];
         for (slot, fact) in self.slots() {
             found.all |= 1 << slot;
-            found.all_submitted |= SlotSet::from(matches!(fact, Fact::Submitted(_))) << slot;
+            if matches!(fact, Fact::Submitted(_)) {
+                found.all_submitted |= 1 << slot;
+            }
             let is_kind_repeated = core::mem::replace(&mut seen_kinds[fact.kind()], true);
             found.is_plain &= !is_kind_repeated && !matches!(fact, Fact::Reopened(_));
             found.note_roles(&state, slot, fact);
@@ -254,7 +257,7 @@ impl FactRecord {
         }
     }
 
-    /// Whether a decision was committed, and so may have been reported.
+    /// Whether a decision is *marked* by a `Committed` fact, and so may have been reported.
     pub(crate) fn is_marked(&self, settled: &SettledFact) -> bool {
         self.committed(settled).is_some()
     }
@@ -288,6 +291,7 @@ impl<'a> ResolvedState<'a> {
         let Some(best) = self.settled else { return true };
 
         // A committed decision may have been reported, so it wins over an uncommitted one, which cannot have been.
+        // `mine` is whether `settled` is committed, and `theirs` whether `best` is.
         match (committed.is_some(), self.committed.is_some()) {
             (mine, theirs) if mine != theirs => mine,
             _ => settled.beats(best),
@@ -365,6 +369,7 @@ impl<'a> ResolvedState<'a> {
         match self.lease {
             _ if self.cancel_asked => Status::Cancelling,
             None => Status::Pending,
+            // A success is not reported before it is committed, so the task still shows as running.
             Some(_) if self.closed.is_some_and(is_good) || self.copy_closed.is_some_and(is_good) => Status::Running,
             Some(_) if self.closed.is_none() => Status::Assigned,
             // The copy continues as the attempt.

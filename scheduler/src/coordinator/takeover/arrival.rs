@@ -1,5 +1,5 @@
 //! Estimates when the result of an open lease arrives, from the recent progress of its job (rule 28e). A step that is
-//! overdue is expected to take twice its delay once more.
+//! late by some time is expected to need twice that time from now on.
 
 use super::ledger::job_key;
 use super::{may_redo, may_run_twice_on};
@@ -127,6 +127,8 @@ impl DeviceChooser<'_> {
         work.outlook = estimate.outlook;
         work.left = estimate.left;
 
+        // The job avoids a holder that has lately held it up, e.g. by losing against a backup. Such a holder's other work
+        // counts as stalled after a moment, as does the work of a holder that does not answer.
         let is_beaten = progress.is_some_and(|job| job.avoids(holder, now)) && now >= since + takes.min(HICCUP);
         if let Some(since) = self.peers.unresponsive_since(self.env, holder).or(is_beaten.then_some(since)) {
             work.outlook = WorkOutlook::Stalled;
@@ -148,6 +150,8 @@ impl DeviceChooser<'_> {
         }
 
         let leased = entry.seen().lease();
+        // Whether this device learns at once that the command has started. Otherwise the report may be `REPORT_LAG` late,
+        // so a command counts as running even without one.
         let is_prompt = lease.to == self.env.me() || is_job_with_data(self.env, entry);
         let started = running_since(self.env, self.holder, task, entry, lease);
         match started.map(|started| started + entry.seen().suspended_for()) {
@@ -155,7 +159,7 @@ impl DeviceChooser<'_> {
             Some(reported) => (WorkStage::Runs, leased.max(reported - REPORT_LAG)),
             None if is_prompt => {
                 let transfer = self.coordinator.transfers.get(lease.to, task);
-                // A lease that waits for a slot cannot be overdue.
+                // A lease that waits for a slot cannot be overdue, so its input is due only after it could have got one.
                 let due = transfer.map(|it| it.command_starts().unwrap_or(self.env.now() + it.takes));
                 (WorkStage::AwaitsInput, due.unwrap_or_else(|| leased.max(self.last_full(lease.to, results))))
             }
@@ -182,14 +186,16 @@ impl DeviceChooser<'_> {
         let delay = now.since(work.since);
         let is_stalled = delay > planned.max(HICCUP) && work.holder != self.env.me();
         let outlook = if is_stalled { WorkOutlook::Stalled } else { WorkOutlook::OnTime };
-        StageEstimate { outlook, left: work.since.since(now) + delay.percent(200) + work.takes }
+        // `work.since` is when the input is due, so at most one of `until_due` and `delay` is above zero.
+        let until_due = work.since.since(now);
+        StageEstimate { outlook, left: until_due + delay.percent(200) + work.takes }
     }
 
     fn expect_run(&self, work: &ExpectedArrival, entry: &RecordEntry, results: &RecentResults) -> StageEstimate {
         let now = self.env.now();
         let ran = now.since(work.since);
         let limit = self.coordinator.runs.advertised_pace(work.holder).takes(work.length.limit);
-        // The first call of a warm process may load a model.
+        // A task for a warm process is not compared with others of its job: the process may first have to load a model.
         let is_comparable = traits_of(self.env, entry).job.is_some() && !entry.coordinated().wants_warm_process();
 
         if is_comparable && now.since(last_healthy(work, results).unwrap_or(work.since)) > limit.max(HICCUP + HICCUP) {
@@ -205,6 +211,7 @@ impl DeviceChooser<'_> {
     fn expect_results(&self, work: &ExpectedArrival, results: &RecentResults) -> StageEstimate {
         let me = self.env.me();
         let time = self.env.now().since(work.since);
+        // The transfer is compared with the holder's latest one, and with the slowest one from any other peer.
         let usual = results.of(work.holder).next().map_or(TimeSpan::ZERO, |result| result.transit);
         let elsewhere = results.without(work.holder).filter(|it| it.device != me).map(|it| it.transit).max();
         let delay = time - usual - HICCUP.percent(50);

@@ -1,5 +1,5 @@
-//! The coordinator's notes for rule 28e: the progress of each job, its backups, and the work that they have wasted.
-//! Nothing of this is stored.
+//! The coordinator's notes for taking over late work (rule 28e): the progress of each job, its backups, and the work that
+//! they have wasted. Nothing of this is stored.
 
 use super::arrival::WorkOutlook;
 use super::is_watched;
@@ -56,7 +56,7 @@ pub(super) struct RunningBackup {
     pub(super) outlook: WorkOutlook,
     /// Its share of the job's budget.
     pub(super) waste: TimeSpan,
-    /// If a trial still runs at this time, the command is long, and its device is not to blame.
+    /// The time limit, if the backup is a trial. If it still runs then, the command is long, and `holder` is not slow.
     pub(super) trial_ends: Option<MonoTime>,
 }
 
@@ -67,7 +67,7 @@ pub(super) struct TrialPair {
     pub(super) holder: DeviceId,
 }
 
-/// The state of rule 28e.
+/// The attempts that an idle slot may take over, the progress of their jobs, and the backups that run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TakeoverLedger {
     watched: BTreeSet<TaskId>,
@@ -99,7 +99,7 @@ impl TakeoverLedger {
         self.rest_until = MonoTime(0);
     }
 
-    /// Whether a search is due. The next one is due at `next`.
+    /// Returns whether a search is due, and if so, postpones the following one until `next`.
     pub(super) fn begin_search(&mut self, now: MonoTime, next: MonoTime) -> bool {
         let is_due = !self.watched.is_empty() && now >= self.rest_until;
         if is_due {
@@ -160,7 +160,9 @@ impl TakeoverLedger {
             let has_failed = backup.trial_ends.is_some_and(|end| now >= end)
                 && self.delivers_since(backup.device, *task).is_none()
                 && !self.job(backup.job).is_some_and(|job| job.avoids(backup.holder, now));
-            *pairs.entry(TrialPair { device: backup.device, holder: backup.holder }).or_insert(true) &= has_failed;
+            let have_all_failed =
+                pairs.entry(TrialPair { device: backup.device, holder: backup.holder }).or_insert(true);
+            *have_all_failed &= has_failed;
         }
         pairs.into_iter().filter_map(|(pair, has_failed)| has_failed.then_some(pair)).collect()
     }
@@ -191,7 +193,9 @@ impl Coordinator {
         let now = env.now();
         let transfer = self.transfers.remove(device, task);
         let had_slot = transfer.is_none_or(|transfer| transfer.has_slot_since.is_some());
-        if self.takeovers.delivering.remove(&(device, task)).is_none() && had_slot {
+        // A lease whose results were being transferred has freed its slot already, in `note_delivery`.
+        let was_delivering = self.takeovers.delivering.remove(&(device, task)).is_some();
+        if had_slot && !was_delivering {
             self.transfers.slot_freed(now, device);
         }
         if !is_watched(env, entry) {
@@ -225,6 +229,8 @@ impl Coordinator {
         let seen = entry.seen();
         let has_won = state.good.zip(state.copy).is_some_and(|((epoch, _), copy)| epoch == copy.epoch);
 
+        // If the backup has beaten late work, the holder was at fault. Otherwise the loser's work counts as waste, except
+        // that backups of stalled work are not charged to the job's budget.
         if has_won && outlook != WorkOutlook::OnTime {
             self.takeovers.avoid(job, holder, now, now.since(seen.lease()).percent(AVOIDED_PERCENT));
         } else if outlook != WorkOutlook::Stalled {

@@ -55,6 +55,7 @@ impl<'a> DeviceChooser<'a> {
 
         let watched = self.coordinator.takeovers.watched().iter();
         let mut all: Vec<_> = watched.filter_map(|task| self.expected_arrival(*task)).collect();
+        // A command that runs on time is worth overtaking only if there are faster devices than its holder.
         all.retain(|work| {
             (work.stage, work.outlook) != (WorkStage::Runs, WorkOutlook::OnTime)
                 || self.coordinator.runs.speeds().is_outclassed(work.holder)
@@ -85,6 +86,8 @@ impl<'a> DeviceChooser<'a> {
         let idle = cores_of(own).saturating_sub(self.coordinator.slots_used(own)).min(self.idle_slots(me));
         let recall_takes = self.env.now().since(work.since).percent(200).min(RECALL_TIME);
 
+        // A lease is recalled for an idle core. If its input has stalled, it is also recalled ahead of time, when this
+        // device will have run out of work by the time that the lease is back.
         work.stage == WorkStage::AwaitsInput
             && work.holder != me
             && entry.coordinated().open_leases() == 1
@@ -112,9 +115,10 @@ impl<'a> DeviceChooser<'a> {
     pub(super) fn plan_backup(&self, work: &ExpectedArrival) -> Option<BackupPlan> {
         let now = self.env.now();
         let entry = self.store.get(work.task)?;
-        // Until then, the command may have started, or its recall may succeed.
+        // A command that awaits its input gets a backup only if the input has stalled and `REPORT_LAG` has passed. Before
+        // that, the command may have started without a report, or its recall may succeed.
         let may_still_start = work.outlook == WorkOutlook::OnTime || now < entry.seen().lease() + REPORT_LAG;
-        if work.stage == WorkStage::AwaitsInput && may_still_start || !may_copy(self.env, self.peers, entry) {
+        if (work.stage == WorkStage::AwaitsInput && may_still_start) || !may_copy(self.env, self.peers, entry) {
             return None;
         }
 
@@ -131,10 +135,13 @@ impl<'a> DeviceChooser<'a> {
         let ExpectedArrival { job, holder, outlook, .. } = *work;
         let mut backup = RunningBackup { job, holder, device, outlook, waste: TimeSpan::ZERO, trial_ends: None };
         if outlook == WorkOutlook::Stalled {
-            // The delay is a fact, so the budget does not apply.
+            // Stalled work is known to be late, so its backup has no time limit and is not charged to the job's budget.
         } else if let Some(waste) = self.overtaking_waste(work, entry, best) {
-            (backup.outlook, backup.waste) = (WorkOutlook::OnTime, waste);
+            // The target is simply faster. With `OnTime`, the holder is not avoided if it loses.
+            backup.outlook = WorkOutlook::OnTime;
+            backup.waste = waste;
         } else {
+            // A trial, if the command is overdue and the budget allows one; otherwise there is no backup.
             backup.waste = self.trial_length(work, entry)?;
             let takes = self.coordinator.runs.advertised_pace(device).takes(backup.waste);
             backup.trial_ends = Some(now + best.transit.percent(200) + takes);
@@ -146,6 +153,7 @@ impl<'a> DeviceChooser<'a> {
     fn is_worth_waiting_for(&self, work: &ExpectedArrival, busy: &BackupTarget<'_>, idle: &BackupTarget<'_>) -> bool {
         let device = busy.offer.candidate.record.device;
         let mut its_work = self.coordinator.leased_to(device).filter_map(|task| self.expected_arrival(task));
+        // Stalled work waits only if the busy device can finish one of its own commands, and then the backup, sooner.
         busy.takes < idle.takes.percent(50)
             && its_work.any(|own| work.outlook != WorkOutlook::Stalled || own.left + busy.takes < idle.takes)
     }
@@ -169,7 +177,8 @@ impl<'a> DeviceChooser<'a> {
             device != work.holder && is_allowed && is_suitable && !is_late
         });
 
-        // A command that is long on its holder is as long elsewhere.
+        // A command that has outlasted the estimate on a healthy holder is a long one. Its usual length is scaled up by the
+        // same factor for the other devices.
         let whole = match (work.stage, work.outlook) {
             (WorkStage::Runs, WorkOutlook::OnTime) => now.since(work.since) + work.left,
             _ => work.takes,
@@ -179,7 +188,8 @@ impl<'a> DeviceChooser<'a> {
         let targets = offers.into_iter().map(|offer| {
             let record = offer.candidate.record;
             let measured = job.and_then(|job| Some(job.results.of(record.device).next()?.transit));
-            // The slow link may be this device's own, unless a transfer has shown otherwise.
+            // If a transfer is late, the slow link may be this device's own, and would delay any other peer just as much.
+            // That is assumed unless a transfer to the target has been measured.
             let is_doubtful = work.stage != WorkStage::Runs && record.device != self.env.me();
             let assumed = if is_doubtful { work.left } else { TimeSpan::ZERO };
             let transit = measured.unwrap_or(assumed).max(fetches.time(record.device));
@@ -203,14 +213,15 @@ impl<'a> DeviceChooser<'a> {
             return may_redo(self.env, entry, there, capacity);
         }
 
-        // Only versions that advertise a speed know this rule.
+        // A device that advertises no speed runs an older version, which does not know backups.
         may_run_twice_on(self.env, entry, there)
             && may_run_twice_on(self.env, entry, capacity)
             && capacity.mains
             && capacity.speed_permille.is_some()
     }
 
-    /// The work that a slow device or one behind a slow link would do in vain, if the target is twice as fast.
+    /// The work that is wasted if a backup on `to` overtakes a holder that is slow, or behind a slow link. `None` if the
+    /// backup is not at least twice as fast, or if the waste exceeds the job's budget.
     fn overtaking_waste(&self, work: &ExpectedArrival, entry: &RecordEntry, to: &BackupTarget<'_>) -> Option<TimeSpan> {
         let runs = &self.coordinator.runs;
         let time = self.env.now().since(work.since);
@@ -234,7 +245,7 @@ impl<'a> DeviceChooser<'a> {
         (waste <= self.budget(work, percent)).then_some(waste)
     }
 
-    /// The work after which a backup of an overdue command gives up.
+    /// The work after which a trial, the backup of an overdue command, gives up. `None` if the command gets no trial.
     fn trial_length(&self, work: &ExpectedArrival, entry: &RecordEntry) -> Option<TimeSpan> {
         let earlier = copies_of(entry).count();
         let job = self.coordinator.takeovers.job(work.job)?;
@@ -246,7 +257,8 @@ impl<'a> DeviceChooser<'a> {
             .map(|length| (length.percent(TRIAL_PERCENT) + TRIAL_START).percent(100 << earlier));
         let budget = self.budget(work, WASTE_PERCENT);
 
-        // Even a job of few commands may find out once whether a device without any progress has become slow.
+        // A job of few commands has hardly any budget. So its first trial is free, unless the holder has completed a later
+        // command in an ordinary time, which shows that it has not become slow.
         let is_first = self.coordinator.takeovers.waste_of(work.job) == TimeSpan::ZERO;
         let is_free = is_first && last_healthy(work, &job.results).is_none();
         (is_free || budget >= least).then(|| budget.clamp(least, most))
@@ -272,7 +284,7 @@ impl<'a> DeviceChooser<'a> {
     }
 }
 
-/// Whether a device has declined a copy of the task, as older versions do for the calls of an executor.
+/// Whether a device has declined a copy of the task, as older versions do for tasks of Python's executor.
 fn has_declined(entry: &RecordEntry, device: DeviceId) -> bool {
     let declined = LeaseEnd::Released(ReleaseReason::Superseded);
     copies_of(entry).any(|copy| copy.to == device && entry.record().close_of(copy) == Some(&declined))

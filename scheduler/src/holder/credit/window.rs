@@ -1,5 +1,7 @@
 //! Computes how many leases this device accepts, and how they are divided among the coordinators that want some.
 //! Changes nothing.
+//!
+//! That number is the device's *window* (rule 28).
 
 use crate::coordinator::Coordinator;
 use crate::core::{LocalContext, Scheduler};
@@ -42,9 +44,11 @@ impl LeaseWindow<'_> {
         let slots = self.devices.own().capacity.max_concurrent_tasks;
         let least = if self.holder.fetches_ahead { slots.saturating_mul(2) } else { slots };
         let most = least.max(self.holder.credits.rate(self.env.now())).min(WINDOW_MAX);
-        // The held tasks may take longer than those completed recently.
+        // The rate says how many tasks the device has completed in the last second, but those that wait now may be longer.
+        // If they would take more time than the device plans ahead, the rate does not count.
         let size = if most > least && self.backlog() > self.env.config().window { least } else { most };
         let size = self.holder.window_for_cpu(&self.devices.own().capacity).map_or(size, |limit| limit.min(size));
+        // Attempts that only deliver their results, or share the slot of a replica, hold a lease but no slot.
         size.saturating_add(self.holder.lent_slots(slots) + self.holder.beside.len() as u32)
     }
 
@@ -84,6 +88,7 @@ impl LeaseWindow<'_> {
 
     /// Each coordinator's share of the whole window.
     pub(super) fn targets(&self) -> BTreeMap<DeviceId, u32> {
+        // The window is shared out as if it were empty, and each coordinator asked for all that it has and wants.
         let mut claims = self.claims();
         for claim in &mut claims {
             claim.needs = claim.has.saturating_add(claim.needs);
