@@ -9,8 +9,11 @@ use crate::{gossip, link};
 pub(crate) struct NodeBehaviour {
     /// First, so that a connection over the limit is refused before the other protocols see it.
     pub(crate) limits: connection_limits::Behaviour,
+    /// The one long-lived stream of frames to each member.
     pub(crate) links: link::streams::StreamBehaviour,
+    /// Short-lived streams, one for each transfer of large data.
     pub(crate) exchanges: link::streams::StreamBehaviour,
+    /// Streams for members that reach each other only through a third one.
     pub(crate) relays: link::streams::StreamBehaviour,
     pub(crate) gossip: gossip::GossipBehaviour,
     pub(crate) identify: identify::Behaviour,

@@ -1,5 +1,7 @@
 //! The caller's handle: queues frames and commands. Calls are cheap and never wait; every queue behind them is
 //! bounded.
+//!
+//! A *link* is the one long-lived, ordered stream between this node and another member, and a *frame* is one message on it.
 
 use crate::locks::unpoisoned;
 use std::{
@@ -139,7 +141,8 @@ impl NetworkClient {
         self.me
     }
 
-    /// Queues one frame for a linked peer. It arrives whole, in order, or not at all if a `Down` comes first.
+    /// Queues one frame for a linked peer. The frame arrives whole and in order, unless the link breaks first, which a
+    /// `Down` event reports.
     ///
     /// # Errors
     /// The frame was not queued: see [`SendError`].
@@ -234,7 +237,7 @@ impl NetworkClient {
         self.command(NetworkCommand::Allow(peer))
     }
 
-    /// The statements of the certified cluster; `None` if it is not certified.
+    /// The signed statements that say who belongs to a certified cluster; `None` if the cluster is not certified.
     #[must_use]
     pub fn statements(&self) -> Option<StatementSet> {
         self.membership.statements()
@@ -282,7 +285,8 @@ impl NetworkClient {
     #[must_use]
     pub fn invite(&self, words: String) -> JoinRequests {
         let requests = self.membership.invite(words);
-        // If the queue is full, another command wakes the network task.
+        // The command only wakes the network task, so that it takes part in mDNS and the invited device can find it. If the
+        // queue is full, the task is about to wake anyway.
         let _ = self.command(NetworkCommand::Invited);
         requests
     }
@@ -341,10 +345,11 @@ impl NetworkClient {
     #[doc(hidden)]
     pub async fn probe_paths(&self) -> BTreeSet<IpAddr> {
         let (answer, answered) = oneshot::channel();
-        // A failure drops the sender.
+        // If the command cannot be queued, `answer` is dropped with it, and no path is probed.
         let _ = self.command(NetworkCommand::ListenAddresses(answer));
         let sockets = answered.await.unwrap_or_default();
 
+        // A "narrow" path drops large packets. `check` probes one path, and records its host if it is narrow.
         let narrow = &self.shared.paths.narrow;
         let remote = sockets.into_iter().filter(|socket| !socket.ip().is_loopback());
         futures::future::join_all(remote.take(PROBED_MAX).map(|socket| narrow.check(socket))).await;
@@ -378,7 +383,8 @@ impl NetworkClient {
         unpoisoned(self.shared.rejected_by.read()).clone()
     }
 
-    /// The peers that are known not to be in one cluster with this node: a connection was made, and the proof failed.
+    /// The peers that are known not to be in one cluster with this node: a connection was made, and the proof of membership
+    /// failed.
     #[doc(hidden)]
     #[must_use]
     pub fn outsiders(&self) -> BTreeSet<PeerId> {

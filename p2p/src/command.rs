@@ -14,13 +14,14 @@ pub(crate) enum NetworkCommand {
     /// Opens a stream. Dropping the permit lets the next request into the queue.
     Open(PeerId, exchange::StreamReplySender, OwnedSemaphorePermit),
     Dial(Multiaddr),
+    /// Uses this member as a relay to those of its linked peers that the predicate selects.
     Relay(PeerId, PeerPredicate),
     /// Asks for the listening addresses of the peers with a direct link.
     ListenAddresses(oneshot::Sender<Vec<std::net::SocketAddr>>),
     Reset(PeerId),
     Revoke(PeerId),
     Allow(PeerId),
-    /// An invitation was opened.
+    /// An invitation was opened. Multicast DNS has to run now, so that the invited device finds this node.
     Invited,
     Shutdown(oneshot::Sender<()>),
 }

@@ -26,9 +26,10 @@ pub struct NetworkConfig {
     pub known: Vec<(PeerId, Vec<Multiaddr>)>,
     /// Expelled members: refused like outsiders. At most [`NetworkLimits::revoked_max`] are kept.
     pub revoked: Vec<PeerId>,
-    /// The statements of a certified cluster; `None` if the secret alone makes a member.
+    /// The statements (certificates and revocations) of a certified cluster; `None` if the secret alone makes a member.
     pub statements: Option<StatementSet>,
-    /// The root key to which this device has agreed, before it has learned that the cluster is certified.
+    /// The root key with which this device has agreed to have its cluster certified. While `statements` is `None`, the
+    /// device accepts statements from a peer only under this key.
     pub promised: Option<VerificationKey>,
     /// Look for members by multicast DNS on the local network.
     pub mdns: bool,

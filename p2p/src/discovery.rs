@@ -33,29 +33,32 @@ pub(crate) struct LookupSchedule {
     interval: Duration,
     due: Option<Instant>,
     last: Option<Instant>,
-    second_lookup: bool,
+    /// A new link has triggered the next lookup, so another one follows it after [`SECOND_LOOKUP_PAUSE`].
+    needs_second_lookup: bool,
     running: HashSet<QueryId>,
 }
 
 impl LookupSchedule {
     pub(crate) fn new(interval: Duration) -> Self {
-        Self { interval, due: None, last: None, second_lookup: false, running: HashSet::new() }
+        Self { interval, due: None, last: None, needs_second_lookup: false, running: HashSet::new() }
     }
 
     /// Schedules a lookup after a new link, because the new member may know others. `members` includes that member.
     pub(crate) fn linked(&mut self, members: usize, now: Instant) {
-        let soon = self.last.map_or(now, |last| now.max(last + Self::min_pause(members))) + SETTLE_TIME;
+        let earliest = self.last.map_or(now, |last| now.max(last + Self::min_pause(members)));
+        let soon = earliest + SETTLE_TIME;
         self.due = Some(self.due.map_or(soon, |due| due.min(soon)));
-        self.second_lookup = true;
+        self.needs_second_lookup = true;
     }
 
-    /// Returns whether a lookup is due now, and schedules the next one.
+    /// Returns whether to start a lookup now, and schedules the next one. A lookup that is due while [`QUERIES_MAX`]
+    /// queries are running is skipped.
     pub(crate) fn poll(&mut self, members: usize, now: Instant) -> bool {
         if self.due.is_none_or(|due| due > now) {
             return false;
         }
 
-        let pause = if std::mem::take(&mut self.second_lookup) {
+        let pause = if std::mem::take(&mut self.needs_second_lookup) {
             SECOND_LOOKUP_PAUSE.max(Self::min_pause(members))
         } else {
             // A large cluster needs fewer lookups per node: many members run them, and newcomers run their own.

@@ -1,5 +1,8 @@
 //! The task that owns the swarm: handles commands and events of the swarm and the links, and runs due timers.
 //!
+//! Other modules call it the network task. A *link* is the one long-lived stream that carries the frames between this
+//! node and a member. The *caller* is the program that uses this crate, and it reads its events from the *inbox*.
+//!
 //! The decisions are made by tables without I/O ([`link::LinkTable`], [`ReachabilityTable`], [`BootstrapAddresses`],
 //! [`LookupSchedule`], [`ListenerSet`], [`gossip::HeldGossip`]). The submodules feed these tables and carry out their
 //! decisions. Frames do not pass through the event loop: each link puts its frames into the inbox itself.
@@ -59,12 +62,16 @@ const ACTIVITY_MAX: usize = 256;
 
 /// The purpose of an outgoing connection attempt.
 enum DialPurpose {
+    /// An attempt that the reachability table has scheduled.
     Peer(PeerId),
+    /// An address from the user (`--peer`), at which any member may answer.
     Address(Multiaddr),
     /// A connection to replace a silent link.
     Renewal,
     /// A connection on a better path than the link's.
     Move,
+    /// Addresses that DHCP may have given to a member since the last run.
+    Guess,
 }
 
 pub(crate) struct EventLoop {
@@ -74,8 +81,10 @@ pub(crate) struct EventLoop {
     shared: Arc<NetworkShared>,
     limits: NetworkLimits,
     inbox: EventSender,
+    /// Events that wait for room in the inbox.
     events: VecDeque<NetworkEvent>,
     links: link::LinkTable<Stream>,
+    /// The peers whose link task runs, each with the channel that stops the task.
     running: BTreeMap<PeerId, oneshot::Sender<LinkStopMode>>,
     ended: mpsc::Receiver<LinkEnded>,
     ended_sender: mpsc::Sender<LinkEnded>,
@@ -94,9 +103,12 @@ pub(crate) struct EventLoop {
     mdns_suppression: Option<MdnsSuppression>,
     listeners: ListenerSet,
     gossip: gossip::HeldGossip,
+    /// The caller's requests for exchange streams that have not opened yet.
     openings: exchange::PendingOpens,
+    /// Passes the exchange streams that peers open to the caller.
     incoming: mpsc::Sender<(PeerId, Stream)>,
     relays: relay::server::RelayServer,
+    /// The requests for relay streams that have not opened yet.
     relay_openings: exchange::PendingOpens,
     relay_queries: mpsc::Receiver<relay::RelayQuery>,
     members_changed: watch::Receiver<u64>,
@@ -105,6 +117,7 @@ pub(crate) struct EventLoop {
 /// One input of the event loop.
 enum LoopInput {
     Swarm(Box<libp2p::swarm::SwarmEvent<crate::behaviour::NodeBehaviourEvent>>),
+    /// `None` if the caller has dropped all its clients.
     Command(Option<NetworkCommand>),
     Ended(LinkEnded),
     Activity(LinkActivity),
@@ -134,6 +147,7 @@ impl EventLoop {
         let me = membership.me();
         let members_changed = membership.changes();
         let mut interfaces_changed = shared.paths.interfaces.subscribe();
+        // Makes the loop read the current interfaces at once, instead of waiting for their first change.
         interfaces_changed.mark_changed();
 
         let (ended_sender, ended) = mpsc::channel(ENDED_MAX);
@@ -198,6 +212,7 @@ impl EventLoop {
                 LoopInput::Relay(query) => self.on_relay_query(query, now),
                 LoopInput::Members => self.apply_membership_changes(now),
                 LoopInput::Interfaces => self.on_interfaces(now),
+                // `next` has already sent the event, and `run_due` handles the timers in the next round.
                 LoopInput::EventSent | LoopInput::Time => {}
                 LoopInput::Command(Some(NetworkCommand::Shutdown(done))) => {
                     self.shut_down().await;

@@ -4,6 +4,8 @@
 //! members are connected. A member learns that a peer has subscribed a moment after its link is up; [`HeldGossip`]
 //! holds messages back until then, so that one published right after an `Up` reaches the peer. Does not know what the
 //! messages mean.
+//!
+//! A *neighbour* here is any member with a link to this node.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -96,7 +98,8 @@ impl HeldGossip {
     /// The next message that may be published.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Bytes> {
         let deadline = self.messages.front()?.deadline;
-        // Without neighbours there is nothing to wait for: publishing reports the failure.
+        // Only a neighbour that has not subscribed yet holds a message back. A node without any neighbour publishes at
+        // once, and the message is lost.
         if !self.awaited.is_empty() && now < deadline {
             return None;
         }

@@ -46,6 +46,7 @@ impl InterfaceKind {
         let dir = Path::new("/sys/class/net").join(name);
         let is_named = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
         if let Ok(ports) = dir.join("brif").read_dir() {
+            // Only a bridge has `brif`, the list of its ports. It leads out of this host if a port is a physical device.
             let has_hardware = ports.flatten().any(|port| dir.with_file_name(port.file_name()).join("device").exists());
             if has_hardware { Self::Wired } else { Self::Container }
         } else if is_named(&CONTAINER_NAMES) {
@@ -120,7 +121,7 @@ pub(crate) fn list(known: &[IpAddr]) -> Vec<LocalAddress> {
     all
 }
 
-/// Returns the guesses and loopback addresses that belong to this device.
+/// Returns the guesses and loopback addresses that belong to this device. Their interfaces and subnets are unknown.
 fn bindable_addresses(guesses: impl Iterator<Item = IpAddr>) -> Vec<LocalAddress> {
     let mut all = Vec::<LocalAddress>::new();
     for ip in guesses.chain([Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()]) {
@@ -128,6 +129,7 @@ fn bindable_addresses(guesses: impl Iterator<Item = IpAddr>) -> Vec<LocalAddress
         if all.iter().all(|own| own.ip != ip) && UdpSocket::bind((ip, 0)).is_ok() {
             let interface = String::new();
             let kind = InterfaceKind::Wired;
+            // The prefix is longer than any address, so that `is_on_link` is never true.
             all.push(LocalAddress { ip, prefix_bits: u8::MAX, interface, index: 0, kind, is_running: true });
         }
     }
@@ -138,6 +140,7 @@ fn bindable_addresses(guesses: impl Iterator<Item = IpAddr>) -> Vec<LocalAddress
 pub(crate) fn source(to: IpAddr) -> Option<IpAddr> {
     let any = if to.is_ipv4() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { IpAddr::V6(Ipv6Addr::UNSPECIFIED) };
     let socket = UdpSocket::bind((any, 0)).ok()?;
+    // Any port would do; 9 is the discard service.
     socket.connect((to, 9)).ok()?;
     Some(socket.local_addr().ok()?.ip())
 }
@@ -153,10 +156,13 @@ pub(crate) fn announced(all: &[LocalAddress]) -> Vec<IpAddr> {
             continue;
         }
 
-        containers += usize::from(is_container);
-        if !is_container || containers <= CONTAINER_ADDRESSES_MAX {
-            announced.push(own.ip);
+        if is_container {
+            containers += 1;
+            if containers > CONTAINER_ADDRESSES_MAX {
+                continue;
+            }
         }
+        announced.push(own.ip);
     }
     announced
 }
@@ -198,10 +204,12 @@ fn order_for_ticket(listening: &[Multiaddr], all: &[LocalAddress]) -> Vec<Multia
         return listening.to_vec();
     }
 
+    // The entries of `all` for the chosen addresses: link-local ones last, and otherwise IPv4 before IPv6.
     let mut local: Vec<_> =
         all.iter().filter(|own| chosen.iter().any(|address| addresses::ip(address) == Some(own.ip))).collect();
     local.sort_by_key(|own| (is_link_local(own.ip), own.ip.is_ipv6()));
 
+    // An address that no interface lists has the key `None`, and so comes first.
     chosen.sort_by_key(|address| {
         let position = local.iter().position(|own| addresses::ip(address) == Some(own.ip))?;
         let own = local[position];

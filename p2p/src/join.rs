@@ -87,7 +87,8 @@ struct DiscoveryBehaviour {
     ipv6: discovery::protocols::MdnsBehaviour,
 }
 
-/// A device that may have invited this one. Its id is known only if multicast DNS found it.
+/// A device that may have invited this one. Its id is known only if multicast DNS found it. All addresses that the user
+/// has given are filed under `None`, although each may be another device.
 type InviterCandidate = Option<PeerId>;
 
 /// One request to one address of a candidate.
@@ -103,6 +104,7 @@ struct JoinAttempt {
 struct SearchQueue {
     addresses: BTreeMap<InviterCandidate, VecDeque<Multiaddr>>,
     seen: BTreeSet<Multiaddr>,
+    /// The devices that are being asked. A device that has refused stays here, so its other addresses are not tried.
     asking: BTreeSet<InviterCandidate>,
 }
 
@@ -131,6 +133,7 @@ impl SearchQueue {
 
     /// The next address to ask, if one can be asked now.
     fn next(&mut self) -> Option<(InviterCandidate, Multiaddr)> {
+        // The user's addresses (`None`) do not wait for each other.
         let is_idle = |device: &InviterCandidate| device.is_none() || !self.asking.contains(device);
         let (device, waiting) = self.addresses.iter_mut().find(|(device, list)| !list.is_empty() && is_idle(device))?;
         let address = waiting.pop_front()?;
@@ -176,6 +179,7 @@ pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> 
                 Some(peer) => first_addresses.entry(peer).or_insert_with(|| address.clone()).clone(),
                 None => address.clone(),
             };
+            // The device counts as unreached until it answers.
             list.unreached.insert(listed_address.clone());
 
             let request = ask(noise.clone(), me, search.inviter, search.words.clone(), address.clone());
@@ -183,10 +187,11 @@ pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> 
             attempts.push(async move { (attempt, timeout(ASK_TIME_MAX, request).await) });
         }
 
-        // After a refusal, the search waits for further devices only if no address was given and multicast DNS has
-        // not had its time yet.
-        let settled = !list.refused.is_empty() && (!search.peers.is_empty() || began.elapsed() > SETTLE_TIME);
-        if attempts.is_empty() && (!search.mdns || settled) {
+        // With multicast DNS, the search goes on until the deadline as long as no device has answered. Once a device has
+        // refused, it ends sooner: at once if the user gave addresses, and otherwise after `SETTLE_TIME`.
+        let has_searched_enough = !search.peers.is_empty() || began.elapsed() > SETTLE_TIME;
+        let is_settled = !list.refused.is_empty() && has_searched_enough;
+        if attempts.is_empty() && (!search.mdns || is_settled) {
             break;
         }
 
@@ -194,6 +199,7 @@ pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> 
             event = swarm.select_next_some() => queue.add_discovered(event, search.inviter),
             Some((attempt, answer)) = attempts.next() => match answer {
                 Ok(Ok(Some(credentials))) => return Ok(credentials),
+                // The device has no invitation with these words, or has refused this device.
                 Ok(Ok(None)) => {
                     list.unreached.remove(&attempt.listed_address);
                     list.refused.insert(attempt.address);
@@ -202,7 +208,7 @@ pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> 
                     tracing::debug!(address = %attempt.address, %error, "cannot ask this device");
                     queue.failed(&attempt.device);
                 }
-                Err(_) => queue.failed(&attempt.device),
+                Err(_timed_out) => queue.failed(&attempt.device),
             },
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
             () = &mut deadline => break,
@@ -212,7 +218,8 @@ pub async fn search_and_list(search: InviterSearch, list: &mut AskedDevices) -> 
     Err(if list.refused.is_empty() { SearchError::Nobody } else { SearchError::WrongWords(list.refused.len()) })
 }
 
-/// Asks the device at this address for credentials. Fails if `inviter` is known and another device answers.
+/// Asks the device at this address for credentials, and returns `None` if it refuses. Fails if `inviter` is known and
+/// another device answers.
 fn ask(
     noise: noise::Config,
     me: PeerId,
@@ -222,6 +229,7 @@ fn ask(
 ) -> BoxFuture<'static, io::Result<Option<JoinCredentials>>> {
     async move {
         let paths = LocalPaths::default();
+        // Reads this device's interfaces, from which `connect` chooses.
         paths.refresh(None);
         let stream = tcp::tokio::TcpStream(paths.connect(&address).await?);
 

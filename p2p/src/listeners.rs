@@ -64,7 +64,7 @@ impl ListenerSet {
         }
     }
 
-    /// The next address to listen on.
+    /// The next address to listen on. It stays due until [`Self::opened`] or [`Self::failed`] is called for it.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Multiaddr> {
         self.listeners.iter().find(|listener| listener.is_due(now)).map(|listener| listener.address.clone())
     }

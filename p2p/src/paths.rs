@@ -77,6 +77,7 @@ struct RecentSocket {
 pub(crate) struct LocalPaths {
     /// Also notifies if only a route has changed.
     pub(crate) interfaces: watch::Sender<Vec<LocalAddress>>,
+    /// The hosts to which only small packets get through.
     pub(crate) narrow: large_packets::NarrowPaths,
     /// Many devices are connecting to each other, so a slow path is probably not broken.
     pub(crate) is_crowded: AtomicBool,
@@ -130,9 +131,13 @@ impl LocalPaths {
 
         let mut attempts = Vec::new();
         for ip in ips {
-            for via in source_addresses(&own, ip, zone.as_deref()).into_iter().take(ATTEMPTS_MAX - attempts.len()) {
-                // A link-local address waits one more pause, so that addresses which the swarm dials in parallel win.
-                let pause = ATTEMPT_PAUSE * (attempts.len() as u32 + u32::from(is_link_local(ip)));
+            let attempts_left = ATTEMPTS_MAX - attempts.len();
+            // A link-local address waits one more pause, so that addresses which the swarm dials in parallel win.
+            let extra_pause = if is_link_local(ip) { ATTEMPT_PAUSE } else { Duration::ZERO };
+
+            for via in source_addresses(&own, ip, zone.as_deref()).into_iter().take(attempts_left) {
+                let earlier_attempts = attempts.len() as u32;
+                let pause = ATTEMPT_PAUSE * earlier_attempts + extra_pause;
                 let attempt = async move {
                     if !pause.is_zero() {
                         tokio::time::sleep(pause).await;
@@ -177,15 +182,24 @@ fn source_addresses<'a>(all: &'a [LocalAddress], to: IpAddr, zone: Option<&str>)
         |own: &LocalAddress| zone.is_none_or(|zone| own.interface == zone || zone.parse() == Ok(own.index));
     let mut on_link = all.iter().filter(|own| own.is_running && own.is_on_link(to) && is_in_zone(own));
     if to.is_ipv6() && is_link_local(to) {
+        // Every interface has the same link-local subnet, so the peer may be behind any of them.
         return on_link.map(Some).collect();
     }
 
-    // The system's route may use an interface outside the zone, or one whose cable was pulled: Linux keeps those
-    // routes.
-    let is_unusable = |own: &LocalAddress| !own.is_running || !is_in_zone(own);
-    let routed_source = if all.iter().any(is_unusable) { interfaces::source(to) } else { None };
-    let is_route_unusable = all.iter().any(|own| Some(own.ip) == routed_source && is_unusable(own));
-    if is_route_unusable { vec![on_link.next()] } else { vec![None] }
+    // The system's route is followed, unless it uses an interface outside the zone, or one whose cable was pulled: Linux
+    // keeps those routes.
+    let mut unusable = all.iter().filter(|own| !own.is_running || !is_in_zone(own)).peekable();
+    if unusable.peek().is_none() {
+        return vec![None];
+    }
+    let routed_source = interfaces::source(to);
+    let is_route_unusable = unusable.any(|own| Some(own.ip) == routed_source);
+    if !is_route_unusable {
+        return vec![None];
+    }
+
+    // Takes a usable interface in the subnet of `to` instead. If there is none, the system's route is tried after all.
+    vec![on_link.next()]
 }
 
 /// Opens one connection. `segment_bytes` limits the TCP segments of both directions.

@@ -3,7 +3,7 @@
 //! An address is *proven* when this run has connected to the peer through it, or the peer connected from its host.
 //! After a loss only the proven addresses are tried at first: if the host at each of them refuses the connection, the
 //! peer's process is gone, which is known within milliseconds. A stale address that merely times out can neither
-//! delay nor distort that verdict.
+//! delay nor distort that verdict ([`ReconnectVerdict`]).
 //!
 //! A peer can also be dialled through a member that reaches it. While the connection is relayed, the peer's own
 //! addresses are still tried periodically.
@@ -48,9 +48,9 @@ const SLOW_FACTOR: u32 = 6;
 /// The source of an address, which decides how useful it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AddressSource {
-    /// Saved by the caller in an earlier run.
+    /// Saved by the caller in an earlier run. Also a host name that has just led to the peer.
     Saved,
-    /// Just announced on this network by multicast DNS.
+    /// The peer was just seen there: it announced the address by multicast DNS, or answered a dial meant for another peer.
     Sighting,
     /// Reported by another member; possibly long out of date.
     Hearsay,
@@ -61,7 +61,9 @@ pub(crate) enum AddressSource {
 /// The result of the attempts to reach a lost peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReconnectVerdict {
+    /// The peer's hosts refuse the connection, which proves that its process is gone.
     Refused,
+    /// The attempts have failed in a way that proves nothing.
     Unreachable,
 }
 
@@ -102,7 +104,13 @@ impl ReachabilityTable {
         };
 
         let is_new = entry.add(address, source, addresses_max);
-        if (is_new && source != AddressSource::Saved) || source == AddressSource::Sighting {
+        // A peer that was just seen is dialled soon, even if its address was known.
+        let is_worth_a_dial = match source {
+            AddressSource::Saved => false,
+            AddressSource::Sighting => true,
+            AddressSource::Hearsay | AddressSource::Proven => is_new,
+        };
+        if is_worth_a_dial {
             entry.bring_forward(now + stagger);
         }
         if source == AddressSource::Sighting {
@@ -160,6 +168,7 @@ impl ReachabilityTable {
             if let Some(via) = via {
                 entry.relay = Some(RelayRoute { via, is_tried: true });
             }
+            // The state is not `Connected`, so that the attempts to get a direct connection go on.
             entry.state = DialState::Waiting { until: now + pause, round: DialRound::First };
         }
     }
@@ -227,6 +236,8 @@ impl ReachabilityTable {
         // The search begins after this node's own id. Otherwise all nodes would begin with the same peers.
         let all = self.peers.range(self.me..).chain(self.peers.range(..self.me));
         let due = all.filter(|(id, peer)| gate.due(id, peer).is_some_and(|due| due <= now));
+        // The most urgent peer goes first, then the one with the fewest failures, then one that this node is to dial
+        // rather than the other way round.
         let (&id, _) = due.min_by_key(|(id, peer)| (peer.urgency, peer.failures, !pace::has_turn(&self.me, id)))?;
         let peer = self.peers.get_mut(&id)?;
 
@@ -265,12 +276,14 @@ impl ReachabilityTable {
                 peer.clear_proven();
                 Some(ReconnectVerdict::Unreachable)
             }
+            // The address belongs to another device now. The round is repeated without it.
             DialFailure::OtherPeer(address) => {
                 peer.remove(address);
                 peer.state = DialState::Waiting { until: now, round };
                 return None;
             }
-            // A node with too many handshakes hangs up, too.
+            // The peer may be crashing, which a quick retry would show. But a node with too many handshakes hangs up,
+            // too, so in a congested network only a peer that has had a link gets these retries.
             DialFailure::HungUp if peer.hang_ups < HANG_UPS_MAX && (peer.was_linked || !is_congested) => {
                 let pause = HANG_UP_PAUSE * (1 << peer.hang_ups);
                 peer.hang_ups += 1;
@@ -281,10 +294,12 @@ impl ReachabilityTable {
                 let refused = *outcome == DialFailure::Refused;
                 match round {
                     DialRound::Best => {
+                        // One address proves nothing. With a failure on record, the next attempt is an ordinary round.
                         peer.failures = 1;
                         peer.state = DialState::Waiting { until: now, round: DialRound::First };
                         None
                     }
+                    // A refusal is reported at once. Any other failure waits until the other addresses have been tried.
                     DialRound::First if peer.has_rest() => {
                         peer.state = DialState::Waiting { until: now, round: DialRound::Rest { refused } };
                         refused.then_some(ReconnectVerdict::Refused)
@@ -293,23 +308,28 @@ impl ReachabilityTable {
                         self.back_off(id, now);
                         Some(if refused { ReconnectVerdict::Refused } else { ReconnectVerdict::Unreachable })
                     }
-                    DialRound::Rest { refused } => {
+                    DialRound::Rest { refused: has_first_round_refused } => {
                         self.back_off(id, now);
-                        (!refused).then_some(ReconnectVerdict::Unreachable)
+                        (!has_first_round_refused).then_some(ReconnectVerdict::Unreachable)
                     }
                 }
             }
         };
 
+        // `back_off` may have forgotten the peer, and then there is nothing to report.
+        let was_linked = self.peers.get(&id)?.was_linked;
+
         // While a large cluster starts, the nodes that are not up yet refuse connections, too. Reporting them would
         // make the caller ask all other members about each of them.
-        if !self.peers.get(&id)?.was_linked && self.is_forming() {
+        if !was_linked && self.is_forming() {
             return None;
         }
 
         self.peers.get_mut(&id)?.report(verdict?)
     }
 
+    /// Counts a failed round and schedules the next one. Forgets a peer that the caller does not know and that has failed
+    /// too often.
     fn back_off(&mut self, id: PeerId, now: Instant) {
         let Some(peer) = self.peers.get_mut(&id) else {
             return;

@@ -26,7 +26,7 @@ pub(crate) const WAITING_MAX: usize = 16;
 /// Queries waiting for the network task.
 const QUERIES_MAX: usize = 64;
 
-/// How often a relay is asked for its neighbours before the node gives up.
+/// How often a relay is asked for its neighbours (the members with a direct link to it) before the node gives up.
 const TRIES: u32 = 3;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -152,6 +152,7 @@ pub(crate) async fn find_relayed_peers(queries: RelayQuerySender, via: PeerId, w
 
     match answer {
         Ok(peers) => {
+            // Collected first, because `wanted` is not `Sync`, and so must not be borrowed across an `await`.
             let found: Vec<_> = peers.into_iter().filter(|peer| wanted.matches(peer)).collect();
             for peer in found {
                 queries.report(RelayQuery::Reachable { peer, via }).await;
@@ -161,7 +162,8 @@ pub(crate) async fn find_relayed_peers(queries: RelayQuerySender, via: PeerId, w
     }
 }
 
-/// The address of every member that is reached through `via`.
+/// The address `/p2p/<via>/p2p-circuit`, which leads through the relay `via`. It is the same for every member behind that
+/// relay; the swarm appends the member's id when it dials.
 pub(crate) fn address(via: PeerId) -> Multiaddr {
     Multiaddr::empty().with(Protocol::P2p(via)).with(Protocol::P2pCircuit)
 }

@@ -38,7 +38,7 @@ const COMMANDS_MAX: usize = 256;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Connections to one peer, including those that are closing.
 const CONNECTIONS_PER_PEER_MAX: u32 = 8;
-/// How often to try a port that is taken: a process that was just killed may hold it for a moment.
+/// How many times to try a port that is taken: a process that was just killed may hold it for a moment.
 const PORT_TRIES: u32 = 20;
 const PORT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -146,6 +146,7 @@ fn stream_protocol(prefix: &str, name: &str) -> Result<StreamProtocol, StartErro
 }
 
 fn connection_limits(limits: &NetworkLimits) -> ConnectionLimits {
+    // This node dials up to `connections_max` members, and half as many again may connect to it.
     let connections = u32::try_from(limits.connections_max.saturating_mul(3) / 2).unwrap_or(u32::MAX).max(1);
     let pending = u32::try_from(limits.pending_inbound_max).unwrap_or(u32::MAX);
     ConnectionLimits::default()
@@ -175,8 +176,10 @@ fn listen(
         }
     }
 
+    // There is one event for each listener that failed.
+    let have_all_failed = events.len() == addresses.len();
     match first_problem {
-        Some((address, reason)) if events.len() == addresses.len() => Err(if is_taken(&reason) {
+        Some((address, reason)) if have_all_failed => Err(if is_taken(&reason) {
             StartError::AddressInUse(address)
         } else {
             StartError::Listen { address, reason }

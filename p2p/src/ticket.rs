@@ -119,6 +119,7 @@ fn read<const N: usize>(version: char, text: &str) -> Result<([u8; N], Vec<Multi
         None => return Err(TicketError::Truncated),
     }
 
+    // The index counts from 0 and after the three characters of "rc1"; the position counts from 1 in the whole ticket.
     let decoded = base32::decode(rest.as_str()).map_err(|index| TicketError::Character { position: index + 4 })?;
     let bytes = decoded.bytes;
     let (length, _) = bytes.split_first_chunk::<LENGTH_BYTES>().ok_or(TicketError::Truncated)?;

@@ -67,7 +67,8 @@ pub(crate) fn usable(address: &Multiaddr, loopback: Loopback) -> Option<Multiadd
     }
 
     let plain = crate::reachability::bootstrap::without_peer(address);
-    (plain.iter().count() == 2).then_some(plain)
+    let has_only_ip_and_port = plain.iter().count() == 2;
+    has_only_ip_and_port.then_some(plain)
 }
 
 #[cfg(test)]

@@ -19,16 +19,17 @@ pub(crate) struct MdnsSuppression {
 
 impl MdnsSuppression {
     /// Returns whether the node may stop multicast DNS. `announced` yields the peers whose announcements arrive, in
-    /// ascending order.
+    /// ascending order. `can_respond` tells whether such a peer is linked, or about to be.
     pub(crate) fn update(
         &mut self,
         me: PeerId,
         announced: impl Iterator<Item = PeerId>,
-        is_linked: impl Fn(&PeerId) -> bool,
+        can_respond: impl Fn(&PeerId) -> bool,
     ) -> bool {
-        if self.responders.iter().filter(|peer| is_linked(peer)).count() < RESPONDERS_MIN {
-            self.responders =
-                announced.take_while(|peer| *peer < me).filter(is_linked).take(RESPONDERS_TO_STOP).collect();
+        let responders_left = self.responders.iter().filter(|peer| can_respond(peer)).count();
+        if responders_left < RESPONDERS_MIN {
+            let smaller_ids = announced.take_while(|peer| *peer < me);
+            self.responders = smaller_ids.filter(can_respond).take(RESPONDERS_TO_STOP).collect();
             if self.responders.len() < RESPONDERS_TO_STOP {
                 self.responders.clear();
             }

@@ -23,7 +23,8 @@ const VERSION_BYTES_MAX: usize = 64;
 pub(crate) fn version(agent: &str, protocols: &[StreamProtocol]) -> Option<String> {
     let version = agent.strip_prefix(AGENT).filter(|version| (1..=VERSION_BYTES_MAX).contains(&version.len()))?;
     let version = match version {
-        // Two releases have this number, and only one of them relays. The commit hash tells them apart.
+        // Two releases call themselves 0.1.0, and only the second supports relays. Each gets its commit hash appended,
+        // so that the caller can tell them apart.
         "0.1.0" if supports_relays(protocols) => "0.1.0+b447ad51",
         "0.1.0" => "0.1.0+fd43b88",
         version => version,

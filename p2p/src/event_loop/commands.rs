@@ -106,6 +106,7 @@ impl EventLoop {
             while draining > 0 {
                 tokio::select! {
                     Some(_) = ended.recv() => draining -= 1,
+                    // The swarm is polled so that it keeps working while the links drain. Its events no longer matter.
                     _ = swarm.select_next_some() => {}
                 }
             }

@@ -77,8 +77,10 @@ impl EventLoop {
         handshake_time: Duration,
         now: Instant,
     ) {
+        // `path_opened` reads the purpose of the dial, so it runs before the purpose is removed.
         let address = self.path_opened(peer, connection, endpoint, now);
-        if let Some(DialPurpose::Address(_)) = self.dials.remove(&connection) {
+        let purpose = self.dials.remove(&connection);
+        if let Some(DialPurpose::Address(_)) = purpose {
             self.bootstrap.leads_to(endpoint.get_remote_address(), peer);
         }
 

@@ -15,7 +15,7 @@ use crate::discovery::addresses;
 use crate::stats::count;
 use crate::{
     event::{NetworkEvent, RejectReason},
-    reachability::{DialAttempt, DialFailure, ReconnectVerdict, outcome::peer_behind},
+    reachability::{DialAttempt, DialFailure, ReconnectVerdict, outcome::dialled_outsider},
 };
 
 impl EventLoop {
@@ -62,14 +62,15 @@ impl EventLoop {
 
     pub(super) fn on_dial_failed(&mut self, id: ConnectionId, peer: Option<PeerId>, error: &DialError, now: Instant) {
         let mut outcome = DialFailure::from(error);
-        let outsider = peer_behind(error);
+        let outsider = dialled_outsider(error);
         if let Some(outsider) = outsider {
             self.shared.record_outsider(outsider);
         }
         tracing::debug!(?peer, ?outcome, %error, "could not connect");
 
         if outcome == DialFailure::NotAMember && outsider.is_some_and(|peer| self.membership.is_refused(&peer)) {
-            // This node refused the peer, so the failure does not mean that the peer rejects this node.
+            // The handshake fails with `NotAMember` whichever side refuses the other. Here this node has refused the
+            // peer, which must not be reported as if the peer had rejected this node.
             outcome = DialFailure::Unreachable;
         }
         if outcome == DialFailure::NotAMember {
@@ -80,7 +81,8 @@ impl EventLoop {
         match self.dials.remove(&id) {
             Some(DialPurpose::Peer(peer)) => self.on_peer_failed(peer, &outcome, now),
             Some(DialPurpose::Address(address)) => self.on_address_failed(address, &outcome, error, now),
-            Some(DialPurpose::Renewal | DialPurpose::Move) => {}
+            // These attempts are extras with their own schedules, so a failure does not count against the peer.
+            Some(DialPurpose::Renewal | DialPurpose::Move | DialPurpose::Guess) => {}
             // A Kademlia lookup dialled this peer itself.
             None => {
                 if let (DialFailure::NotAMember, Some(peer)) = (outcome, peer) {

@@ -75,6 +75,7 @@ impl EventLoop {
         has_new_version: bool,
         now: Instant,
     ) {
+        // One of the addresses may offer a better path than the one that the link uses.
         self.paths.review(peer, now);
 
         let loopback = if addresses::is_loopback(from) { Loopback::Allow } else { Loopback::Reject };
@@ -101,22 +102,24 @@ impl EventLoop {
             self.report([NetworkEvent::Addresses { peer, addresses }]);
         }
 
+        // A member that reports its addresses triggers a lookup, as a new link does.
         self.lookups.linked(self.links.len(), now);
     }
 
     /// Handles the members that a lookup found. Returns whether one of them is new.
     fn on_found(&mut self, found: &[kad::PeerInfo], now: Instant) -> bool {
-        let same_host = self.links.addresses().any(addresses::is_loopback);
-        let loopback = if same_host { Loopback::Allow } else { Loopback::Reject };
+        let has_member_on_this_host = self.links.addresses().any(addresses::is_loopback);
+        let loopback = if has_member_on_this_host { Loopback::Allow } else { Loopback::Reject };
 
-        let mut is_new = false;
+        let mut has_new_member = false;
         for info in found.iter().take(self.limits.peers_max) {
             for address in usable_addresses(&info.addrs, loopback) {
                 let was_known = self.reachability.knows(&info.peer_id);
-                is_new |= self.reachability.learn(info.peer_id, address, AddressSource::Hearsay, now) && !was_known;
+                let is_added = self.reachability.learn(info.peer_id, address, AddressSource::Hearsay, now);
+                has_new_member |= is_added && !was_known;
             }
         }
-        is_new
+        has_new_member
     }
 
     fn on_mdns(&mut self, event: mdns::Event, now: Instant) {
@@ -139,8 +142,8 @@ impl EventLoop {
         let mut multicast = unpoisoned(self.shared.multicast.write());
         let me = self.membership.me();
 
-        // Peers that still wait for their link count, too. In a large cluster, the multicast traffic alone would keep
-        // the handshakes from finishing.
+        // A peer that still waits to be dialled counts as a responder, too. The nodes of a large cluster cannot wait for
+        // their links before they stop multicast DNS, because its traffic alone would keep the handshakes from finishing.
         let can_respond = |peer: &PeerId| self.running.contains_key(peer) || self.reachability.is_queued(peer);
         let may_stop = suppression.update(me, multicast.heard.keys().copied(), can_respond);
         let is_on = !may_stop || self.membership.is_inviting();
@@ -167,8 +170,11 @@ impl EventLoop {
         behaviour.mdns_ipv6 = mdns.ipv6;
     }
 
-    /// Looks for other members if a lookup is due. One member's list shows whether the cluster is large. In a large
-    /// cluster that list is enough, and avoids a Kademlia lookup, which dials twenty members without a rate limit.
+    /// Looks for other members if a lookup is due.
+    ///
+    /// A Kademlia lookup dials twenty members without a rate limit, which a large cluster has to avoid. So after a new
+    /// link, and always in a large cluster, the node first asks one neighbour (a member with a direct link) for its list
+    /// of members. [`Self::on_listed`] gets the answer, and turns to Kademlia if the cluster is small or no list came.
     pub(super) fn look_up(&mut self, now: Instant) {
         let members = self.links.len();
         if members == 0 || !self.lookups.poll(members, now) {
@@ -176,8 +182,9 @@ impl EventLoop {
         }
 
         let neighbours = self.links.neighbours();
-        let target = discovery::random_target();
-        let random_neighbour = neighbours.iter().find(|peer| **peer > target).or(neighbours.first()).copied();
+        // The neighbours are sorted by id, so the first one after a random id is a random choice.
+        let random_id = discovery::random_target();
+        let random_neighbour = neighbours.iter().find(|peer| **peer > random_id).or(neighbours.first()).copied();
         // A new link may lead to another part of the cluster.
         let newest = self.newest_link.take().filter(|peer| neighbours.contains(peer));
         let member_to_ask = if self.reachability.is_large() { newest.or(random_neighbour) } else { newest };
@@ -188,7 +195,8 @@ impl EventLoop {
         }
     }
 
-    /// Handles a member's list of the others; an older version sends none.
+    /// Handles the list of members that the member `by` has sent. `list` is `None` if the request failed, for example
+    /// because `by` runs an older version.
     pub(super) fn on_listed(&mut self, by: PeerId, list: Option<&[kad::PeerInfo]>, now: Instant) {
         let members = list.unwrap_or_default();
         self.on_found(members, now);
@@ -199,7 +207,8 @@ impl EventLoop {
         if list.is_none() || !self.reachability.is_large() {
             self.ask_kademlia();
         }
-        // A lookup returns the members closest to one key, so it may miss a few members of a large cluster.
+        // Kademlia returns only the members closest to one key, so it may miss a few members of a large cluster. Without
+        // a list, the node therefore asks `by` for the bare ids of its neighbours, and then looks up each unknown id.
         if list.is_none() && self.links.len() >= ANSWER_MEMBERS {
             tokio::spawn(relay::report_neighbours(self.relays.queries(), by));
         }
@@ -211,6 +220,7 @@ impl EventLoop {
         neighbours.map(|peer_id| kad::PeerInfo { peer_id, addrs: self.reachability.addresses(&peer_id) }).collect()
     }
 
+    /// Starts two Kademlia lookups: one for the members closest to this node's id, and one for a random id.
     fn ask_kademlia(&mut self) {
         let query = self.swarm.behaviour_mut().kademlia.get_closest_peers(self.membership.me());
         self.lookups.started(query);

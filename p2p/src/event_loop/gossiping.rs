@@ -14,7 +14,7 @@ use crate::event::NetworkEvent;
 use crate::gossip;
 use crate::stats::count;
 
-/// Gossip messages waiting for the caller; more are dropped, which gossip permits.
+/// An arriving gossip message is dropped if this many events of any kind wait for room in the inbox. Gossip may get lost.
 const UNREAD_MAX: usize = 256;
 
 impl EventLoop {
@@ -51,6 +51,7 @@ impl EventLoop {
     pub(super) fn publish(&mut self, now: Instant) {
         for peer in self.gossip.take_unsubscribed(now) {
             tracing::info!(%peer, "connecting again, because the peer gets no gossip");
+            // An error means that the peer has already disconnected.
             let _ = self.swarm.disconnect_peer_id(peer);
         }
 

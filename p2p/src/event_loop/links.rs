@@ -79,7 +79,8 @@ impl EventLoop {
     }
 
     fn start_link(&mut self, peer: PeerId, connection: ConnectionId, address: Multiaddr, stream: Stream, now: Instant) {
-        // A verdict that the caller has not read yet is outdated, and must not arrive after the `Up`.
+        // A `Refused` or `Unreachable` about this peer that still waits for room in the inbox is outdated. The link's
+        // task puts its `Up` into the inbox directly, so the outdated event could arrive after the `Up`.
         self.events.retain(|event| {
             !matches!(event, NetworkEvent::Refused { peer: about } | NetworkEvent::Unreachable { peer: about }
                 if *about == peer)

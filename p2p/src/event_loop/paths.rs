@@ -1,7 +1,8 @@
 //! Moves links to better paths, and starts a probe of each path on which a connection has hung.
 //!
-//! A link moves in the same way as a silent link is renewed: a new connection replaces it. The old connection stays
-//! open for as long as it responds and carries streams that cannot be resumed, such as a terminal.
+//! A path is a local interface together with an address of the peer. A link moves in the same way as a silent link is
+//! renewed: a new connection replaces it. The old connection is then *retired*: it stays open for as long as it responds
+//! and carries streams that cannot be resumed, such as a terminal.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -55,7 +56,8 @@ struct ConnectionPath {
     is_dialled: bool,
     since: Instant,
     is_silent: bool,
-    /// Set when the connection starts to carry the link. Each clone stands for a stream that needs this connection.
+    /// Set when the connection starts to carry the link. Only the reference count matters: the caller keeps a clone for
+    /// each stream that needs this connection (`NetworkClient::hold`).
     holds: Option<Arc<()>>,
 }
 
@@ -70,7 +72,9 @@ struct MoveAttempts {
 /// A replaced connection that stays open.
 struct RetiredConnection {
     connection: ConnectionId,
+    /// When to look at `answer`.
     due: Instant,
+    /// The result of opening a stream on the connection, which tests whether the connection still works.
     answer: oneshot::Receiver<Result<Stream, OpenStreamError>>,
 }
 
@@ -132,9 +136,11 @@ impl EventLoop {
         now: Instant,
     ) -> Multiaddr {
         let address = endpoint.get_remote_address();
+        // A relayed connection has no socket of its own, and so no path.
         let Some(ends) = self.shared.paths.take_ends(address) else { return address.clone() };
 
         if addresses::is_name(address) {
+            // Remembers the host name for later dials. The source `Saved` adds it without making a dial due.
             self.reachability.learn(peer, without_peer(address), AddressSource::Saved, now);
         }
         if matches!(self.dials.get(&id), Some(DialPurpose::Move)) {
@@ -162,10 +168,12 @@ impl EventLoop {
                 }
             }
             DialError::Transport(attempts) => {
+                // The recorded ends are removed whatever the outcome is. They exist only if TCP has connected, so
+                // `Unreachable` means that the handshake may have hung after that.
                 let connected = attempts.iter().filter_map(|(address, _)| self.shared.paths.take_ends(address));
                 for ends in connected {
                     if *outcome == DialFailure::Unreachable {
-                        self.shared.paths.suspect(ends.remote);
+                        self.shared.paths.probe_in_background(ends.remote);
                     }
                 }
             }
@@ -179,7 +187,7 @@ impl EventLoop {
         path.is_silent = health == LinkHealth::Silent;
         if path.is_silent && !self.reachability.is_congested(now) {
             self.paths.review(peer, now + SILENCE_GRACE);
-            self.suspect(id);
+            self.probe_path_of(id);
         }
     }
 
@@ -213,16 +221,19 @@ impl EventLoop {
         self.reachability.addresses(peer).iter().filter_map(addresses::to_socket).collect()
     }
 
-    fn suspect(&self, connection: ConnectionId) {
+    /// Finds out in the background whether the path of a connection drops large packets.
+    fn probe_path_of(&self, connection: ConnectionId) {
         if let Some(socket) = self.listen_address_of(connection) {
-            self.shared.paths.suspect(socket);
+            self.shared.paths.probe_in_background(socket);
         }
     }
 
     /// Closes a connection that the link table has given up, unless streams still need it.
     pub(super) fn close_or_retire(&mut self, id: ConnectionId, now: Instant) {
         if let Some(path) = self.paths.connections.get(&id) {
+            // One reference is `path.holds` itself. The link's queue has dropped its reference when the link stopped.
             let is_held = path.holds.as_ref().is_some_and(|holds| Arc::strong_count(holds) > 1);
+            // The link table has already forgotten this connection, so `is_connected` means that there is another one.
             let is_replaced = self.links.is_connected(&path.peer) && !path.is_silent;
             if is_held && is_replaced && !self.membership.is_refused(&path.peer) {
                 // Opening a stream tests the connection, because the peer has to answer. The peer's relay server drops
@@ -234,7 +245,8 @@ impl EventLoop {
                 return;
             }
             if !is_replaced && now.duration_since(path.since) > HANG_TIME_MIN {
-                self.suspect(id);
+                // The connection was silent, or has no successor, so it may have hung.
+                self.probe_path_of(id);
             }
         }
         self.swarm.close_connection(id);
@@ -251,7 +263,7 @@ impl EventLoop {
 
         if self.paths.guess_due.take_if(|due| *due <= now).is_some() {
             for guess in swapped::guesses(&self.paths.saved, self.membership.me(), &self.paths.interfaces) {
-                self.dial_peer(DialPurpose::Renewal, guess.peer, guess.addresses, now);
+                self.dial_peer(DialPurpose::Guess, guess.peer, guess.addresses, now);
             }
         }
     }
@@ -265,7 +277,9 @@ impl EventLoop {
             retired.extract_if(.., |retired| retired.due <= now || is_revoked(retired.connection)).collect();
 
         for RetiredConnection { connection, mut answer, .. } in due {
-            if matches!(answer.try_recv(), Ok(Ok(_))) {
+            let has_answered = matches!(answer.try_recv(), Ok(Ok(_)));
+            if has_answered {
+                // If streams still need the connection, this retires it again and starts the next test.
                 self.close_or_retire(connection, now);
             } else {
                 self.swarm.close_connection(connection);
@@ -273,6 +287,7 @@ impl EventLoop {
         }
     }
 
+    /// Dials the peer on the paths that are better than its link's, if there are any and an attempt is due.
     fn move_link(&mut self, peer: PeerId, now: Instant) {
         let Some(path) = self.links.direct(&peer).and_then(|id| self.paths.connections.get(&id)) else { return };
         let link = CurrentLink { ends: path.ends, is_silent: path.is_silent };

@@ -16,7 +16,9 @@ pub(crate) fn watch() -> BoxStream<'static, ()> {
         tracing::info!(%error, "the system does not report changes of its network; looking for them now and then");
         stream::empty().boxed()
     });
-    reported.chain(stream::repeat(()).then(|()| tokio::time::sleep(POLL_INTERVAL))).boxed()
+    // Polling takes over if the system's reports end, or never begin.
+    let polled = stream::repeat(()).then(|()| tokio::time::sleep(POLL_INTERVAL));
+    reported.chain(polled).boxed()
 }
 
 /// Listens to netlink, because `if-watch` reports neither a pulled cable nor a new route.
@@ -37,6 +39,7 @@ fn reported() -> io::Result<BoxStream<'static, ()>> {
             Ok(_) => true,
             Err(error) => rustix::io::Errno::from_io_error(&error) == Some(rustix::io::Errno::NOBUFS),
         };
+        // Discards the other waiting messages, so that a burst counts as one change.
         while socket.try_recv(&mut [0; 1]).is_ok() {}
         is_open.then_some(((), socket))
     });

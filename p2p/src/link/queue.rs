@@ -13,7 +13,8 @@ pub(crate) struct SendQueue {
     frames: mpsc::Sender<Bytes>,
     bytes_max: usize,
     pub(crate) counters: std::sync::Arc<LinkCounters>,
-    /// Cloned for each stream that needs the link's connection.
+    /// Only the reference count matters. The caller keeps a clone for each stream that cannot be resumed, and the clones
+    /// keep the connection open after the link has moved to another one.
     pub(crate) holds: std::sync::Arc<()>,
 }
 
@@ -24,6 +25,7 @@ pub(crate) struct LinkCounters {
     pub(crate) frames_out: AtomicU64,
     pub(crate) bytes_in: AtomicU64,
     pub(crate) bytes_out: AtomicU64,
+    /// Frames that were refused because the queue was full.
     pub(crate) full: AtomicU64,
     /// Bytes queued and not yet written.
     pub(crate) queued: AtomicUsize,

@@ -71,13 +71,13 @@ struct LinkTableEntry<S> {
     /// Becomes the link when the running one has ended.
     next: Option<NextLink<S>>,
     had_link: bool,
-    /// No frames arrive over the link: a new connection replaces it.
-    is_silent: bool,
+    /// The next new connection replaces the link, because the link is silent or a better path was dialled.
+    is_replaceable: bool,
 }
 
 impl<S> Default for LinkTableEntry<S> {
     fn default() -> Self {
-        Self { connections: Vec::new(), opening: None, link: None, next: None, had_link: false, is_silent: false }
+        Self { connections: Vec::new(), opening: None, link: None, next: None, had_link: false, is_replaceable: false }
     }
 }
 
@@ -137,6 +137,7 @@ impl<S> LinkTable<S> {
         self.peers.values().flat_map(|entry| entry.connections.iter().map(|info| &info.address))
     }
 
+    /// Handles a new connection. The opener decides whether it is to carry the link, or is closed as superfluous.
     pub(crate) fn established(
         &mut self,
         now: Instant,
@@ -154,9 +155,11 @@ impl<S> LinkTable<S> {
         }
 
         match &entry.link {
+            // A link stream is being opened on another connection. This one is a spare until that stream has opened.
             _ if entry.opening.is_some() => Vec::new(),
             None => entry.open(peer, id),
-            Some(_) if is_better || entry.is_silent => entry.open(peer, id),
+            Some(_) if is_better || entry.is_replaceable => entry.open(peer, id),
+            // The peer has dialled again, so it has lost the connection that carries the link.
             Some(link) if direction == Direction::Inbound && now.duration_since(link.since) > SIMULTANEOUS => {
                 entry.open(peer, id)
             }
@@ -167,12 +170,13 @@ impl<S> LinkTable<S> {
     /// Records that the link to this peer has gone silent, or that frames arrive again.
     pub(crate) fn set_health(&mut self, peer: &PeerId, health: LinkHealth) {
         if let Some(entry) = self.peers.get_mut(peer) {
-            entry.is_silent = health == LinkHealth::Silent && entry.link.is_some();
+            entry.is_replaceable = health == LinkHealth::Silent && entry.link.is_some();
         }
     }
 
     /// Lets the next new connection replace the link, because that connection is on a better path.
     pub(crate) fn replace_next(&mut self, peer: &PeerId) {
+        // The link is not really silent, but it is replaced in the same way.
         self.set_health(peer, LinkHealth::Silent);
     }
 
@@ -186,6 +190,7 @@ impl<S> LinkTable<S> {
             return Vec::new();
         };
         entry.connections.retain(|info| info.id != id);
+        // Drops a stream on this connection that was waiting to become the link.
         entry.next.take_if(|next| next.connection == id);
         if entry.opening == Some(id) {
             entry.opening = None;
@@ -228,12 +233,14 @@ impl<S> LinkTable<S> {
         if entry.link.is_some() {
             actions.push(LinkAction::Stop { peer });
         }
+        // Only the opener gets here with an outbound stream. It has made its choice, and closes the other connections.
         if direction == Direction::Outbound {
             let surplus: Vec<_> = entry.connections.iter().map(|info| info.id).filter(|&other| other != id).collect();
             for other in surplus {
                 actions.extend(entry.close(other));
             }
         }
+        // While an old link is still running, the new one waits. `ended` starts it.
         if entry.link.is_none() {
             actions.extend(entry.start(now, peer));
         }
@@ -264,7 +271,8 @@ impl<S> LinkTable<S> {
         entry.link = None;
 
         let mut actions = entry.start(now, peer);
-        if entry.link.as_ref().is_none_or(|link| link.connection != id) {
+        let is_connection_reused = entry.link.as_ref().is_some_and(|link| link.connection == id);
+        if !is_connection_reused {
             actions.extend(entry.close(id));
         }
         if entry.link.is_none() && is_opener {
@@ -338,6 +346,7 @@ impl<S> LinkTableEntry<S> {
         if self.connections.len() == before { Vec::new() } else { vec![LinkAction::Close { connection: id }] }
     }
 
+    /// Makes the stream in `next` the link. Does nothing if no stream is waiting.
     fn start(&mut self, now: Instant, peer: PeerId) -> Vec<LinkAction<S>> {
         let Some(NextLink { connection, stream }) = self.next.take() else {
             return Vec::new();
@@ -349,7 +358,7 @@ impl<S> LinkTableEntry<S> {
 
         self.link = Some(RunningLink { connection, since: now });
         self.had_link = true;
-        self.is_silent = false;
+        self.is_replaceable = false;
         vec![LinkAction::Start { peer, connection, address, stream }]
     }
 }

@@ -104,7 +104,8 @@ impl LinkTask {
                 let write = write(&mut writer, &mut frames, &counters);
                 tokio::pin!(read, write);
                 tokio::select! {
-                    // The stop order must win over the end of the queue, which it may have caused.
+                    // The event loop sends the stop order and then closes the queue, which ends `write`. If both are
+                    // ready, the order has to be seen first, because it says whether to drain.
                     biased;
                     order = &mut stop => {
                         if order == Ok(LinkStopMode::Drain) {
@@ -117,7 +118,8 @@ impl LinkTask {
                     }
                     end = &mut read => end,
                     result = &mut write => {
-                        // The queue ended just after the check for an order, so the order has arrived by now.
+                        // `Ok` means that the queue was closed just after `stop` was polled above. The order is sent
+                        // before the queue is closed, so this `await` returns at once.
                         if result.is_ok() && (&mut stop).await == Ok(LinkStopMode::Drain) {
                             let _ = timeout(DRAIN_TIMEOUT, read).await;
                         }
@@ -130,6 +132,7 @@ impl LinkTask {
             frames.close();
             drop(writer);
 
+            // The sends below fail only if the caller or the event loop is gone, and then nobody needs the news.
             if matches!(end, LinkEndCause::FrameTooLarge) {
                 let _ = inbox.send_event(NetworkEvent::Rejected { address, reason: RejectReason::FrameTooLarge }).await;
             }
@@ -151,7 +154,8 @@ struct SilenceDetector<'a> {
 }
 
 impl SilenceDetector<'_> {
-    /// Waits for the beginning of the next frame.
+    /// Awaits `next`, the beginning of the next frame. If an answer of the peer becomes overdue meanwhile, reports the
+    /// link as silent, and as responsive again when `next` completes.
     async fn watch<T>(&self, next: impl Future<Output = T>) -> T {
         let Some(max) = self.max else { return next.await };
         tokio::pin!(next);
@@ -258,7 +262,10 @@ where
     writer.close().await
 }
 
-/// Writes all bytes. The multiplexer gives a vectored write its longest turns, however slow the connection is.
+/// Writes all bytes, with priority over the other streams of the connection.
+///
+/// The streams take turns, and on a slow connection our multiplexer cuts ordinary writes into small pieces. It does not
+/// cut vectored writes. So the link uses `write_vectored` even for a single slice, and sends more in each turn.
 async fn write_with_priority(writer: &mut (impl futures::AsyncWrite + Unpin), mut bytes: &[u8]) -> io::Result<()> {
     while !bytes.is_empty() {
         match writer.write_vectored(&[io::IoSlice::new(bytes)]).await? {

@@ -1,5 +1,5 @@
 //! The second half of the handshake in a certified cluster. Both ends prove that they belong to the cluster and
-//! exchange all statements, so that membership changes arrive before any other data.
+//! exchange all statements (certificates and revocations), so that membership changes arrive before any other data.
 //!
 //! ```text
 //! initiator                                         responder
@@ -24,6 +24,7 @@ const HASH_BYTES: usize = 32;
 const REFUSED: u8 = 0;
 const ADMITTED: u8 = 1;
 
+/// Sends `head` and `rest` as one length-prefixed message, which is called a part.
 async fn send_part<S: AsyncWrite + Unpin>(stream: &mut S, head: &[u8], rest: &[u8]) -> Result<(), AdmissionError> {
     let length = u32::try_from(head.len() + rest.len()).map_err(io::Error::other)?;
     send(stream, &[&length.to_be_bytes(), head, rest].concat()).await
@@ -94,7 +95,8 @@ where
 {
     send_part(stream, &membership.statements_hash(), &membership.encode_certificates()).await?;
     let is_up_to_date = read_verdict(stream, membership, peer).await?;
-    send_verdict(stream, membership, peer, membership.belongs(peer), is_up_to_date).await
+    let is_member = membership.belongs(peer);
+    send_verdict(stream, membership, peer, is_member, is_up_to_date).await
 }
 
 /// Runs on the side that was dialled.
@@ -113,6 +115,7 @@ where
 
     send_verdict(stream, membership, peer, is_member, is_up_to_date).await?;
     read_verdict(stream, membership, peer).await?;
+    // Checked again, because the statements that came with the peer's verdict may have ended its membership.
     if membership.belongs(peer) { Ok(()) } else { Err(AdmissionError::NotAMember(*peer)) }
 }
 

@@ -1,5 +1,5 @@
-//! Holds the statements of a certified cluster, which determine the devices that may connect. The handshakes and the
-//! network task share them. The rules are in `rc_membership`.
+//! Holds the statements of a certified cluster: the signed certificates and revocations that determine the devices that
+//! may connect. The handshakes and the network task share them. The rules are in `rc_membership`.
 
 use crate::locks::unpoisoned;
 use std::sync::RwLock;
@@ -30,7 +30,8 @@ pub fn peer_of(key: &VerificationKey) -> Option<PeerId> {
 #[derive(Default)]
 pub(super) struct CertifiedState {
     statements: RwLock<Option<StatementSet>>,
-    /// The root key to which this device has agreed, before it has learned that the cluster is certified.
+    /// The root key with which this device has agreed to have its cluster certified. While `statements` is `None`, the
+    /// device accepts statements from a peer only under this key.
     promised: RwLock<Option<VerificationKey>>,
     changes: watch::Sender<u64>,
 }
@@ -111,11 +112,14 @@ impl LocalMembership {
     /// A device that does not belong can only pass on statements signed by the root key, and its own revocation. Until
     /// this device has learned that the cluster is certified, it accepts only the root key that it has promised.
     pub(crate) fn merge_received(&self, peer: &PeerId, encoded: &[u8]) -> bool {
+        // The input is empty if the sender's cluster is not certified, or if the handshake has found that both ends have
+        // the same statements. There is nothing to merge then, and the known statements decide.
         let Some((root, encoded)) = encoded.split_first_chunk::<32>() else { return self.belongs(peer) };
         let root = VerificationKey(*root);
         let Some(sender) = key_of(peer) else { return false };
         let Ok(received) = StatementSet::decode(root, encoded) else { return false };
 
+        // The sender is judged on a copy, so that an outsider's statements do not reach the shared ones unfiltered.
         let mut merged = match self.statements() {
             Some(statements) => statements,
             None if self.promised() == Some(root) => StatementSet::new(root),
@@ -132,7 +136,10 @@ impl LocalMembership {
             return false;
         }
 
-        if !self.certify(merged) {
+        // If this device learns only now that the cluster is certified, the copy becomes its statements. Usually it has
+        // statements already. They may have changed since the copy was taken, so `received` is merged into them instead.
+        let is_newly_certified = self.certify(merged);
+        if !is_newly_certified {
             self.merge_statements(received);
         }
         true

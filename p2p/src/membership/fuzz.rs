@@ -93,6 +93,7 @@ pub(crate) fn invitation(bytes: &[u8]) {
     let mut requests = membership.invite(WORDS.to_owned());
     // An error means that the bytes were too few.
     let _ = finish_now(words::answer(&mut FuzzStream(bytes), &membership, &peer));
+    // Ends the invitation, so that `next` returns at once instead of waiting for a request.
     drop(membership);
     assert!(finish_now(requests.next()).is_none(), "a device without the words was let in");
 
@@ -110,6 +111,7 @@ pub(crate) fn signed_statements(bytes: &[u8]) {
     all.merge(decoded);
     assert!(all.view().devices().count() <= all.iter().count());
     for device in [1, 2, 9].map(|device| key(device).public()) {
+        // Only checks that neither call panics.
         let _ = (all.papers(device), all.reasons(device));
     }
 }

@@ -79,7 +79,8 @@ async fn send_hello<S: AsyncWrite + Unpin>(
     version: u8,
     nonce: &HandshakeNonce,
 ) -> Result<(), AdmissionError> {
-    let mut hello = [version; HELLO_BYTES];
+    let mut hello = [0; HELLO_BYTES];
+    hello[0] = version;
     hello[1..].copy_from_slice(nonce);
     send(stream, &hello).await
 }
@@ -130,7 +131,7 @@ where
     };
     let peer_nonce = receive_nonce(stream).await?;
     if !is_supported {
-        // A certified responder also answers `PLAIN` to a device that does not belong to its cluster.
+        // For a device of a certified cluster, a peer that does not answer `CERTIFIED` is an outsider.
         return Err(if certified { AdmissionError::NotAMember(*peer) } else { AdmissionError::Version(version) });
     }
 
@@ -161,8 +162,9 @@ where
             words::answer(stream, membership, peer).await?;
             return Err(AdmissionError::Guest);
         }
-        // The peer may have missed that the cluster was certified.
+        // The peer is a member that has missed that the cluster was certified. It learns that from this handshake.
         PLAIN if certified && membership.belongs(peer) => CERTIFIED,
+        // In a certified cluster, this peer is an outsider. It is refused below, in the same way as a wrong proof.
         PLAIN => PLAIN,
         CERTIFIED if certified => CERTIFIED,
         other => return Err(AdmissionError::Version(other)),
@@ -174,7 +176,9 @@ where
 
     let transcript = HandshakeTranscript { version, initiator_nonce: &peer_nonce, responder_nonce: &own_nonce };
     let proven = receive_proof(stream).await? == proof(key, HandshakeRole::Initiator, peer, me, transcript);
-    if !proven || membership.is_revoked(peer) || (certified && version == PLAIN) {
+    let lacks_certificate = certified && version == PLAIN;
+    if !proven || membership.is_revoked(peer) || lacks_certificate {
+        // Random bytes in place of the proof tell the peer that it is refused, and nothing else.
         send(stream, &random()?).await?;
         stream.close().await?;
         return Err(AdmissionError::NotAMember(*peer));

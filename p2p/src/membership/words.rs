@@ -29,7 +29,8 @@ use crate::ticket::JoinTicket;
 
 /// The first byte of this handshake, where a member would send the version of its proof.
 pub(super) const VERSION: u8 = 3;
-/// Wrong guesses that end an invitation. Three of 2,048 words are 33 bits: one chance in 86 million.
+/// Wrong guesses that end an invitation. Three of 2,048 words are 33 bits, so all these guesses together have one chance
+/// in 86 million.
 const TRIES_MAX: u32 = 100;
 const MESSAGE_BYTES: usize = 33;
 const TICKET_BYTES_MAX: usize = 2048;
@@ -49,7 +50,7 @@ pub fn random_words() -> Result<String, io::Error> {
     let mut bytes = [0; WORDS_BYTES];
     getrandom::fill(&mut bytes).map_err(io::Error::other)?;
 
-    // The list has 2,048 words, which divides 65,536.
+    // The list has 2,048 words, which divides 65,536, so the remainder makes every word equally likely.
     let words: Vec<_> = bytes.chunks_exact(2).map(|pair| list[word_index(pair) % list.len()]).collect();
     Ok(words.join(" "))
 }
@@ -209,7 +210,7 @@ async fn receive<const N: usize, S: AsyncRead + Unpin>(stream: &mut S) -> Result
     Ok(bytes)
 }
 
-/// Runs the handshake on the inviter's side; the version has already been read.
+/// Runs the handshake on the inviter's side; the version has already been read. Also returns `Ok` if the peer is refused.
 pub(super) async fn answer<S>(stream: &mut S, membership: &LocalMembership, peer: &PeerId) -> Result<(), AdmissionError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -225,9 +226,10 @@ where
     let peer_confirmation = blake3::Hash::from_bytes(receive(stream).await?);
     // An invalid message is a wrong guess.
     let key = state.finish(&peer_message).ok();
-    let key =
+    let confirmed_key =
         key.filter(|key| peer_confirmation == confirmation(key, HandshakeRole::Initiator, &peer_message, &own_message));
-    let (Some(key), Some(requests)) = (key, &requests) else {
+    let (Some(key), Some(requests)) = (confirmed_key, &requests) else {
+        // The words are wrong, or no invitation is open. The peer gets random bytes in both cases.
         if let Some(requests) = requests {
             membership.count_wrong_guess(&requests);
         }
@@ -238,7 +240,8 @@ where
 
     send(stream, confirmation(&key, HandshakeRole::Responder, &peer_message, &own_message).as_bytes()).await?;
     let (answer, answered) = oneshot::channel();
-    // An error means that the invitation has just ended; the joiner then sees the connection close.
+    // Asks the caller for the credentials. `send` fails if the invitation has just ended, and `answered` fails if the
+    // caller refuses the device. In both cases the joiner only sees the connection close.
     if requests.send(JoinRequest { peer: *peer, answer }).await.is_ok()
         && let Ok(JoinCredentials { ticket, statements }) = answered.await
     {
@@ -252,7 +255,8 @@ where
     Ok(())
 }
 
-/// Runs the handshake on the joiner's side. Returns `None` if the peer has no invitation with these words.
+/// Runs the handshake on the joiner's side. Returns `None` if the peer has no invitation with these words, or refuses
+/// this device.
 pub(crate) async fn ask<S>(
     stream: &mut S,
     me: &PeerId,

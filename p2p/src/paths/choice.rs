@@ -47,7 +47,7 @@ impl PathRank {
 
 /// Returns the paths that are better than the link's, best first, as addresses that name their interface. If the link
 /// is silent, any other interface is better. `source` returns the source address that the routes choose for a
-/// destination.
+/// destination. `all` are this device's addresses, and `peer` the addresses on which the peer listens.
 pub(crate) fn better_paths(
     all: &[LocalAddress],
     link: CurrentLink,
@@ -64,6 +64,7 @@ pub(crate) fn better_paths(
     }
 
     let used = find_local(link.ends.local);
+    // `None` means that the current path does not work. It compares below every rank, so any other path is better.
     let current_rank = match used {
         Some(own) if own.is_running && !link.is_silent => Some(PathRank::new(own, remote, routed_interface(remote))),
         _ => None,
@@ -73,10 +74,11 @@ pub(crate) fn better_paths(
     for to in peer.iter().filter(|to| !is_this_host(to.ip())) {
         let ip = to.ip();
         let routed = routed_interface(ip);
-        // Behind a router, only the address in use is known to belong to the peer. Other addresses are tried there
-        // only if the current path does not work.
+        // An address outside this device's subnets is dialled through a router, and may belong to another device there.
+        // So it is tried only if the link already uses that address, or if the current path does not work.
         let may_route = current_rank.is_none() || ip == remote;
 
+        // Index 0 means that the system does not list its interfaces, so no address could name this one.
         for own in all.iter().filter(|own| own.is_running && own.index != 0) {
             let reaches_peer = own.is_on_link(ip) || (may_route && routed == Some(own.index));
             let is_silent_interface = link.is_silent && used.is_some_and(|used| used.index == own.index);

@@ -28,11 +28,13 @@ const MARKER: &[u8; 8] = b"\x07rcpath\n";
 const PROBE_BYTES: usize = 10_000;
 /// The segment sizes to try: one that fits IPv6's minimum MTU, and one that every IPv4 host must accept.
 const SEGMENT_BYTES: [u32; 2] = [1200, 536];
+/// The segment size of a probe that sets no limit, and so sends packets as large as the interface allows.
+const FULL_SIZE: Option<u32> = None;
 /// The timeout for connecting, and again for the answer's first byte. TCP retransmits a lost packet twice within it.
 const PROBE_TIME: Duration = Duration::from_millis(1500);
 /// Limit on the hosts that are probed at one time after a connection has hung.
 const SUSPECTS_MAX: usize = 4;
-/// A host keeps its slot for this long after its probe.
+/// After its probe, a host still counts against [`SUSPECTS_MAX`] for this long, and is not probed again.
 const SUSPECT_PAUSE: Duration = Duration::from_secs(2);
 /// Further narrow paths are not remembered.
 const NARROW_MAX: usize = 1024;
@@ -66,7 +68,8 @@ impl NarrowPaths {
     /// Probes the path to a peer's port.
     pub(crate) async fn check(&self, to: SocketAddr) {
         let host = to.ip();
-        match probe(to, None).await {
+        match probe(to, FULL_SIZE).await {
+            // The path may be narrow. The probes below find out.
             ProbeOutcome::Hung => {}
             ProbeOutcome::NotConnected => return,
             ProbeOutcome::Answered => {
@@ -79,14 +82,23 @@ impl NarrowPaths {
 
         // The probes run in parallel, so that an outage or a busy peer affects all of them alike. Two have the full
         // size, because packets are also lost by chance.
-        let sizes = [None, None].into_iter().chain(SEGMENT_BYTES.map(Some));
+        let full_sizes = [FULL_SIZE, FULL_SIZE];
+        let sizes = full_sizes.into_iter().chain(SEGMENT_BYTES.map(Some));
         let outcomes = join_all(sizes.map(|size| probe(to, size))).await;
-        let [ProbeOutcome::Hung, ProbeOutcome::Hung, small @ ..] = &outcomes[..] else { return };
-        let Some(index) = small.iter().position(|outcome| *outcome == ProbeOutcome::Answered) else { return };
+
+        let (full_outcomes, small_outcomes) = outcomes.split_at(full_sizes.len());
+        if full_outcomes.iter().any(|outcome| *outcome != ProbeOutcome::Hung) {
+            return;
+        }
+        let Some(index) = small_outcomes.iter().position(|outcome| *outcome == ProbeOutcome::Answered) else { return };
         let bytes = SEGMENT_BYTES[index];
 
         let mut segments = locked(&self.segments);
-        if segments.len() < NARROW_MAX && segments.insert(host, bytes).is_none() {
+        if segments.len() >= NARROW_MAX {
+            return;
+        }
+        let is_new = segments.insert(host, bytes).is_none();
+        if is_new {
             tracing::warn!(
                 %host,
                 segment_bytes = bytes,
@@ -99,9 +111,14 @@ impl NarrowPaths {
 
 impl LocalPaths {
     /// Probes a path in the background after a connection on it has hung. Does nothing if too many probes run.
-    pub(crate) fn suspect(self: &Arc<Self>, to: SocketAddr) {
+    pub(crate) fn probe_in_background(self: &Arc<Self>, to: SocketAddr) {
         let mut suspects = locked(&self.narrow.suspects);
-        if !to.ip().is_loopback() && suspects.len() < SUSPECTS_MAX && suspects.insert(to.ip()) {
+        if to.ip().is_loopback() || suspects.len() >= SUSPECTS_MAX {
+            return;
+        }
+
+        let is_new = suspects.insert(to.ip());
+        if is_new {
             let paths = Arc::clone(self);
             tokio::spawn(async move {
                 paths.narrow.check(to).await;
@@ -124,10 +141,12 @@ async fn probe(to: SocketAddr, segment_bytes: Option<u32>) -> ProbeOutcome {
         stream.write_all(&payload).await?;
         stream.read_u8().await
     };
+    // An I/O error counts as an answer, too: an older version closes the connection when the probe arrives.
     if timeout(PROBE_TIME, exchange).await.is_ok() { ProbeOutcome::Answered } else { ProbeOutcome::Hung }
 }
 
-/// Echoes a probe, and then fails. Any other incoming connection is returned untouched.
+/// Echoes a probe, and then returns an error, so that no handshake starts on the probe's connection. Any other incoming
+/// connection is returned untouched.
 pub(crate) async fn answer(mut stream: TcpStream) -> io::Result<TcpStream> {
     let mut first = [0; MARKER.len()];
     stream.peek(&mut first).await?;

@@ -63,7 +63,7 @@ impl HostResolver {
         let plain = name.trim_end_matches('.');
         if plain.rsplit_once('.').is_some_and(|(_, domain)| domain.eq_ignore_ascii_case("local")) {
             for local in own.iter().filter(|local| can_send_multicast(local)) {
-                lookups.push(ask_neighbours(plain, local).map(|found| found.map_err(LookupError::from)).boxed());
+                lookups.push(ask_by_multicast(plain, local).map(|found| found.map_err(LookupError::from)).boxed());
             }
         }
         let found = select_ok(lookups).await.map(|(found, _)| found);
@@ -71,6 +71,7 @@ impl HostResolver {
         let mut failed = locked(&self.failed);
         match &found {
             Ok(_) => drop(failed.remove(name)),
+            // The guard remembers the name, and holds only for its first failure. Later failures are not logged.
             Err(error) if failed.len() < FAILED_MAX && failed.insert(name.to_owned()) => {
                 tracing::warn!(
                     name,
@@ -111,7 +112,7 @@ fn can_send_multicast(own: &LocalAddress) -> bool {
 }
 
 /// A one-shot query on one interface (RFC 6762, section 5.1). The answer comes by unicast.
-async fn ask_neighbours(name: &str, own: &LocalAddress) -> io::Result<Vec<IpAddr>> {
+async fn ask_by_multicast(name: &str, own: &LocalAddress) -> io::Result<Vec<IpAddr>> {
     let name = Name::from_ascii(format!("{name}.")).map_err(io::Error::other)?;
     let mut query = Message::new(0, MessageType::Query, OpCode::Query);
     query.add_queries([RecordType::A, RecordType::AAAA].map(|kind| Query::query(name.clone(), kind)));

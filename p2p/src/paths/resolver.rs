@@ -40,6 +40,7 @@ fn read_answer(answer: impl Read, port: u16) -> io::Result<Vec<SocketAddr>> {
     let answer = &mut answer.take(ANSWER_BYTES_MAX);
     let mut found = Vec::new();
     if read_word(answer)? == STATUS_OK {
+        // A word that is not zero precedes each `addrinfo`, and a zero ends the list.
         while read_word(answer)? != [0; 4] {
             // Flags, family, type and protocol.
             answer.read_exact(&mut [0; 16])?;
@@ -69,9 +70,9 @@ fn read_length_prefixed(answer: &mut impl Read) -> io::Result<Vec<u8>> {
 /// Reads a `sockaddr_in` or a `sockaddr_in6` of Linux.
 fn socket_address(bytes: &[u8], port: u16) -> Option<SocketAddr> {
     match u16::from_ne_bytes(*bytes.first_chunk()?) {
-        // `AF_INET`
+        // `AF_INET`: the address follows the family and the port, of two bytes each.
         2 => Some((Ipv4Addr::from(*bytes.get(4..)?.first_chunk::<4>()?), port).into()),
-        // `AF_INET6`
+        // `AF_INET6`: the address follows the family, the port and four bytes of flow information. Then comes the zone.
         10 => {
             let (ip, zone) = bytes.get(8..)?.split_first_chunk::<16>()?;
             Some(SocketAddrV6::new((*ip).into(), port, 0, u32::from_ne_bytes(*zone.first_chunk()?)).into())

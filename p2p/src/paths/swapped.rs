@@ -22,6 +22,7 @@ pub(crate) struct AddressGuess {
 /// Guesses addresses for the first few members. `known` holds the saved addresses, including this device's own.
 pub(crate) fn guesses(known: &[(PeerId, Vec<Multiaddr>)], me: PeerId, own: &[LocalAddress]) -> Vec<AddressGuess> {
     let former_hosts = known.iter().flat_map(|(_, saved)| on_local_subnet(saved, own)).map(|socket| socket.ip());
+    // No member can have an address that this device has now.
     let hosts: BTreeSet<_> = former_hosts.filter(|ip| own.iter().all(|own| own.ip != *ip)).collect();
 
     let mut guesses = Vec::new();

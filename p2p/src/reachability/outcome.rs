@@ -72,7 +72,7 @@ fn cause(error: &TransportError<io::Error>) -> Option<&io::Error> {
 }
 
 /// The peer that a failed attempt reached and that is not in this cluster.
-pub(crate) fn peer_behind(error: &DialError) -> Option<PeerId> {
+pub(crate) fn dialled_outsider(error: &DialError) -> Option<PeerId> {
     let DialError::Transport(attempts) = error else { return None };
     attempts.iter().find_map(|(_, error)| outsider(cause(error)?))
 }

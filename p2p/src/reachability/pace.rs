@@ -3,6 +3,9 @@
 //! Devices that all start at once share the Wi-Fi, and sometimes a CPU. If each dialled all others, the handshakes
 //! would time out and be retried for ever. So the duration of a handshake controls how many run at once, as in TCP's
 //! congestion control. A device that joins an idle cluster soon dials at full speed.
+//!
+//! The *window* is the number of attempts that may run at once. In each pair of devices, it is the *turn* of one to dial
+//! the other ([`has_turn`]), so that the two do not both start a handshake.
 
 use std::time::{Duration, Instant};
 
@@ -16,13 +19,14 @@ use crate::transport::deadline::CROWDED_TIMEOUT_FACTOR;
 
 /// A handshake below this time widens the window by one.
 const FAST: Duration = Duration::from_millis(200);
-/// An attempt above this time halves the window. Without congestion, it also stops counting against the window, because
-/// its host may be off.
+/// An attempt that takes longer halves the window when it ends. Unless the network is congested, an attempt also gives up
+/// its place in the window after this time: its host may be off, and must not hold up the dials to others.
 const SLOW: Duration = Duration::from_millis(750);
 const WINDOW_FIRST: usize = 2;
 /// After a slow handshake, the network counts as congested for this long.
 const CONGESTION_TIME: Duration = Duration::from_secs(6);
-/// After a peer has connected for the first time, the others have this long to dial if it is their turn.
+/// When a peer dials this node for the first time, more peers are probably about to. For this long, the node does not dial
+/// the peers whose turn it is to dial.
 const ARRIVAL_TIME: Duration = Duration::from_secs(2);
 
 /// The order in which peers that are due are dialled.
@@ -57,9 +61,11 @@ impl DialWindow {
     pub(super) fn connected(&mut self, peer: &KnownPeer, is_dialled: bool, now: Instant) {
         let took = now.saturating_duration_since(peer.dialled_at);
         match peer.state {
+            // An arrival: the peer has dialled this node, and has had no link before.
             _ if !is_dialled && !peer.was_linked => self.last_arrival = Some(now),
             DialState::Dialing(_) if is_dialled && took < FAST => self.size = (self.size + 1).min(DIALS_MAX),
             DialState::Dialing(_) if is_dialled && took > SLOW => {
+                // A window of one closes for as long as the handshake took. `ended` halves a larger window.
                 self.closed_until = (self.size == 1).then_some(now + took);
                 self.last_slow = Some(now);
                 self.ended(peer, now);
@@ -93,6 +99,7 @@ impl DialGate {
         if !is_paced(peer, self.is_large) {
             return Some(until);
         }
+        // The latest of the three times counts. `None` sets no limit, because it compares below every time.
         let turn_at = if has_turn(&self.me, id) { None } else { self.arrivals_end };
         Some(until).max(self.room_at).max(turn_at)
     }
@@ -107,7 +114,10 @@ fn is_paced(peer: &KnownPeer, is_large: bool) -> bool {
 /// Whether it is up to `me` to dial. True for exactly one of each pair, and for each node with about half of the others.
 pub(super) fn has_turn(me: &PeerId, other: &PeerId) -> bool {
     let is_odd = |id: &PeerId| id.as_ref().digest().last().is_some_and(|byte| byte % 2 == 1);
-    (me < other) == (is_odd(me) == is_odd(other))
+    // If the lower id always dialled, the lowest node would have to dial all others.
+    let does_lower_id_dial = is_odd(me) == is_odd(other);
+    let has_lower_id = me < other;
+    has_lower_id == does_lower_id_dial
 }
 
 impl ReachabilityTable {
@@ -131,7 +141,8 @@ impl ReachabilityTable {
         overdue.nth(1).is_some()
     }
 
-    /// Whether an attempt has outlasted its timeout, which happens only if the host has accepted the connection.
+    /// Whether an attempt has outlasted its timeout, with [`FAST`] as a margin. The transport extends the timeout only if
+    /// the host has accepted the connection, so the handshake is slow, and the host is not off.
     fn is_overdue(&self, peer: &KnownPeer, now: Instant) -> bool {
         matches!(peer.state, DialState::Dialing(_)) && now > peer.dialled_at + self.limits.dial_timeout + FAST
     }
@@ -149,7 +160,8 @@ impl ReachabilityTable {
         }
     }
 
-    /// Whether a peer of a large cluster only waits for its turn to be connected.
+    /// Whether a peer of a large cluster has had no link only because dials are paced. One failure does not count against
+    /// it, because the first attempt tries a single address.
     pub(crate) fn is_queued(&self, peer: &PeerId) -> bool {
         let Some(peer) = self.peers.get(peer) else { return false };
         !peer.was_linked && peer.failures <= 1 && !peer.is_quarantined() && self.is_large()
@@ -166,7 +178,8 @@ impl ReachabilityTable {
     pub(super) fn is_forming(&self) -> bool {
         let members = || self.peers.values().filter(|peer| peer.expected);
         let connected = members().filter(|peer| peer.state == DialState::Connected).count();
-        members().count() > DIALS_MAX.max(2 * connected)
+        let all = members().count();
+        all > DIALS_MAX && all > 2 * connected
     }
 
     /// Computes when attempts may begin. Returns `None` while [`DIALS_MAX`] attempts are running.
@@ -182,7 +195,10 @@ impl ReachabilityTable {
         dialing.retain(|peer| is_paced(peer, is_large));
         dialing.sort_unstable_by_key(|peer| peer.dialled_at);
 
-        let room_at = dialing.into_iter().nth_back(window.size - 1).map(|peer| self.leaves_window_at(peer));
+        // The newest `window.size` attempts fill the window, and there is room again when the oldest of them leaves it.
+        // If fewer attempts are running, there is room now.
+        let oldest_in_full_window = dialing.into_iter().nth_back(window.size - 1);
+        let room_at = oldest_in_full_window.map(|peer| self.leaves_window_at(peer));
         if !is_large {
             return Some(DialGate { me: self.me, is_large, room_at, arrivals_end: None });
         }
@@ -193,6 +209,7 @@ impl ReachabilityTable {
 
     /// The time at which a running attempt stops counting against the window.
     fn leaves_window_at(&self, peer: &KnownPeer) -> Instant {
+        // An attempt leaves after `SLOW`. If the network is congested at that moment, it stays until its extended timeout.
         let is_congested = self.is_congested(peer.dialled_at + SLOW);
         let counted_for = if is_congested { self.limits.dial_timeout * CROWDED_TIMEOUT_FACTOR } else { SLOW };
         peer.dialled_at + counted_for

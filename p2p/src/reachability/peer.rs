@@ -102,6 +102,7 @@ impl KnownPeer {
         match existing {
             Some(index) if !proven || self.addresses[index].proven => return false,
             Some(index) => {
+                // A known address has just been proven. It is inserted again below, at the front.
                 self.addresses.remove(index);
             }
             None if self.addresses.len() >= max => {
@@ -157,8 +158,8 @@ impl KnownPeer {
             return chosen.collect();
         }
 
-        // Among equals, `max_by_key` returns the last address. That address was learned first, and peers list their
-        // most useful address first.
+        // Among equals, `max_by_key` returns the last address. `add` puts new addresses in front, so the last one was
+        // learned first. That is the right choice, because peers list their most useful address first.
         chosen.max_by_key(addresses::preference).into_iter().collect()
     }
 
@@ -167,7 +168,7 @@ impl KnownPeer {
         !self.was_linked && self.failures == 0 && self.addresses.len() > 1
     }
 
-    /// The relay to try beside the addresses.
+    /// The relay to try together with the addresses, which is marked as tried. `None` while a relayed connection exists.
     pub(super) fn choose_relay(&mut self) -> Option<PeerId> {
         let relay = self.relay.as_mut()?;
         if self.is_relayed {
@@ -192,7 +193,7 @@ impl KnownPeer {
         }
     }
 
-    /// Returns the verdict if the caller has not been told of it yet.
+    /// Records the verdict. Returns it if the caller knows the peer, and has not been told of this verdict yet.
     pub(super) fn report(&mut self, verdict: ReconnectVerdict) -> Option<ReconnectVerdict> {
         let is_new = self.expected && self.reported != Some(verdict);
         self.reported = Some(verdict);

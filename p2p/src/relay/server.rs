@@ -37,6 +37,7 @@ impl CircuitPermit {
     fn new(all: &CircuitCounts, ends: [PeerId; 2]) -> Option<Self> {
         let mut counts = locked(all);
         let is_full = |peer: &PeerId| counts.get(peer).is_some_and(|count| *count >= CIRCUITS_PER_PEER_MAX);
+        // Each connection is counted twice, once for each of its ends.
         if counts.values().sum::<usize>() >= 2 * CIRCUITS_MAX || ends.iter().any(is_full) {
             return None;
         }
@@ -103,7 +104,8 @@ impl RelayServer {
                 let joined = wire::in_time(self.join(peer, target)).await;
                 let readiness = if joined.is_ok() { Readiness::Ready } else { Readiness::Refused };
                 wire::in_time(wire::write_ready(&mut stream, readiness)).await?;
-                let (_circuit, far) = joined?;
+                // The permit counts this connection against the limits until the forwarding below has ended.
+                let (_permit, far) = joined?;
 
                 tracing::debug!(%peer, %target, "relaying a connection");
                 let (near_in, near_out) = stream.split();

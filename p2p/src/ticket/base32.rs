@@ -15,7 +15,8 @@ pub(super) fn encode(bytes: &[u8]) -> String {
 
 /// Returns the bytes, or the index of the first character outside the alphabet.
 pub(super) fn decode(text: &str) -> Result<DecodedBase32, usize> {
-    // Padding with zeros to a whole block makes a text of any length decodable, so a truncated ticket is recognised.
+    // `A` is the digit zero. Padding to a whole block of 8 digits makes a text of any length decodable, so that the caller
+    // can report a truncated ticket as such. The bytes that the padding adds are cut off again: a digit has 5 bits.
     let mut blocks = text.to_ascii_uppercase().into_bytes();
     blocks.resize(text.len().next_multiple_of(8), b'A');
     let mut bytes = BASE32_NOPAD.decode(&blocks).map_err(|error| error.position)?;

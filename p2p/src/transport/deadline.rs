@@ -42,6 +42,7 @@ async fn within<T>(
     for _ in 0..CROWDED_TIMEOUT_FACTOR {
         match timeout(limit, &mut handshake).await {
             Ok(outcome) => return outcome,
+            // The same handshake goes on for another `limit`.
             Err(_) if paths.is_crowded.load(Ordering::Relaxed) => {}
             Err(_) => break,
         }

@@ -45,7 +45,7 @@ const LEGACY_PROTOCOL: &str = "/yamux/1.0.0";
 const ACCEPTED_MAX: usize = 2048;
 /// Streams that this node has open at once on one connection.
 const OPEN_MAX: usize = 256;
-/// Open streams, of both sides together, up to which this node opens another one to an older peer.
+/// This node opens another stream to an older peer only while both sides together have fewer open streams than this.
 const OPEN_MAX_OLD: usize = 44;
 /// Streams that this node may always open to an older peer: a peer that has sent many requests may need answers that
 /// open streams themselves.
@@ -219,6 +219,7 @@ impl ConnectionClosed {
 pub(super) struct CountedStream<S> {
     stream: S,
     limit: FrameLimit,
+    // One for each direction, because different tasks may read and write, and each of them has to be woken.
     reader: ConnectionClosed,
     writer: ConnectionClosed,
     // Declared last, so that the stream is dropped before its permit is released.
@@ -260,7 +261,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CountedStream<S> {
         self.writer.end_wait(polled, cx)
     }
 
-    /// Ignores the [`FrameLimit`]. Only the link writes this way, and so gets longer turns than the files beside it.
+    /// Ignores the [`FrameLimit`]. Only the link, the stream that carries the messages to a peer, uses vectored writes.
+    /// Yamux sends one frame of each stream in turn, so longer frames give the link a larger share than a file transfer.
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -1,4 +1,4 @@
-//! Keeps the queues of a connection short, so that facts and heartbeats overtake large files on a slow link.
+//! Keeps the queues of a connection short, so that small messages, such as heartbeats, overtake large files on a slow link.
 //!
 //! Three layers queue bytes, together many seconds' worth at 1 Mbit/s. Yamux queues eleven frames of each stream, and
 //! sends each in its turn, even after the stream was dropped. Noise queues 192 KiB, and the kernel half a megabyte.
@@ -68,6 +68,8 @@ impl<C> UnbufferedConnection<C> {
         polled
     }
 
+    /// Also updates the [`FrameLimit`]. `bytes` estimates what the link carries in [`RATE_TIME`], and a frame may have as
+    /// many whole packets as the link carries in [`FRAME_TIME`].
     fn set_recent_bytes(&mut self, bytes: f64) {
         let share = FRAME_TIME.div_duration_f64(RATE_TIME);
         self.recent_bytes = bytes.min(FRAME_BYTES_MAX / share);
@@ -83,14 +85,15 @@ impl<C: AsyncRead + Unpin> AsyncRead for UnbufferedConnection<C> {
 
 impl<C: AsyncWrite + Unpin> AsyncWrite for UnbufferedConnection<C> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        // Yamux flushes after each frame, and does not wait for that.
+        // Yamux starts a flush after each frame, but writes the next frame even if the flush is still pending. Finishing
+        // the flush first keeps frames from piling up in Noise.
         if self.is_flushing {
             ready!(self.as_mut().poll_flush(cx))?;
         }
         let written = Pin::new(&mut self.inner).poll_write(cx, bytes);
         let written = ready!(self.track_blocking(written))?;
 
-        // Heartbeats and facts never fill a link, so they say nothing about it.
+        // Small messages never fill a link, so they say nothing about its rate.
         if written >= PACKET_BYTES {
             let recent_bytes = self.recent_bytes + written as f64;
             self.set_recent_bytes(recent_bytes);
@@ -131,14 +134,15 @@ impl AsyncRead for ShortQueueSocket {
 }
 
 impl AsyncWrite for ShortQueueSocket {
-    /// Linux checks the limit only when it begins a buffer, and fills each with up to 64 KiB. `MSG_EOR` ends a buffer.
+    /// Linux checks the limit on unsent bytes only when it begins a new buffer, and fills a buffer with up to 64 KiB.
+    /// `MSG_EOR` ends the buffer, so that the limit is checked again at the next write.
     #[cfg(any(target_os = "linux", target_os = "android"))]
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         use rustix::net::{SendFlags, send};
 
         let TcpStream(socket) = &self.0;
         let mut flags = SendFlags::NOSIGNAL;
-        // Short messages that wait may share a packet.
+        // A short message does not end the buffer, so that several of them can share a packet.
         flags.set(SendFlags::EOR, bytes.len() >= PACKET_BYTES);
         loop {
             ready!(socket.poll_write_ready(cx))?;

@@ -66,7 +66,8 @@ impl TcpTransport {
         }
     }
 
-    /// Reads the interfaces, and reports the addresses that have come and gone. `seen` is one that was just used.
+    /// Reads the interfaces, and reports the addresses that have come and gone. `seen` is a local address at which a
+    /// peer has just reached this device.
     fn refresh(&mut self, seen: Option<IpAddr>) {
         let all = self.paths.refresh(seen);
         for listener in &mut self.listeners {
@@ -90,7 +91,8 @@ impl TcpTransport {
     fn accepted(&mut self, listener_id: ListenerId, stream: tokio::net::TcpStream) -> io::Result<TcpEvent> {
         let to = stream.local_addr()?;
         let from = stream.peer_addr()?;
-        // Without a list of interfaces, this finds addresses that no route shows, e.g. that of a phone's hotspot.
+        // Where the system does not list its interfaces, the local addresses are derived from routes. That misses some,
+        // e.g. the address of a phone's hotspot, so they are learned when a peer connects to them.
         if !to.ip().is_loopback() && self.paths.interfaces.borrow().iter().all(|own| own.ip != to.ip()) {
             self.refresh(Some(to.ip()));
         }
@@ -99,6 +101,7 @@ impl TcpTransport {
         let send_back_addr = addresses::from_socket(from);
         let upgrade = async move {
             stream.set_nodelay(true)?;
+            // A peer may connect only to test whether large packets get through. Such a probe is echoed and ends here.
             let stream = large_packets::answer(stream).await?;
             paths.connected(&addresses::from_socket(from), &stream)?;
             Ok(ShortQueueSocket::new(stream))
