@@ -81,6 +81,7 @@ impl App {
             return crate::worker_main(&kind.to_string_lossy());
         }
 
+        // The command line needs a launcher that lives as long as the process.
         daemon::main_with(Box::leak(Box::new(DaemonLauncher { app: self })))
     }
 
@@ -95,6 +96,8 @@ impl App {
         EmbeddedNode::start(self.added_to(config)).await
     }
 
+    /// Returns `config` with this application's task types added. The application's hooks, if any, replace those in
+    /// `config`.
     pub(crate) fn added_to(&self, mut config: NodeConfig) -> NodeConfig {
         config.handlers.extend(self.handlers.iter().cloned());
         config.hooks = self.hooks.clone().or(config.hooks);

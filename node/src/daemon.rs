@@ -18,8 +18,8 @@ use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Time limit for announcing the shutdown to the other devices.
-const GOODBYE_TIME_MAX: Duration = Duration::from_secs(85);
+/// Time limit for the node's shutdown. The driver allows running tasks up to 80 s to save their state.
+const SHUTDOWN_TIME_MAX: Duration = Duration::from_secs(85);
 
 /// Runs the program with the process's arguments.
 #[must_use]
@@ -35,13 +35,13 @@ pub(crate) fn main_with(launcher: &'static DaemonLauncher) -> ExitCode {
     main()
 }
 
-/// Runs the agent that the node has started as a command.
+/// Runs an agent: the process that carries out a `map` over this device's files when the job was started on another device.
 #[cfg(unix)]
 pub(crate) fn run_agent() -> ExitCode {
     rc_node_cli::run_agent(&STOCK_LAUNCHER)
 }
 
-/// Starts nodes exactly as they are configured.
+/// Starts nodes exactly as they are configured, without the task types and hooks of an application.
 pub(crate) static STOCK_LAUNCHER: DaemonLauncher = DaemonLauncher { app: App::new() };
 
 /// Starts nodes with the task types and hooks of an application.
@@ -145,6 +145,7 @@ impl RunningNode for NodeDaemon {
         Box::pin(async {
             // An error means that the servers are gone.
             let _ = self.servers.stopped.changed().await;
+            // For a restart, the caller gets the permissions with which the node goes on. `None` means a final stop.
             self.servers.restarts.load(Ordering::Relaxed).then_some(self.handle.permissions().await)
         })
     }
@@ -172,7 +173,7 @@ fn private_paths(settings: &DaemonConfig, socket: &Path) -> Vec<PathBuf> {
 }
 
 async fn shut_down(node: &NodeHandle) {
-    if tokio::time::timeout(GOODBYE_TIME_MAX, node.shutdown()).await.is_err() {
+    if tokio::time::timeout(SHUTDOWN_TIME_MAX, node.shutdown()).await.is_err() {
         tracing::warn!("the node took too long to stop");
     }
 }

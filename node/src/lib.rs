@@ -83,6 +83,7 @@ struct RustGuide;
 /// A worker serves its parent over stdin and stdout and ends with it. Exit code 2 means that KIND is unknown or not
 /// built in.
 pub fn worker_main(kind: &str) -> ExitCode {
+    // Android, for example, would otherwise end the process for a system call that it does not allow.
     #[cfg(unix)]
     rc_node_sandbox::survive_refusals();
     let main = || match kind {

@@ -134,6 +134,7 @@ fn workdir_request(bytes: &[u8]) {
 fn http_allow(bytes: &[u8]) {
     #[cfg(feature = "http")]
     drop(String::from_utf8_lossy(bytes).parse::<rc_node_runner::handlers::http::AllowedTarget>());
+    // Without the feature, the parameter would be unused.
     let _ = bytes;
 }
 
@@ -176,9 +177,11 @@ fn flow_file(bytes: &[u8]) {
         let _ = rc_node_model::api::flow_tasks(&plan);
 
         let decoded = rc_node_model::api::parse_flow(root.to_value().to_string().as_bytes());
-        // A request that names local files must bring them along.
-        let expected = plan.clone().with_files(None).is_ok().then_some(plan.tasks.len());
-        assert_eq!(decoded.map(|decoded| decoded.tasks.len()).ok(), expected, "the flow changed");
+        let decoded_task_count = decoded.map(|decoded| decoded.tasks.len()).ok();
+        // This request brings no files along, so it must be refused if the flow names local files.
+        let names_local_files = plan.clone().with_files(None).is_err();
+        let expected_task_count = if names_local_files { None } else { Some(plan.tasks.len()) };
+        assert_eq!(decoded_task_count, expected_task_count, "the flow changed");
 
         for diagram in [graph::DiagramFormat::Text, graph::DiagramFormat::Dot, graph::DiagramFormat::Mermaid] {
             let _ = graph::draw(&plan, diagram);
@@ -190,6 +193,7 @@ fn flow_file(bytes: &[u8]) {
 fn placeholders(bytes: &[u8]) {
     use rc_node_model::interpolate::{fill, references};
     let text = String::from_utf8_lossy(bytes);
+    // The input is a payload, then `---`, then the result of the task `a`. Without `---`, a fixed result is used.
     let (payload, body) =
         text.split_once("---").unwrap_or((&text, "{\"result\": {\"a\": [1, \"x\"]}, \"stdout\": \"y\"}"));
     let _ = references(payload);
@@ -205,12 +209,18 @@ fn placeholders(bytes: &[u8]) {
 
 /// A line for the shell. The placeholders in it must be where they are reported.
 fn shell_line(bytes: &[u8]) {
+    const PLACEHOLDER: &str = "{}";
+
     let text = String::from_utf8_lossy(bytes);
-    let line = rc_node_base::shell::ShellLine::read(&text, |at, _| text[at..].starts_with("{}").then_some(((), 2)));
-    assert!(line.placeholders.iter().all(|found| &text[found.range.clone()] == "{}"), "{text:?}");
+    // The closure recognises a placeholder, and returns a value for it (none is needed here) and its length.
+    let line = rc_node_base::shell::ShellLine::read(&text, |at, _quoting| {
+        text[at..].starts_with(PLACEHOLDER).then_some(((), PLACEHOLDER.len()))
+    });
+    assert!(line.placeholders.iter().all(|found| &text[found.range.clone()] == PLACEHOLDER), "{text:?}");
     rc_node_base::shell::needs::ShellNeeds::default().add_script(&text);
 }
 
+/// Short values that people type: durations, sizes, working hours, schedules, times and ids.
 fn units(bytes: &[u8]) {
     use rc_node_base::units::{parse_duration, parse_size, show_duration, show_size};
     let text = String::from_utf8_lossy(bytes);
@@ -237,6 +247,7 @@ fn units(bytes: &[u8]) {
     let _ = text.parse::<rc_scheduler::DeviceId>();
 }
 
+/// A configuration file. If a setting can be changed in it, reading the setting must give the new value.
 fn configuration(bytes: &[u8]) {
     use rc_node_config::edit::{ConfigText, SettingKey};
     let text = ConfigText(String::from_utf8_lossy(bytes).into_owned());

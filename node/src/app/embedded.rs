@@ -48,7 +48,8 @@ impl EmbedError {
 
 impl EmbeddedNode {
     pub(super) async fn start(mut config: NodeConfig) -> Result<Self, EmbedError> {
-        // By default, a node starts its own executable as a worker, which would run the program's `main` again.
+        // Without `worker_program`, a node starts its own executable as a worker, which would run the embedding program's
+        // `main` again. So nothing may need a worker: commands and scripts are an error, and the default types are dropped.
         if config.worker_program.is_none() {
             let allows_commands = config.allow.contains("command") || config.allow_alone.contains("command");
             if allows_commands || !config.scripts.is_empty() {

@@ -48,6 +48,7 @@ where
     }
 
     fn passes_on(&self) -> PassedOn {
+        // `execute` reads the payload's text, so the executor need not parse a long payload into a `Value`.
         PassedOn::Payload
     }
 
@@ -55,6 +56,7 @@ where
         // Input and output travel as text, because a `Value` rounds numbers beyond 64 bits.
         let input = match ctx.written_payload() {
             Some(text) => read_input(text)?,
+            // The handler was called without an executor, as in a test.
             None => read_input(&payload.to_string())?,
         };
 

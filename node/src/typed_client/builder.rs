@@ -193,12 +193,14 @@ impl TaskBuilder {
         Ok(accepted.iter().map(|view| self.client.attach(&view.task_id)).collect())
     }
 
-    /// Sends a submit. Only one with a key is safe to send again after the node has restarted.
+    /// Sends a submit. If the node goes away before it answers, it may have accepted the tasks. The request is therefore
+    /// sent again after the node's restart only if it has a key, which prevents duplicates.
     async fn send<A: DeserializeOwned>(&self, connection: &mut ApiClient, body: Vec<u8>) -> Result<A, CallError> {
         let has_key = self.fields.contains_key(KEY_FIELD);
         loop {
             connection.connect_through_restart().await?;
             match connection.request(SUBMIT.method().clone(), SUBMIT.path(), Some(body.clone())).await {
+                // The guard waits for the node to come back. If it does, the loop sends the request again.
                 Err(error) if has_key && error.is_node_away() && connection.wait_for_restart().await => {}
                 answer => return Ok(answer?.json()?),
             }

@@ -71,7 +71,8 @@ struct GroupSubmitter<'a> {
     builder: TaskBuilder,
     connection: ApiClient,
     requests: Requests<'a>,
-    /// Until a device is known to be suitable, tasks are submitted singly. A mistake then leaves no queue behind.
+    /// Some device is known to be suitable for the tasks. Until then they are submitted singly, so that a mistyped
+    /// requirement does not leave many tasks queued that no device can run.
     has_device: bool,
 }
 
@@ -90,7 +91,7 @@ impl<'a> GroupSubmitter<'a> {
             return Some(vec![self.submit_first(first).await]);
         }
 
-        // An input that is not ready must not delay the ones that are.
+        // Adds only the inputs that are ready now (`now_or_never`), so that a slow input does not delay those before it.
         let mut bytes = first.len();
         let mut group = vec![first];
         let mut input_error = None;
@@ -114,6 +115,7 @@ impl<'a> GroupSubmitter<'a> {
         let task = self.builder.submit_request(&mut self.connection, request).await?;
 
         if let Err(error) = task.ensure_device(&mut self.connection).await {
+            // Drops the remaining inputs, so that the results end after this error.
             self.requests = stream::empty().boxed();
             return Err(error);
         }

@@ -77,6 +77,7 @@ impl SubmittedTask {
                 }
                 _ => {}
             }
+            // Goes on reading until the log ends with the task.
             true
         })
         .await?;
@@ -117,6 +118,7 @@ impl SubmittedTask {
         let followed = follow_task(connection, &self.id, limits).await?;
         if followed.lacks_device {
             self.cancel_unfit(&followed.view).await?;
+            // The cancel came too late, so the task has a result after all.
             return self.wait_on(connection).await;
         }
         read_result(followed.view)
@@ -133,7 +135,10 @@ impl SubmittedTask {
             if view.attempt.is_some() || !(is_undecided || is_unfit) {
                 return Ok(());
             }
-            if no_fit.is_over(view.reason(), false) {
+
+            // A task with an attempt has left the loop above.
+            let has_begun = false;
+            if no_fit.is_over(view.reason(), has_begun) {
                 return self.cancel_unfit(&view).await;
             }
             tokio::time::sleep(PLACEMENT_POLL_PAUSE).await;

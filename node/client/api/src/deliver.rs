@@ -3,6 +3,10 @@
 //! [`OutputFiles`] fetches the results. A [`ResultWriter`] gathers the facts about each result, lets `plan` decide what to
 //! do with it, and changes the user's files. The client supplies its records of those files: a [`FileSaver`] takes them
 //! from the task and its receipt, and `map` takes them from its journal.
+//!
+//! In these modules, a *result* is a file that a command has written on its *device*, and *here* is the user's machine.
+//! The *folder* is the directory of `--here`, of which the command gets a copy. A *draft* is a fetched result under a
+//! temporary name. A result is *set aside* if it is stored among the backups, because the local file has to stay.
 
 mod aliases;
 mod arrival;

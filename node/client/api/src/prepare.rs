@@ -27,7 +27,7 @@ use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::routes::{INLINE_ROOM, SHELL_PROGRAMS, ShellPrograms};
 use rc_scheduler::{RerunCause, RunSandboxes, TaskTraits, may_rerun};
 
-/// Whether a failed command may be submitted again with a program that it has missed.
+/// Whether a command that has failed for lack of a program may be submitted again, with that program added.
 pub fn may_start_again_with_program(traits: &TaskTraits) -> bool {
     !traits.has_outside_effects() && may_rerun(traits, RerunCause::MissingProgram, RunSandboxes::NEITHER).is_ok()
 }
@@ -43,7 +43,7 @@ pub struct JobOutline {
     pub has_results: bool,
     /// How the inputs share the room for files inside a task.
     pub share: InlineShare,
-    /// The part of that room that standard input takes.
+    /// The part of that room that standard input takes if it travels as text.
     pub text_bytes: u64,
 }
 
@@ -67,16 +67,18 @@ pub struct PreparedJob {
     /// Small files come back inside the result.
     pub has_inline_results: bool,
     outline: JobOutline,
+    /// Results stay in the cluster until the user fetches them.
     leaves_results: bool,
 }
 
 impl PreparedJob {
-    /// Begins the receipt of a job or a single task that the node has accepted.
+    /// Records a job or a single task that the node has accepted, if its results are fetched later. Its receipt will
+    /// tell which results have arrived, and `jobs` reminds the user of the others.
     pub fn note_submission(&self, node: &LocalNode, id: &str) {
         if !self.leaves_results {
             return;
         }
-        // A job with a key may not be new.
+        // A job with an idempotency key may be an old one, whose results may have arrived already.
         if self.outline.has_folder && !self.outline.is_keyed {
             JobReceipt::note_submission(node, id);
         }
@@ -132,7 +134,8 @@ async fn send_shell_programs(node: &LocalNode) {
         SHELL_PROGRAMS.call().body(serde_json::to_vec(&programs).unwrap_or_default())
     };
 
-    // The names are listed only if the node does not know this version of them. An older node lacks the route.
+    // The first request has only the version of the list. The names follow if the node does not know that version.
+    // Errors are ignored, because an older node lacks the route.
     let mut client = ApiClient::new(&node.socket);
     if client.call(call(None)).await.is_ok_and(|is_known| !is_known) {
         drop(client.call(call(Some(programs_in(&dirs)))).await);

@@ -35,6 +35,7 @@ pub(crate) async fn send(
         warn_of_old_timeout(session, &body.bytes).await;
     }
 
+    // While the answer is pending, two further connections show the progress of copying blobs and resolving software.
     let blobs = transfers::blobs_of(progress, &body.bytes, None);
     let other = session.client.another();
     let observer = software::observer(&session.client, &body.bytes);
@@ -47,7 +48,8 @@ pub(crate) async fn send(
     Ok(if body.many { answer.json()? } else { vec![answer.json()?] })
 }
 
-/// Says so if this request, which has an idempotency key, gets the default timeout of the first release.
+/// Warns if a request with an idempotency key and without a timeout gets a default timeout, because a device runs the
+/// first release.
 pub(crate) async fn warn_of_old_timeout(session: &mut NodeSession, request: &[u8]) {
     if !mentions(request, b"\"timeout_seconds\":")
         && let Ok(peers) = session.client.call(PEERS.call()).await
@@ -60,8 +62,9 @@ pub(crate) async fn warn_of_old_timeout(session: &mut NodeSession, request: &[u8
     }
 }
 
-/// Says where a task is stored. `up` is the number of devices that are online, if known; `asked` is the number of
-/// devices that the user wants it on.
+/// Says where the tasks are stored. Each task is on at least `acks` devices, and `disks` has the names of devices that
+/// store them. `up` is the number of devices that are online, if known; `asked` is the number of devices that the user
+/// has asked for with `--ack`.
 pub(crate) fn stored(acks: usize, disks: &[String], up: Option<usize>, asked: Option<u16>) -> String {
     let missed = asked.filter(|asked| usize::from(*asked) > acks);
     let missed = missed.map_or_else(String::new, |asked| format!("; --ack {asked} was not reached in time"));
@@ -72,7 +75,8 @@ fn stored_on(acks: usize, disks: &[String], up: Option<usize>) -> String {
     if acks > disks.len() {
         return format!("each task is stored on at least {acks} devices");
     }
-    match (disks, up.map_or(0, |up| up.saturating_sub(1))) {
+    let others_online = up.map_or(0, |up| up.saturating_sub(1));
+    match (disks, others_online) {
         ([] | [_], 0) => "stored on 1 device; no other device that stores tasks is online".to_owned(),
         ([] | [_], others) => {
             let others =
@@ -105,8 +109,10 @@ pub(crate) fn no_fit_now(why: &NoFitReason) -> String {
 /// Maximum number of notices about tasks that no device is suitable for.
 const UNFIT_SHOWN: usize = 3;
 
-/// Submits a batch or a flow, as part of the given trace or of the one that this process runs in. With `wait`,
-/// it starts before the answer, which may come only at its end.
+/// Submits a batch or a flow, as part of the given trace or of the one that this process runs in.
+///
+/// `wait` is `Some` with `--wait`, and holds its time limit, if any. The node then starts the batch before it answers, so
+/// the answer may come only when the batch has ended. If the node restarts meanwhile, this waits for it to come back.
 pub(crate) async fn send_batch(
     session: &mut NodeSession,
     call: ApiCall<BatchAccepted, SubmitQuery>,
@@ -140,7 +146,8 @@ pub(crate) async fn send_batch(
         let Some(limit) = wait else { return Err(error) };
         let is_back = crate::follow::task::outlast_restart(&mut session.client, error.clone());
         tokio::time::timeout(limit.unwrap_or(Duration::MAX), is_back).await.map_err(|_| error.clone())??;
-        // Only with a key does the same request find its batch again.
+        // With a key, the loop repeats the request, which finds the same batch again. Without a key, that would submit
+        // a second batch, so look the batch up by its id instead.
         if key.is_none() {
             let view = job_view(&mut session.client, &id.to_string()).await.map_err(|_| error)?;
             return Ok(BatchAccepted { batch_id: view.batch_id, total: view.total, ..BatchAccepted::default() });
@@ -148,7 +155,7 @@ pub(crate) async fn send_batch(
     }
 }
 
-/// The key travels in an HTTP header.
+/// Checks that an idempotency key is printable ASCII, because it travels in an HTTP header.
 pub(crate) fn check_key(key: Option<&str>) -> Result<(), CliError> {
     let Some(key) = key.filter(|key| !key.bytes().all(|byte| (b' '..=b'~').contains(&byte))) else { return Ok(()) };
     let why = format!("--idempotency-key {key:?} has characters other than printable ASCII");
@@ -160,8 +167,8 @@ pub(crate) const fn accepted_code(accepted: &BatchAccepted) -> u8 {
     if accepted.unfit.is_empty() { ExitKind::Ok.code() } else { ExitKind::NoFit.code() }
 }
 
-/// Prints what was accepted, and returns how long to wait for its end, if at all. With `-o id` it prints the batch's id
-/// right away.
+/// Prints what was accepted; `what` is the word for it, such as `batch`. With `-o id`, it prints the batch's id right
+/// away. Returns the value of `--wait`: `None` without the flag, and `Some(None)` without a time limit.
 pub(crate) fn report_accepted<W: std::io::Write>(
     accepted: &BatchAccepted,
     flags: &SubmissionFlags,
@@ -172,6 +179,7 @@ pub(crate) fn report_accepted<W: std::io::Write>(
     let mut progress = ProgressReporter::stderr();
     let tasks = if accepted.total == 1 { "task" } else { "tasks" };
     let stored = stored(accepted.acks, &accepted.ack_devices, accepted.devices_up, flags.ack);
+    // `send_batch` reports no devices if a restart of the node has cut off the answer.
     let stored = if accepted.acks == 0 { "accepted before the restart" } else { &stored };
     let is_watched = wait.is_some() && progress.is_terminal();
     let job = if is_watched { format!("{what} {}: ", short_id(&accepted.batch_id)) } else { String::new() };
@@ -186,6 +194,7 @@ pub(crate) fn report_accepted<W: std::io::Write>(
     }
     match output.format() {
         OutputFormat::Id => output.text(&format!("{}\n", accepted.batch_id))?,
+        // The notice above has the id already.
         _ if is_watched => {}
         _ if wait.is_some() => progress.notice(&format!("{what} {}", accepted.batch_id)),
         OutputFormat::Json | OutputFormat::Jsonl => output.json(accepted)?,

@@ -1,5 +1,6 @@
-//! Remembers the commands with a grant that a `map` has begun and not finished, so that `--resume` can name each one before
-//! it repeats its effects. The journal has only finished commands, and earlier releases read it.
+//! Remembers the commands that a `map` has begun and not finished, if they can have effects outside of their files, such
+//! as on the network. `--resume` then warns before it runs such a command again. This record is separate from the journal,
+//! which has only finished commands and has to stay readable for earlier releases.
 //!
 //! A line has the hash of a file's name, and then `sent`, the id of its task, or `done`. The file is not synced.
 
@@ -17,7 +18,7 @@ use std::time::Duration;
 const DIR: &str = "map-begun";
 const SENT: &str = "sent";
 const DONE: &str = "done";
-/// The file of a command that has not run for this long is removed.
+/// The record of a command line that has not run for this long is removed.
 const KEPT: Duration = Duration::from_hours(90 * 24);
 
 /// The progress of one command.
@@ -53,7 +54,7 @@ fn remove_expired(dir: &Path) {
 }
 
 impl BegunCommands {
-    /// Opens the record beside a journal. A run that does not resume begins it anew.
+    /// Opens the record that has the same file name as `journal`. A run that does not resume empties it.
     pub(crate) fn open(node: &LocalNode, journal: &Path, resumes: bool) -> io::Result<Self> {
         let dir = node.data_dir.join(DIR);
         fs::create_dir_all(&dir)?;
@@ -87,7 +88,7 @@ impl BegunCommands {
         };
 
         let lines = String::from_iter(names.iter().map(|name| format!("{} {word}\n", String::from(hash_of(name)))));
-        // On a full disk, the journal stops the run.
+        // The error is ignored: on a full disk, writing the journal fails too, and that stops the run.
         drop(file.write_all(lines.as_bytes()));
     }
 
@@ -96,10 +97,10 @@ impl BegunCommands {
         let mut begun = Vec::new();
         for name in names {
             let Some(last_step) = self.earlier.borrow_mut().remove(&hash_of(name)) else { continue };
-            // A task that the cluster no longer knows may have run.
-            if last_step == SENT
-                || !client.call(TASK.of(&last_step).query(&NOT_LIVE)).await.is_ok_and(|task| task.attempts.is_empty())
-            {
+            // The command may have run, unless the cluster still knows its task and that task has had no attempt.
+            let has_never_run = last_step != SENT
+                && client.call(TASK.of(&last_step).query(&NOT_LIVE)).await.is_ok_and(|task| task.attempts.is_empty());
+            if !has_never_run {
                 begun.push(name.clone());
             }
         }

@@ -19,6 +19,7 @@ pub struct BlockRule {
     end_bytes: usize,
 }
 
+/// Replaces escapes such as `\n`. The text is split at each `\\` first, so that `\\n` becomes a backslash and an `n`.
 fn unescaped(text: &str) -> String {
     let escapes = [("\\n", "\n"), ("\\r", "\r"), ("\\t", "\t"), ("\\0", "\0"), ("\\'", "'"), ("\\\"", "\"")];
     let mut parts = Vec::from_iter(text.split("\\\\").map(str::to_owned));
@@ -56,22 +57,25 @@ struct BlockCutter<R> {
 
 impl<R: Read> BlockCutter<R> {
     fn next_block(&mut self) -> io::Result<Option<Vec<u8>>> {
+        // With a number of records, the buffer may hold further blocks. Otherwise the last block took all whole records.
         let mut length = if self.rule.records.is_some() { self.next_length() } else { None };
         while length.is_none() && !self.has_ended {
             self.fill()?;
             length = self.next_length();
             if length.is_none() {
+                // No block ends within this length, so the length grows by 30%.
                 self.rule.bytes = BLOCK_BYTES_MAX.min((self.rule.bytes as f64 * 1.3 + 1.0).ceil() as usize);
             }
         }
 
         let rest = &self.buffer[self.taken..];
+        // At the end of the stream, the last block is all that is left.
         let block = &rest[..length.unwrap_or(rest.len())];
         self.taken += block.len();
         Ok((!block.is_empty()).then(|| block.to_vec()))
     }
 
-    /// Reads up to the next multiple of the block's length.
+    /// Drops the bytes of earlier blocks, and reads until the buffer's length is the next multiple of the block's length.
     fn fill(&mut self) -> io::Result<()> {
         self.buffer.drain(..std::mem::take(&mut self.taken));
         let room = BLOCK_BYTES_MAX - self.buffer.len();
@@ -90,6 +94,7 @@ impl<R: Read> BlockCutter<R> {
         let boundary = match self.rule.records {
             Some(records) => {
                 let mut offset = 0;
+                // Each search begins one byte further on, so that it skips the boundary at which its record starts.
                 for _ in 0..records.max(1) {
                     offset += 1 + memmem::find(rest.get(offset + 1..)?, &self.rule.boundary)?;
                 }

@@ -1,5 +1,9 @@
 //! Applies the changes of one command to the local files, and notes them in the journal. A result is written only
 //! if the file that it replaces is still the one that the command got.
+//!
+//! The command's *own* files are the files that it runs for; the journal calls them *members*. An *arrival* is a result
+//! that is fetched, but not yet written. The *folder* is the directory of `--here`. The *writer* changes the disk, and has
+//! a second journal, for `undo`.
 
 mod entries;
 mod facts;
@@ -84,14 +88,15 @@ pub(crate) struct ResultCommit<'a> {
     /// The changed and removed files that were sent inside a directory.
     in_trees: Option<&'a HashMap<PathBuf, GivenFile>>,
     has_succeeded: bool,
-    /// The command has printed something that may be its result.
-    pub(crate) has_stdout: bool,
+    /// The command has produced something that may be its result: standard output, or a file that was fetched.
+    pub(crate) has_produced_anything: bool,
     /// For each pattern of `--out`, whether it has matched.
     matched: Vec<bool>,
     has_unfetched: bool,
     /// An earlier process has written some of these very results.
     is_repeated: bool,
     notices: Vec<PendingNotice>,
+    /// The first reason why the command counts as failed, even if its task has succeeded.
     problem: Option<String>,
     entry: JournalEntry,
     /// The files that the command has run for, or the stand-in for its values or its block.
@@ -121,8 +126,9 @@ impl<'a> ResultCommit<'a> {
         let entry = JournalEntry {
             settings: work.command.settings(),
             absent: absent.map(|given| journal_path(here, &given.named.path)).collect(),
+            // The own files come first in `given`. They become the members, and only the others count as read.
             read: given.iter().skip(layout.files().len()).filter_map(|given| given.sent_version(here)).collect(),
-            // A command without files has no members.
+            // The first member replaces this key. It stays only for a command without members.
             file: ShortHash::of_number(number),
             ..JournalEntry::default()
         };
@@ -142,7 +148,7 @@ impl<'a> ResultCommit<'a> {
             inputs,
             in_trees: None,
             has_succeeded,
-            has_stdout: false,
+            has_produced_anything: false,
             matched: vec![false; layout.outs.len()],
             has_unfetched: false,
             is_repeated: false,
@@ -231,7 +237,7 @@ impl<'a> ResultCommit<'a> {
     }
 
     /// Adds the files of directories that the command has changed or removed.
-    pub(crate) fn seeing(self, in_trees: &'a HashMap<PathBuf, GivenFile>) -> Self {
+    pub(crate) fn with_tree_files(self, in_trees: &'a HashMap<PathBuf, GivenFile>) -> Self {
         Self { in_trees: Some(in_trees), ..self }
     }
 
@@ -253,17 +259,19 @@ impl<'a> ResultCommit<'a> {
         }
     }
 
-    /// Whether a new or changed file or directory is fetched. Adds a notice if it is not.
+    /// Whether a new or changed file or directory is fetched. If it is not, adds a notice, and may make the command fail.
     fn wants(&mut self, path: &Path) -> bool {
         let has_outs = !self.layout.outs.is_empty();
         let is_wanted = self.layout.is_wanted(path) || (!has_outs && self.inputs.has_file(path));
+        // A failed command delivers its results only with `--out` or `--here`.
         if is_wanted && (self.has_succeeded || has_outs || self.layout.has_folder()) {
             return true;
         }
 
+        // Without `--out`, the user has not chosen to leave this result behind, so the cluster has to keep it.
         self.has_unfetched |= self.has_succeeded && !has_outs;
         if self.has_succeeded && !has_outs && !path.ancestors().any(|above| self.has_directory(above)) {
-            self.lacks(&format!(
+            self.fail_as_incomplete(&format!(
                 "{} lies outside of the directories that the command names",
                 self.layout.shown(path).display()
             ));
@@ -284,11 +292,12 @@ impl<'a> ResultCommit<'a> {
     pub(crate) fn write(
         mut self,
         mut arrivals: Vec<FetchedFile>,
-        left: &OutputFiles,
+        returned: &OutputFiles,
         unprinted: Option<String>,
     ) -> Result<CommitOutcome, CliError> {
         let has_folder = self.layout.has_folder();
-        let removed = self.removed_from_folder(left, &mut arrivals);
+        let removed = self.removed_from_folder(returned, &mut arrivals);
+        // An error is handled further down, so that the journal still gets the command's entry.
         let cleared = match &removed {
             Some(removed) => self.remove_from_folder(removed, RemovalStage::BeforeResults),
             None => Ok(()),
@@ -303,15 +312,16 @@ impl<'a> ResultCommit<'a> {
         }
         let has_conflict = !has_folder && results.iter().any(ComparedResult::is_in_conflict);
         if has_conflict {
-            // The next run has to find the files as this run did.
+            // The command will have to run again, and must then find the local files as this run did. So all results are
+            // dropped except those in conflict, which the writer normally sets aside.
             results.retain(ComparedResult::is_in_conflict);
         }
 
-        self.note_unseen(&results, left);
+        self.note_unseen(&results, returned);
         self.entry.unprinted = unprinted;
         self.record_inputs()?;
 
-        let written = cleared.and_then(|()| self.apply_changes(results, left, removed.as_ref(), has_conflict));
+        let written = cleared.and_then(|()| self.apply_changes(results, returned, removed.as_ref(), has_conflict));
         if let Err(error) = &written {
             self.problem = Some(self.work.unwritten(error));
         }
@@ -320,7 +330,8 @@ impl<'a> ResultCommit<'a> {
         let entry = self.final_entry();
         work.unsynced.add(self.written().chain(entry.removed.iter().map(|path| self.local(path))), []);
         if written.is_err() && entry.wrote.is_empty() {
-            // The command is not to blame for an error such as a full disk, so the next start of `watch` tries again.
+            // The command is not to blame for an error such as a full disk. The failure is kept only in memory, so that the
+            // next start of `watch` tries the file again.
             work.journal.borrow_mut().remember(entry, number);
         } else {
             work.journal.borrow_mut().add(entry, number)?;
@@ -335,13 +346,13 @@ impl<'a> ResultCommit<'a> {
     }
 
     /// Adds a notice if one of several results replaces a local file that the command did not get.
-    fn note_unseen(&mut self, results: &[ComparedResult<'_>], left: &OutputFiles) {
+    fn note_unseen(&mut self, results: &[ComparedResult<'_>], returned: &OutputFiles) {
         if self.layout.has_folder() {
             return;
         }
 
         let Some(unseen) = results.iter().find(|result| result.replaces_unseen_file()) else { return };
-        let has_directories = left.details.as_ref().is_some_and(|details| !details.directories.is_empty());
+        let has_directories = returned.details.as_ref().is_some_and(|details| !details.directories.is_empty());
         if results.len() > 1 || has_directories {
             let path = self.layout.shown(&unseen.arrival.path);
             self.tell(NoticeKind::Differs, &format!("the command has not seen that {} exists", path.display()));
@@ -350,7 +361,7 @@ impl<'a> ResultCommit<'a> {
 
     /// Describes the directories and data of the command in the journal.
     fn record_inputs(&mut self) -> Result<(), CliError> {
-        // `watch` records no directories, because they differ for each file.
+        // `watch` records no directories, because they differ for each file. Only a directory has `listed` entries.
         for input in self.inputs.all().filter(|input| !self.work.command.watches || input.listed.is_empty()) {
             self.work.journal.borrow_mut().add_input(&input.version)?;
             self.entry.inputs.push(input.version.input.clone());
@@ -362,26 +373,27 @@ impl<'a> ResultCommit<'a> {
     fn apply_changes(
         &mut self,
         results: Vec<ComparedResult<'_>>,
-        left: &OutputFiles,
+        returned: &OutputFiles,
         removed: Option<&RemovedPaths>,
         has_conflict: bool,
     ) -> Result<(), CliError> {
-        let directories = self.wanted_directories(left, has_conflict)?;
-        self.has_stdout |= !results.is_empty();
-        self.note_missing(left, self.layout.has_folder() || !results.iter().all(ComparedResult::is_log));
+        let directories = self.wanted_directories(returned, has_conflict)?;
+        self.has_produced_anything |= !results.is_empty();
+        let has_results = self.layout.has_folder() || !results.iter().all(ComparedResult::is_log);
+        self.note_missing(returned, has_results);
 
         let (own, others): (Vec<_>, Vec<_>) =
             results.into_iter().partition(|result| self.layout.own_index(&result.arrival.path).is_some());
         self.write_other_files(others)?;
         self.write_own_files(own)?;
-        self.write_links(left, has_conflict)?;
+        self.write_links(returned, has_conflict)?;
         for directory in &directories {
             directory.make(&mut self.work.writer.journal())?;
         }
 
         match removed {
             Some(removed) => self.remove_from_folder(removed, RemovalStage::AfterResults),
-            None => self.remove(left),
+            None => self.remove_without_folder(returned),
         }
     }
 
@@ -392,7 +404,7 @@ impl<'a> ResultCommit<'a> {
         let mut results = results.into_iter();
         let Err(error) = results.try_for_each(|result| self.carry_out(self.plan(result))) else { return Ok(()) };
 
-        // In a folder, a name that this disk refuses costs only its own file.
+        // This disk may refuse a single name. With `--here`, the remaining results are still written.
         if self.layout.has_folder() && !error.is_disk_full() {
             for result in results {
                 drop(self.carry_out(self.plan(result)));
@@ -404,18 +416,18 @@ impl<'a> ResultCommit<'a> {
     /// Writes the results that replace a file that the command runs for.
     fn write_own_files(&mut self, results: Vec<ComparedResult<'_>>) -> Result<(), CliError> {
         let mut planned = Vec::from_iter(results.into_iter().map(|result| self.plan(result)));
-        self.announce(&mut planned)?;
+        self.announce_own_changes(&mut planned)?;
         planned.into_iter().try_for_each(|result| self.carry_out(result))
     }
 
     /// The directories among the results that have to be made. After a conflict, there are none.
     fn wanted_directories(
         &mut self,
-        left: &OutputFiles,
+        returned: &OutputFiles,
         has_conflict: bool,
     ) -> Result<Vec<ArrivedDirectory>, CliError> {
         let mut directories = Vec::new();
-        for (name, attributes) in left.directories()? {
+        for (name, attributes) in returned.directories()? {
             let path = self.layout.back(&name).ok_or_else(|| not_requested(&name))?;
             self.note_matches(&path);
             if !has_conflict && self.wants(&path) {
@@ -428,7 +440,8 @@ impl<'a> ResultCommit<'a> {
         Ok(directories)
     }
 
-    /// The files in whose names the journal notes this command's additions. With `-N0`, its number stands in.
+    /// The files under which the journal notes what this command adds to a shared result. With `-N0`, the command has no
+    /// files, and the hash of its number stands in.
     fn adders(&self) -> Vec<GroupMember> {
         if self.members.is_empty() { self.entry.members().collect() } else { self.members.clone() }
     }
@@ -436,7 +449,8 @@ impl<'a> ResultCommit<'a> {
     /// Whether an interrupted run has made this command's addition to a result. Fails if it has made only a part of it.
     fn has_added_before(&self, path: &Path) -> Result<bool, CliError> {
         let added = self.work.journal.borrow().added_before(&self.adders(), path);
-        if (1..self.members.len()).contains(&added) {
+        let is_partial = (1..self.members.len()).contains(&added);
+        if is_partial {
             let what = format!(
                 "an interrupted run has added to {} for some of these files",
                 self.layout.shown(path).display()
@@ -447,6 +461,7 @@ impl<'a> ResultCommit<'a> {
     }
 
     fn carry_out(&mut self, PlannedResult { plan, arrival }: PlannedResult<'_>) -> Result<(), CliError> {
+        // Only a plan that changes the local file has a basis. The others set the result aside, or drop it.
         if let Some(basis) = plan.basis() {
             return self.put(basis, arrival, plan);
         }
@@ -463,7 +478,8 @@ impl<'a> ResultCommit<'a> {
         Ok(())
     }
 
-    /// The hash and the length of the lines that a command adds to a file of the folder, before any other command has.
+    /// The hash and the length of the lines that the command has added to a file of the folder. `None` if the result is no
+    /// longer than the local file, as when other commands have added their lines already.
     fn first_added_lines(&self, basis: OverwriteBasis<'_>, arrival: &FetchedFile) -> Option<(String, u64)> {
         let OverwriteBasis::Seen(sent) = basis else { return None };
         if !self.layout.has_folder() || self.layout.own_index(&arrival.path).is_some() {
@@ -478,7 +494,8 @@ impl<'a> ResultCommit<'a> {
         let blob = arrival.content.blob.clone();
         let shown = self.layout.shown(&path);
 
-        // In a local loop, a script that adds to a new file in a directory would have found the first command's result.
+        // Another command has created the same new file in a sent directory. In a local loop, this command would have found
+        // that file, and might have added to it.
         if self.given_at(&path).is_none()
             && self.inputs.trees.iter().any(|tree| path.starts_with(&tree.place))
             && self.owner(&path).is_some_and(|writer| self.is_foreign(writer))
@@ -487,23 +504,27 @@ impl<'a> ResultCommit<'a> {
             self.notices.push((NoticeKind::Differs, text));
         }
 
+        // A command can add to a file in three ways: with `>>`, by changing a file that all commands name (such as an
+        // archive), or by adding lines to a file of the folder. A resumed run must not repeat any of these additions.
         let is_shared = self.named_at(&path).is_some_and(|given| given.named.is_common);
         let appends = matches!(basis, OverwriteBasis::Appended);
-        let adds = appends || (is_shared && matches!(basis, OverwriteBasis::Seen(_)));
-        let added = if appends {
+        let changes_shared = is_shared && matches!(basis, OverwriteBasis::Seen(_));
+        let adds = appends || changes_shared;
+        let new_tail = if appends {
             arrival.content.bytes().map(|bytes| (blob.clone(), bytes))
         } else {
             self.first_added_lines(basis, &arrival)
         };
-        let has_added = (adds || added.is_some()) && self.has_added_before(&path)?;
+        let was_added_before = (adds || new_tail.is_some()) && self.has_added_before(&path)?;
 
-        if let Some((hash, bytes)) = added
-            && !has_added
+        if let Some((hash, bytes)) = new_tail
+            && !was_added_before
             && self.has_succeeded
         {
             self.work.journal.borrow_mut().announce_append(&self.adders(), &path, &hash, bytes)?;
         }
-        if !has_added && let Some(backup) = self.work.writer.carry_out(arrival, plan)? {
+        let backup = if was_added_before { None } else { self.work.writer.carry_out(arrival, plan)? };
+        if let Some(backup) = backup {
             self.tell(NoticeKind::BackedUp, &backup_notice(&shown, &self.layout.shown(&backup), basis));
         }
 
@@ -518,8 +539,7 @@ impl<'a> ResultCommit<'a> {
         let stamp = ShortHash::stamp_at(&path);
         let version = stamp.map(|stamp| FileVersion::new(&self.work.command.here, &path, stamp, &blob));
         if let Some(to) = version.clone()
-            && adds
-            && !appends
+            && changes_shared
             && self.has_succeeded
         {
             self.work.journal.borrow_mut().note_addition(&self.adders(), to)?;
@@ -548,6 +568,7 @@ impl<'a> ResultCommit<'a> {
 
         let kept = kept.map(|kept| format!("; this result is in {}", self.layout.shown(&kept).display()));
         let text = format!("{} {why}{}", shown.display(), kept.unwrap_or_default());
+        // Only the first problem of a successful task becomes the reason of the failure. Any other text is a notice.
         if !content.is_conflict() || self.problem.is_some() || !self.has_succeeded {
             self.tell(NoticeKind::BackedUp, &text);
         }

@@ -1,4 +1,5 @@
 //! Lets an agent that is started again take over the tasks of its earlier attempt, so that no long command runs twice.
+//! An agent is a task that runs a `map` on the device that has the files.
 
 use crate::client::ApiClient;
 use rc_node_client::ShortHash;
@@ -43,12 +44,13 @@ impl EarlierTasks {
         }
         self.by_payload.replace(by_payload);
 
+        // Ends a line that was cut off, so that it does not spoil the next one.
         (&file).write_all(b"\n")?;
         self.file.replace(Some(file));
         Ok(())
     }
 
-    /// The task with the same payload, unless that has failed. A second call for it finds none.
+    /// Takes out the earlier task with the same payload as `request`. Returns its id if it has completed, or still may.
     pub(crate) async fn take(&self, client: &mut ApiClient, request: &[u8]) -> Option<String> {
         if self.by_payload.borrow().is_empty() {
             return None;
@@ -56,7 +58,8 @@ impl EarlierTasks {
 
         let task = self.by_payload.borrow_mut().remove(&payload_hash(request)?)?;
         let status = client.call(TASK.of(&task).query(&NOT_LIVE)).await.ok()?.status()?;
-        (status == Status::Completed || !(status.is_terminal() || status == Status::Cancelling)).then_some(task)
+        let may_still_complete = !status.is_terminal() && status != Status::Cancelling;
+        (status == Status::Completed || may_still_complete).then_some(task)
     }
 
     pub(crate) fn add(&self, request: &[u8], task: &str) {

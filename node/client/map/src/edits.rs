@@ -19,16 +19,17 @@ pub(crate) struct EditSearch {
 }
 
 impl MapContext {
-    /// The state of the folder that a command has got.
+    /// Whether the user has edited the folder since the job read it. The folder is the first directory of `inputs`.
     pub(crate) fn input_state(&self, inputs: &JobInputs) -> InputState {
         // `watch` has no job, and its folder changes all the time.
         let Some((job, tree)) = self.command.job.zip(inputs.trees.first()) else { return InputState::AsSent };
-        // The id of an agent's job may have no time.
+        // The time of that reading is taken from the job's id. If an agent runs the job, the id may not contain a time.
         if self.command.grant.is_some() {
             return InputState::AsSent;
         }
 
         let began = Instant::now();
+        // An edit that was found counts for the rest of the job. A search that found none is repeated after a pause.
         if let Some(last) = self.edit_search.get()
             && (last.found != InputState::AsSent || began < last.valid_until)
         {
@@ -54,6 +55,7 @@ impl MapContext {
     fn edited_at(&self, path: &Path, since: SystemTime) -> Option<SystemTime> {
         let date = path.metadata().and_then(|metadata| metadata.modified()).ok().filter(|date| *date >= since)?;
         let result = self.journal.borrow().owner(ShortHash::of_path(path));
-        (result.map(|owner| owner.stamp) != ShortHash::stamp_at(path)).then_some(date)
+        let is_own_result = result.map(|owner| owner.stamp) == ShortHash::stamp_at(path);
+        (!is_own_result).then_some(date)
     }
 }

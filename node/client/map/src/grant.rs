@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 pub struct FileGrant {
     /// The granted paths, without links.
     pub paths: Vec<PathBuf>,
-    /// The directory of all agents, which a granted one may contain.
+    /// The directory of all agents, which are the tasks that run such a `map`. It is forbidden even inside a granted path.
     pub state_dir: PathBuf,
-    /// The directory with the inputs that came along.
+    /// The directory with the files that the submitter has sent along, such as a script. They may be read, too.
     pub inputs: PathBuf,
     /// Whether the granted files may be changed.
     pub may_write: bool,

@@ -20,13 +20,15 @@ impl NameGroup {
     /// Adds a name as it was typed in the directory `here`. Returns the group if it is complete now.
     pub fn push(&mut self, name: OsString, template: &CommandTemplate, here: &Path) -> Option<Vec<OsString>> {
         let is_full = self.names.len() + 1 >= template.group_size();
+        // The bytes only decide whether the group ends early, so the last name of a full group is not counted.
         if !is_full {
             let word = word_for(here, Path::new(&name)).unwrap_or_else(|_| name.as_encoded_bytes().to_vec());
             let is_beside_last =
                 self.names.last().is_some_and(|last| Path::new(last).parent() == Path::new(&name).parent());
-            // The script names each directory twice, on a line that makes it.
-            let directory = if is_beside_last { 0 } else { 2 * assignment("[ -d ] || mkdir -p --", &word).len() };
-            self.script_bytes += template.script_bytes(&word) + directory;
+            // The script has a line that makes each new directory, and names it twice. `assignment` only serves to estimate
+            // the length of that line, with the quotes that the name needs.
+            let mkdir_bytes = if is_beside_last { 0 } else { 2 * assignment("[ -d ] || mkdir -p --", &word).len() };
+            self.script_bytes += template.script_bytes(&word) + mkdir_bytes;
         }
 
         self.names.push(name);

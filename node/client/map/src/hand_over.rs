@@ -13,6 +13,7 @@ const INLINE_BYTES_MAX: u64 = 32 << 20;
 pub struct HandOver {
     has_begun: Cell<bool>,
     begun: Notify,
+    /// The number of calls of `admits_running`.
     left_running: Cell<usize>,
     inline_bytes: Cell<u64>,
 }
@@ -27,18 +28,22 @@ impl HandOver {
         self.has_begun.get()
     }
 
+    /// Returns once the job is being detached.
     pub(crate) async fn begun(&self) {
         if !self.has_begun() {
             self.begun.notified().await;
         }
     }
 
-    /// Whether one more task may keep running. The number is limited, because the job's report has to list each such task.
+    /// Counts one more task that is to keep running, and returns whether it may. The number is limited, because the job's
+    /// report has to list each such task.
     pub(crate) fn admits_running(&self) -> bool {
-        self.left_running.replace(self.left_running.get() + 1) < LISTED_COMMANDS_MAX
+        let earlier = self.left_running.get();
+        self.left_running.set(earlier + 1);
+        earlier < LISTED_COMMANDS_MAX
     }
 
-    /// The room inside the task of a command whose small files have this length.
+    /// Counts the `bytes` of a command's small files. Returns `room` for its task, or none once the job is over its limit.
     pub(crate) fn admit_inline(&self, room: InlineRoom, bytes: u64) -> InlineRoom {
         self.inline_bytes.update(|total| total + bytes.min(room.bytes));
         if self.inline_bytes.get() <= INLINE_BYTES_MAX { room } else { InlineRoom::default() }

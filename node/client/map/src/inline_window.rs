@@ -40,6 +40,7 @@ impl Default for InlineWindow {
 impl InlineWindow {
     /// Reserves a share for a command whose small files have this length.
     pub(crate) fn admit(&mut self, input_bytes: u64) -> InlineShare {
+        // The results are inlined, too. Until a command has ended, they are assumed to fill the whole room.
         let bytes = input_bytes.min(self.room.bytes) + self.result_bytes.unwrap_or(self.room.bytes);
         if self.is_alone || bytes <= FREE_BYTES {
             return InlineShare { room: self.room, bytes: 0 };

@@ -41,7 +41,7 @@ pub(crate) struct StoredInput {
     pub(crate) hints: FolderHints,
     /// The paths that a directory of `--in` has left out.
     pub(crate) ignored: Vec<PathBuf>,
-    /// The round in which it was read.
+    /// The value of `InputCache::round` when it was read.
     round: u64,
 }
 
@@ -52,8 +52,9 @@ pub(crate) struct SentInput {
     place: Option<BytePath>,
     source: BytePath,
     entry: CommandFile,
-    /// For a directory, the paths that were left out; its blobs have the rest. For a file, its state.
+    /// The paths of `TreeSelection::Sources`, which were left out. `None` for any other selection.
     left_out: Option<Vec<BytePath>>,
+    /// The `InputVersion` of a file. A directory has none here, because its version is computed again from its blobs.
     version: Option<serde_json::Value>,
     #[serde(default)]
     is_folder: bool,
@@ -94,6 +95,7 @@ pub struct InputCache {
     inputs_in_folder: BTreeSet<PathBuf>,
     /// The most recently used input is last. The lock lets one command store an input while the others wait for it.
     known: Mutex<VecDeque<Rc<StoredInput>>>,
+    /// Grows with each call of `outdate`. An input of an earlier round is read again.
     round: Cell<u64>,
     /// The inputs of an earlier process, the newest last.
     restored: Mutex<VecDeque<Rc<StoredInput>>>,
@@ -108,9 +110,12 @@ impl InputCache {
         Self { options, inputs_in_folder, known: Mutex::default(), round: Cell::new(0), restored: Mutex::default() }
     }
 
-    /// The state of a directory for `--resume`. In a folder, a changed cache or input outdates no other command.
+    /// The state of a directory, by which `--resume` notices a change and runs the commands again. For the folder of
+    /// `--here`, the state leaves out caches and the files that commands run for: a change in one of these must not
+    /// repeat all commands.
     fn version_of(&self, source: &Path, selection: &TreeSelection, entries: &[TreeEntry]) -> InputVersion {
         let marks = entries.iter().map(path_of).filter(|path| CACHE_MARKS.iter().any(|mark| path.ends_with(mark)));
+        // A cache is a directory that contains a mark. The top directory, whose path is empty, does not count.
         let caches: BTreeSet<_> =
             marks.map(|mark| mark.with_file_name("")).filter(|dir| dir.file_name().is_some()).collect();
 
@@ -208,9 +213,10 @@ impl InputCache {
         let mut known = self.known.lock().await;
         let older = known.iter().find(|known| known.is_copy_of(input)).cloned();
         let stored = match older {
-            // If the node lacks room, it evicts the blobs that no open task needs.
+            // The node has to be asked, because it may have evicted the blobs while no open task needed them.
             Some(older) if !is_changing && older.round == self.round.get() && is_stored(node, &older).await? => older,
             older => {
+                // The user is not asked again about an input that was sent before.
                 let is_confirmed = self.options.is_confirmed || older.is_some();
                 let opened = open(input, node, SendOptions { is_confirmed, ..self.options })?;
                 self.store(node, input, &opened, older.as_deref()).await?
@@ -219,6 +225,7 @@ impl InputCache {
 
         known.retain(|known| !known.is_copy_of(input));
         known.push_back(Rc::clone(&stored));
+        // An input is idle if only this list refers to it.
         if known.len() > IDLE_MAX
             && let Some(idle) = known.iter().position(|known| Rc::strong_count(known) == 1)
         {
@@ -241,6 +248,7 @@ impl InputCache {
             LocalSource::Directory(_) => (find_entries(&NodeBlobs(node), hash_of(&entry)?, |_| true).await?, None),
         };
         let version = match (older, metadata) {
+            // Within a round, an input keeps its first version, even if commands have changed it since.
             (Some(older), _) if older.round == round => Rc::clone(&older.version),
             (_, Some(metadata)) => Rc::new(InputVersion::of_file(source, metadata, &entry.blob)),
             (_, None) => Rc::new(self.version_of(source, selection, &entries)),

@@ -1,5 +1,5 @@
 //! Runs the command for one file or group: sends the files that it names, waits for the task's end, and has the results
-//! written.
+//! written. A command may need several *runs*, each of which is a task. The crate's root explains the other words.
 
 mod differences;
 mod handover;
@@ -101,7 +101,8 @@ enum RunEnd {
     Finished(Box<JobOutcome>),
     /// The command has to run again. The string explains the cause to the user.
     Again(RerunCause, String),
-    /// The task was cancelled, and the command goes into the batch of detached commands.
+    /// The job was detached meanwhile. The command's task, if any, was cancelled, and the command goes into the
+    /// batch of detached commands.
     AgainDetached,
     /// The command lacked a program, which has now been added to the job's software.
     AgainWithProgram,
@@ -128,7 +129,7 @@ enum WriteEnd {
     Conflict(PathBuf),
 }
 
-/// The work on one file or group.
+/// The work on one file or group: one command of the job.
 struct MapJob<'a> {
     work: &'a MapContext,
     client: &'a mut ApiClient,
@@ -143,12 +144,14 @@ struct MapJob<'a> {
     /// The current run is still the run that the earlier process started.
     is_adopted: bool,
     layout: JobLayout,
+    /// Tell whether the command's directories have gone away. Only `watch` has any marks.
     marks: DirectoryMarks,
     turn: CommitTurn<'a>,
+    /// The files that the command names, as the current run got them.
     given: Vec<GivenFile>,
     inputs: JobInputs,
-    /// The software of the latest run, if programs were added to the software that the command line names.
-    software: Option<Vec<String>>,
+    /// A copy of the job's `MapContext::software`, taken when this command was last sent.
+    sent_software: Option<Vec<String>>,
     /// The blobs that the command still uses.
     held: Vec<String>,
     /// The command's share of the [window](crate::inline_window) for small files.
@@ -162,8 +165,11 @@ struct MapJob<'a> {
 }
 
 impl MapContext {
-    /// Runs the command for these files, unless it was `sent` before. Poll these futures first in the order in
-    /// which they were made. An error ends the whole job.
+    /// Runs the command for these files. If an earlier process has `sent` the command, follows that task instead. An error
+    /// ends the whole job.
+    ///
+    /// A command takes its place in the commit order when its future is first polled. So the first polls have to come in
+    /// the order of the calls.
     #[inline(never)]
     pub fn run<'a>(
         &'a self,
@@ -185,6 +191,7 @@ impl MapContext {
         sent: Option<Box<SentCommand>>,
     ) -> Result<JobOutcome, CliError> {
         let command = &self.command;
+        // With `-N0`, the group size is 0, and the command gets none of its names.
         let typed = &names[..names.len().min(command.template.group_size())];
         let template = subject.template(&command.template);
 
@@ -248,7 +255,7 @@ impl<'a> MapJob<'a> {
             turn,
             given: Vec::new(),
             inputs: JobInputs::default(),
-            software: None,
+            sent_software: None,
             held: Vec::new(),
             inline_bytes: 0,
             notices: Vec::new(),
@@ -286,6 +293,7 @@ impl<'a> MapJob<'a> {
                 RunEnd::AgainDetached | RunEnd::AgainWithProgram => continue,
                 RunEnd::Again(cause, why) => (cause, why),
             };
+            // If another run has changed the files in place since they were sent, a rerun would change them twice.
             if let Some(stamps) = &sent_stamps
                 && let Some(outcome) = crate::resume::done_since(work, typed_files, stamps)
             {
@@ -305,6 +313,7 @@ impl<'a> MapJob<'a> {
         let work = self.work;
         let is_detached = work.hand_over.has_begun();
         let files = match self.give_all(is_detached).await {
+            // The job was detached during the upload, so the files were prepared for the wrong kind of task.
             Ok(_) if is_detached != work.hand_over.has_begun() => return Ok(RunEnd::AgainDetached),
             Ok(files) if is_detached => JobFiles { is_detached, following: Default::default(), ..files },
             Ok(files) => files,
@@ -318,8 +327,10 @@ impl<'a> MapJob<'a> {
             Ok(task) => work.command.tasks.encode(task),
             Err(error) => return Ok(RunEnd::failed(error.in_one_line())),
         };
+        // The body has a copy of the inlined files, so they need not stay in memory while the task runs.
         drop(files);
 
+        // An agent that was started again may have submitted this task already.
         if let Some(task) = work.earlier_tasks.take(self.client, &body).await {
             work.tasks.borrow_mut().insert(self.number, task.clone());
             return self.follow_to_end(&task, None).await;
@@ -349,13 +360,15 @@ impl<'a> MapJob<'a> {
             }
 
             if may_run_twice {
-                self.repeated.push(Repetition::new(cause, "", "the node stopped before it confirmed it"));
+                let unknown_device = "";
+                self.repeated.push(Repetition::new(cause, unknown_device, "the node stopped before it confirmed it"));
             }
             outlast_restart(self.client, error).await?;
         }
     }
 
-    /// Waits for the end of the task, which may be `streamed`, and writes its results.
+    /// Waits for the end of the task, and writes its results. The submitter may pass the end on through `streamed`;
+    /// otherwise the node is asked for it.
     async fn follow_to_end(
         &mut self,
         task: &str,
@@ -374,7 +387,7 @@ impl<'a> MapJob<'a> {
             let view = tokio::select! {
                 view = end => view,
                 () = work.hand_over.begun() => {
-                    // The old client still has a request in flight.
+                    // The request of `end` may still be in flight on the old client, so a new client takes its place.
                     *self.client = work.client();
                     match Box::pin(self.hand_over(task)).await? {
                         Some(end) => return Ok(end),
@@ -399,11 +412,12 @@ impl<'a> MapJob<'a> {
     }
 
     /// Tells the window for small files whether the link keeps up.
-    fn note_copies(&self, view: &ResultView, left: &OutputFiles) {
+    fn update_inline_window(&self, view: &ResultView, returned: &OutputFiles) {
         let mut window = self.work.inline.borrow_mut();
-        window.note_results(left.bytes());
-        // A result with blobs counts as stored on one disk, however fast the link is.
-        if left.stored_blobs().next().is_none() {
+        window.note_results(returned.bytes());
+        // The window takes a result on a single disk as a sign of a slow link. A result with blobs always counts as stored
+        // on one disk, so it says nothing about the link.
+        if returned.stored_blobs().next().is_none() {
             window.note_end(self.inline_bytes, view.disks);
         }
     }
@@ -442,12 +456,12 @@ impl<'a> MapJob<'a> {
         }
 
         let failure = self.task_failure(view, output.as_mut());
-        let left = OutputFiles::of(view.result.as_deref());
-        self.note_copies(view, &left);
-        self.notices.extend(left.older_device(view.device.as_deref()));
-        self.notices.extend(left.withheld_notices().map(|(_, text)| (NoticeKind::Differs, text)));
+        let returned = OutputFiles::of(view.result.as_deref());
+        self.update_inline_window(view, &returned);
+        self.notices.extend(returned.older_device(view.device.as_deref()));
+        self.notices.extend(returned.withheld_notices().map(|(_, text)| (NoticeKind::Differs, text)));
 
-        self.deliver(view, &left, output, failure).await
+        self.deliver(view, &returned, output, failure).await
     }
 
     /// The failure of a task that did not complete. Takes the last lines out of its output.
@@ -471,7 +485,7 @@ impl<'a> MapJob<'a> {
     async fn deliver(
         &mut self,
         view: &ResultView,
-        left: &OutputFiles,
+        returned: &OutputFiles,
         output: Option<CommandOutput>,
         failure: Option<JobFailure>,
     ) -> Result<RunEnd, CliError> {
@@ -496,7 +510,7 @@ impl<'a> MapJob<'a> {
         let away = self.marks.away();
         let fetched = tokio::select! {
             biased;
-            fetched = commit.fetch(left, &away) => fetched,
+            fetched = commit.fetch(returned, &away) => fetched,
             never = Box::pin(work.notice_slow_results(&self.name, view)) => match never {},
         };
         match &fetched {
@@ -507,7 +521,8 @@ impl<'a> MapJob<'a> {
             _ => {}
         }
 
-        // A retry needs the input blobs, so they are not released. The node still evicts them when it needs their room.
+        // The user may retry a failed task of the job later. That needs the input blobs, so they are forgotten without
+        // being released. The node still evicts them when it needs their room.
         let may_be_retried = failure.is_some() && work.command.job.is_some() && work.command.grant.is_none();
         let sent = may_be_retried.then(|| self.as_sent(Some(&task)));
         if may_be_retried {
@@ -518,10 +533,11 @@ impl<'a> MapJob<'a> {
         for blob in command_output(view).into_iter().flat_map(CommandOutput::blobs) {
             work.uploads.release(self.client, &blob).await;
         }
-        let blobs = self.new_blobs(left);
+        let blobs = self.new_blobs(returned);
 
         let mut arrivals = match fetched {
             Ok(arrivals) => arrivals,
+            // A directory is away now, or was before the fetch. The results stay with the task until it is back.
             Err(_) if !self.marks.away().is_empty() || !away.is_empty() => return Ok(RunEnd::postponed()),
             Err(error) => {
                 return Ok(RunEnd::finished(JobOutcome { task, output, ..JobOutcome::failed(work.unwritten(&error)) }));
@@ -530,15 +546,16 @@ impl<'a> MapJob<'a> {
         let mut terms = self.result_terms();
         if self.layout.has_folder() {
             let time = self.began..SystemTime::now();
-            work.input_state(&self.inputs).date_results(&mut arrivals, |results| left.date(results, time, None));
+            work.input_state(&self.inputs).date_results(&mut arrivals, |results| returned.date(results, time, None));
             terms.builder = ForeignBuilder::of(self.client, view, &arrivals).await;
         }
 
         let targets: HashSet<_> = arrivals.iter().map(|arrival| arrival.path.as_path()).collect();
-        // An earlier command may be waiting for the end of this one.
+        // An earlier command may be waiting in `wait_for_room` until a task leaves `tasks`. This task has to leave before
+        // its command waits for the earlier commands, or they would wait for each other.
         work.tasks.borrow_mut().remove(&self.number);
         self.turn.wait_for(|path| targets.contains(path)).await;
-        if commit.touches(&self.marks.away(), &arrivals, left) {
+        if commit.touches(&self.marks.away(), &arrivals, returned) {
             return Ok(RunEnd::postponed());
         }
         if let Err(error) = work.check_disks(targets.iter().filter_map(|path| path.parent())) {
@@ -547,7 +564,7 @@ impl<'a> MapJob<'a> {
 
         let outcome =
             JobOutcome { task, output, failure, run, device: view.device.clone(), sent, ..JobOutcome::default() };
-        Ok(match self.write_results(commit, arrivals, left, terms, blobs, outcome)? {
+        Ok(match self.write_results(commit, arrivals, returned, terms, blobs, outcome)? {
             WriteEnd::Finished(outcome) => RunEnd::Finished(outcome),
             WriteEnd::Conflict(path) => self.rerun_after_conflict(&path),
         })
@@ -555,12 +572,13 @@ impl<'a> MapJob<'a> {
 
     /// Writes the fetched results, and completes `outcome`. The `blobs` are released once the results are on the disk.
     ///
-    /// This function awaits nothing, so no signal and no other file comes between results, journal and notices.
+    /// This function awaits nothing, so neither a signal nor another command can interrupt it: the results, the journal
+    /// and the notices always agree.
     fn write_results(
         &self,
         mut commit: ResultCommit<'_>,
         arrivals: Vec<FetchedFile>,
-        left: &OutputFiles,
+        returned: &OutputFiles,
         terms: ResultTerms,
         blobs: HashSet<String>,
         mut outcome: JobOutcome,
@@ -569,15 +587,15 @@ impl<'a> MapJob<'a> {
         let task = &outcome.task;
         let output = outcome.output.as_ref();
         let has_output = output.is_some_and(|output| output.bytes() > 0) && !work.command.watches;
-        commit.has_stdout = output.is_some_and(|output| !output.stdout().is_empty());
+        commit.has_produced_anything = output.is_some_and(|output| !output.stdout().is_empty());
         let printed = commit.printed_entry();
 
         if work.command.watches {
             work.writer.split_after(WATCH_RUN_TIME);
         }
-        let _turn = work.writer.begin(left, terms);
-        let in_trees = self.touched_in_trees(&arrivals, left);
-        match commit.seeing(&in_trees).write(arrivals, left, has_output.then(|| task.clone()))? {
+        let _writer_lock = work.writer.begin(returned, terms);
+        let in_trees = self.touched_in_trees(&arrivals, returned);
+        match commit.with_tree_files(&in_trees).write(arrivals, returned, has_output.then(|| task.clone()))? {
             CommitOutcome::Stale(path) => {
                 work.unsynced.add([], blobs);
                 return Ok(WriteEnd::Conflict(path));
@@ -589,7 +607,7 @@ impl<'a> MapJob<'a> {
                 } else {
                     work.unsynced.add([], blobs);
                 }
-                outcome.failure = outcome.failure.or(problem.map(|why| JobFailure::new(why + &left.rescue(task))));
+                outcome.failure = outcome.failure.or(problem.map(|why| JobFailure::new(why + &returned.rescue(task))));
                 outcome.notices = notices;
             }
         }
@@ -600,10 +618,11 @@ impl<'a> MapJob<'a> {
         Ok(WriteEnd::Finished(Box::new(outcome)))
     }
 
-    /// The result blobs that have to be released. A file that comes back as it was sent is released already, or had no blob.
-    fn new_blobs(&self, left: &OutputFiles) -> HashSet<String> {
+    /// The result blobs that have to be released. Leaves out the files that come back as they were sent: their blobs are
+    /// released with the inputs, and an inlined file had no blob.
+    fn new_blobs(&self, returned: &OutputFiles) -> HashSet<String> {
         let sent: HashSet<_> = self.given.iter().filter_map(|given| Some(given.sent.as_ref()?.blob.as_str())).collect();
-        left.stored_blobs().filter(|blob| !sent.contains(blob)).map(str::to_owned).collect()
+        returned.stored_blobs().filter(|blob| !sent.contains(blob)).map(str::to_owned).collect()
     }
 
     fn result_terms(&self) -> ResultTerms {
@@ -617,9 +636,9 @@ impl<'a> MapJob<'a> {
     }
 
     /// The files that were sent inside a directory, and that the command has changed or removed.
-    fn touched_in_trees(&self, arrivals: &[FetchedFile], left: &OutputFiles) -> HashMap<PathBuf, GivenFile> {
+    fn touched_in_trees(&self, arrivals: &[FetchedFile], returned: &OutputFiles) -> HashMap<PathBuf, GivenFile> {
         let changed = arrivals.iter().map(|arrival| arrival.path.clone());
-        let removed_names = left.details.iter().flat_map(|details| &details.removed);
+        let removed_names = returned.details.iter().flat_map(|details| &details.removed);
         let removed = removed_names.filter_map(|name| self.layout.back(&device_path(name).ok()?));
         self.inputs.given(self.work, changed.chain(removed))
     }

@@ -2,6 +2,9 @@
 //! Each run of the same command in the same directory continues one journal below the data directory, with a line of
 //! JSON for each file. An entry is written at once, so that it survives a crash of this program, and confirmed when its
 //! results would survive a power cut, too.
+//!
+//! A *run* is one start of `map` or `watch`. The journal knows a file by the hash of its path, and notices a change by the
+//! file's *stamp*, a hash of its length and date. A run without `--resume` *begins anew*: it discards the earlier runs.
 
 mod changed;
 mod entry;
@@ -32,6 +35,8 @@ use undone::UndoneResults;
 const KEPT: Duration = Duration::from_secs(365 * 86_400);
 /// Older versions write this line before the first file of a run that began anew, and a digest for each file.
 const OLD_ANEW: &[u8] = b"-";
+/// The [number](ResultOwner::number) for any command of an earlier run. The commands of this run count from 1.
+const EARLIER_COMMAND: u64 = 0;
 
 /// The content hashes of the files that were read so far; `None` for an unreadable file.
 type HashCache = HashMap<PathBuf, Option<ShortHash>>;
@@ -122,11 +127,12 @@ pub struct MapJournal {
     removed: HashSet<PathBuf>,
     /// The files that the user has deleted since they were done.
     deleted: HashSet<ShortHash>,
-    /// The directories and data that the journal describes. If one has changed since, its value says how.
+    /// The directories and data that the journal describes, by their ids. The value says how the input has changed since,
+    /// and is `None` if it has not.
     inputs: HashMap<String, Option<String>>,
     /// The files that an older version has done, by [`ShortHash::old_key`].
     old: HashSet<ShortHash>,
-    /// The additions of commands that an earlier run has not finished.
+    /// What commands have added to shared results, such as a log, before their run was interrupted.
     additions: Vec<SharedResultAddition>,
     /// The new files of such commands: the content hash by the path hash.
     unfinished: HashMap<ShortHash, ShortHash>,
@@ -147,6 +153,7 @@ impl MapJournal {
             hasher.update(&word.len().to_le_bytes()).update(word);
         }
 
+        // Each run has a random number. `RandomState` serves as the source of randomness.
         let run = u32::try_from(RandomState::new().hash_one(()) >> 32).unwrap_or(0);
         Ok(Self {
             path: dir.join(hasher.finalize().to_hex().as_str()),
@@ -189,6 +196,7 @@ impl MapJournal {
         Ok(journal)
     }
 
+    /// Returns a function that turns an I/O error into the error for a journal that cannot be written.
     fn unwritten(&self) -> impl Fn(io::Error) -> MapError + use<> {
         let path = self.path.clone();
         move |error| MapError::file("write", path.display(), error)
@@ -221,15 +229,19 @@ impl MapJournal {
     /// The first pass: reads the results, and the announcements of interrupted commands.
     fn load_results(&mut self, path: &Path, undone: &UndoneResults) -> Result<(), MapError> {
         let mut announced = HashMap::new();
-        // A crash may have cut the last line.
+        // A line does not name its kind, so each kind is tried in turn. A line of no kind is skipped, because a crash may
+        // have cut it.
         Self::read(path, |line| match JournalEntry::of_line(line) {
+            // `undo` has taken the entry's results back.
             Some(entry) if undone.has(&entry, &self.here) => {}
             Some(entry) => {
                 let is_gone = |source| self.full(source).symlink_metadata().is_err();
+                // The command has left its file in place, so if the file is gone now, the user has deleted it.
                 if entry.stamp.is_some() && entry.source.as_ref().is_some_and(is_gone) {
                     self.deleted.insert(entry.file);
                 }
-                self.note_results(&entry, 0);
+                self.note_results(&entry, EARLIER_COMMAND);
+                // The announcements of a command matter only if it was interrupted.
                 if entry.is_finished() {
                     announced.remove(&entry.file);
                     self.additions.retain(|addition| addition.by.iter().all(|member| member.file != entry.file));
@@ -261,7 +273,7 @@ impl MapJournal {
                 && addition.is_in(&path)
             {
                 let file = addition.by.first().map(|member| member.file).unwrap_or_default();
-                let owner = ResultOwner { file, number: 0, stamp, content: addition.to.content };
+                let owner = ResultOwner { file, number: EARLIER_COMMAND, stamp, content: addition.to.content };
                 self.results.insert(ShortHash::of_path(&path), owner);
                 self.additions.push(addition);
             }
@@ -277,10 +289,12 @@ impl MapJournal {
                 return;
             }
 
+            // A power cut has cost a result. Without `sent_as`, `attach` does not take the results for fetched.
             if entry.sent_as.is_some() && self.lost_result(&entry).is_some() {
                 entry.sent_as = None;
             }
             let is_done = entry.state == FileState::Done;
+            // `note_file` ignores this verdict unless the entry is done.
             let done = if is_done { self.judge(&entry, missing, &mut hashes) } else { JournalVerdict::DONE };
             for other in &entry.others {
                 self.groups.entry(other.file).or_default().push(entry.file);
@@ -323,7 +337,8 @@ impl MapJournal {
         }
 
         match &entry.unprinted {
-            // Running the command again does no harm, and does not depend on the cluster keeping the task.
+            // The command has produced only output, which was never printed. It runs again: that does no harm, and works
+            // even if the cluster has purged the task.
             Some(_) if entry.wrote.is_empty() && entry.members().all(|member| !member.is_changed) => {
                 JournalVerdict::Unfinished
             }
@@ -395,8 +410,9 @@ impl MapJournal {
     fn is_lost(&self, path: &BytePath, noted_at: Option<u128>) -> bool {
         let path = self.full(path);
         let may_be_lost = match (path.metadata(), noted_at) {
-            // Versions up to 0.2.0 synced nothing, so a power cut left empty files.
+            // Versions up to 0.2.0 wrote no `noted_at`. They also synced nothing, so a power cut left empty files.
             (Ok(metadata), None) => metadata.len() == 0,
+            // A file with a later date than the entry was edited, and not lost.
             (Ok(metadata), Some(_)) => metadata.modified().ok().and_then(milliseconds) <= noted_at,
             (Err(_), _) => noted_at.is_some(),
         };
@@ -411,7 +427,7 @@ impl MapJournal {
         }
     }
 
-    /// `done` is the verdict if the entry says that the file is done.
+    /// Updates the known files from an entry. `done` is their verdict if the entry says that they are done.
     fn note_file(&mut self, entry: &JournalEntry, done: JournalVerdict) {
         let verdict = match entry.state {
             FileState::Printed => {
@@ -469,8 +485,8 @@ impl MapJournal {
         self.files.get(&path).filter(|known| known.stamp == stamp)
     }
 
-    /// The file with this path, whatever has happened to it since, if its entry is about this command of an earlier
-    /// process.
+    /// The file with this path, if its last entry is about the command `sent_as`, which an earlier process has sent. The
+    /// file's present stamp does not matter.
     pub fn collected(&self, path: ShortHash, sent_as: ShortHash) -> Option<&KnownFile> {
         self.files.get(&path).filter(|known| known.sent_as == Some(sent_as))
     }
@@ -482,6 +498,7 @@ impl MapJournal {
 
     /// Ends the earlier runs now, if this one [begins anew](Self::begin_anew).
     pub fn settle(&mut self) -> Result<(), MapError> {
+        // `append` discards the earlier runs before its first line, even if that is empty.
         self.append(b"")
     }
 
@@ -504,12 +521,12 @@ impl MapJournal {
     /// Whether a result is that of this file, alone or in a group.
     pub fn is_result_of(&self, owner: ResultOwner, file: ShortHash) -> bool {
         let was_in_group = || self.groups.get(&file).is_some_and(|firsts| firsts.contains(&owner.file));
-        owner.file == file || (owner.number == 0 && was_in_group())
+        owner.file == file || (owner.number == EARLIER_COMMAND && was_in_group())
     }
 
     /// Whether the user has deleted the file of an earlier result, so that the result for another file may replace it.
     pub fn is_orphan(&self, owner: ResultOwner) -> bool {
-        owner.number == 0 && self.deleted.contains(&owner.file)
+        owner.number == EARLIER_COMMAND && self.deleted.contains(&owner.file)
     }
 
     /// The number of this run.
@@ -532,13 +549,13 @@ impl MapJournal {
         Ok(self.writer.insert(file))
     }
 
-    /// Notes an entry of the file with this number for this run only.
+    /// Notes the entry of the command with this number in memory only, so that a later run does not see it.
     pub fn remember(&mut self, entry: JournalEntry, number: u64) {
         self.note_results(&entry, number);
         self.note_file(&JournalEntry { unprinted: None, ..entry }, JournalVerdict::DONE);
     }
 
-    /// Notes an entry of the file with this number.
+    /// Writes the entry of the command with this number to the journal.
     pub fn add(&mut self, mut entry: JournalEntry, number: u64) -> Result<(), MapError> {
         if !entry.wrote.is_empty() || !entry.removed.is_empty() {
             let SyncMark(run, count) = self.mark;
@@ -597,9 +614,11 @@ impl MapJournal {
 
     /// Notes that the results of the entries up to a mark are on the disk.
     pub fn confirm(&mut self, SyncMark(run, count): SyncMark) -> Result<(), MapError> {
-        if self.confirmed.insert(run, count).unwrap_or(0) == count {
+        let confirmed_before = self.confirmed.insert(run, count).unwrap_or(0);
+        if confirmed_before == count {
             return Ok(());
         }
+        // This is the mark as JSON.
         self.append(format!("[{run},{count}]\n").as_bytes())
     }
 

@@ -1,5 +1,8 @@
 //! Places a file, the current directory and all that the command names in the command's work directory, so that the
 //! same relative paths work on the device as locally. Maps the path of each result back to a local path.
+//!
+//! The command's *own* files are the files that it runs for. A *common* file or input is the same for all commands. The
+//! *folder* is the current directory if `--here` sends it along.
 
 mod stored;
 mod with_here;
@@ -37,7 +40,7 @@ pub struct NamedFile {
     pub source: Option<PathBuf>,
     /// How the command uses it.
     pub access: FileAccess,
-    /// The command names it for every file.
+    /// Every command of the job names it.
     pub is_common: bool,
 }
 
@@ -76,9 +79,9 @@ pub struct PlacedInput {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OutsidePath {
-    /// The path by which the user has named its source.
+    /// The data is in the work directory, and the user has named its source by this absolute path.
     Origin(PathBuf),
-    /// Its place, from `SOURCE:/path`. It is not in the work directory.
+    /// The user has chosen an absolute [place](PlacedInput::place) with `SOURCE:/path`, outside of the work directory.
     Place,
 }
 
@@ -184,6 +187,7 @@ fn common_ancestor(one: &Path, other: &Path) -> PathBuf {
     one.components().zip(other.components()).take_while(|(a, b)| a == b).map(|(part, _)| part).collect()
 }
 
+/// Whether a path is relative and has no `..`, so that it stays below the directory at which it starts.
 fn is_below(path: &Path) -> bool {
     path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
 }
@@ -277,6 +281,7 @@ impl JobLayout {
     ) -> io::Result<Self> {
         let mut words = Vec::new();
         let mut files = Vec::new();
+        // With several lists of values, each name is a combination, and is split into its values.
         let typed = rc_node_client::describe::values::split(typed);
         let is_file = |typed: &OsString| !template.has_values() || here.join(typed).is_file();
         for typed in typed.iter() {
@@ -324,16 +329,16 @@ impl JobLayout {
         };
 
         for file in &files {
-            layout.name(NamedFile::own(file.clone()));
+            layout.add_named(NamedFile::own(file.clone()));
         }
-        // Several commands may have the same file among their values.
+        // A command with values has no own files, because several commands may have the same file among their values.
         layout.own_count = if template.has_values() { 0 } else { layout.named.len() };
         for (source, name) in &flags.common_ins {
             let source = Some(real_file(here, source)?);
-            layout.name(NamedFile { path: here.join(name), source, access: FileAccess::Any, is_common: true });
+            layout.add_named(NamedFile { path: here.join(name), source, access: FileAccess::Any, is_common: true });
         }
         for input in own_files {
-            layout.name(NamedFile::own(input.place));
+            layout.add_named(NamedFile::own(input.place));
         }
 
         layout.add_mentions(&template, number, &files, flags);
@@ -346,13 +351,15 @@ impl JobLayout {
     /// Adds the paths that the command line mentions. `files` are the files that the command runs for.
     fn add_mentions(&mut self, template: &CommandTemplate, number: u64, files: &[PathBuf], flags: &FileFlags) {
         let mentions = template.mentions(&self.words, number);
+        // With `--here`, the folder brings the files along, so only the shared logs have to be named.
         let mentions = if flags.has_folder() { with_here::shared_logs(mentions) } else { mentions };
         for mention in mentions {
+            // Not every value is a file, so with values the index does not fit `files`.
             let concerned = match mention.file {
                 Some(index) if !template.has_values() => &files[index..=index],
                 _ => files,
             };
-            self.mention(mention, concerned);
+            self.add_mention(mention, concerned);
         }
 
         let appended = self.named.iter().filter(|named| named.access == FileAccess::Appends);
@@ -362,7 +369,7 @@ impl JobLayout {
     fn add_database_logs(&mut self) {
         let logs: Vec<_> = self.named.iter().filter_map(NamedFile::database_log).collect();
         for log in logs {
-            self.name(log);
+            self.add_named(log);
         }
     }
 
@@ -385,7 +392,8 @@ impl JobLayout {
         for (flag, out) in outs.iter().enumerate() {
             let mut patterns: BTreeSet<_> = replaced_for_group(out, positions, &escaped, number).into_iter().collect();
             if patterns.is_empty() {
-                // The pattern needs a file that the group lacks. Without any pattern, all results would come back.
+                // The pattern needs a file that the group lacks, such as `{2}`. It is kept as literal text, because without
+                // any pattern all results would come back.
                 patterns.insert(glob_escaped(out.as_bytes()));
             }
 
@@ -396,7 +404,7 @@ impl JobLayout {
     }
 
     /// Adds a file and its nearest existing directory. If the file is named already, merges the two uses.
-    fn name(&mut self, file: NamedFile) {
+    fn add_named(&mut self, file: NamedFile) {
         let new_dir = file.path.ancestors().skip(1).find(|dir| self.dirs.contains(*dir) || dir.is_dir());
         self.dirs.extend(new_dir.map(Path::to_owned));
 
@@ -414,24 +422,30 @@ impl JobLayout {
     }
 
     /// Adds a word of the command that may be a path. `own` has the files that it may concern.
-    fn mention(&mut self, PathMention { path, access, is_common, may_list, .. }: PathMention, own: &[PathBuf]) {
+    fn add_mention(&mut self, PathMention { path, access, is_common, may_list, .. }: PathMention, own: &[PathBuf]) {
         let path = PathBuf::from(file_name(path));
-        // The device has a plain directory in place of a link.
+        // Locally, `link/..` is the parent of the link's target. The device has a plain directory in place of the link.
         if path.ancestors().any(|up| up.ends_with("..") && self.here.join(up.parent().unwrap_or(up)).is_symlink()) {
             self.misleading.push(path.clone());
         }
 
         if !path.is_relative() {
             let is_system = SYSTEM_DIRS.iter().any(|dir| path.starts_with(dir));
+            // The root exists on every device, so it does not count.
             let exists_locally = |path: &Path| path.parent().is_some() && path.exists();
             if !is_system && (exists_locally(&path) || path.parent().is_some_and(exists_locally)) {
                 self.misleading.push(path);
             }
         } else if self.here.join(&path).is_dir() {
             let Ok(dir) = real(&self.here, &path) else { return };
-            // `cp` and similar programs put a file there under its own name.
+            // `cp FILE DIR` and similar commands write `DIR/FILE`, so that path counts as named, too.
             for name in own.iter().filter_map(|file| file.file_name()) {
-                self.name(NamedFile { path: dir.join(name), source: None, access: FileAccess::Any, is_common: false });
+                self.add_named(NamedFile {
+                    path: dir.join(name),
+                    source: None,
+                    access: FileAccess::Any,
+                    is_common: false,
+                });
             }
             self.dirs.insert(dir.clone());
             if may_list && !self.listed.contains(&dir) {
@@ -441,7 +455,7 @@ impl JobLayout {
             // `>` fails on a file that cannot be written, so the command has to see it.
             let is_protected =
                 access != FileAccess::Any && path.metadata().is_ok_and(|metadata| metadata.permissions().readonly());
-            self.name(NamedFile {
+            self.add_named(NamedFile {
                 path,
                 source: None,
                 access: if is_protected { FileAccess::Any } else { access },
@@ -536,8 +550,8 @@ impl JobLayout {
         self.listed.iter().filter(move |dir| dir.read_dir().into_iter().flatten().flatten().any(is_unnamed))
     }
 
-    /// The script that runs the command in [`ROOT`], without the files at the `hidden` paths. `renamed` has the files
-    /// that are sent under a stand-in, with their real names.
+    /// The script that runs the command in [`ROOT`], without the files at the `hidden` paths. A file whose path is too long
+    /// or not UTF-8 is sent under a stand-in; `renamed` has these stand-ins, each with the real name.
     pub fn script<'a>(&self, renamed: impl Iterator<Item = (String, &'a BytePath)>, hidden: &[PathBuf]) -> String {
         let mut script = String::new();
         for path in hidden {
@@ -560,8 +574,9 @@ impl JobLayout {
         script + &self.command
     }
 
-    /// The patterns by which the other device finds the results. Without `--out`, they match everything. They also do if
-    /// the files `are_packed` into a directory, because a device reports only the removals there that match a pattern.
+    /// The patterns by which the other device finds the results: those of `--out` if they fit into the payload, or else one
+    /// that matches everything. That one is also used if the files `are_packed` into a directory, because a device reports
+    /// only the removals there that match a pattern.
     pub fn patterns(&self, are_packed: bool) -> Vec<String> {
         let patterns: Option<Vec<_>> = self.outs.iter().map(|(_, out)| payload_pattern(out)).collect();
         match patterns {
@@ -587,6 +602,7 @@ impl JobLayout {
             return true;
         }
 
+        // The path is wanted if some given directory leads to it, and the first step from there is not a hidden name.
         let given = path.ancestors().filter(|above| self.dirs.contains(*above) || self.index_of(above).is_some());
         let mut below_given = given.filter_map(|given| path.strip_prefix(given).ok());
         below_given.any(|rest| !rest.iter().next().is_some_and(|name| self.is_unrelated_hidden(name)))

@@ -1,5 +1,15 @@
 //! The driver of `map` and `watch`: finds the files, places them for each command, sends them, waits for the task, and
 //! delivers its results. A journal remembers what is done. Knows neither flags nor terminals.
+//!
+//! The words of this crate:
+//!
+//! - A *command* is the command line, filled in for one file or one group of files. These are the command's *own* files.
+//! - The *job* is the whole `map`. The types `MapJob`, `JobLayout`, `JobInputs` and `JobOutcome`, however, belong to one
+//!   command.
+//! - The *folder* is the current directory if `--here` sends it along. `here` is the current directory in any case.
+//! - A *stamp* is a hash of a file's length and modification time.
+//! - A *detached* job goes on in the cluster without this process, and a later `attach` writes its results.
+//! - An *agent* is a task that runs a `map` on the device that has the files. Its *grant* lists the paths that it may use.
 
 #![forbid(unsafe_code)]
 

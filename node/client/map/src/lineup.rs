@@ -82,13 +82,16 @@ impl CommandLineup {
         self.bytes
     }
 
-    /// Takes out the next command, if the caller `admits` files of its length.
+    /// Takes out the next command, if the caller `admits` files of its length. Reserves the places of the commands that it
+    /// overtakes in the commit order.
     pub fn next(&mut self, work: &MapContext, admits: impl FnOnce(u64) -> bool) -> Option<PlannedCommand> {
-        // The commands share a file, so a result that is early would only wait.
+        // A command has had to wait for one that it overtook, so the commands share a file. Further overtaking would only
+        // make more commands wait.
         self.keeps_order |= work.turns.held_up() > 0;
 
         let first = self.planned.front()?.bytes;
         let compared = self.planned.iter().enumerate().take(if self.keeps_order { 1 } else { AHEAD_MAX });
+        // `max_by_key` returns the last of equal commands, so `rev` makes it the earliest.
         let (index, largest) = compared.rev().max_by_key(|(_, planned)| planned.bytes)?;
         let index = if is_clearly_larger(largest.bytes, first) { index } else { 0 };
         if !admits(self.planned[index].bytes) {
@@ -120,6 +123,7 @@ impl MapContext {
     /// The paths that a later command may write only after this command has ended.
     pub(crate) fn ordered_paths(&self, layout: &JobLayout) -> Vec<PathBuf> {
         let command = &self.command;
+        // Commands may append to a file of `>>` in any order, unless the user has passed `-k`.
         let ordered = layout.named.iter().filter(|named| command.keeps_order || named.access != FileAccess::Appends);
         let ordered = ordered.map(|named| &named.path).chain(layout.trees.iter().map(|tree| &tree.place));
 

@@ -18,6 +18,7 @@ impl ResultMirror {
     /// names, as after `cp -r`. All other results keep their path from `here`.
     pub fn new(here: &Path, to: &Path, walked: &[PathBuf]) -> io::Result<Self> {
         let to = real(here, to)?;
+        // `to` maps to itself, so a result that is in `to` already stays where it is.
         let mut pairs = vec![(here.to_owned(), to.clone()), (to.clone(), to.clone())];
         for dir in walked {
             let dir = real(here, dir)?;
@@ -32,11 +33,12 @@ impl ResultMirror {
 
     /// The path for a result that a command for `file` has written to `path`.
     pub fn target(&self, path: &Path, file: Option<&Path>) -> PathBuf {
-        let beside = file.and_then(Path::parent).map(|dir| (dir, self.to.as_path()));
+        // If no pair contains the path, the directory of `file` is mapped to `to`.
+        let fallback = file.and_then(Path::parent).map(|dir| (dir, self.to.as_path()));
         let pairs = self.pairs.iter().map(|(dir, image)| (dir.as_path(), image.as_path()));
         let deepest = pairs.filter(|(dir, _)| path.starts_with(dir)).max_by_key(|(dir, _)| dir.as_os_str().len());
 
-        if let Some((dir, image)) = deepest.or(beside)
+        if let Some((dir, image)) = deepest.or(fallback)
             && let Ok(rest) = path.strip_prefix(dir)
         {
             return image.iter().chain(rest).collect();

@@ -131,8 +131,8 @@ pub async fn plan_sent(work: &MapContext, client: &mut ApiClient, sent: &SentCom
     group
 }
 
-/// The outcome of a detached command that must not run again, because another run has changed its files in place since
-/// they were `sent` with these stamps.
+/// Checks a command of an earlier process before it runs again. `sent` has the stamps with which its files were sent. If
+/// another run has changed some of the files in place since, the command must not run, and its outcome is returned.
 pub(crate) fn done_since(
     work: &MapContext,
     names: &[OsString],
@@ -213,6 +213,7 @@ fn keep_together(files: &mut [PlannedFile]) {
     }
 }
 
+/// The failure for a file that the command would change in place a second time. `more` continues the first clause.
 fn refusal(more: &str) -> FilePlan {
     FilePlan::Fail(format!("an earlier run has changed it in place{more}; {AGAIN}"))
 }
@@ -259,6 +260,7 @@ fn plan_file(
     resumes: bool,
 ) -> PlannedFile {
     let typed = Path::new(&name);
+    // `None` with `-N0`, where the command takes no files.
     let metadata = (work.command.template.group_size() > 0).then(|| regular_file(typed));
     let record = if resumes { find_record(work, number, typed, metadata.as_ref()) } else { None };
 
@@ -271,6 +273,7 @@ fn plan_file(
         notices.push((NoticeKind::Resumed, text));
         plan = FilePlan::Skip;
     }
+    // Without a record, only `why_done_elsewhere` can have caused a skip so far.
     let is_moved = record.is_none() && matches!(plan, FilePlan::Skip);
 
     let journal = work.journal.borrow();
@@ -282,6 +285,7 @@ fn plan_file(
             plan = FilePlan::Skip;
         }
         Some(Ok(metadata)) => bytes = metadata.len(),
+        // The file is skipped or refused anyway, so it does not matter that it cannot be read.
         _ if !matches!(plan, FilePlan::Run) => {}
         Some(Err(_)) if typed.is_dir() => {
             let walked = LocalTree::walk(typed, &SendOptions::default().walk(&work.place.data_dir));
@@ -308,7 +312,7 @@ pub fn why_done_elsewhere(work: &MapContext, typed: &Path) -> Option<String> {
     } else {
         changed.former_path(&path)?
     };
-    // After `touch`, `watch` does a file again.
+    // The file has not moved. If `watch` takes it for new, the user has run `touch` on it to have it done again.
     if work.command.watches && former == path {
         return None;
     }
@@ -345,7 +349,7 @@ fn plan_known(notices: &mut Vec<PendingNotice>, name: &OsStr, known: &KnownFile)
 /// Fetches the unprinted output for a file whose results are written. The file fails if that output is lost.
 async fn recover_output(work: &MapContext, client: &mut ApiClient, file: ShortHash, task: String) -> JobOutcome {
     let when_printed = Some(JournalEntry { file, state: FileState::Printed, ..JournalEntry::default() });
-    // The files of a group share their task.
+    // The files of a group share their task, and its output is printed only once.
     if work.recovered.borrow().contains(&task) {
         return JobOutcome { when_printed, ..JobOutcome::default() };
     }

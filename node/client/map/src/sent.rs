@@ -63,7 +63,7 @@ pub struct SentCommand {
     pub subject: CommandSubject,
     /// Its task, or else its place in the batch of detached commands. Without either, it has to run again.
     pub task: Option<String>,
-    /// See `task`.
+    /// Its place in the batch of detached commands, if it has no `task`.
     pub place: Option<u32>,
     /// Its task was cancelled.
     #[serde(skip)]
@@ -129,6 +129,7 @@ impl JobFile {
         let file = match &mut self.file {
             Some(file) => file,
             none => {
+                // The first command creates the file, and is preceded by the header.
                 lines = [json(&self.header), b"\n".to_vec()].concat();
                 let file = jobs_dir(&self.node).and_then(|_| create_private(&self.path)).map_err(&unwritten)?;
                 // `attach` leaves the job alone while this process has it.
@@ -141,7 +142,8 @@ impl JobFile {
         file.write_all(&lines).map_err(unwritten)
     }
 
-    /// Makes the file outlast a power cut. Without it, nobody could write the results.
+    /// Gives the file the extension of a detached job, and syncs it. If a power cut lost the file, no later process could
+    /// write the job's results.
     pub fn mark_detached(&mut self) -> Result<(), CliError> {
         let path = self.path.with_extension(DETACHED);
         let unwritten = self.unwritten();
@@ -214,6 +216,7 @@ impl StoredJob {
         while let length @ 1.. = self.lines.read_until(b'\n', &mut line)? {
             // A crash may have cut the last line.
             if let Ok(command) = serde_json::from_slice::<SentCommand>(&line) {
+                // A later line for the same command replaces the earlier one.
                 offsets.insert(command.number, offset);
                 files += command.names.len();
             }

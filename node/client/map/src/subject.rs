@@ -77,14 +77,15 @@ pub struct ValueSorter {
 }
 
 impl ValueSorter {
-    /// The subject of the next group. Commands create and remove files, so a later run goes by the keys that the
-    /// journal `knows`.
+    /// Decides whether the next group has files or values. Commands create and remove files, so the disk alone could give a
+    /// resumed run another answer. Therefore a key that the journal `knows` counts before the disk.
     pub fn sort(&self, names: &[OsString], knows: impl Fn(ShortHash) -> bool) -> CommandSubject {
         if self.rule.get() == ValueRule::Never {
             return CommandSubject::Files;
         }
 
         let joined = names.join(OsStr::new("\0")).into_encoded_bytes();
+        // The number of equal groups before this one, so that each of them gets its own key.
         let count = *self.seen.borrow_mut().entry(ShortHash::of(&joined)).and_modify(|count| *count += 1).or_default();
         let key = ShortHash::of(&[&count.to_be_bytes()[..], &joined].concat());
 
@@ -150,7 +151,7 @@ pub struct BlockSpool {
 }
 
 impl BlockSpool {
-    /// `dir` is on a disk, which the temporary directory may not be.
+    /// The files are made in `dir` if possible, because the system's temporary directory may be in memory.
     pub const fn new(dir: PathBuf) -> Self {
         Self { dir, end: None }
     }

@@ -105,7 +105,8 @@ impl TaskSubmitter {
 }
 
 async fn request(client: &mut ApiClient, group: &[ReadyTask]) -> Result<Vec<AcceptedView>, ClientError> {
-    // If this device fails, so does this program: waiting for more copies of the tasks would help nobody.
+    // The node answers as soon as one disk has the tasks. If this device fails, so does this program, so waiting for more
+    // copies would help nobody.
     let call = SUBMIT.call().query(&SubmitQuery { disks: Some(1), wait: None });
     if let [single] = group {
         return Ok(vec![client.call(call.body(single.body.clone())).await?]);
@@ -133,6 +134,7 @@ async fn submit_group(client: &mut ApiClient, group: Vec<ReadyTask>, state: &Sub
                     state.unclaimed().insert(id.clone());
                     drop(task.answer.send(Ok(SubmittedTask { id, end })));
                 }
+                // A single task needs no shared request. Its sender is dropped, and so its command asks the node itself.
                 if ends.len() > 1 {
                     boxed::spawn(pass_on_results(client.another(), ends));
                 }
@@ -153,7 +155,8 @@ async fn submit_group(client: &mut ApiClient, group: Vec<ReadyTask>, state: &Sub
     }
 }
 
-/// Passes on each result as soon as it comes. After any problem, the receiver asks for itself and learns the reason.
+/// Passes on each result as soon as it comes. After any problem, the senders are dropped. Each command then asks the node
+/// itself, and so learns the reason.
 async fn pass_on_results(mut client: ApiClient, mut ends: HashMap<String, oneshot::Sender<ResultView>>) {
     let body = serde_json::to_vec(&WaitRequest { ids: ends.keys().cloned().collect() }).unwrap_or_default();
     drop(client.post_lines(&WAIT.call().uri, body, |line: &[u8]| pass_on_result(line, &mut ends)).await);

@@ -37,7 +37,8 @@ pub(crate) fn not_synced(error: &io::Error) -> CliError {
 impl MapContext {
     /// Does `work`, and syncs the results that it writes: meanwhile, and the rest at its end.
     pub async fn syncing<T>(&self, work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
-        let groups = async {
+        // This loop ends only with an error.
+        let sync_loop = async {
             loop {
                 self.unsynced.added.notified().await;
                 tokio::time::sleep(GROUP_TIME).await;
@@ -46,15 +47,16 @@ impl MapContext {
         };
         let done = tokio::select! {
             done = Box::pin(work) => done,
-            // A second try could succeed although the system has dropped the data.
-            failed = groups => return failed,
+            // The final sync is skipped: after a failure, the system may drop the data, and then report success.
+            failed = sync_loop => return failed,
         };
 
         self.sync().await?;
         done
     }
 
-    /// If this is cancelled, the next call does its work.
+    /// Syncs the results so far, confirms them in the journal, and releases their blobs. Paths and blobs leave their lists
+    /// only afterwards, so that the next call repeats the work if this future is dropped.
     async fn sync(&self) -> Result<(), CliError> {
         let mut paths = self.unsynced.paths.borrow().clone();
         let blobs = self.unsynced.blobs.borrow().clone();
@@ -62,6 +64,7 @@ impl MapContext {
         let mark = self.journal.borrow().mark();
         paths.push(self.journal.borrow().path().to_owned());
         if count > 0 {
+            // The writer has a journal of its own, for `undo`.
             paths.push(self.writer.journal().path());
         }
 

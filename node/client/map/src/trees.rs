@@ -78,14 +78,15 @@ impl JobInputs {
         self.find(path)?.local_tree
     }
 
-    /// Whether a result is an unchanged file of a sent directory. Such a file comes back if another of its hard links was
-    /// removed, and writing it would undo the result that has this other name.
+    /// Whether a result is an unchanged file of a sent directory. A device returns such a file if the command has removed
+    /// or replaced another hard link to it. It must not be written, because that would undo the result at the other link.
     pub(crate) fn is_as_sent(&self, arrival: &FetchedFile) -> bool {
         let Some(FoundEntry { entry, local_tree: Some(_) }) = self.find(&arrival.path) else { return false };
         let EntryKind::File(file) = &entry.kind else { return false };
 
         file.blob.hash.to_string() == arrival.content.blob
             && !arrival.is_replaced
+            // The device makes each file readable for its owner.
             && arrival.attributes.mode == Some(entry.mode | 0o400)
             && arrival.attributes.modified == entry.modified_ns.map(from_nanoseconds)
     }
@@ -95,6 +96,8 @@ impl JobInputs {
         paths.filter_map(|path| Some((path.clone(), self.given_at(work, path)?))).collect()
     }
 
+    /// Describes a file or link of a sent local directory as if the command had named it, so that its result is checked
+    /// in the same way.
     pub(crate) fn given_at(&self, work: &MapContext, path: PathBuf) -> Option<GivenFile> {
         let entry = self.find(&path).filter(|found| found.local_tree.is_some())?.entry;
         let now = work.snapshot(&path);
@@ -116,6 +119,7 @@ impl JobInputs {
             _ => return None,
         };
 
+        // Only a link has no mode.
         let details = FileDetails { mode, linked: mode.is_none(), ..FileDetails::default() };
         let executable = mode.is_some_and(|mode| mode & 0o100 != 0);
         let sent = SentFile { name: BytePath(path_bytes(&path)), blob, executable, details, tree_bytes: None };

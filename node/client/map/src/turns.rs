@@ -1,5 +1,8 @@
-//! Orders the commands that name the same file as a loop in the local shell would. A command waits only for earlier ones,
-//! so none waits for ever, as long as the earlier ones that it has overtaken can still start.
+//! Orders the commands that name the same file as a loop in the local shell would. A command waits only for commands with
+//! lower numbers, so the waits form no cycle.
+//!
+//! A command with large files may start before earlier ones: it *overtakes* them. If it then has to wait for them, it is
+//! *held up*. The caller must not count such a command against its limit, or the overtaken ones might never start.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -40,7 +43,7 @@ impl CommitOrder {
         self.held_up.borrow().len()
     }
 
-    /// Returns when that number has grown.
+    /// Returns when [`Self::held_up`] has grown.
     pub async fn more_held_up(&self) {
         self.more_held_up.notified().await;
     }
@@ -90,6 +93,7 @@ impl CommitTurn<'_> {
 impl Drop for CommitTurn<'_> {
     fn drop(&mut self) {
         self.turns.named.borrow_mut().remove(&self.number);
+        // Every waiting command wakes up, and enters `held_up` again if it still has to wait.
         self.turns.held_up.borrow_mut().clear();
         self.turns.ended.notify_waiters();
     }

@@ -73,7 +73,8 @@ impl UploadTracker {
         file: &File,
         metadata: &Metadata,
     ) -> Result<String, TransferError> {
-        // A command has just ended, and many others are ready to run. The delay lets the next command start first.
+        // With this many blobs in use, other commands are ready to run, and this upload begins because one has just ended.
+        // The delay lets the next of them start before the upload competes with it.
         if metadata.len() >= HEAVY_BYTES && self.users.borrow().len() > JOBS_MIN {
             tokio::time::sleep(COMMAND_START_TIME).await;
         }
@@ -102,7 +103,9 @@ impl UploadTracker {
         }
 
         let blob = self.store(node, path, file, metadata).await?;
-        if let Some(older) = common.insert(path.to_owned(), CommonUpload { snapshot, blob: self.hold(&blob) }) {
+        // `store` has counted the command as a user of the blob, and the entry in `common` is a second user.
+        let upload = CommonUpload { snapshot, blob: self.hold(&blob) };
+        if let Some(older) = common.insert(path.to_owned(), upload) {
             self.put_back(client, [older.blob]).await;
         }
         Ok(blob)

@@ -69,9 +69,10 @@ pub struct FileWalk {
     /// Files and directories that rc-node itself writes.
     own: Vec<FileId>,
     disks: Arc<KnownDisks>,
-    /// The directories that are still to be listed, the next one last.
+    /// The directories that are still to be listed, the next one last. Paths start at `top`, so `top` itself is empty.
     dirs: Vec<PathBuf>,
-    /// The remaining entries of the latest directory, the next one last.
+    /// The remaining entries of the latest directory, the next one last. They include the subdirectories that are left out,
+    /// so that these are reported.
     files: Vec<(PathBuf, FileType)>,
 }
 
@@ -87,7 +88,7 @@ impl FileWalk {
         Self { takes_hidden, ..self }
     }
 
-    /// The reason for which the name of an entry leaves it out.
+    /// The reason why an entry is left out because of its name, if it is. `below` is its path from the top directory.
     fn omission(&self, below: &Path, is_dir: bool) -> Option<WalkOmission> {
         let is_hidden =
             below.file_name()?.as_encoded_bytes().starts_with(b".") || (is_dir && NameFilter::is_of_system(below));
@@ -116,7 +117,7 @@ impl FileWalk {
         // Names with this prefix are backups, or results that are still being written.
         for (name, kind) in entries.into_iter().filter(|(name, _)| !name.as_encoded_bytes().starts_with(b".rc-node-")) {
             let path = dir.join(name);
-            if !kind.is_dir() || self.omission(&path, true).is_some() {
+            if !kind.is_dir() || self.omission(&path, kind.is_dir()).is_some() {
                 self.files.push((path, kind));
             } else if !self.is_own(&self.top.join(&path)) {
                 self.dirs.push(path);

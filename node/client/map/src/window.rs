@@ -8,8 +8,8 @@ use tokio::time::Instant;
 pub const JOBS_MIN: usize = 4;
 /// See [`JOBS_MIN`].
 pub const JOBS_MAX: usize = 256;
-/// As many further commands may be under way as have ended within this time. For short commands, the round trip to a
-/// device takes longer than the work.
+/// For short commands, the round trip to a device takes longer than the work, so the usual number of commands would
+/// leave devices idle. A reserve is added to that number: one command for each command that has ended within this time.
 const RESERVE_TIME: Duration = Duration::from_millis(400);
 
 /// The limits on commands under way.
@@ -18,13 +18,14 @@ pub struct InFlightLimits {
     chosen: Option<usize>,
     /// The number that keeps all devices busy with long commands.
     pub usual: usize,
-    /// The length of the files under way, and its limit.
+    /// The total length of the files of the commands under way.
     pub bytes: u64,
-    /// See `bytes`.
+    /// The limit on `bytes`.
     pub bytes_max: u64,
-    /// The latest ends of commands.
+    /// The times at which commands have ended within the last [`RESERVE_TIME`].
     ends: VecDeque<Instant>,
-    /// Commands start until the upper limit is reached. After that, none start until their number is below the lower limit.
+    /// Commands are being started until the whole reserve is under way. Then this becomes `false`, and none start until
+    /// less than half of the reserve is still under way.
     is_filling: bool,
 }
 
@@ -34,7 +35,8 @@ impl InFlightLimits {
         Self { chosen, usual: JOBS_MIN, bytes: 0, bytes_max, ends: VecDeque::new(), is_filling: true }
     }
 
-    /// Whether one more command, whose files have this length, starts now. A single one always does.
+    /// Whether one more command, whose files have this length, may start now; if so, counts its files as under way.
+    /// The answer is always yes if no other command is under way.
     pub fn admits(&mut self, under_way: usize, bytes: u64) -> bool {
         while self.ends.front().is_some_and(|end| end.elapsed() > RESERVE_TIME) {
             self.ends.pop_front();
@@ -42,7 +44,7 @@ impl InFlightLimits {
 
         // The last end alone says nothing about the pace.
         let reserve = self.ends.len().saturating_sub(1).min(JOBS_MAX.saturating_sub(self.usual));
-        // The reserve is filled when half of it is used, so that its tasks share a request and a sync.
+        // The reserve is refilled only when half of it is used, so that the new tasks share a request and a disk sync.
         let default_limit = self.usual + if self.is_filling { reserve } else { reserve / 2 };
         self.is_filling = under_way < self.chosen.unwrap_or(default_limit);
 

@@ -1,4 +1,7 @@
 //! The parts of `map` and `watch` that all files have in common, and the request for one command.
+//!
+//! A command is *attended* while this process waits for it and writes its results. The commands of `watch` are not, nor
+//! are *detached* commands, which are handed to the cluster as a batch and go on without this process.
 
 use crate::begun::BegunCommands;
 use crate::client::ApiClient;
@@ -54,7 +57,7 @@ pub const NAME_CHARS_MAX: usize = 60;
 pub struct FailedCommand<'a> {
     /// The command of the whole job.
     pub command: &'a FileCommand,
-    /// The entries of its software.
+    /// The software with which it ran, as entries of `--with`.
     pub with: Vec<String>,
     /// The result of its task.
     pub view: &'a ResultView,
@@ -92,11 +95,11 @@ pub struct FileCommand {
     pub file_flags: FileFlags,
     /// The options of each task.
     pub tasks: Box<dyn TaskSettings>,
-    /// The traits of the latest request.
+    /// The traits of the task that was requested last. They decide whether a command may run again.
     pub traits: Cell<Option<TaskTraits>>,
     /// Standard input and variables.
     pub spec: CommandSpec,
-    /// Stores that input.
+    /// Stores the standard input of `spec` as a blob.
     pub stager: InputStager,
     /// The id of the versions of its software; empty without any.
     pub versions: String,
@@ -111,7 +114,8 @@ pub struct FileCommand {
     /// The command runs for `watch`. The cluster keeps the files with the task, so that the task can end without this
     /// process, and the newest result wins.
     pub watches: bool,
-    /// The parts that make two runs the same: directory, command, and the flags that change what it does.
+    /// The parts by which the journal recognises a later run as the same job: first the directory, then the command
+    /// line, then the flags that change what it does.
     pub identity: Vec<Vec<u8>>,
     /// The label `map` of its tasks: the beginning of the command, and a hash of its identity.
     pub label: String,
@@ -127,7 +131,7 @@ pub struct FileCommand {
     pub grant: Option<FileGrant>,
     /// The job of `map` that its tasks belong to.
     pub job: Option<BatchId>,
-    /// For `retry --fresh`, the id of the job with which the user has begun.
+    /// For `retry --fresh`, the id of the original job, also after several retries.
     pub mends: Option<String>,
     /// For `retry --fresh`, the run whose failed files this one does again.
     pub previous_run: Option<BatchId>,
@@ -147,7 +151,7 @@ pub(crate) struct JobFiles {
     pub(crate) block: Option<String>,
     /// The content of the small files in `sent`.
     pub inline: InlineInputs,
-    /// The task may have inlined files, so it never goes to a device with version 0.1.0.
+    /// The task may have inlined files, so it never goes to a device with version 0.1.0. "New" means any later version.
     pub(crate) is_for_new_devices: bool,
     /// Files that the command names may be inside a directory of `sent`.
     pub(crate) are_packed: bool,
@@ -156,7 +160,7 @@ pub(crate) struct JobFiles {
     /// Files inside the sent directories that the command must not see.
     pub(crate) hidden: Vec<PathBuf>,
     pub(crate) following: FollowingWork,
-    /// The software, if programs were added to the software that the command line names.
+    /// The whole list of software, if missing programs were added to the list of the command line.
     pub(crate) software: Option<Vec<String>>,
     /// The task goes into the batch of detached commands.
     pub(crate) is_detached: bool,
@@ -183,7 +187,8 @@ pub struct MapContext {
     pub inputs: InputCache,
     /// Groups the requests.
     pub submitter: TaskSubmitter,
-    /// The room for files inside a task. `watch` uses none, because a key needs the same task in every version.
+    /// The room for files inside a task. `watch` inlines no files: it finds its tasks again by idempotency keys, so every
+    /// version has to build the same task.
     pub inline: RefCell<InlineWindow>,
     /// The tasks that have not ended, by the number of their command.
     pub tasks: RefCell<BTreeMap<u64, String>>,
@@ -197,7 +202,7 @@ pub struct MapContext {
     pub hand_over: HandOver,
     /// The tasks of an agent's earlier attempt.
     pub earlier_tasks: EarlierTasks,
-    /// The tasks of earlier runs whose output this one prints.
+    /// The tasks of earlier runs whose unprinted output this run has fetched, so that it prints each output once.
     pub(crate) recovered: RefCell<BTreeSet<String>>,
     /// A disk is full or not mounted, so further commands would run in vain.
     pub is_blocked: Cell<bool>,
@@ -213,7 +218,8 @@ impl MapContext {
         inputs: InputCache,
         journal: MapJournal,
     ) -> Result<Self, CliError> {
-        let changed = RefCell::new(ChangedFiles::open(&journal, &command.identity[1], &command.variables())?);
+        let command_line = &command.identity[1];
+        let changed = RefCell::new(ChangedFiles::open(&journal, command_line, &command.variables())?);
         let mut client = ApiClient::new(&node.socket);
         command.tasks.set_trace(&mut client);
         client.set_takes_inline(true);
@@ -225,7 +231,8 @@ impl MapContext {
         let journal_path = std::path::absolute(journal.path()).unwrap_or_default();
         writer.journal().header.resumed_from = Some((BytePath::of(&journal_path), journal.run()));
 
-        // `watch` needs no record, because it finds its tasks again by their idempotency keys.
+        // Begun commands are recorded so that `--resume` can name them before it repeats their effects. That is needless
+        // if they may run again anyway, and for `watch`, which finds its tasks again by their idempotency keys.
         let begun = if command.watches || command.may_rerun_anywhere(RerunCause::Detached) {
             BegunCommands::default()
         } else {
@@ -294,7 +301,8 @@ impl MapContext {
     }
 }
 
-/// `--delete` for the journal. It counts only for files whose command has removed something.
+/// The option `--delete` as one of the journal's [settings](FileCommand::settings). This setting matters only for files
+/// whose command has removed something.
 pub fn delete_setting(deletes: bool) -> (String, ShortHash) {
     ("the option --delete".to_owned(), ShortHash::of(&[deletes.into()]))
 }
@@ -318,7 +326,7 @@ impl FileCommand {
         self.disks.check(to)?;
 
         std::fs::create_dir_all(to).map_err(|error| CliError::file("create", to.display(), &error))?;
-        // Otherwise a whole night's results would fail one after the other.
+        // Try a write now, because otherwise all commands would run, and only the writing of their results would fail.
         tempfile::tempfile_in(to).map(drop).map_err(|error| CliError::file("write to", to.display(), &error))
     }
 
@@ -347,9 +355,9 @@ impl FileCommand {
     pub async fn store_common_inputs(&self, node: &LocalNode) -> Result<InputCache, CliError> {
         let inputs = InputCache::new(self.options, self.file_flags.inputs_in_folder.clone());
         let flags = &self.file_flags;
-        // `attach` needs the folder only if a command has to run again.
-        let trees =
-            flags.common_trees.iter().filter(|tree| self.sent_settings.is_none() || !tree.selection.is_folder());
+        // `attach` does not store the folder of `--here` now, because it is needed only if a command has to run again.
+        let is_attach = self.sent_settings.is_some();
+        let trees = flags.common_trees.iter().filter(|tree| !is_attach || !tree.selection.is_folder());
         inputs.prepare(node, &trees.chain(&flags.common_data).collect::<Vec<_>>()).await?;
 
         if flags.hides_inputs {
@@ -362,7 +370,8 @@ impl FileCommand {
 
     /// Checks the request that a sample file would get.
     pub fn check(&self) -> Result<(), CliError> {
-        // The directories of `--in '{}…'` depend on the file.
+        // The layout may fail only because the sample does not exist: the directories of `--in '{}…'` depend on the
+        // file. So a failure skips the check.
         let Ok(layout) = JobLayout::new(&self.here, &["rc-file".into()], 1, &self.template, &self.file_flags) else {
             return Ok(());
         };
@@ -390,9 +399,10 @@ impl FileCommand {
     /// Whether the command or its flags use the number of a group, or the position of a file in it.
     pub(crate) fn uses_positions(&self) -> bool {
         let flags = &self.file_flags;
-        let size = self.template.positions();
+        let group_size = self.template.positions();
         let texts = [&flags.own_ins, &flags.own_data, &flags.urls, &flags.outs, &flags.own_env].into_iter().flatten();
-        let in_flags = texts.flat_map(|text| ReplacementString::all_in(text, size)).map(|(string, _)| string);
+        let in_flags = texts.flat_map(|text| ReplacementString::all_in(text, group_size)).map(|(string, _)| string);
+        // All other replacement strings are repeated for each file of the group.
         self.template.strings().chain(in_flags).any(|string| !string.is_repeated())
     }
 
@@ -401,7 +411,8 @@ impl FileCommand {
         self.traits.get().is_some_and(|traits| may_rerun(&traits, cause, RunSandboxes::NEITHER).is_ok())
     }
 
-    /// Makes the directories of a payload relative to `here`, in which the command starts.
+    /// Puts `here` before the project, checkpoint and cache paths of a payload. `here` is the directory in which the
+    /// command starts, as a path in its work directory.
     fn place_directories(&self, payload: &mut CommandPayload<'_>, here: &str) {
         payload.set_project_base(here);
         if let Some(dir) = payload.checkpoint.clone().read().filter(|dir| !dir.starts_with('/')) {
@@ -424,6 +435,7 @@ impl FileCommand {
             return (CommandPayload::of_argv(argv.clone()), cwd);
         }
 
+        // A file whose path the payload cannot hold is sent under a stand-in name, and the script renames it.
         let unlisted = files.sent.iter().enumerate().filter(|(_, file)| file.listed_name().is_none());
         let renamed = unlisted.map(|(index, file)| (stand_in(index), &file.name));
         let script = layout.script(renamed, &files.hidden);
@@ -438,7 +450,9 @@ impl FileCommand {
     /// The payload for one command, without the inlined files.
     fn payload(&self, layout: &JobLayout, files: &JobFiles) -> CommandPayload<'_> {
         let (mut payload, cwd) = self.bare_payload(layout, files);
-        self.spec.fill(&self.stager, &mut payload, false);
+        // The reduced file details of tasks with an idempotency key are not used here, not even for `watch`.
+        let is_keyed = false;
+        self.spec.fill(&self.stager, &mut payload, is_keyed);
         if let Some(software) = &files.software {
             payload.with.set(software.clone());
         }
@@ -454,7 +468,7 @@ impl FileCommand {
         payload.cwd.set(cwd);
         payload.here = files.folder.clone().into();
         payload.out.set(layout.patterns(files.are_packed));
-        list_files(&mut payload, &files.sent, layout.directories(), false);
+        list_files(&mut payload, &files.sent, layout.directories(), is_keyed);
 
         if (files.hints != FolderHints::default() || !files.data_origins.is_empty()) && !self.watches {
             let mut details = payload.details();
@@ -498,7 +512,8 @@ impl FileCommand {
         task.name = task_name(name);
         // The device has the files twice, as blobs and in the work directory, and the results need room, too.
         task.requirements.min_storage_gb = (files.bytes >= LARGE_BYTES).then(|| 3.0 * files.bytes as f64 / GB_BYTES);
-        // An attached `map` has the files, and fetches the results at once.
+        // The cluster need not keep the files of an attended command: this process has the inputs, and fetches the
+        // results at once.
         task.keep_files = is_attended.then_some(false);
         self.add_labels(&mut task, files.following);
 
@@ -516,8 +531,10 @@ impl FileCommand {
 
         // The inlined files are added last, because the check in `apply` would decode and hash them once more.
         files.inline.apply(&mut payload, is_attended);
-        if payload.inline_out.clone().read() == Some(true) || (files.is_detached && files.is_for_new_devices) {
-            // This device has the files that it sent. Returning them would take the room of the results.
+        let has_inline_results = payload.inline_out.clone().read() == Some(true);
+        if has_inline_results || (files.is_detached && files.is_for_new_devices) {
+            // Only changed files come back. This device still has the files that it sent, and they would use up the
+            // room for inlined results.
             payload.out_changed.set(true);
             task.payload = TaskRequest::command(&payload).payload;
         }

@@ -143,7 +143,7 @@ struct ExecutorInner {
     events: mpsc::Sender<ExecutorEvent>,
     blobs: Option<Arc<dyn BlobAccess>>,
     running: Mutex<RunningAttempts>,
-    /// Notified when the first attempt starts after a time with none.
+    /// Wakes the watchdog, which sleeps while no attempt needs it.
     wake: Arc<Notify>,
 }
 
@@ -153,7 +153,8 @@ impl ExecutorInner {
         locked(&self.running)
     }
 
-    /// Removes an attempt from the table. A refused attempt is not in it, but a later one with the same key may be.
+    /// Removes an attempt from the table. A refused attempt was never listed, and a later attempt with the same key may be
+    /// listed by now. The entry is therefore removed only if it is this very attempt.
     fn unlist(&self, run: &RunningAttempt) {
         let mut running = self.running();
         if running.get(&run.key()).is_some_and(|listed| std::ptr::eq(Arc::as_ptr(listed), run)) {
@@ -172,7 +173,8 @@ impl ExecutorInner {
 
     /// Reports the end of an attempt once. Both the attempt itself and the watchdog may call this.
     async fn finish(&self, run: &RunningAttempt, outcome: ExecutionOutcome) {
-        if !run.close() {
+        let is_first_caller = run.close();
+        if !is_first_caller {
             return;
         }
 
@@ -254,10 +256,10 @@ impl TaskExecutor {
             }
         };
 
-        let was_idle = !running.values().any(|run| run.is_watched);
+        let is_watchdog_asleep = !running.values().any(|run| run.is_watched);
         running.insert(run.key(), Arc::clone(&run));
         drop(running);
-        if was_idle {
+        if is_watchdog_asleep {
             inner.wake.notify_one();
         }
 
@@ -267,6 +269,7 @@ impl TaskExecutor {
         if inline {
             boxed::spawn_on(&self.runtime, attempt);
         } else {
+            // The handler may compute or block, so the attempt gets a thread of its own.
             let runtime = self.runtime.clone();
             self.runtime.spawn_blocking(move || runtime.block_on(attempt));
         }
@@ -319,7 +322,7 @@ impl TaskExecutor {
 
 /// Adds the task and trace to everything that the attempt logs.
 fn attempt_span(assignment: &AttemptAssignment, run: &RunningAttempt) -> tracing::Span {
-    // The pure types log nothing, and formatting a span may take longer than running them.
+    // Tasks of these built-in types log nothing, and formatting a span may take longer than running such a task.
     if PURE_TASK_TYPES.contains(&assignment.task_type.as_str()) {
         return tracing::Span::none();
     }

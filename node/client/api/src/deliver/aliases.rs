@@ -5,7 +5,8 @@ use rc_node_base::disk_names::{self, DiskNames};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-/// The canonical paths of existing files, grouped by their folded spelling, which all aliases of a path share.
+/// The canonical paths of existing files, grouped by their folded spelling. Folding removes the differences that a disk
+/// may ignore, so all aliases of a path are in one group.
 #[derive(Debug, Default)]
 pub struct PathAliases(HashMap<Vec<String>, Vec<PathBuf>>);
 
@@ -21,6 +22,7 @@ fn with_canonical_parent(path: &Path) -> Option<PathBuf> {
 
 /// Whether the disk takes two paths with the same folded spelling for the same file.
 fn are_aliases(names: &mut DiskNames, one: &Path, other: &Path) -> bool {
+    // Each component is spelled the same, or the disk finds it although its directory lists another spelling.
     one.ancestors().zip(other.ancestors()).all(|(one, other)| {
         one.file_name() == other.file_name() || names.is_other_spelling(one) || names.is_other_spelling(other)
     })

@@ -21,7 +21,7 @@ const LINES_BYTES_MAX: u64 = 64 << 20;
 pub struct FetchedContent {
     /// Its hash.
     pub blob: String,
-    /// `None` if the local file already has this content.
+    /// The content under a temporary name. `None` if it was not fetched, because the local file already has it.
     pub(crate) draft: Option<TempDownload>,
 }
 
@@ -41,6 +41,7 @@ pub struct FetchedFile {
     pub path: PathBuf,
     /// Its content.
     pub content: FetchedContent,
+    /// `None` from an older device, which reports no modes.
     pub(crate) device_mode: Option<u32>,
     pub(crate) device_date_ns: Option<i64>,
     /// The mode and the date that it gets if no local file exists.
@@ -68,9 +69,9 @@ impl FetchedFile {
     /// Whether the command has left the file as it was sent.
     pub fn is_as_sent(&self, sent: &SentFile) -> bool {
         // An older device reports only the content, and whether the file is executable.
-        let is_program = self.attributes.mode.is_some_and(|mode| mode & 0o100 != 0);
-        let looks_unchanged =
-            self.device_mode.is_none() && self.content.blob == sent.blob && (sent.executable || !is_program);
+        let is_from_older_device = self.device_mode.is_none();
+        let was_made_executable = !sent.executable && self.attributes.mode.is_some_and(|mode| mode & 0o100 != 0);
+        let looks_unchanged = is_from_older_device && self.content.blob == sent.blob && !was_made_executable;
         self.is_unchanged || looks_unchanged
     }
 
@@ -80,7 +81,9 @@ impl FetchedFile {
         let Some(database) = open_database(&self.path) else { return false };
         match &self.content.draft {
             Some(draft) if database == self.path => has_same_rows(&database, &draft.path).unwrap_or(false),
+            // The result is SQLite's index (`-shm`), which has no rows, or its log (`-wal`), which has none if empty.
             Some(_) => self.name.0.ends_with(b"-shm") || self.content.bytes() == Some(0),
+            // The local file has this content already.
             None => true,
         }
     }
@@ -100,15 +103,20 @@ impl FetchedFile {
             && let Some(device_mode) = self.device_mode
             && let Some(sent_mode) = sent.details.mode
         {
-            // The device makes every file readable.
-            return if device_mode == sent_mode & MODE_BITS | 0o400 { old } else { device_mode };
+            // The device makes every input readable for its owner, so that bit is not a change by the command.
+            let mode_at_start = (sent_mode & MODE_BITS) | 0o400;
+            return if device_mode == mode_at_start { old } else { device_mode };
         }
 
-        // Writing to a file leaves its mode alone. So only an unusual mode can be the command's choice, and it must not
-        // show the file to more users.
-        let Some(new) = self.attributes.mode.filter(|new| *new != 0o666 & !system::umask()) else { return old };
-        let narrowed = old & (new | (new & 0o444) >> 2 | 0o700);
-        if new & 0o100 == 0 { narrowed } else { narrowed | (narrowed & 0o444) >> 2 }
+        // Run here, the command would have written into the old file, and that leaves the mode alone. Only a mode that
+        // differs from the default for new files shows that the command has chosen it.
+        let Some(new) = self.attributes.mode.filter(|new| *new != (0o666 & !system::umask())) else { return old };
+
+        // The chosen mode can take rights from the group and from others, but lets nobody new read or write the file.
+        let executable_for_readers = |mode: u32| mode | ((mode & 0o444) >> 2);
+        let narrowed = old & (executable_for_readers(new) | 0o700);
+        let is_program = new & 0o100 != 0;
+        if is_program { executable_for_readers(narrowed) } else { narrowed }
     }
 
     /// Writes the file. With `backs_up`, a local file with other content gets a backup, whose path is returned.
@@ -119,10 +127,10 @@ impl FetchedFile {
         backs_up: bool,
     ) -> Result<Option<PathBuf>, FilesError> {
         let path = self.path.clone();
-        let is_new = !matches!(basis, OverwriteBasis::Seen(sent) if sent.blob == self.content.blob);
+        let has_new_content = !matches!(basis, OverwriteBasis::Seen(sent) if sent.blob == self.content.blob);
 
         if let Some(database) = open_database(&path) {
-            if !is_new {
+            if !has_new_content {
                 return Ok(None);
             }
             let kept = self.set_aside()?.unwrap_or_default();
@@ -130,7 +138,7 @@ impl FetchedFile {
             return Err(FilesError::failed(what, format!("the result is in {}", kept.display()), ""));
         }
 
-        if is_new && let Some(log) = database_log(&path) {
+        if has_new_content && let Some(log) = database_log(&path) {
             // SQLite would apply the old log to the new database.
             let moved = hash_of(&log).and_then(|hash| back_up(journal, &log, backup_path(&log, &hash)?));
             moved.map_err(|error| FilesError::file("move", log.display(), &error))?;
@@ -144,7 +152,7 @@ impl FetchedFile {
         Some(match basis {
             OverwriteBasis::Seen(sent) if self.is_as_sent(sent) => return None,
             OverwriteBasis::Seen(_) if self.is_replaced => WriteMethod::Rename,
-            // An earlier result may have made this link.
+            // An earlier result may have made this link. Writing through it would change a program of the system.
             _ if leads_into_system(&self.path) => WriteMethod::Rename,
             OverwriteBasis::Appended => WriteMethod::Append,
             // A link without a target has no content to compare, and writing through it would create the target.
@@ -167,6 +175,7 @@ impl FetchedFile {
 
         let Some(method) = self.write_method(basis) else { return Ok(None) };
         let Some(draft) = self.content.draft else {
+            // The local file has the content already, and needs only the mode and the date.
             return attributes.apply_undoably(journal, &self.path).map(|()| None);
         };
 
@@ -182,6 +191,7 @@ impl FetchedFile {
 
         let placement = draft.prepare(&self.path, method)?;
         let place = || draft.place_as(&placement, attributes, backup.as_deref());
+        // A device or a pipe has no effect to record for `undo`.
         let Some(mut change) = placement.effect.map(FileChange::from) else { return place().map(|()| None) };
         change.blob = (method != WriteMethod::Append).then_some(&self.content.blob);
         change.backup = backup.as_deref();
@@ -216,13 +226,16 @@ impl FetchedFile {
             return None;
         }
 
+        // Both files must begin with the sent content, but only the rest of the result is read.
         let local_rest = skip_lines_with_hash(&self.path, sent);
         let result_rest = skip_lines_with_hash(&draft.path, sent);
         let mut rest = local_rest.and(result_rest)?.take(LINES_BYTES_MAX);
 
         let mut lines = Vec::new();
         rest.read_to_end(&mut lines).ok()?;
-        (rest.limit() > 0 && lines.ends_with(b"\n") && !lines.contains(&0)).then_some(lines)
+        let is_within_limit = rest.limit() > 0;
+        let is_text = lines.ends_with(b"\n") && !lines.contains(&0);
+        (is_within_limit && is_text).then_some(lines)
     }
 
     /// Leaves the local file as it is, and keeps the result as a backup. Returns its path, if there is anything to keep.

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 pub(crate) fn open_database(path: &Path) -> Option<PathBuf> {
     let stem = path.to_str().and_then(|text| text.strip_suffix("-wal").or_else(|| text.strip_suffix("-shm")));
     let database = stem.map_or(path, Path::new);
+    // A program that has the database open holds a lock on the index of the log.
     let index = with_suffix(database, "-shm");
     if !index.is_file() {
         return None;
@@ -40,6 +41,8 @@ fn leading_u32(bytes: &[u8]) -> u32 {
     bytes.first_chunk().map_or(0, |bytes| u32::from_be_bytes(*bytes))
 }
 
+/// Whether each page of `result` equals the latest version of that page in `log`, or else the page of `database`.
+///
 /// A log has a header of 32 bytes, with the page size at offset 8 and a salt at offset 16. Each frame has the page number
 /// at offset 0, the salt at offset 8, and the page at offset 24. Frames with another salt are outdated.
 fn has_same_pages(mut database: impl Read, mut log: impl Read, mut result: impl Read) -> io::Result<bool> {
@@ -57,7 +60,10 @@ fn has_same_pages(mut database: impl Read, mut log: impl Read, mut result: impl 
     let mut page_number = 0;
     loop {
         page_number += 1;
-        let expected = logged.remove(&page_number).flatten().or(hash_next_page(&mut database));
+        let in_log = logged.remove(&page_number).flatten();
+        // The database is read even if the log has the page, so that it stays at the same page as the result.
+        let in_database = hash_next_page(&mut database);
+        let expected = in_log.or(in_database);
         let found = hash_next_page(&mut result);
         if found != expected || found.is_none() {
             return Ok(found == expected);

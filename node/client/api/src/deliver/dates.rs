@@ -1,5 +1,9 @@
-//! Gives the results of `--here` the dates that the command has written. Ninja notes those dates, and builds again if they
-//! differ. The device's clock may be years off, but no result can be older than its command or newer than now.
+//! Gives the results of `--here` the modification dates that they had on the device. Ninja records the dates of its
+//! outputs, and builds again if they differ. The device's clock may be years off, so the dates are shifted until no result
+//! is older than its command or newer than now.
+//!
+//! Before a result is dated, its `attributes.modified` is `None` if the command has simply written the file. It is set if
+//! the command has chosen a date, as `cp -p` and `tar` do.
 
 use super::{FetchedFile, OutputFiles};
 use rc_node_base::file_details::{ClockLag, from_nanoseconds, to_nanoseconds};
@@ -41,8 +45,8 @@ impl InputState {
     }
 }
 
-/// The nanoseconds to add to the device's dates. Prefers the `earlier` correction or none, so that the device finds its own
-/// dates again.
+/// The nanoseconds to add to the device's dates. Prefers the `earlier` correction, and then a correction of zero, so that
+/// the files have their original dates again when the next command takes them to the same device.
 ///
 /// `there` is the time from the first result to the command's end by the device's clock. After the correction it has to lie
 /// within `here`, which is the time of the command by the local clock.
@@ -73,6 +77,7 @@ impl OutputFiles {
             let Some(date) = file.device_date_ns else { continue };
             let local_date = match (file.attributes.modified, lag) {
                 (None, _) => date.saturating_add(behind.unwrap_or(0)).min(here.end),
+                // The command has chosen the date, and may have copied it from an input that the device had shifted.
                 (Some(_), Some(lag)) if date <= ended => lag.own_date(date),
                 _ => date,
             };

@@ -16,7 +16,8 @@ use std::sync::Mutex;
 #[derive(Debug)]
 pub struct KnownDisks {
     notes_dir: PathBuf,
-    /// Each mount point has the id of its directory once it has passed [`Self::check`] and needs no further note.
+    /// All known mount points. The value is the id that the directory had when it passed [`Self::check`], which accepts
+    /// it at once while it has that id. `None` if it is unchecked, or if its note could not be written.
     points: Mutex<HashMap<PathBuf, Option<FileId>>>,
 }
 
@@ -34,7 +35,8 @@ fn rows(table: &str) -> Vec<Vec<PathBuf>> {
 /// The mount point in a row of `/proc/self/mountinfo`.
 fn mount_point(row: Vec<PathBuf>) -> Option<PathBuf> {
     let [_, _, _, root, point, ..] = &row[..] else { return None };
-    // A sandbox mounts a granted directory under its own name, even if that directory is an empty mount point.
+    // `root` is the directory that is mounted at `point`. Equal names suggest that a sandbox has mounted a granted
+    // directory. Such a row proves no disk, because the sandbox does so for an empty mount point, too.
     (point.file_name() != root.file_name()).then(|| point.clone())
 }
 
@@ -64,9 +66,9 @@ impl KnownDisks {
         let notes_dir = data_dir.join("disks");
         let noted = notes_dir.read_dir().into_iter().flatten().flatten().flat_map(|note| fs::read(note.path()));
         let listed = rows("/etc/fstab").into_iter().filter_map(|row| row.into_iter().nth(1));
-        let all = noted.map(|path| file_name(path).into()).chain(listed).chain(mounted());
+        let all = noted.map(|path_as_bytes| file_name(path_as_bytes).into()).chain(listed).chain(mounted());
 
-        // `/tmp` is a file system of its own in some sandboxes and after some boots.
+        // `/` is always mounted. `/tmp` is a file system of its own only in some sandboxes and after some boots.
         let points = all.filter(|point| point.parent().is_some() && point != Path::new("/tmp"));
         Self { points: Mutex::new(points.map(|point| (point, None)).collect()), notes_dir }
     }
@@ -85,7 +87,7 @@ impl KnownDisks {
 
         let note = self.notes_dir.join(String::from(ShortHash::of_real_path(point)));
         if mounted().contains(point) {
-            // Before the first start of a node, there is no data directory.
+            // This fails if the directory exists, or if no node has made the data directory yet. The latter leaves no note.
             drop(fs::create_dir(&self.notes_dir));
             let is_noted = id.is_some() && (note.exists() || fs::write(&note, path_bytes(point)).is_ok());
             points.insert(point.to_owned(), if is_noted { id } else { None });
@@ -95,6 +97,7 @@ impl KnownDisks {
             let hint = format!("mount it; if it is an ordinary folder now, delete {record}");
             return Err(MapError::usage(format!("the disk at {} is not mounted", point.display()), hint));
         } else {
+            // No job has seen a disk at this point, and it has files, so it is an ordinary folder.
             points.insert(point.to_owned(), id);
         }
         Ok(())

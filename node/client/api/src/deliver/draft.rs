@@ -1,6 +1,6 @@
-//! Writes every file that comes from the cluster. A file is fetched under a temporary name and takes its place once it
-//! is complete. As with `>` in a shell, an existing file keeps its rights and its other names, a symbolic link leads to
-//! the file that is written, and a device or a pipe is written to.
+//! Writes every file that comes from the cluster. A file is fetched as a *draft*, a [`TempDownload`] under a temporary
+//! name, and takes its place once it is complete. As with `>` in a shell, an existing file keeps its rights and its hard
+//! links, a symbolic link leads to the file that is written, and a device or a pipe is written to.
 
 use super::rights::new_mode;
 use crate::client::TransferError;
@@ -42,7 +42,8 @@ pub(crate) enum WriteMethod {
 pub(crate) struct DraftPlacement {
     /// The file that changes.
     pub(crate) target: PathBuf,
-    /// `None` for a device or a pipe.
+    /// What happens to the old file, which also decides how the draft gets there: `Unlinks` renames the draft, `Overwrites`
+    /// copies it into the file, and `Preserves` appends it. `None` for a device or a pipe.
     pub(crate) effect: Option<ChangeMethod>,
     existing: Option<Metadata>,
 }
@@ -132,7 +133,7 @@ pub fn move_to_backup(path: &Path, hash: &str) -> io::Result<PathBuf> {
 pub(crate) fn back_up(journal: &mut RunJournal, path: &Path, backup: PathBuf) -> io::Result<PathBuf> {
     let mut change = FileChange::from(ChangeMethod::Unlinks);
     change.backup = Some(&backup);
-    // Renaming does nothing if both are names of one file.
+    // If `backup` is a hard link of `path` already, renaming does nothing, and `path` still has to be removed.
     journal.change(path, change, || fs::rename(path, &backup).map(|()| drop(fs::remove_file(path))))?;
     Ok(backup)
 }
@@ -142,7 +143,7 @@ struct AgentAttempt {
     epoch: u64,
 }
 
-/// The attempt that this process runs in, if it is an agent.
+/// The attempt that this process runs in, if it is an agent: a client that the node runs as a task.
 static ATTEMPT: OnceLock<AgentAttempt> = OnceLock::new();
 
 /// Names drafts after an attempt instead of this process: in a sandbox, all attempts have the same process id.
@@ -153,7 +154,7 @@ pub fn name_drafts_after(task: &str, epoch: u64) {
 
 /// The beginning of the names of drafts.
 static PREFIX: LazyLock<String> = LazyLock::new(|| {
-    // Other machines may write to the same share.
+    // Other machines may write to the same network share. Their process ids mean nothing here, so they get another prefix.
     let owner = ATTEMPT.get().map(|attempt| attempt.task.clone()).or_else(system::host_name).unwrap_or_default();
     format!(".rc-node-{}-", &blake3::hash(owner.as_bytes()).to_hex()[..8])
 });
@@ -196,7 +197,7 @@ impl TempDownload {
             let number = NEXT.fetch_add(1, Ordering::Relaxed);
             let path = dir.join(format!("{}{writer}-{number}.part", *PREFIX));
             match system::create_private(&path) {
-                // An earlier process with the same number has left it.
+                // An earlier process with the same id has left this name behind, so the loop tries the next one.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                 file => return file.map(|file| (Self { path }, file)),
             }
@@ -207,6 +208,7 @@ impl TempDownload {
     fn create_for(path: &Path) -> io::Result<(Self, File)> {
         let target = if leads_into_system(path) { path.to_owned() } else { resolved(path) };
         let dir = target.ancestors().skip(1).find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
+        // No draft belongs in `/dev` or next to a pipe. The made-up error selects the temporary directory below.
         let beside = if is_stream(path) { Err(io::ErrorKind::PermissionDenied.into()) } else { Self::create_in(dir) };
 
         let not_writable = [io::ErrorKind::PermissionDenied, io::ErrorKind::ReadOnlyFilesystem];
@@ -269,14 +271,18 @@ impl TempDownload {
         };
 
         let effect = match &existing {
+            // There is no old file, and the draft is renamed.
             None => ChangeMethod::Unlinks,
             Some(found) if !found.is_file() => {
                 return Ok(DraftPlacement { target: path.into(), effect: None, existing });
             }
             Some(_) if method == WriteMethod::Append => ChangeMethod::Preserves,
             Some(found) => {
-                let keeps_rights =
-                    system::give_owner(&self.path, found).and(extended_attributes::copy(path, &self.path)).is_ok();
+                let owner_given = system::give_owner(&self.path, found);
+                let attributes_copied = extended_attributes::copy(path, &self.path);
+                let keeps_rights = owner_given.is_ok() && attributes_copied.is_ok();
+
+                // Renaming is atomic, but may stand in for `>` only if the file loses no rights and no hard links.
                 let is_beside = directory_of(&self.path) == directory_of(&target);
                 let renames =
                     method == WriteMethod::Rename || (is_beside && keeps_rights && !system::has_other_names(found));
@@ -301,6 +307,7 @@ impl TempDownload {
         };
 
         if let Some(backup) = backup {
+            // A hard link serves as the backup only if the old file is about to lose its only name, and so cannot change.
             let may_link =
                 *effect == Some(ChangeMethod::Unlinks) && !target.is_symlink() && !system::has_other_names(existing);
             let is_linked = may_link && fs::hard_link(target, backup).is_ok();
@@ -316,6 +323,7 @@ impl TempDownload {
                 append(&mut File::open(&self.path)?, &mut File::options().append(true).open(target)?)
             }
             Some(ChangeMethod::Overwrites) => self.copy_into(target, existing).map(|()| attributes.apply(target)),
+            // `ChangeMethod::Unlinks`
             Some(_) => {
                 self.rename(target, FileAttributes { mode: attributes.mode.or(system::mode(existing)), ..attributes })
             }
@@ -333,7 +341,7 @@ impl TempDownload {
     fn rename(mut self, target: &Path, attributes: FileAttributes) -> io::Result<()> {
         attributes.apply(&self.path);
         match fs::rename(&self.path, target) {
-            // The link that it replaces leads to another file system.
+            // The draft was made where a link leads, or in the temporary directory, and that is another file system.
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => Self::copy(&self.path, target, attributes),
             renamed => renamed.map(|()| self.path.clear()),
         }
@@ -356,10 +364,12 @@ impl TempDownload {
         let mut source = File::open(&self.path)?;
         let mut file = File::options().write(true).open(path)?;
 
+        // First the part of the draft beyond the file's present length, if there is any.
         source.seek(SeekFrom::Start(existing.len()))?;
         file.seek(SeekFrom::End(0))?;
         append(&mut source, &mut file)?;
 
+        // Then the part that overwrites the old content.
         source.rewind()?;
         file.rewind()?;
         io::copy(&mut (&source).take(existing.len()), &mut file)?;

@@ -1,4 +1,5 @@
-//! Reads from a command's result which files it left, and fetches them. Nothing here changes a file of the user.
+//! Reads from a command's result which files it left, and fetches them. Fetching changes no file of the user: each result
+//! becomes a *draft* under a temporary name. The first results are *single* files, and the others come in one archive.
 
 use super::arrival::{FetchedContent, FetchedFile};
 use super::draft::{DownloadWriter, FileAttributes, TempDownload};
@@ -62,10 +63,10 @@ pub enum FileDestination {
     Known(PathBuf),
 }
 
-/// Decides about a file by its path on the device; its blob is known unless it is in an archive.
+/// Chooses the destination of a file. The arguments are its path on the device, and its hash unless it is in an archive.
 type DestinationChooser<'a> = dyn FnMut(&Path, Option<&str>) -> Result<FileDestination, FilesError> + 'a;
 
-/// The error for a file that a faulty or malicious device returns, which must not choose what is written here.
+/// The error for a file that nobody has asked for. A faulty or malicious device must not choose what is written here.
 pub fn not_requested(name: &Path) -> FilesError {
     let why = format!("the device returned {name:?}, which was not requested");
     FilesError::failed("refused to save a file", why, "")
@@ -98,7 +99,7 @@ impl OutputFiles {
         if let Some(details) = &mut files.details {
             details.directories.retain(|dir| dir.path.as_ref().is_none_or(|path| is_allowed(path, &mut refused)));
             details.links.retain(|link| is_allowed(&link.path, &mut refused));
-            // With a directory there may be thousands, and each file is looked up.
+            // `arrival` looks up each file by binary search, because a sent directory may have thousands of them.
             details.replaced.sort_unstable();
         }
         Self { listing: files, refusals: refused.into() }
@@ -130,7 +131,7 @@ impl OutputFiles {
     /// Names the files that no pattern matches, and says how to get them.
     pub fn leftovers(&self, view: &ResultView) -> Option<String> {
         let details = self.details.as_ref()?;
-        // Programs leave temporary files all the time.
+        // Only files in the command's home directory are named. Programs leave files in `/tmp` all the time.
         let outside = details.visible_outside().filter(|name| name.0.starts_with(b"~"));
         let names: Vec<_> = details.left.iter().chain(outside).map(ToString::to_string).collect();
         if names.is_empty() {
@@ -182,7 +183,8 @@ impl OutputFiles {
         if self.stored_blobs().next().is_some() { self.bytes().saturating_add(BLOB_SPARE_BYTES) } else { 0 }
     }
 
-    /// Asks the node to drop cached data if the originals that `undo` keeps would otherwise be evicted for the results.
+    /// Asks the node to drop cached data if the results do not fit on its disk. Otherwise [`Self::make_room`] would have
+    /// to delete the old versions of the user's files (the originals) that `undo` keeps.
     async fn drop_caches(&self, node: &LocalNode) {
         let mut query = FreeDiskQuery::default();
         query.bytes = self.room_in_node().saturating_add(self.room_in_folder());
@@ -201,11 +203,13 @@ impl OutputFiles {
         let both = self.room_in_node().saturating_add(self.room_in_folder());
 
         if store.is_short_of(both) {
-            store.give_way(None, if store.shares_disk_with(dir) { both } else { self.room_in_node() });
+            let needed_on_node_disk = if store.shares_disk_with(dir) { both } else { self.room_in_node() };
+            store.give_way(None, needed_on_node_disk);
         }
         store.give_way(Some(dir), self.room_in_folder());
     }
 
+    /// Asks `router` where a result goes. A name that this system does not allow goes nowhere, and is noted as refused.
     fn route(
         &self,
         router: &mut DestinationChooser<'_>,
@@ -226,8 +230,11 @@ impl OutputFiles {
 
         let mut all = self.download(node, router).await?;
         all.retain(|file| !file.is_query_trace());
-        if self.withheld.is_some() {
-            // If the writing is interrupted, no result has arrived before the results that it was made from.
+        // The device sends this list, even an empty one, only for a command with `--here`.
+        let has_folder = self.withheld.is_some();
+        if has_folder {
+            // The oldest result is written first. If the writing is interrupted, no result has then arrived before the
+            // results that it was made from.
             all.sort_by_key(|file| file.device_date_ns);
         }
 
@@ -276,6 +283,7 @@ impl OutputFiles {
         let mut all = Vec::new();
         let mut uppercase_paths = HashSet::new();
         let mut has_made_room = false;
+        // Wraps the caller's router. Room is made once, when the first destination shows which disk gets the results.
         let router = &mut |name: &Path, blob: Option<&str>| {
             let destination = self.refuse_case_clash(router(name, blob)?, &mut uppercase_paths);
             if let FileDestination::At(path) = &destination
@@ -340,6 +348,7 @@ impl OutputFiles {
         tokio::io::copy(&mut source, &mut tokio::io::sink()).await.map(drop).map_err(damaged)
     }
 
+    /// Describes a fetched file with all that the device has reported about it.
     fn arrival(
         &self,
         name: BytePath,
@@ -353,6 +362,7 @@ impl OutputFiles {
         FetchedFile {
             path,
             content,
+            // The archive of an older device has modes, too, but they count only if the device has sent details.
             device_mode: details.and(file.mode).map(|mode| mode & MODE_BITS),
             device_date_ns: file.modified_ns,
             attributes: self.attributes(file, usual),
@@ -368,7 +378,9 @@ impl OutputFiles {
         let Some(details) = &self.details else { return FileAttributes { mode: Some(usual & !umask), modified: None } };
 
         let mode = match file.mode.map(|mode| mode & MODE_BITS) {
+            // The command had the local umask, so its mode is right as it is.
             Some(mode) if details.umask == umask => mode,
+            // The mode is not the default under the device's umask, so the command has chosen it.
             Some(mode) if mode != usual & !details.umask => mode & !umask,
             _ => usual & !umask,
         };
@@ -413,7 +425,7 @@ impl ArrivedDirectory {
         let create_error = |error| FilesError::file("create", self.path.display(), &error);
         journal.create_dirs(&self.path).map_err(create_error)?;
 
-        // A shared folder passes its group on by the set-group-ID bit.
+        // The directory keeps its set-group-ID and sticky bits. A shared folder passes its group on by the former.
         let special_bits = self.path.metadata().ok().and_then(|metadata| system::mode(&metadata)).unwrap_or(0) & 0o3000;
         let Some(given) = self.attributes else { return Ok(()) };
         let attributes = FileAttributes { mode: given.mode.map(|mode| mode | special_bits), ..given };

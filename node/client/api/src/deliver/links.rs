@@ -24,6 +24,7 @@ pub fn write_link(
 ) -> Result<Option<PathBuf>, FilesError> {
     let journal = &mut *writer.journal();
     if link.hard {
+        // Both names have arrived as files of their own. They are joined only if this delivery has written both.
         let first = written(&device_path(&link.target)?);
         let is_copy_written = written(&device_path(&link.path)?).is_some();
         if let Some(first) = first
@@ -63,8 +64,8 @@ fn join_names(journal: &mut RunJournal, first: &Path, path: &Path) -> io::Result
     journal.change(path, ChangeMethod::Unlinks, || fs::rename(&draft, path))
 }
 
-/// Whether a link stays below `top` and leads to none of its hidden files, or leads to a program of the system, which
-/// no result is written to.
+/// Whether a link at `path` may point to `target`. Two kinds of target are harmless: a program of the system, because no
+/// result is written through such a link; and a path below `top`, except a hidden entry of `top` such as `.git`.
 fn is_harmless(path: &Path, target: &Path, top: &Path) -> io::Result<bool> {
     let path = std::path::absolute(path)?;
     let dir = path.parent().unwrap_or(&path);
@@ -75,7 +76,9 @@ fn is_harmless(path: &Path, target: &Path, top: &Path) -> io::Result<bool> {
     let dir = dir.canonicalize()?;
     let below = dir.strip_prefix(top.canonicalize()?).unwrap_or(Path::new(""));
     let reached = crate::describe::input::resolved(below, &target.to_string_lossy());
+    // A link that itself lies in a hidden directory, such as `.venv`, may lead to other files of that directory.
     let is_hidden = path_bytes(&reached).starts_with(b".") && reached.iter().next() != below.iter().next();
+    // Only the depth of the link matters, so any name will do.
     Ok(link_stays_inside(&path_bytes(&below.join("link")), &path_bytes(target)) && !is_hidden)
 }
 

@@ -30,12 +30,15 @@ impl NativePlatform {
         let (system, machine) = match head {
             [0x7f, b'E', b'L', b'F', ..] if has(b"Android\0") || has(b"/system/bin/linker") => ("android", number(18)?),
             [0x7f, b'E', b'L', b'F', ..] => ("linux", number(18)?),
+            // Mach-O with 64 bits.
             [0xcf, 0xfa, 0xed, 0xfe, ..] => ("macos", number(4)?),
             // A universal binary. A Java class file has the same magic, but a higher number follows it.
             [0xca, 0xfe, 0xba, 0xbe, 0, 0, 0, 1..16, ..] => return Some(Self { system: "macos", arch: "" }),
+            // A PE file has the offset of its signature at byte 60, and the machine follows the signature.
             [b'M', b'Z', ..] if head.get(number(60)?.into()..)?.starts_with(b"PE\0\0") => {
                 ("windows", number(usize::from(number(60)?) + 4)?)
             }
+            // A COFF object has no magic, and begins with the machine.
             [0x64, 0x86 | 0xaa, ..] if has(b".text") => ("windows", number(0)?),
             _ => return None,
         };
@@ -57,7 +60,8 @@ impl NativePlatform {
             return Self::of_head(&head);
         }
 
-        // A static library has up to three tables before its first object. A Mac puts a member's name after its header.
+        // A static library has up to three tables before its first object. Each member has a header of 60 bytes, with its
+        // length as text in bytes 48 to 57. On a Mac, a header `#1/N` is followed by the member's name of N bytes.
         let mut offset = 8;
         (0..4).find_map(|_| {
             let member = read_head(&mut file, offset)?;
@@ -105,7 +109,7 @@ pub(crate) fn platform_of(device: &PeerView) -> (&str, &str) {
 pub struct ForeignBuilder {
     /// The local device.
     pub(crate) own: PeerView,
-    /// Its name and its platform, for people.
+    /// The name and the platform of the device that has built the code, for messages.
     pub(crate) shown: String,
     /// The user has asked for this device, platform or architecture.
     pub(crate) is_named: bool,
@@ -114,6 +118,7 @@ pub struct ForeignBuilder {
 impl ForeignBuilder {
     /// Finds out whether the results were built on another platform. Asks the node only if they contain machine code.
     pub async fn of(client: &mut ApiClient, view: &ResultView, results: &[FetchedFile]) -> Option<Self> {
+        // Returns `None` if no result is machine code.
         results.iter().find_map(FetchedFile::native_platform)?;
 
         let mut peers = client.call(PEERS.call()).await.ok()?;

@@ -16,6 +16,9 @@ pub use removal::{RemovalRecord, RemovalRefusal};
 use super::OverwriteBasis;
 use crate::describe::SentFile;
 
+/// Stands for the hash of a local file that exists but was not read. It equals no real hash.
+const UNKNOWN_HASH: &str = "";
+
 /// Whether the results of an attempt were written to a directory before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EarlierDelivery {
@@ -30,7 +33,7 @@ pub(super) enum EarlierDelivery {
 pub(super) enum FileHistory<'a> {
     /// The client has no record, so only the hashes can be compared.
     Unrecorded,
-    /// The same delivery has written another command's result with this hash, and this command has not received it.
+    /// The same delivery has written another command's result there, with this hash. That was no input of this command.
     OtherResult(&'a str),
     /// The journal of `map` has compared the file with its state at the command's start.
     Compared(LocalContent),
@@ -40,23 +43,26 @@ pub(super) enum FileHistory<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct FileRecord<'a> {
     pub(super) history: FileHistory<'a>,
-    /// [`OverwriteBasis::Seen`] only says that the file was sent with the command.
+    /// In a record, [`OverwriteBasis::Seen`] only says that the file was sent with the command. It may have changed since.
     pub(super) basis: OverwriteBasis<'a>,
     pub(super) earlier: EarlierDelivery,
-    /// The command's line names it only after `>>`.
+    /// The file is a log: the command's line names it only after `>>`.
     pub(super) is_log: bool,
-    /// The file has changed in any way since the job's files were read.
+    /// The file was written, moved or given another mode since the job's files were read: its `ctime` is newer.
     pub(super) is_edited: bool,
-    /// Its content has changed since then. A change by `undo` does not count, because `undo` restores the file's date.
+    /// Stricter than `is_edited`: the file's modification date is newer, too, so its content was written. A change by
+    /// `undo` does not count, because `undo` restores that date.
     pub(super) is_rewritten: bool,
-    /// The user has named this directory explicitly, and so wants the result even in place of an edited copy of it.
+    /// The user has named the directory for the results, as in `result last --out .`. That asks for a result again even
+    /// if it has arrived before and the user has edited the file since.
     pub(super) is_asked_again: bool,
-    /// `watch` has written it for an earlier file, as when a scanner uses a name again.
+    /// The file is the result of `watch` for an earlier input of the same name, as when a scanner uses a name again.
     pub(super) is_earlier_result: bool,
 }
 
 impl<'a> FileRecord<'a> {
-    /// A record from the journal of `map`, which also keeps a result from arriving twice.
+    /// A record from the journal of `map`. It assumes a first delivery, because that journal itself keeps a result from
+    /// arriving twice.
     pub const fn compared(content: LocalContent, basis: OverwriteBasis<'a>, is_earlier_result: bool) -> Self {
         Self {
             history: FileHistory::Compared(content),
@@ -224,7 +230,10 @@ pub(super) fn plan_file<'a>(record: &FileRecord<'a>, command: CommandFacts, disk
         FileHistory::OtherResult(_) => (LocalContent::OtherResult, record.basis),
         FileHistory::Unrecorded => compare_versions(record, disk),
     };
-    if content == LocalContent::Cached {
+    // Caches are only found by `examine`, below. At this point, `Cached` comes from `LocalContent::of_versions`, and
+    // means that the command has returned the file as it was sent, while the local file differs.
+    let is_changed_only_here = content == LocalContent::Cached;
+    if is_changed_only_here {
         return FilePlan::Leave(LeaveReason::ChangedOnlyHere);
     }
 
@@ -240,7 +249,8 @@ fn is_edited_after_delivery(record: &FileRecord<'_>, disk: &impl DiskFacts) -> b
     is_repeated && !record.is_asked_again && record.is_rewritten && disk.here().is_some_and(is_new_version)
 }
 
-/// The rule for `>>`: a file that has lines which the command has not seen gets the command's lines, once.
+/// The rule for `>>`. If the local file has lines that the command has not seen, the command's lines are appended to it, but
+/// only by the first delivery. Returns `None` if the ordinary rules apply.
 fn plan_log<'a>(record: &FileRecord<'a>, command: CommandFacts, disk: &impl DiskFacts) -> Option<FilePlan<'a>> {
     if matches!(record.basis, OverwriteBasis::Appended) {
         return Some(FilePlan::Append);
@@ -260,8 +270,8 @@ fn plan_log<'a>(record: &FileRecord<'a>, command: CommandFacts, disk: &impl Disk
     (is_from_other_command || (is_first_time && has_other_lines)).then_some(FilePlan::Append)
 }
 
-/// The rule for a file of the folder that another command has changed. Each command has seen the file as it was at
-/// the start.
+/// The rule for a file in the folder of `--here` that another command has changed. Each command has seen the file as it
+/// was at the start. Returns `None` if the ordinary rules apply.
 fn plan_shared_file<'a>(record: &FileRecord<'a>, command: CommandFacts, disk: &impl DiskFacts) -> Option<FilePlan<'a>> {
     let sent = record.sent()?;
     let is_shared = matches!(record.history, FileHistory::OtherResult(_) | FileHistory::Compared(LocalContent::Stale));
@@ -280,13 +290,16 @@ fn plan_shared_file<'a>(record: &FileRecord<'a>, command: CommandFacts, disk: &i
     }
 }
 
+/// Compares the hashes of the sent file, the local file and the result, for a client without a record of the file.
 fn compare_versions<'a>(record: &FileRecord<'a>, disk: &impl DiskFacts) -> (LocalContent, OverwriteBasis<'a>) {
     let sent = record.sent().map(|sent| sent.blob.as_str());
-    let here = match sent {
-        _ if !disk.has(DiskFact::Exists) => None,
-        Some(_) => Some(disk.here().unwrap_or_default()),
-        // The writer compares the content of a file that the command has not seen.
-        None => Some(""),
+    let here = if !disk.has(DiskFact::Exists) {
+        None
+    } else if sent.is_some() {
+        Some(disk.here().unwrap_or(UNKNOWN_HASH))
+    } else {
+        // A file that was not sent is not hashed yet. The writer does that when it decides whether to make a backup.
+        Some(UNKNOWN_HASH)
     };
 
     let basis = if sent.is_some() && here == sent { record.basis } else { OverwriteBasis::Unseen };
@@ -295,30 +308,44 @@ fn compare_versions<'a>(record: &FileRecord<'a>, disk: &impl DiskFacts) -> (Loca
 
 /// Refines `content` for special files, which need less or more care than a comparison of versions suggests.
 fn examine(content: LocalContent, command: CommandFacts, disk: &impl DiskFacts) -> LocalContent {
-    if !matches!(content, LocalContent::Sent | LocalContent::Unsent) {
-        return if !command.are_named && disk.has(DiskFact::InCache) { LocalContent::Cached } else { content };
+    // The rules for caches, platforms and ignored files do not apply to results that the user has named with `--out`.
+    let is_unnamed = !command.are_named;
+
+    // Somebody else has written the file, so the result would be set aside. In a cache, it is simply dropped.
+    let has_competing_change = !matches!(content, LocalContent::Sent | LocalContent::Unsent);
+    if has_competing_change {
+        return if is_unnamed && disk.has(DiskFact::InCache) { LocalContent::Cached } else { content };
     }
     if !disk.has(DiskFact::Exists) {
         return content;
     }
 
+    // The result may be worse than the local file, whether that was sent or not.
     if command.has_missed_tmp && disk.has(DiskFact::Empties) {
-        LocalContent::LostInTmp
-    } else if !command.are_named && disk.has(DiskFact::OwnPlatform) {
-        LocalContent::OwnPlatform
-    } else if content == LocalContent::Sent {
-        if command.changes_references { LocalContent::Stashed } else { content }
-    } else if disk.has(DiskFact::OtherSpelling) {
+        return LocalContent::LostInTmp;
+    }
+    if is_unnamed && disk.has(DiskFact::OwnPlatform) {
+        return LocalContent::OwnPlatform;
+    }
+
+    if content == LocalContent::Sent {
+        return if command.changes_references { LocalContent::Stashed } else { content };
+    }
+
+    // The command has not seen the file under this name. Two reasons for that need special care.
+    if disk.has(DiskFact::OtherSpelling) {
         LocalContent::OtherSpelling
-    } else if !command.are_named && disk.has(DiskFact::Ignored) && !disk.has(DiskFact::FromCommand) {
+    } else if is_unnamed && disk.has(DiskFact::Ignored) && !disk.has(DiskFact::FromCommand) {
         examine_ignored(disk)
     } else {
         content
     }
 }
 
+/// Classifies an existing file that `.rcignore` has kept from the command, and that no earlier command has written.
 fn examine_ignored(disk: &impl DiskFacts) -> LocalContent {
     if disk.here().is_none_or(|here| here == disk.result()) {
+        // The file cannot be read, or equals the result. It is in no cache, but gets the same plan: the result is dropped.
         LocalContent::Cached
     } else if (disk.has(DiskFact::InIgnoredDirectory) && !disk.has(DiskFact::Database))
         || disk.has(DiskFact::MachineCode)

@@ -39,7 +39,8 @@ fn file_event(view: &ResultView, name: &BytePath) -> String {
 impl JobReceipt {
     /// Begins the receipt of a new job or single task.
     pub(crate) fn note_submission(node: &LocalNode, job: &str) {
-        // Without a receipt, lines are added only to a file that the same delivery has made.
+        // This line lets the first delivery know that it is the first. If it cannot be written, that delivery plays safe,
+        // and appends lines only to a file that it has made itself.
         drop(Self::open(node, job).and_then(|mut receipt| receipt.add("submitted".to_owned())));
     }
 
@@ -57,6 +58,7 @@ impl JobReceipt {
         Ok(Self { path, file, has_history: !lines.is_empty(), lines })
     }
 
+    /// Whether the results of this attempt were delivered to the directory before.
     pub(super) fn earlier(&self, view: &ResultView) -> EarlierDelivery {
         if self.lines.contains(&event("complete", view)) {
             EarlierDelivery::Complete
@@ -70,7 +72,7 @@ impl JobReceipt {
     /// Records that a delivery begins. Call it before the first file changes.
     pub(super) fn note_beginning(&mut self, view: &ResultView) {
         if self.add(event("begun", view)).is_err() {
-            // The receipt would claim that nothing has arrived.
+            // Without this line, the receipt would tell the next delivery that nothing has arrived.
             drop(fs::remove_file(&self.path));
         }
     }
@@ -101,6 +103,7 @@ impl JobReceipt {
     fn prepare_directory(path: &Path) -> io::Result<()> {
         let dir = path.with_file_name("");
         fs::create_dir_all(&dir)?;
+        // The name is a hash in hex, so one in 256 has this ending.
         if !path.to_string_lossy().ends_with("00") {
             return Ok(());
         }

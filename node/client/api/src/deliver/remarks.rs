@@ -1,5 +1,5 @@
-//! The remarks about a command that has ended, for every client: the runs that do not count, and the likely cause of a
-//! failure.
+//! The remarks about a command that has ended, for every client: the attempts that have also run it but whose results are
+//! not used, and the likely cause of a failure.
 
 use super::GivenFlags;
 use super::stayed::ignored_hint;

@@ -1,4 +1,5 @@
-//! Keeps aside the files that a command has removed from its copy of the folder.
+//! Repeats locally the removals that a command has made in its copy of the folder of `--here`. A removed file is usually
+//! kept aside, which means that it is moved among the backups.
 
 use super::FetchedFile;
 use super::PathAliases;
@@ -19,16 +20,17 @@ pub struct RemovedPaths {
     all: BTreeSet<PathBuf>,
     /// The paths that are links locally. The command has seen a copy of their targets.
     links: BTreeSet<PathBuf>,
-    /// The paths at which the command has made something of another kind.
+    /// The paths that are in the way of a result: the result goes to the path or below it, or is the same file by a hard
+    /// link or another spelling.
     replaced: BTreeSet<PathBuf>,
     /// The paths in caches, which need no backups.
     cached: BTreeSet<PathBuf>,
-    /// The results in directories that get another spelling.
+    /// The results below a directory whose spelling the command has changed, as with `mv Docs docs`.
     moved: Vec<PathBuf>,
 }
 
-/// Whether a file belongs to a local SQLite database. SQLite removes the log of the command's copy, but the local
-/// database may not have the rows in that log yet.
+/// Whether a file is the log or the index of a local SQLite database. Such a file stays although SQLite has removed the
+/// command's copy of it, because the local log may have rows that the local database lacks.
 pub fn is_database_part(path: &Path) -> bool {
     let database = path.to_str().and_then(|path| path.strip_suffix("-wal").or_else(|| path.strip_suffix("-shm")));
     database.is_some_and(|database| Path::new(database).is_file())
@@ -37,6 +39,7 @@ pub fn is_database_part(path: &Path) -> bool {
 /// Merges a directory of backups into another one. Overwriting is safe: backups with one name have the same content.
 fn move_all(from: &Path, to: &Path) -> io::Result<()> {
     if !from.symlink_metadata()?.is_dir() {
+        // If both are hard links of one file, renaming does nothing, and `from` still has to be removed.
         return fs::rename(from, to).map(|()| drop(fs::remove_file(from)));
     }
 
@@ -143,20 +146,23 @@ impl RemovedPaths {
 
     /// The paths that have to be removed before the results are written.
     pub(super) fn in_the_way(&self) -> impl Iterator<Item = &PathBuf> {
-        self.paths(true)
+        let are_in_the_way = true;
+        self.paths(are_in_the_way)
     }
 
     /// The paths that are removed after the results are written.
     pub(super) fn not_in_the_way(&self) -> impl Iterator<Item = &PathBuf> {
-        self.paths(false)
+        let are_in_the_way = false;
+        self.paths(are_in_the_way)
     }
 
     /// The paths that have to be removed before the results are written, or else the others; the deepest first. The files
     /// behind a link are not among them, because a local `rm -r` would have left them alone.
     pub fn paths(&self, are_in_the_way: bool) -> impl Iterator<Item = &PathBuf> {
         self.all.iter().rev().filter(move |path| {
-            path.ancestors().any(|above| self.replaced.contains(above)) == are_in_the_way
-                && !path.ancestors().skip(1).any(|above| self.links.contains(above))
+            let is_in_the_way = path.ancestors().any(|above| self.replaced.contains(above));
+            let is_behind_link = || path.ancestors().skip(1).any(|above| self.links.contains(above));
+            is_in_the_way == are_in_the_way && !is_behind_link()
         })
     }
 
@@ -177,7 +183,8 @@ impl RemovedPaths {
         }
         journal.remove(dir)?;
 
-        // For a second, FUSE still shows files under the spellings by which they were looked up.
+        // FUSE caches lookups for a second, so a removed file can still seem to exist under the new spelling of its
+        // directory. Wait for the cache to expire before the results are written there.
         if !self.moved.is_empty() && self.is_last_replaced_dir(dir) && self.moved.iter().any(|path| path.exists()) {
             std::thread::sleep(std::time::Duration::from_millis(1100));
         }
@@ -186,14 +193,16 @@ impl RemovedPaths {
 
     /// Whether `dir` is in the way of a result, and no other such directory remains to be removed.
     fn is_last_replaced_dir(&self, dir: &Path) -> bool {
+        // Paths are removed in descending order, so the remaining ones sort before `dir`.
         self.replaced.contains(dir) && !self.replaced.range(..dir.to_owned()).any(|other| other.is_dir())
     }
 
     /// Moves a link, or a file with this hash, among the backups. Returns the backup's path.
     pub(crate) fn keep_aside(&self, journal: &mut RunJournal, path: &Path, hash: &str) -> io::Result<PathBuf> {
-        let target = path.read_link().map(|target| blake3::hash(&path_bytes(&target)).to_hex());
+        // The backup of a link is named after the text of its target.
+        let link_hash = path.read_link().map(|target| blake3::hash(&path_bytes(&target)).to_hex());
         self.among_backups(path, |place| {
-            let backup = place.with_file_name(backup_name(path, target.as_deref().unwrap_or(hash)));
+            let backup = place.with_file_name(backup_name(path, link_hash.as_deref().unwrap_or(hash)));
             back_up(journal, path, backup)
         })
     }

@@ -5,7 +5,8 @@ use rc_node_base::extended_attributes;
 use std::io;
 use std::path::Path;
 
-/// The mode of a new file or directory in `dir`, where the umask has made it `mode`. A default ACL replaces the umask.
+/// The mode for a new file or directory in `dir`. `mode` is the mode that it would get under the umask. If `dir` has a
+/// default ACL, Linux applies that ACL instead of the umask.
 pub(crate) fn new_mode(dir: &Path, mode: u32) -> u32 {
     let Ok(list) = extended_attributes::get(dir, b"system.posix_acl_default") else { return mode };
     // After a version, each entry has a tag, its rights and an id: `linux/posix_acl_xattr.h`.
@@ -14,6 +15,7 @@ pub(crate) fn new_mode(dir: &Path, mode: u32) -> u32 {
     let [owner, group, mask, others] = [0x01, 0x04, 0x10, 0x20].map(rights_of);
     let allowed = owner.unwrap_or(0) << 6 | mask.or(group).unwrap_or(0) << 3 | others.unwrap_or(0);
 
+    // If the umask explains `mode`, start again from the mode that the program has asked for.
     let asked = [0o666, 0o777].into_iter().find(|usual| usual & !system::umask() == mode);
     asked.unwrap_or(mode) & allowed
 }

@@ -1,4 +1,8 @@
 //! Saves the files of tasks in a directory, for `exec`, `result` and `batch`.
+//!
+//! In this module, `left` lists the files that a command has left on its device, and an *arrival* is one of them that was
+//! fetched but is not in its place yet. `dir.is_folder` says that the command has run with `--here`. A [`JobReceipt`]
+//! records which results have arrived before.
 
 mod here_changes;
 mod target;
@@ -42,6 +46,7 @@ pub struct FileSaver<'a> {
     backup: bool,
     writer: ResultWriter,
     policy: ClientPolicy,
+    /// See [`Self::with_implied_dir`].
     is_dir_implied: bool,
     /// The receipt of the latest job.
     receipt: RefCell<Option<HeldReceipt>>,
@@ -76,7 +81,8 @@ struct SaveReport {
     extended: BTreeSet<PathBuf>,
     /// Results that have not taken their place, and the reasons.
     missing: Vec<String>,
-    /// The files that the last command has left. The commands of a batch often leave the same ones.
+    /// The files of the last command that no `--out` matches. The commands of a batch often leave the same ones, which
+    /// are then reported only once.
     last_left: Option<Vec<BytePath>>,
     /// The paths that were written since the last sync.
     unsynced: Vec<PathBuf>,
@@ -199,7 +205,7 @@ impl<'a> FileSaver<'a> {
     /// Writes the files of a task below `dir`. If one file cannot be written, the others still are.
     pub async fn save(&self, mut client: ApiClient, view: &ResultView, dir: &Path) -> Result<(), FilesError> {
         let saved = self.fetch_and_write(client.another(), view, dir).await;
-        // No file has changed if the node was lost.
+        // Starting again is safe, because the node is only needed before the first file changes.
         if matches!(&saved, Err(FilesError::Node(error)) if error.is_node_away()) && client.wait_for_restart().await {
             return self.fetch_and_write(client, view, dir).await;
         }
@@ -214,13 +220,16 @@ impl<'a> FileSaver<'a> {
 
         let dir = &mut SaveTarget::new(&mut client, view, &left, dir, self.awaited).await?;
         self.name_job(&view.task_id);
-        // Lock the receipt before the writer: a process that holds the receipt needs the writer's lock to finish.
+        // This locks the receipt, which stays locked in `self.receipt`; only the borrow is dropped. The writer's lock must
+        // come second, or this process could deadlock with one that holds the receipt and needs the writer's lock.
         drop(self.receipt(dir));
 
-        // Only a task that keeps its files lists their blobs.
-        let is_awaited = view.blobs.is_empty();
+        // Only a task that keeps its files lists their blobs. Other tasks, such as those of `exec`, have them only until
+        // the waiting client has fetched and released them.
+        let are_blobs_temporary = view.blobs.is_empty();
         let fetched = left.fetch(self.node, &mut |name, _| self.route(dir, name)).await;
-        let mut arrivals = fetched.map_err(|error| if is_awaited { with_release_hint(error) } else { error })?;
+        let mut arrivals =
+            fetched.map_err(|error| if are_blobs_temporary { with_release_hint(error) } else { error })?;
         self.date(&mut arrivals, &left, view, dir);
 
         let directories = left.directories()?;
@@ -234,6 +243,7 @@ impl<'a> FileSaver<'a> {
         let folder = dir.is_folder.then(|| dir.dir.to_owned());
         let terms = ResultTerms { folder, are_named: dir.are_named, links: dir.hints.links.clone(), builder };
 
+        // The turn holds the writer's lock until it is dropped.
         let turn = left.are_listed().then(|| self.writer.begin(&left, terms));
         self.begin_delivery(view, dir, &arrivals);
         let AppliedChanges { arrived, missing } = self.apply(&left, dir, arrivals, &removed, &seen)?;
@@ -247,9 +257,10 @@ impl<'a> FileSaver<'a> {
         if missing.is_empty() && !dir.is_in_batch() {
             WaitingResults::remove(self.node, &view.task_id);
         }
-        let may_release = is_awaited && missing.is_empty();
+        let may_release = are_blobs_temporary && missing.is_empty();
         self.state.borrow_mut().missing.extend(missing.iter().map(ToString::to_string));
         self.tell_differences(&left, view, dir);
+        // The results must be on the disk before the cluster may delete its copies.
         if may_release {
             self.sync()?;
             release_blobs(&mut client, &left).await;
@@ -301,6 +312,7 @@ impl<'a> FileSaver<'a> {
         let mut arrived = Vec::new();
         for arrival in arrivals {
             let name = arrival.name.clone();
+            // A sent file that the command has removed is not what this result replaces.
             let sent = if removed.contains_key(&arrival.path) { None } else { seen.get(&name) };
             match self.deliver(arrival, sent, dir) {
                 Ok(()) => arrived.push(name),
@@ -312,6 +324,7 @@ impl<'a> FileSaver<'a> {
         }
 
         let is_complete = missing.is_empty();
+        // Without backups, the results must be on the disk before the files that they were made from are removed.
         if !self.backup && !removed.is_empty() {
             self.sync()?;
         }
@@ -341,7 +354,7 @@ impl<'a> FileSaver<'a> {
         let other_result = self.other_result(&path, sent, dir);
 
         let is_log = dir.is_log(&arrival);
-        // The log of a batch has the lines of other commands, too.
+        // The log of a batch has the lines of other commands, too, so naming the directory does not fetch it again.
         let is_shared_log = is_log && dir.is_in_batch();
         let record = FileRecord {
             history: other_result.as_deref().map_or(FileHistory::Unrecorded, FileHistory::OtherResult),
@@ -370,8 +383,8 @@ impl<'a> FileSaver<'a> {
         Ok(())
     }
 
-    /// The hash of another command's result at this path. In a folder, a result that this command has received
-    /// does not count.
+    /// The hash of the result that another command has written to this path, if it competes with this command's result.
+    /// With `--here`, a result that was an input of this command does not compete, and is forgotten.
     fn other_result(&self, path: &Path, sent: Option<&SentFile>, dir: &SaveTarget<'_>) -> Option<String> {
         let files = &mut self.state.borrow_mut().files;
         if dir.is_folder && files.get(path) == sent.map(|sent| &sent.blob) {
@@ -406,6 +419,7 @@ impl<'a> FileSaver<'a> {
         let written = |name: &Path| Some(dir.path_of(name)).filter(|path| self.state.borrow().files.contains_key(path));
         let backup = write_link(&self.writer, link, &path, dir.dir, written)?;
         if !link.hard {
+            // A link has its target in place of a hash. The basis only keeps "not seen" out of the notice for a backup.
             self.note_written(path, link.target.to_string(), backup, OverwriteBasis::Truncated);
         }
         Ok(())
@@ -422,6 +436,7 @@ impl<'a> FileSaver<'a> {
 
     fn sync(&self) -> Result<(), FilesError> {
         let paths = std::mem::take(&mut self.state.borrow_mut().unsynced);
+        // The journal of `undo` is synced with the results, if there are any.
         let journal = paths.first().map(|_| self.writer.journal().path());
         durable::sync_names(paths.into_iter().chain(journal))
             .map_err(|error| FilesError::file("write", "the results", &error))
@@ -442,6 +457,7 @@ impl<'a> FileSaver<'a> {
         let outs = self.spec().map_or(&[][..], |spec| &spec.outs);
         let is_empty = left.blobs().next().is_none() && left.links().is_empty();
         let Some(details) = &left.details else {
+            // The device runs an older version, or has not looked for files, so the unmatched patterns are not known.
             if !outs.is_empty() && is_empty && !dir.is_folder {
                 self.tell(NoticeKind::Unmatched, format!("{}: {}", outs.join(", "), why_none(left)));
             }
@@ -486,7 +502,8 @@ impl<'a> FileSaver<'a> {
         }
     }
 
-    /// Whether the commands have made files, and nobody has asked for any of them or for optional ones.
+    /// Whether no file was written although the commands have made some, which no `--out` matches. `false` if a pattern
+    /// with wildcards has matched nothing, because such a pattern is optional.
     pub fn has_only_leftovers(&self) -> bool {
         let state = self.state.borrow();
         state.files.is_empty() && state.last_left.is_some() && !state.has_optional
@@ -537,7 +554,7 @@ async fn release_blobs(client: &mut ApiClient, left: &OutputFiles) {
     }
 }
 
-/// Whether a result is only the input `a/b` that was also sent as `b`.
+/// An input `a/b` may also be provided as `b` on the device. Whether a result is such a `b`, untouched by the command.
 fn is_second_name(arrival: &FetchedFile, sent: &BTreeMap<BytePath, SentFile>) -> bool {
     let ending = [b"/", &arrival.name.0[..]].concat();
     arrival.is_unchanged

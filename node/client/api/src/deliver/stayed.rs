@@ -1,4 +1,4 @@
-//! Compares the names in a failed command's output with the files that have stayed on this device.
+//! Gives hints for a failed command whose output names a local file that was not sent with it.
 
 use crate::describe::input::resolved;
 use crate::describe::software_lists::find_program;
@@ -26,8 +26,7 @@ pub struct GivenFlags {
     pub has_software: bool,
 }
 
-/// The existing local path, relative to the current directory, that a name in the output stands for. An absolute name may
-/// begin with the work directory on the device.
+/// The existing local path, relative to the current directory, that a name in the output stands for.
 fn local_path(name: &str, current: &Path) -> Option<PathBuf> {
     let path = resolved(Path::new(""), name.trim().trim_end_matches('.'));
     let path = path.strip_prefix(current).unwrap_or(&path);
@@ -42,11 +41,12 @@ fn local_path(name: &str, current: &Path) -> Option<PathBuf> {
     if path.exists() || is_system_path(path) {
         return None;
     }
+    // The name may begin with the work directory on the device. Take the longest end of the name that exists locally.
     let suffixes = path.ancestors().filter_map(|above| path.strip_prefix(above).ok());
     suffixes.filter(is_named).last().map(Path::to_owned)
 }
 
-/// The parts of a line between colons and quotes, without the first part.
+/// The parts of a line between colons and quotes, without the first part, which usually names the reporting program.
 fn fields_of(line: &str) -> impl Iterator<Item = &str> {
     line.split(|c| c == ':' || QUOTES.contains(c)).skip(1)
 }
@@ -60,8 +60,8 @@ fn named_in(line: &str, current: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// A program of this shell that `make` or Python has not found. The device itself recognises the messages of
-/// shells and `env`.
+/// The name of a program that the user's shell has, and that `make` or Python has not found on the device. The device
+/// itself recognises the messages of shells and `env`, so those are skipped.
 pub fn unfound_program(output: &str) -> Option<&str> {
     let is_from_other_program = |line: &&str| !line.starts_with("rc-node") && !line.contains("env: ");
     let lines = output.lines().filter(is_from_other_program).filter(|line| line.contains("No such file or directory"));
@@ -83,7 +83,8 @@ impl GivenFlags {
         }
     }
 
-    /// The hint for a file that a line misses at an absolute path, where `--here` and `--in` would not put it.
+    /// The hint for a line of the output that reports a missing file at an absolute path. `--here` and `--in` cannot
+    /// put a file there, so the hint advises `--data` or `--env`.
     fn place_hint(self, line: &str, current: &Path, is_known: impl Fn(&Path) -> bool) -> Option<String> {
         if !line.contains("No such file") {
             return None;
@@ -93,6 +94,7 @@ impl GivenFlags {
         let missed = Path::new(words.rfind(|word| word.starts_with('/'))?);
         let word = |path: &Path| shell_word(&path.to_string_lossy()).to_string();
 
+        // `file` is the local file that the command probably means, and `flags` would let the command find that file.
         let (file, flags) = if let Ok(below) = missed.strip_prefix(TASK_HOME) {
             let home = std::env::home_dir()?;
             let file = home.join(below);
@@ -114,7 +116,8 @@ impl GivenFlags {
             (missed.to_owned(), format!("--data {}", word(missed)))
         };
 
-        // The usual hints cover this folder, and a device names a program that it lacks.
+        // Two cases need no hint here: `hint` covers the files below the current directory, and the device itself
+        // reports a missing program, which is in a directory `bin`.
         let is_elsewhere = !file.starts_with(current) && !file.parent().is_some_and(|dir| dir.ends_with("bin"));
         (is_elsewhere && file.is_file())
             .then(|| format!("the command has not found {}; to put your file there, add {flags}", word(missed)))
@@ -135,10 +138,11 @@ impl GivenFlags {
         };
 
         let name = shell_word(&path.to_string_lossy()).to_string();
-        let is_marked = path.ancestors().any(rc_node_tree::marks_itself);
+        // `--here` leaves out the directories that are marked as caches, so only `--in` can send their files.
+        let is_in_cache = path.ancestors().any(rc_node_tree::marks_itself);
         let advice = if path.ancestors().any(|above| above.join("pyvenv.cfg").is_file()) {
             self.environment_advice().to_owned()
-        } else if self.has_folder || is_marked || path.starts_with("..") {
+        } else if self.has_folder || is_in_cache || path.starts_with("..") {
             format!("to send it, add --in {name}")
         } else {
             format!("add --here to send this folder, or only --in {name}")
@@ -153,6 +157,7 @@ pub(super) fn ignored_hint<'a>(ignored: impl Iterator<Item = &'a PathBuf>) -> Op
     let ignored = ignored.filter(|path| !path.ends_with(".git") && !path.ends_with("__pycache__"));
     let name = |path: &PathBuf| path_bytes(path.strip_prefix(".").or(path.strip_prefix(&current)).unwrap_or(path));
     let list = crate::prepare::first_of("--in has left out ignored files", &Vec::from_iter(ignored.map(name)));
+    // `first_of` returns a clause that begins with `; `, or an empty string if nothing was left out.
     Some(format!("{}; to send one, name it with another --in", list.strip_prefix("; ")?))
 }
 
@@ -160,6 +165,7 @@ impl InputStager {
     /// The files that the directories of `--in` have left out. The files that `--here` leaves out are reported
     /// at the start instead.
     pub fn ignored(&self) -> Vec<&PathBuf> {
+        // Only the folder of `--here` has an origin.
         let dirs = self.inputs.values().filter(|staged| staged.origin.path.as_os_str().is_empty());
         let ignored = dirs.flat_map(|staged| match staged.listed.as_deref() {
             Some(LocalSource::Directory(tree)) => &tree.ignored[..],
@@ -176,6 +182,7 @@ impl InputStager {
 
         self.inputs.iter().any(|(key, staged)| {
             let Some(source) = key.source.path().map(absolute) else { return false };
+            // A single file has no listing.
             let is_listed = |below| staged.listed.as_ref().is_none_or(|directory| directory.contains(below));
             source.starts_with(&path) || path.strip_prefix(&source).is_ok_and(is_listed)
         })

@@ -11,15 +11,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The path of a directory on the device with a slash; nothing for the work directory.
+/// The path of a directory on the device, with a slash at its end; empty for the work directory.
 fn prefix_of(directory: &SentFile) -> Vec<u8> {
     if directory.name.0 == b"." { Vec::new() } else { [&directory.name.0[..], b"/"].concat() }
 }
 
-/// Looks up the files and subdirectories with these names in the directories among `sent`. A directory that is no longer
-/// stored yields nothing, so its local files count as unseen and get backups.
+/// Looks up the files and subdirectories with these names in the directories among `sent`. A directory that is no
+/// longer stored yields nothing. Its local files then count as not sent, and get backups before results replace them.
 ///
-/// A symbolic link counts as the local file that it leads to, below `dir`, unless it has another target by now.
+/// A symbolic link gets the hash of the file that the local link below `dir` leads to, unless the local link has
+/// another target by now.
 pub(crate) async fn sent_in_trees(
     node: &LocalNode,
     sent: &[SentFile],
@@ -32,7 +33,8 @@ pub(crate) async fn sent_in_trees(
     }
 
     let mut trees: Vec<_> = sent.iter().filter(|file| file.tree_bytes.is_some()).collect();
-    // The deeper directory wins, as on the device.
+    // If two directories contain one path, the entry of the deeper directory wins, as on the device. So that
+    // directory comes last, and overwrites the earlier entry in `found`.
     trees.sort_by_key(|tree| prefix_of(tree).len());
 
     for tree in trees {

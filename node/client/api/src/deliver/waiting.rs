@@ -29,6 +29,7 @@ impl WaitingResults {
         node.data_dir.join(DIR).join(id)
     }
 
+    /// Remembers a job that was submitted in the current directory. A failure to write the file is ignored.
     pub(crate) fn add(node: &LocalNode, id: &str, has_folder: bool) {
         let folder = BytePath::of(&Path::new(".").canonicalize().unwrap_or_default());
         let json = serde_json::to_vec(&Self { id: id.to_owned(), folder, has_folder }).unwrap_or_default();

@@ -1,5 +1,7 @@
-//! The one way in which results change the user's files. It holds a lock while it writes those of one command, and keeps
-//! all originals for `rc-node undo`.
+//! Writes results over the user's files; no other code does. The writer holds a lock while it writes the results of one
+//! command, and keeps all originals for `rc-node undo`.
+//!
+//! A *run* is the unit that `rc-node undo` takes back: normally, all changes by one call of `rc-node`.
 
 mod facts;
 
@@ -28,21 +30,24 @@ const WORDS_MAX: usize = 40;
 /// The facts about one command that decide what becomes of its results.
 #[derive(Debug, Default)]
 pub struct ResultTerms {
-    /// The folder of `--here`, as the paths of the results begin.
+    /// The folder of `--here`, spelled as in the local paths of the results.
     pub folder: Option<PathBuf>,
     /// The user has named the results with `--out`.
     pub are_named: bool,
     /// The links of the folder that lead out of it.
     pub links: Vec<FileLink>,
-    /// The device, if it has another platform.
+    /// The device that has run the command, if it has another platform and has returned machine code.
     pub builder: Option<ForeignBuilder>,
 }
 
+/// The command whose results are being written. It is reset when its [`WriterTurn`] ends.
 #[derive(Debug, Default)]
 struct CurrentCommand {
     terms: ResultTerms,
     folder: Option<CanonicalFolder>,
+    /// The command has made commits, branches, tags or stashes in git.
     changes_references: bool,
+    /// The command has looked for a file in `/tmp`, which its sandbox lacks.
     has_missed_tmp: bool,
     /// The first result that was built for another platform.
     foreign: Option<PathBuf>,
@@ -86,6 +91,7 @@ pub struct ResultWriter {
     undo_argument: RefCell<Option<String>>,
     current: RefCell<CurrentCommand>,
     names: RefCell<DiskNames>,
+    /// Records which left-out files are the results of earlier commands, and so are not the user's own.
     arrived: RefCell<ArrivedFiles>,
     notices: RefCell<NoticeLog>,
 }
@@ -113,6 +119,7 @@ impl Drop for WriterTurn<'_> {
             writer.advise(&text);
         }
 
+        // `end` releases the lock.
         if let Some(why) = writer.journal().end() {
             writer.tell(format!("this run can no longer be undone whole: {why}"));
         }
@@ -135,7 +142,7 @@ impl CurrentCommand {
         }
     }
 
-    /// The path of a result below the folder.
+    /// The path of a result relative to the folder of `--here`; `None` if it is outside, or there is no such folder.
     fn below<'a>(&self, path: &'a Path) -> Option<&'a Path> {
         let folder = self.terms.folder.as_ref()?;
         let below = if folder == Path::new(".") { path } else { path.strip_prefix(folder).ok()? };
@@ -160,6 +167,8 @@ impl CurrentCommand {
         !is_at_top && self.left_out(&path.with_file_name("any name")).is_some()
     }
 
+    /// Whether the disk lists the file, or a directory between it and the folder, under another spelling, such as `A`
+    /// for `a` on a disk that ignores case.
     fn is_other_spelling(&self, names: &mut DiskNames, path: &Path) -> bool {
         let depth = self.below(path).map_or(0, |below| below.iter().count());
         path.ancestors().take(depth).any(|above| names.is_other_spelling(above))
@@ -253,10 +262,11 @@ impl ResultWriter {
         let disk = ResultOnDisk::new(self, result, record.basis);
         let plan = plan_file(record, command, &disk);
 
+        // To append only the new lines, the result's content is reduced to those lines. Any other plan needs no change.
         let (FilePlan::AppendNewLines, Some(lines)) = (plan, disk.into_added_lines()) else { return plan };
         match result.replace_content(&lines) {
             Ok(()) => plan,
-            // Setting it aside needs no further room.
+            // The disk may be full. Setting the whole result aside needs no further room.
             Err(_) => FilePlan::SetAside(LocalContent::Stale),
         }
     }
@@ -269,20 +279,24 @@ impl ResultWriter {
             current.foreign = Some(path.clone());
         }
 
+        // A plan without a basis leaves the local file as it is.
         let Some(basis) = plan.basis() else {
             return if matches!(plan, FilePlan::SetAside(_)) { result.set_aside() } else { Ok(None) };
         };
 
+        // The local file has content that was not sent with the command.
         let is_unseen = matches!(plan, FilePlan::BackUp(_));
         let appends = matches!(plan, FilePlan::Append | FilePlan::AppendNewLines);
         let empties = !appends && result.empties() && !current.is_cache(&path);
         let left_out = current.left_out(&path);
+        // No content of the user's own is lost: the file is new, an earlier command has made it, or the command has seen it.
         let is_command_output = !path.exists()
             || match &left_out {
                 Some(left_out) => self.arrived.borrow_mut().has(&left_out.root, &left_out.file),
                 None => !is_unseen,
             };
-        // An ignored directory may hold data instead of a build, and `--no-backup` is not meant to cover that.
+        // `--no-backup` is meant for builds, but an ignored directory may hold the user's data instead. So such a file
+        // gets a backup all the same, unless the user has named the results with `--out`.
         let backs_up = self.backs_up || (left_out.is_some() && !is_command_output && !current.terms.are_named);
 
         let backup = result.write(&mut self.journal(), basis, backs_up && is_unseen)?;
@@ -290,6 +304,7 @@ impl ResultWriter {
             self.advise(&format!("the command has emptied {}", self.shown(&path)));
         }
 
+        // Record that this left-out file has come from a command, so that a later result may replace it.
         if let Some(LeftOutFile { root, file }) = left_out.or_else(|| marked_cache(&path))
             && is_command_output
             && current.folder.is_some()
@@ -299,8 +314,9 @@ impl ResultWriter {
         Ok(backup)
     }
 
-    /// Plans and carries out a removal from the folder of `--here`. `is_complete`: all results of the command are on the
-    /// disk.
+    /// Plans and carries out the removal of `path`, which is one of `all`, from the folder of `--here`. `is_complete`
+    /// says that all results of the command are on the disk. Otherwise the file is kept as a backup even with
+    /// `--no-backup`.
     pub fn remove(
         &self,
         all: &RemovedPaths,
@@ -333,7 +349,8 @@ impl ResultWriter {
         })
     }
 
-    /// Whether a link leads where one of the folder's own links does or did.
+    /// Whether a link at `path` with this target would lead to the same file as one of the links that the folder had
+    /// when it was sent.
     pub(crate) fn is_known_target(&self, path: &Path, target: &Path) -> bool {
         let ResultTerms { folder: Some(folder), links, .. } = &self.current.borrow().terms else { return false };
         let Some(reached) = canonical_target(path, target) else { return false };

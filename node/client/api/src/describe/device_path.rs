@@ -26,7 +26,8 @@ impl DevicePath {
         (!is_other).then(|| Self { device: device.to_owned(), path: format!("/{below}") })
     }
 
-    /// Reads `DEVICE:/path` or `DEVICE:/path:NAME`, and also returns the name for a command.
+    /// Reads `DEVICE:/path` or `DEVICE:/path:NAME`, and also returns the name under which a command finds the file.
+    /// Without `NAME`, that is the last component of the path.
     #[must_use]
     pub fn parse_named(text: &OsStr) -> Option<(Self, String)> {
         let Self { device, path } = Self::parse(text)?;

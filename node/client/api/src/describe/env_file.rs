@@ -8,7 +8,7 @@ use std::path::Path;
 
 /// The limit for a file, and for its values after `${NAME}` is filled in.
 const BYTES_MAX: usize = 1 << 20;
-/// Stands for `\$` until the variables are filled in. No text has this character.
+/// Stands for `\$` until the variables are filled in. A text file never contains this character.
 const ESCAPED_DOLLAR: char = '\0';
 
 /// The variables by name.
@@ -69,7 +69,7 @@ fn parse(text: &str, variables: &mut EnvVariables) -> Result<(), EnvLineError> {
     let mut rest = text.as_str();
     let mut room = BYTES_MAX;
     loop {
-        // Files that were joined have several byte-order marks.
+        // A file that was concatenated from several files may have a byte-order mark at the start of any line.
         rest = rest.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
         if rest.is_empty() {
             return Ok(());
@@ -118,6 +118,7 @@ fn assignment<'a>(text: &'a str, known: &EnvVariables) -> Result<Assignment<'a>,
         Some(quote @ ('"' | '\'')) => {
             let value = quoted(&mut chars, quote)?;
             let (tail, after) = first_line(chars.as_str());
+            // Only a comment may follow the closing quote.
             if tail.trim_start().starts_with(|c| c != '#') {
                 return Err(EnvMistake::AfterQuote);
             }
@@ -157,10 +158,12 @@ fn quoted(chars: &mut std::str::Chars<'_>, quote: char) -> Result<String, EnvMis
 
 /// The value of `${INNER}`, where `inner` is a name and perhaps one of Compose's operators with its argument.
 fn substitution(inner: &str, known: &EnvVariables) -> Result<String, EnvMistake> {
+    // Try the whole text first, because a name may itself contain `-`.
     if let Some(value) = lookup(inner, known) {
         return Ok(value);
     }
 
+    // `:-` has priority for the same reason: `${a-b:-c}` is the variable `a-b` with the default `c`.
     let name_end = inner.find(":-").or_else(|| inner.find([':', '-', '+', '?'])).unwrap_or(inner.len());
     let (name, operation) = inner.split_at(name_end);
     // With a colon, an empty value counts as unset.

@@ -31,15 +31,18 @@ pub struct NamedInput {
     pub source: InputSource,
     /// Its path from the directory in which the command starts.
     pub name: String,
-    /// Its local relative path, if that differs from `name` and the user has chosen no name.
+    /// The relative path that the user has typed, such as `a/b` for the name `b`. `None` if that is the same as `name`,
+    /// or if the user has chosen the name.
     pub typed: Option<String>,
 }
 
 impl NamedInput {
-    /// A file or directory that the user has typed as `text`, and that has this name without its path.
+    /// A file or directory that the user has typed as `text`. The pair is the local path and the name for the command,
+    /// as [`input_name`](super::input_name) returns them.
     pub fn new(text: &OsStr, (path, name): (PathBuf, String)) -> Self {
         let plain: PathBuf = Path::new(text).components().filter(|part| *part != Component::CurDir).collect();
         let below: PathBuf = plain.components().skip_while(|part| *part == Component::ParentDir).collect();
+        // `text` is `FILE:NAME`, and not the path of a file with a colon in its name.
         let is_renamed = split_name(text).is_some() && path.as_os_str() != text;
 
         let may_keep_path = is_below(&below) && !is_renamed;
@@ -69,7 +72,8 @@ pub fn is_below(path: &Path) -> bool {
     !path.as_os_str().is_empty() && path.components().all(|part| matches!(part, Component::Normal(_)))
 }
 
-/// The path that `path` leads to from `dir`, without `.`, and with `..` only above the beginning of `dir`.
+/// Joins `path` to `dir`, and resolves `.` and `..` without reading the disk. A `..` stays only if it leads above the
+/// beginning of `dir`.
 pub fn resolved(dir: &Path, path: &str) -> PathBuf {
     let mut whole = dir.to_owned();
     for part in Path::new(path).components() {
@@ -82,7 +86,8 @@ pub fn resolved(dir: &Path, path: &str) -> PathBuf {
     whole
 }
 
-/// The files of the directory with this name, without the paths at which a command finds `data` instead.
+/// The selection of files for the directory that a command finds as `name`. It leaves out the paths in `data`, at which
+/// the command gets something else.
 pub fn without_data(name: impl AsRef<Path>, data: impl Iterator<Item = impl AsRef<Path>>) -> TreeSelection {
     let top = name.as_ref().strip_prefix(".").unwrap_or(name.as_ref());
     TreeSelection::Sources(data.filter_map(|path| Some(path.as_ref().strip_prefix(top).ok()?.to_owned())).collect())

@@ -23,6 +23,7 @@ pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesEr
     }
 
     let (path, name) = match system::split_name(text) {
+        // If a file with the whole text as its path exists, the colon is a part of that path.
         Some((path, name)) if !whole.exists() => (Path::new(path), name.to_owned()),
         _ if whole.components().eq([Component::CurDir]) => (whole, ".".into()),
         _ => {
@@ -64,6 +65,7 @@ pub fn input_name(text: &OsStr, flag: &str) -> Result<(PathBuf, String), FilesEr
 /// below `base` is its own name, so that the command can use the same path.
 pub fn path_and_name(base: &Path, text: &str, flag: &str) -> Result<(PathBuf, String), FilesError> {
     let whole = base.join(text);
+    // Only the path of a directory loses its `./` and its final slash. `.` and `./` name `base` itself.
     let name = match text.trim_start_matches("./").trim_end_matches('/') {
         _ if !whole.is_dir() => text,
         "" | "." if text.starts_with('.') => return Ok((whole, ".".to_owned())),

@@ -55,10 +55,12 @@ fn braces_at(text: &str) -> Option<Braces<'_>> {
         return None;
     }
 
-    let inner = &rest[..end];
-    let unsigned = inner.strip_prefix('-').unwrap_or(inner);
-    let after = unsigned.trim_start_matches(|c: char| c.is_ascii_digit());
-    let (position, inner) = inner.split_at(if after.len() == unsigned.len() { 0 } else { inner.len() - after.len() });
+    let content = &rest[..end];
+    let unsigned = content.strip_prefix('-').unwrap_or(content);
+    let after_digits = unsigned.trim_start_matches(|c: char| c.is_ascii_digit());
+    let has_digits = after_digits.len() != unsigned.len();
+    let position_bytes = if has_digits { content.len() - after_digits.len() } else { 0 };
+    let (position, inner) = content.split_at(position_bytes);
     Some(Braces { position, inner, length: end + 2 })
 }
 
@@ -93,12 +95,13 @@ fn dir(name: &[u8]) -> &[u8] {
 }
 
 impl FileNamePart {
+    /// The part whose replacement string has this text between its braces.
     fn named(inner: &str) -> Option<Self> {
         ALL.iter().find(|(string, _)| string.get(1..string.len() - 1) == Some(inner)).map(|(_, part)| *part)
     }
 
-    /// The replacement string that a text begins with, and its length. There is one input, so `{1.}` and `{-1.}` are
-    /// `{.}`. `{1}` is not recognised, because other programs use it, too.
+    /// The replacement string that a text begins with, and its length. The command has a single file, so `{1.}` and
+    /// `{-1.}` mean `{.}`. `{1}` is not recognised, because other programs use it, too.
     pub fn at(text: &str) -> Option<(Self, usize)> {
         let Braces { position, inner, length } = braces_at(text)?;
         let part = Self::named(inner)?;
@@ -149,13 +152,16 @@ impl ReplacementString {
         self.position.is_none() && self.part != FileNamePart::Number
     }
 
-    /// The index of its file in a group of `count`; `each` is the index of the repetition. `None` if the group is too short.
+    /// The index of the string's file in a group of `count` files; `None` if the group is too short. A string without a
+    /// position is repeated for each file, and `each` says for which one.
     pub fn index(self, each: usize, count: usize) -> Option<usize> {
         let index = match self.position {
+            // `{#}` needs no file, so it has a value even in an empty group.
             _ if self.part == FileNamePart::Number => return Some(0),
             None => each,
             Some(position @ 1..) => position.unsigned_abs() - 1,
-            // GNU parallel goes round a short group once more.
+            // A negative position counts from the end. If that passes the first file, GNU parallel wraps around once:
+            // in a group of two, `{-3}` is the last file.
             Some(position) => count.checked_add_signed(position).or((2 * count).checked_add_signed(position))?,
         };
         (index < count).then_some(index)
@@ -218,7 +224,8 @@ pub fn replaced(text: &str, name: &str, number: u64) -> String {
 pub struct UnknownString<'a> {
     /// The string as it was typed.
     pub text: &'a str,
-    /// It can hardly be meant for another program, as `{3}` is in a regular expression.
+    /// The string is certainly meant for GNU parallel. `false` if another program may use it, as a regular expression
+    /// uses `{3}`.
     pub is_certain: bool,
 }
 
@@ -231,7 +238,7 @@ impl<'a> UnknownString<'a> {
             return None;
         }
         if let Some(end) = rest.strip_prefix("{=").and_then(|perl| perl.find("=}")) {
-            return Some(Self { text: &rest[..end + 4], is_certain: true });
+            return Some(Self { text: &rest[..end + "{==}".len()], is_certain: true });
         }
 
         let Braces { position, inner, length } = braces_at(rest)?;
@@ -242,7 +249,7 @@ impl<'a> UnknownString<'a> {
         (is_certain || is_possible).then_some(Self { text: &rest[..length], is_certain })
     }
 
-    /// The error for a command that has it.
+    /// The error for a command that contains the string.
     pub fn refusal(self) -> MapError {
         if let Some((ReplacementString { position: Some(position), .. }, _)) =
             ReplacementString::at(self.text, usize::MAX)
@@ -262,7 +269,7 @@ impl<'a> UnknownString<'a> {
         )
     }
 
-    /// The notice for a command in which it stays.
+    /// The notice for a command that runs with the string unreplaced.
     pub fn notice(self) -> String {
         format!("{} stays as it is; GNU parallel would replace it", self.text)
     }

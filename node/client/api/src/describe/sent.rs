@@ -1,4 +1,6 @@
 //! Describes in a command's payload the files and directories that are sent with it.
+//!
+//! The payload's field `in` lists them. Their modes, dates and other *details* go into a variable in `env`.
 
 use crate::system;
 use rc_node_base::file_details::{BytePath, FileDetails, InputDetails, MODE_BITS, to_nanoseconds};
@@ -23,7 +25,7 @@ pub struct SentFile {
     pub executable: bool,
     /// Its mode and date.
     pub details: FileDetails,
-    /// For a directory, the length of its blobs.
+    /// For a directory, the total length of its blobs. `None` marks a single file.
     pub tree_bytes: Option<u64>,
 }
 
@@ -53,8 +55,9 @@ impl SentFile {
     }
 }
 
-/// The name in `in` of the file at this place of the list, if `in` cannot hold its path. Older devices leave it under
-/// this name, in the first directory of its path.
+/// A substitute name for the file at this index of `in`, if `in` cannot hold its path. The real path is in the details.
+/// Older devices do not read that path, and put the file under the substitute name into the first directory of its
+/// path.
 pub fn stand_in(at: usize) -> String {
     format!("rc-input-{at}")
 }
@@ -84,13 +87,13 @@ pub(crate) fn sent_files(payload: &RawValue) -> Vec<SentFile> {
 
 /// The details that a payload with an idempotency key may have: only the mode of a private file.
 ///
-/// The same key must go with the same payload, even after `touch` and from an older version. Keeping a file private is
-/// the one thing that matters more.
+/// A repeated key must come with the same payload, even after `touch` or from an older version, so dates and modes are
+/// left out. The exception is a mode without rights for group and others, because keeping a file private matters more.
 fn keyed_details(file: &FileDetails) -> FileDetails {
     FileDetails { mode: file.mode.filter(|mode| mode & 0o077 == 0), ..FileDetails::default() }
 }
 
-/// Lists files and directories in a payload whose `env` is set already.
+/// Lists files and directories in a payload. Set the payload's `env` first, because the details are added to it.
 pub fn list_files(payload: &mut CommandPayload<'_>, files: &[SentFile], directories: Vec<FileDetails>, is_keyed: bool) {
     let mut details = InputDetails { umask: Some(system::umask()), directories, ..InputDetails::default() };
     let mut listed = Vec::new();

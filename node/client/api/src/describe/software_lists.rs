@@ -1,5 +1,7 @@
 //! Reads the packages that a file lists. Tells the kinds of files apart, and stores the parts that are too long for a
 //! request in the node's data directory.
+//!
+//! An *entry* is one string of the payload's field `with`, such as `python` or `pip:numpy`.
 
 mod environment;
 mod error;
@@ -40,6 +42,7 @@ pub struct ListedSoftware {
     pub entries: Vec<String>,
     /// Parts of the file that have no effect here, for the user.
     pub notices: Vec<String>,
+    /// The parts that no entry can hold, such as lock files, hashes and local projects.
     files: PipFiles,
     /// The contents of the programs that travel as files.
     programs: Vec<Vec<u8>>,
@@ -47,7 +50,8 @@ pub struct ListedSoftware {
     archive: Option<PathBuf>,
 }
 
-/// The files and variables of this device.
+/// The functions through which a list reads the files and variables of this device. They are replaced for fuzzing, and
+/// for a user who may not read everything.
 struct FileAccess<'a> {
     read: &'a dyn Fn(&Path) -> io::Result<Vec<u8>>,
     variable: &'a dyn Fn(&str) -> Option<String>,
@@ -64,6 +68,7 @@ const LOCAL: FileAccess<'static> = FileAccess {
 };
 
 fn names_in(dir: &Path) -> Vec<String> {
+    // The `.` makes an empty path stand for the current directory.
     let entries = std::fs::read_dir(dir.join(".")).into_iter().flatten().flatten();
     let mut names: Vec<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     names.sort_unstable();
@@ -217,6 +222,7 @@ impl ListedSoftware {
 
         let lists = ["pylock.toml", "environment.yml", "environment.yaml", "requirements.txt", "Pipfile"];
         let Some(name) = lists.into_iter().find(|name| LOCAL.has(name.as_ref())) else {
+            // The message leaves out `Pipfile`, which is recognised only to advise an export.
             let lists = lists[..4].join(", ");
             return Err(InvalidSoftware(format!("the current directory has no pyproject.toml, setup.py, {lists}")));
         };
@@ -239,6 +245,7 @@ impl ListedSoftware {
     /// They are too long, or cannot be written.
     pub fn stored_in(mut self, data_dir: &Path) -> io::Result<Vec<String>> {
         if self.entries.iter().map(String::len).sum::<usize>() > BYTES_MAX {
+            // The entries are too long for a request, so the packages of pip move into the stored file.
             let wheels = self.entries.extract_if(.., |entry| entry.starts_with(PIP));
             self.files.requirements.extend(wheels.map(|entry| entry[PIP.len()..].to_owned()));
         }

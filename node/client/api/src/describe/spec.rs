@@ -47,8 +47,9 @@ pub struct CommandSpec {
     pub ins: Vec<NamedInput>,
     /// The read-only input.
     pub data: Vec<DataSpec>,
-    /// The names of the data that only this command of many has. Leaving it out of the directories of `ins` would make
-    /// a directory for each command.
+    /// In a job of many commands, the names of the `data` that only this command has. Unlike other data, it is not left
+    /// out of the directories of `ins`. Otherwise each command would have its own selection of a directory, which would
+    /// be listed and stored once for each command.
     pub own_data: Vec<String>,
     /// The [patterns](super::patterns) of the results.
     pub outs: Vec<String>,
@@ -82,9 +83,10 @@ pub struct CommandSpec {
     pub cwd: Option<String>,
     /// The path below the work directory that stands for the current directory. [`Self::placed`] sets it.
     pub here: PathBuf,
-    /// Some results lie above that directory.
+    /// Some results lie above the current directory.
     pub saves_above: bool,
-    /// The inputs and results whose paths in the command are replaced. [`Self::placed`] sets it.
+    /// The inputs and results that have other paths on the device, so that the command's text has to be changed.
+    /// [`Self::placed`] sets it.
     pub moved: Vec<MovedInput>,
 }
 
@@ -163,7 +165,8 @@ impl CommandSpec {
         let local: Vec<_> = self.data.iter().filter_map(DataSpec::local).cloned().collect();
         let mut placed = naming.place(&local, &self.ins).into_iter();
         self.ins = naming.place(&self.ins, &self.ins);
-        // The order is part of a request with a key.
+        // A request with an idempotency key must keep the order of its data. So the placed inputs fill the positions of
+        // the local inputs between the URLs, and any further ones are appended.
         for data in self.data.iter_mut().filter(|data| data.local().is_some()) {
             if let Some(input) = placed.next() {
                 *data = DataSpec::Local(input);
@@ -207,7 +210,9 @@ impl CommandSpec {
         self
     }
 
-    /// Moves the command down in its work directory, as far as paths that begin with `..` need it.
+    /// Makes room for paths that begin with `..` by starting the command in a subdirectory of its work directory. For
+    /// `--in ../x` in `/home/me/src`, the command starts in `src`, and the input is at `x`. All paths of the spec are
+    /// rewritten to be relative to the work directory.
     fn nest(mut self) -> Result<Self, FilesError> {
         let names = self.ins.iter().map(|input| &input.name).chain(self.data.iter().map(DataSpec::name));
         let climbs = names.chain(&self.outs).map(|path| path.split('/').take_while(|part| *part == "..").count());
@@ -223,6 +228,8 @@ impl CommandSpec {
             *name = below(name);
         }
         for out in &mut self.outs {
+            // Only the leading `../` parts are resolved. The directory that replaces them is escaped, because `out` is
+            // a pattern.
             let rest = out.trim_start_matches("../");
             self.saves_above |= rest != out;
             let dir = BytePath(glob_escaped(below(&out[..out.len() - rest.len()]).as_bytes()));
@@ -273,7 +280,8 @@ impl CommandSpec {
     /// The key of one of `ins`. Its selection leaves out the paths at which the device provides something else.
     pub(crate) fn key_of(&self, input: &NamedInput) -> InputKey {
         let common_data = self.data.iter().map(DataSpec::name).filter(|name| !self.own_data.contains(name));
-        // The files of a kept folder are not replaced by other inputs, so the paths of secrets have to be left out.
+        // Other inputs replace the files of an ordinary folder on the device, but not those of a folder that is kept in
+        // a volume. So a kept folder must not bring files to the paths of secrets.
         let secrets = if !self.secrets.is_empty() && self.keeps_folder() { &self.secrets[..] } else { &[] };
         let secret_paths = secrets.iter().filter_map(|entry| entry.split_once(':')).map(|(_, path)| path);
         let provided = common_data.map(String::as_str).chain(secret_paths).map(PathBuf::from).chain(self.kept_dirs());
@@ -297,6 +305,7 @@ impl CommandSpec {
 
     /// Forgets the inputs that the [listed](InputStager::list) folder has anyway, such as the file of `--script`.
     pub fn drop_inputs_of_folder(&mut self, stager: &InputStager) {
+        // `placed` has made the folder the first input.
         let Some(first) = self.ins.first() else { return };
         let Some(folder) = &stager.staged(&self.key_of(first)).listed else { return };
 
@@ -336,8 +345,11 @@ impl CommandSpec {
             Some(StdinSpec::File(source)) => payload.stdin_blob.set(stager.blob_of(source).to_owned()),
             None => {}
         }
+
+        // The caller decides whether results come back inline, too.
+        let inlines_results = false;
         for key in self.keys() {
-            stager.staged(&key).inline.apply(payload, false);
+            stager.staged(&key).inline.apply(payload, inlines_results);
         }
     }
 
@@ -364,6 +376,8 @@ impl CommandSpec {
         let single: Vec<_> = sent.iter().filter(|file| file.tree_bytes.is_none()).map(|file| &file.name).collect();
         if let Some(folder) = self.folder_input() {
             let mut origin = stager.staged(&self.key_of(folder)).origin.clone();
+            // The device returns no files from the paths in `left_out`. So take a path off that list if `--out` asks
+            // for files in it.
             origin.left_out.retain(|dir| !self.outs.iter().any(|out| Path::new(out).starts_with(self.here.join(dir))));
             payload.here.set(origin);
         }
@@ -373,6 +387,7 @@ impl CommandSpec {
             list_files(payload, &sent, Vec::new(), is_keyed);
         }
 
+        // `nest` has moved the command into a subdirectory of the work directory.
         if self.here != Path::new("") {
             payload.set_project_base(&BytePath(path_bytes(&self.here)).to_string());
             let directories = named_directories(payload, &single, &self.here);
@@ -380,7 +395,8 @@ impl CommandSpec {
         }
     }
 
-    /// Writes the hints about the folder and the data. A request with a key gets none, because it must not vary.
+    /// Writes the hints about the folder and the data. A request with an idempotency key gets no hints, because they
+    /// may differ when the request is repeated.
     fn fill_hints(&self, stager: &InputStager, payload: &mut CommandPayload<'_>, is_keyed: bool) {
         if self.keeps_folder() {
             payload.set_project_base(FILES_DIR);

@@ -46,8 +46,9 @@ pub struct PathMention {
 pub struct CommandTemplate {
     command: String,
     pub(crate) line: ShellLine<ReplacementString>,
-    /// The most files or single values that the command gets.
-    group_size: usize,
+    /// The most files or single values that the command gets. With several lists, each combination counts once for each
+    /// list.
+    positions: usize,
     /// The number of values in each [combination](super::values).
     lists: usize,
     /// The words need not be files, and reach the command unchanged.
@@ -102,7 +103,8 @@ impl CommandTemplate {
         Self::read_for_lists(command, group_size, 0)
     }
 
-    /// Reads a command whose names [combine](super::values) so many lists. `group_size` counts single values.
+    /// Reads a command for the [combinations](super::values) of `lists` lists of values; `lists` is 0 if the command
+    /// gets no combinations. `group_size` counts single values.
     pub fn read_for_lists(command: &str, group_size: usize, lists: usize) -> Result<Self, MapError> {
         let command = command.trim_end();
         if command.is_empty() {
@@ -116,19 +118,23 @@ impl CommandTemplate {
         template.check().map(|()| template)
     }
 
+    /// Reads a command without adding `{}` to it.
     fn read_exactly(text: &str, group_size: usize, lists: usize) -> Result<Self, MapError> {
         let mut unknown = Vec::new();
         let mut command = QuotedCommand { text, quotes: vec![None; text.len() + 1] };
         command.quotes[text.len()] = Some(ShellQuoting::Bare);
+        // The closure finds the replacement string at a byte. It also records the quotes there, and the unknown strings.
         let line = ShellLine::read(text, |at, quoting| {
             command.quotes[at] = Some(quoting);
             let unknown_here = UnknownString::at(text, at);
 
-            // Other programs use `{2}`, too, and single quotes hold their code.
+            // A bare position such as `{2}` may also be code for another program, such as a repetition in a regular
+            // expression. It is not replaced after `$`, `]` or `)`, where `unknown_here` is `None`. Unless the command
+            // has lists, it is not replaced in single quotes either, which usually hold such code.
             let is_outside_code = lists > 0 || matches!(quoting, ShellQuoting::Bare | ShellQuoting::Double);
             let found = ReplacementString::at(&text[at..], group_size).filter(|(string, _)| {
-                let is_only_number = string.part == FileNamePart::Whole && string.position > Some(0);
-                !is_only_number || (unknown_here.is_some() && is_outside_code)
+                let is_bare_position = string.part == FileNamePart::Whole && string.position > Some(0);
+                !is_bare_position || (unknown_here.is_some() && is_outside_code)
             });
 
             if found.is_none()
@@ -150,7 +156,7 @@ impl CommandTemplate {
         Ok(Self {
             command: text.to_owned(),
             line,
-            group_size,
+            positions: group_size,
             lists: lists.max(1),
             has_values: false,
             repeated,
@@ -176,7 +182,7 @@ impl CommandTemplate {
             return Err(MapError::usage("a here-document cannot contain the name of a file", hint));
         }
 
-        if self.group_size > 1 && self.line.words.iter().any(is_repeated_redirection) {
+        if self.positions > 1 && self.line.words.iter().any(is_repeated_redirection) {
             let hint = "name it after the group, as in > {#}.txt or > {1.}.txt; or loop: for f in {} ; do … > \"$f.txt\"; done";
             return Err(MapError::usage(
                 "< and > take one file, but with -N or several lists this word is repeated",
@@ -188,12 +194,12 @@ impl CommandTemplate {
 
     /// The most files or combinations of values that the command gets.
     pub const fn group_size(&self) -> usize {
-        self.group_size / self.lists
+        self.positions / self.lists
     }
 
     /// The most files or single values that the command gets.
     pub const fn positions(&self) -> usize {
-        self.group_size
+        self.positions
     }
 
     /// The same command for values, which need not be files.
@@ -223,8 +229,10 @@ impl CommandTemplate {
         parts.push((done..self.command.len(), None));
 
         let mut command = String::new();
+        // The replacement strings of the new command with their lengths, by their byte offsets.
         let mut strings = BTreeMap::new();
         for (part, position) in parts {
+            // A space separates the repetitions.
             if position > Some(1) {
                 command.push(' ');
             }

@@ -46,11 +46,13 @@ fn repository_remark(dir: &Path) -> Option<String> {
 /// The links that lead out of a folder, as many as a payload has room for.
 pub fn folder_links(tree: &LocalTree) -> Vec<FileLink> {
     const BYTES_MAX: usize = 16 << 10;
+    /// An estimate of the JSON around the two paths of a link.
+    const OVERHEAD_BYTES: usize = 32;
 
     let mut links = Vec::new();
     let mut bytes = 0;
     for link in tree.followed_links() {
-        bytes += link.path.0.len() + link.target.0.len() + 32;
+        bytes += link.path.0.len() + link.target.0.len() + OVERHEAD_BYTES;
         if bytes > BYTES_MAX {
             break;
         }
@@ -63,7 +65,7 @@ pub fn folder_links(tree: &LocalTree) -> Vec<FileLink> {
 pub fn folder_summary(dir: &Path, tree: &LocalTree) -> String {
     let files = || tree.entries().iter().filter(|entry| entry.kind != EntryKind::Directory);
     let mut private: Vec<_> = files().filter(|entry| is_private(entry)).collect();
-    // The likeliest secrets come first.
+    // The likeliest secrets come first: paths with `.env`, then files that only the owner can read, then short paths.
     private.sort_by_key(|entry| {
         (!entry.path.windows(4).any(|part| part == b".env"), entry.mode & 0o044, entry.path.len())
     });
@@ -88,8 +90,9 @@ pub fn below_home(origin: &FolderOrigin) -> Option<BytePath> {
     below.file_name().map(|_| BytePath(path_bytes(below)))
 }
 
-/// The field `here` for the folder at `dir`. With its `tree`, the field lists the caches and virtual environments that
-/// were left out, so that results do not replace them: the files of another device would damage them.
+/// The payload's field `here` for the folder at `dir`. Given the folder's `tree`, the field lists the caches and
+/// virtual environments that were left out. The device returns no files from these paths, because files from another
+/// device would damage the local ones.
 pub fn folder_origin(dir: &Path, tree: Option<&LocalTree>) -> FolderOrigin {
     let marked = tree.iter().flat_map(|tree| &tree.ignored).filter(|path| marks_itself(path));
     let below = marked.filter_map(|path| String::from_utf8(path_bytes(path.strip_prefix(dir).ok()?)).ok());

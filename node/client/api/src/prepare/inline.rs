@@ -4,11 +4,11 @@ use rc_node_model::inline_files::InlineInputs;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
 
-/// Adds a regular file, which had `metadata` when it was opened, and returns its hash. A file that does not fit is not
-/// read. Bytes that were appended since the opening are left out.
+/// Adds a regular file to `inputs`, and returns its hash; `None` if it does not fit. `metadata` is from the time at
+/// which the file was opened, and bytes that were appended since then are left out.
 ///
 /// # Errors
-/// The file cannot be read, or has changed in another way: the old content would be mixed with the new one.
+/// The file cannot be read, or was shortened or rewritten, so that old and new content could be mixed.
 pub fn read_inline(inputs: &mut InlineInputs, file: &File, metadata: &Metadata) -> io::Result<Option<String>> {
     let length = metadata.len();
     if !inputs.fits(length) {

@@ -18,9 +18,11 @@ use std::path::{Path, PathBuf};
 const CANDIDATES_MAX: usize = 200;
 const NATIVE_ENDINGS: [&str; 9] = ["o", "a", "so", "dylib", "node", "exe", "dll", "obj", "lib"];
 
+/// The device that has run the last command of a folder. It is stored under the folder's name from `add_folder_hints`.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LastVisit {
     pub(crate) device: String,
+    /// Set if the clock of that device is behind the local one.
     pub(crate) lag: Option<ClockLag>,
 }
 
@@ -33,7 +35,7 @@ impl LastVisit {
         fs::read(Self::file(node, folder)).ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
     }
 
-    /// A failure only costs the next command its preference.
+    /// Stores the visit. Errors are ignored: the next command then only lacks its preference for the device.
     pub(crate) fn write(&self, node: &LocalNode, folder: &str) {
         if *self != Self::read(node, folder) {
             let file = Self::file(node, folder);
@@ -59,8 +61,9 @@ fn native_platforms(dir: &Path, tree: &LocalTree) -> Vec<NativePlatform> {
     candidates.take(CANDIDATES_MAX).filter_map(|path| NativePlatform::of(&path)).collect()
 }
 
-/// The preference for the platform of a folder's machine code. Returns `None` if the folder has no machine code, or if the
-/// device `instead` has that platform and is available.
+/// The key of the [`PreferredDevices`] that can run the machine code in a folder. Returns `None` if the folder has no
+/// machine code that suits a device. `instead` is the id of a device that the caller would prefer otherwise. The result
+/// is also `None` if that device has the platform and is available.
 pub async fn preferred_platform(
     client: &mut ApiClient,
     dir: &Path,
@@ -74,6 +77,7 @@ pub async fn preferred_platform(
 
     let peers = client.call(PEERS.call()).await.ok()?;
     let suits = |peer: &&PeerView| built.iter().any(|platform| platform.suits(peer));
+    // If this device suits the code, too, its platform wins.
     let (system, arch) = platform_of(peers.iter().filter(suits).max_by_key(|peer| peer.me)?);
 
     let is_available = |peer: &&PeerView| Some(&*peer.id) == instead && peer.answers() && peer.blocked.is_empty();
@@ -89,6 +93,7 @@ pub async fn add_folder_hints(
     dir: &Path,
     tree: &LocalTree,
 ) {
+    // The name identifies the folder among those of all hosts and nodes.
     let name = blake3::hash(format!("{:?}", (host_name(), &node.data_dir, dir)).as_bytes()).to_hex()[..32].to_owned();
     let last = LastVisit::read(node, &name);
     let last_device = last.device.parse().ok().map(|device| PreferredDevices::Device(device).key());

@@ -26,7 +26,8 @@ pub fn describe_input(flag: &str, name: &str, bytes: u64, listed: Option<&LocalS
     text
 }
 
-/// The lines of `--dry-run` for a local input. A directory's files are shown only if its name is not yet in `known`.
+/// The lines of `--dry-run` for a local input. A directory's files are shown only if its name is not yet in `known`, to
+/// which the name is then added.
 fn describe_once(flag: &str, input: &NamedInput, staged: &StagedInput, known: &mut BTreeSet<String>) -> String {
     let shows_files = staged.listed.is_some() && known.insert(input.name.clone());
     let listed = if shows_files { staged.listed.as_deref() } else { None };
@@ -125,7 +126,8 @@ impl CommandSpec {
         is_missed.then(|| format!("the device has no {path}; in the command, write {}", input.name))
     }
 
-    /// The notice for a directory that has `data` under another name, and so copies it for each task.
+    /// The notice for a directory of `--in` that contains the file of a `--data` with another name. The file is then
+    /// also copied for each task, which `--data` is meant to avoid.
     fn copy_notice(&self, stager: &InputStager, input: &NamedInput, data: &NamedInput) -> Option<String> {
         let dir = input.source.path()?;
         let data = data.source.path()?;
@@ -148,7 +150,8 @@ fn ignored_notice(staged: &StagedInput) -> Option<String> {
     Some(format!("the command does not get ignored files, such as {first}; `!*` in a .rcignore sends them"))
 }
 
-/// The notice for a name that may be the end of its URL, as in `?q=lang:rust`.
+/// The notice for `--data URL:NAME` if the supposed name may really be the end of the URL, as `rust` is in
+/// `?q=lang:rust`.
 fn split_notice(data: &DataSpec, naming: &InputNaming) -> Option<String> {
     let DataSpec::Url(DataEntry { url: Some(url), path, .. }) = data else { return None };
     let is_name = url.contains('#') || path.contains(['.', '/']) || naming.mention(path).is_some();

@@ -1,5 +1,5 @@
-//! Opens the inputs of one or many commands, asks about directories, and puts each input into its task or uploads it:
-//! once, however many commands name it.
+//! Opens the inputs of one or many commands, lists the directories, and puts each input into its task or uploads it. An
+//! input is stored once, however many commands name it.
 
 use crate::client::{ApiClient, upload};
 use crate::describe::input::InputSource;
@@ -58,7 +58,8 @@ struct LongStdin {
 /// An input on its way to the node.
 #[derive(Debug)]
 pub(crate) struct StagedInput {
-    /// Its name is empty, because each command may give the input another one.
+    /// The name in it is empty, because each command may give the input another name. Its hash is [`NO_HASH`] until the
+    /// input is inlined or uploaded.
     file: SentFile,
     pub(crate) bytes: u64,
     /// The listing of a directory, once it is listed.
@@ -69,6 +70,7 @@ pub(crate) struct StagedInput {
     is_shared: bool,
     /// Set only for the folder of `--here`, once it is listed.
     pub(crate) origin: FolderOrigin,
+    /// Like `origin`, only for the folder of `--here`.
     pub(crate) hints: FolderHints,
 }
 
@@ -77,6 +79,7 @@ pub(crate) struct StagedInput {
 pub struct InputStager {
     pub(crate) inputs: BTreeMap<InputKey, StagedInput>,
 
+    /// The content of [`InputSource::Stream`], if [`Self::read_stdin`] has begun to read it.
     stream: Option<LongStdin>,
     inline_bytes: u64,
     /// The settings for directories.
@@ -89,6 +92,7 @@ fn unread_input(error: &io::Error) -> FilesError {
 
 impl StagedInput {
     fn new(source: &InputSource) -> Result<Self, FilesError> {
+        // The input starts as a directory, and is changed below if it is none.
         let file = SentFile::directory(Vec::new());
         let mut staged = Self {
             file,
@@ -102,7 +106,8 @@ impl StagedInput {
 
         match source.path() {
             Some(path) if path.is_dir() => {}
-            // The file does not stay open, because a process may have only so many files.
+            // `open` checks the file and notes its details. The file is closed again, because a process may have only
+            // so many open files.
             Some(path) => drop(staged.open(path)?),
             None => staged.file.tree_bytes = None,
         }
@@ -123,6 +128,7 @@ impl StagedInput {
         SentFile { name: BytePath(name.into()), ..self.file.clone() }
     }
 
+    /// The input as an entry of a payload, with this path on the device.
     pub(crate) fn entry(&self, path: String) -> CommandFile {
         let SentFile { blob, executable, tree_bytes, .. } = self.file.clone();
         let bytes = (blob != NO_HASH).then_some(self.bytes);
@@ -137,6 +143,7 @@ impl StagedInput {
                 self.bytes = content.len() as u64;
                 Ok(self.inline.add(content))
             }
+            // A single file of `--in`. Directories, and files with the selection `Data`, are never inlined.
             (InputSource::Path(path), TreeSelection::Sources(_)) if self.file.tree_bytes.is_none() => {
                 let LocalSource::File(_, file, metadata) = self.open(path)? else { return Ok(None) };
                 super::read_inline(&mut self.inline, &file, &metadata)
@@ -173,6 +180,7 @@ impl StagedInput {
             None => self.open(path)?.store(node, String::new()).await?,
         };
         self.bytes = entry.bytes.unwrap_or(0);
+        // A directory gets its real length. For a file, the field stays `None`.
         self.file.tree_bytes = self.file.tree_bytes.and(entry.bytes);
         self.file.blob = entry.blob;
         Ok(())
@@ -233,10 +241,12 @@ impl InputStager {
         Ok((staged.entry(name), staged.file.details.clone()))
     }
 
+    /// The input with this key. Panics unless its spec was [added](Self::add).
     pub(crate) fn staged(&self, key: &InputKey) -> &StagedInput {
         &self.inputs[key]
     }
 
+    /// The input for `--data` or for standard input. Such an input is sent whole, whatever `.gitignore` says.
     pub(crate) fn whole(&self, source: &InputSource) -> &StagedInput {
         self.staged(&InputKey { source: source.clone(), selection: TreeSelection::Data })
     }
@@ -252,7 +262,8 @@ impl InputStager {
         folder.map(|(_, staged)| staged.origin.clone()).unwrap_or_default()
     }
 
-    /// Lets the [listed](Self::list) folder return to the device that has had it last, and to its caches there.
+    /// Adds the hints that make the [listed](Self::list) folder prefer the device that has had it last, and reuse its
+    /// caches there.
     pub(super) async fn return_folder(&mut self, node: &LocalNode, client: &mut ApiClient) {
         let folder = self.inputs.iter_mut().find(|(key, _)| key.selection.is_folder());
         if let Some((_, StagedInput { listed: Some(listed), origin, hints, .. })) = folder
@@ -327,6 +338,7 @@ impl InputStager {
     pub(super) async fn upload(&mut self, node: &LocalNode) -> Result<(), FilesError> {
         let mut uploads = stream::FuturesUnordered::new();
         for (InputKey { source, selection }, staged) in &mut self.inputs {
+            // Unless `return_folder` has set a preference, the folder prefers the platform of its machine code.
             if let Some(LocalSource::Directory(tree)) = staged.listed.as_deref()
                 && selection.is_folder()
                 && staged.hints.returns_as.is_none()
@@ -336,6 +348,7 @@ impl InputStager {
                 staged.hints.prefers = super::preferred_platform(client, &staged.origin.path, tree, None).await;
             }
 
+            // Wait for one upload to end before another one starts.
             if uploads.len() == UPLOADS {
                 uploads.next().await.transpose()?;
             }

@@ -30,6 +30,7 @@ pub(super) async fn peers(paths: &NodePaths, args: PeersArgs) -> Result<u8, CliE
         None if args.watch => {
             let events = EventsQuery { kind: Some(LIST_EVENTS.to_owned()), ..EventsQuery::default() };
             let plan = RefreshPlan { events, every: REFRESH_INTERVAL, changes: &watched_fields };
+            // `None`: there is no note below the table.
             let fetch = async |client: &mut ApiClient| Ok((client.call(PEERS.call()).await?, None));
             screen::watch(&mut session.client, args.output.output, plan, fetch).await?;
             Ok(ExitKind::Ok.code())
@@ -38,6 +39,7 @@ pub(super) async fn peers(paths: &NodePaths, args: PeersArgs) -> Result<u8, CliE
             let peers = session.client.call(PEERS.call()).await?;
             FormatPrinter::stdout(args.output.output).list(&peers)?;
             notice_troubles(&mut session.client, &peers, args.output.output).await;
+            // Say how to add a device if this one is alone, and point to `doctor` if something is wrong.
             alone::notice(&mut session, args.output.output).await;
             alone::point(args.output.output, is_wrong_in(&peers));
             Ok(ExitKind::Ok.code())
@@ -59,6 +61,7 @@ pub(super) async fn peers(paths: &NodePaths, args: PeersArgs) -> Result<u8, CliE
 }
 
 async fn forget(session: &mut NodeSession, device: &str, format: OutputFormat) -> Result<u8, CliError> {
+    // If the removal would break something, say so and ask the user.
     breakage::confirm(&mut session.client, &breakage::of_device(device)).await?;
     let forgotten = session.client.call(FORGET.of(device)).await?;
 
@@ -118,6 +121,7 @@ impl DetailCard for OrderOutcome {
     }
 }
 
+/// Tells a device to pause, resume, drain or undrain, and prints its new state.
 async fn order(session: &mut NodeSession, args: &DeviceArgs, order: &str, body: Vec<u8>) -> Result<u8, CliError> {
     let ordered = session.client.call(ORDER.of(&args.device).of(order).body(body)).await?;
     FormatPrinter::stdout(args.output.output).one(&ordered)?;

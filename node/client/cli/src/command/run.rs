@@ -23,10 +23,12 @@ pub(super) fn run(paths: &NodePaths, args: RunArgs) -> Result<u8, CliError> {
     run_until_stopped(paths, args).map_err(|failure| failure.recorded_in(&paths.data_dir))
 }
 
+/// Runs the node, and starts it again with reloaded settings whenever a client asks for a restart.
 fn run_until_stopped(paths: &NodePaths, RunArgs { layer, words }: RunArgs) -> Result<u8, StartFailure> {
     let mut settings = paths.settings(layer)?;
     let log = match std::env::var_os(IN_BACKGROUND) {
         Some(_) => LogPlace::File,
+        // A service manager, such as systemd, has a unit for this node and collects its standard error.
         None if !std::io::stderr().is_terminal() && serving(paths).is_some() => LogPlace::Manager,
         None => LogPlace::Copied,
     };
@@ -41,8 +43,9 @@ fn run_until_stopped(paths: &NodePaths, RunArgs { layer, words }: RunArgs) -> Re
     raise_open_files();
 
     loop {
-        // One thread handles a message from the socket through the core and back; with more threads, each message would
-        // wake a second one for nothing. Disk, hashing, handlers and workers have threads of their own.
+        // A single thread takes a message from the socket through the scheduler's core and back. With more threads,
+        // each message would wake a second thread for nothing. Disk, hashing, handlers and workers have threads of
+        // their own.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.map_err(|error| no_runtime(&error))?;
         settings.can_restart = true;
@@ -52,13 +55,15 @@ fn run_until_stopped(paths: &NodePaths, RunArgs { layer, words }: RunArgs) -> Re
         runtime.shutdown_timeout(std::time::Duration::from_secs(2));
         match (outcome, fallback.take()) {
             (Ok(ControlFlow::Break(exit)), _) => return Ok(exit.code()),
+            // A client has asked for a restart.
             (Ok(ControlFlow::Continue(())), _) => {
                 record = LastRun::load(&paths.data_dir).unwrap_or(record);
                 record.begin_restart();
                 let reloaded = record.settings(paths);
                 record.refusal = reloaded.as_ref().err().map(CliError::in_one_line);
                 if let Ok(mut next) = reloaded {
-                    // `allow` and `name` may have changed the running node, and options must not undo that.
+                    // `rc-node allow` and `rc-node name` may have changed the running node. The reloaded settings
+                    // include the original options of `run`, which must not undo these changes.
                     if has_permission_options {
                         next.node.set_permissions(settings.node.permissions());
                     }
@@ -68,6 +73,7 @@ fn run_until_stopped(paths: &NodePaths, RunArgs { layer, words }: RunArgs) -> Re
                     fallback = Some(std::mem::replace(&mut settings, next));
                 }
             }
+            // The node has failed to start with the reloaded settings.
             (Err(failure), Some(earlier)) => {
                 record.refusal = Some(failure.error().in_one_line());
                 settings = earlier;
@@ -78,7 +84,8 @@ fn run_until_stopped(paths: &NodePaths, RunArgs { layer, words }: RunArgs) -> Re
         if let Some(why) = &record.refusal {
             tracing::error!("keeping the earlier settings: {why}");
         }
-        // The client that requested the restart reads the record as soon as the node answers.
+        // Save the record before the next start, because the client that has requested the restart reads it as soon as
+        // the node answers. A failure to save must not keep the node from running.
         drop(record.save(paths));
     }
 }
@@ -124,6 +131,7 @@ fn as_commands(options: &[String]) -> String {
     let options = Vec::from_iter(options.iter().map(|word| RunOption::parse(word)));
 
     let mut commands = String::new();
+    // The values of a repeated option are joined by commas, except that each policy gets a command of its own.
     for group in options.chunk_by(|a, b| a.key == b.key && a.key != "policy") {
         let values = Vec::from_iter(group.iter().map(|option| option.value));
         let value = rc_scheduler::shell_word(&values.join(","));
@@ -175,6 +183,7 @@ async fn serve(
     rc_node_sandbox::keep_pages_small();
     announce_start(paths, &*daemon, settings, terminal).await;
 
+    // For a restart, this is `Some` with the node's current permissions.
     let restart = tokio::select! {
         () = interrupt.hit() => None,
         restart = daemon.stop_requested() => restart,
@@ -194,6 +203,7 @@ async fn serve(
     #[cfg(unix)]
     interrupt.ignore_hangup();
     tracing::info!("stopping: notifying the other devices, then closing the storage");
+    // A further signal ends the process without waiting for the shutdown.
     tokio::select! {
         () = daemon.stop() => Ok(next),
         () = interrupt.hit() => Ok(ControlFlow::Break(ExitKind::Interrupted)),
@@ -264,7 +274,7 @@ async fn greet(daemon: &dyn RunningNode, settings: &DaemonConfig) -> Result<(), 
     FormatPrinter::stdout(OutputFormat::Table).text(&text)
 }
 
-/// `command` is the beginning of a command for this node.
+/// The advice on adding a device. `command` is `rc-node` with the options that select this node.
 fn how_to_invite(daemon: &dyn RunningNode, command: &str) -> String {
     if daemon.is_certified() {
         "to add a device, run `rc-node invite` on a device whose CLUSTER ROLE in `rc-node peers` is member".to_owned()

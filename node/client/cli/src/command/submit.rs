@@ -26,8 +26,12 @@ use rc_node_model::removal::{files_removed, says_removed};
 use rc_node_model::task_types::built_in;
 use std::time::Duration;
 
+/// Limit on the notices about tasks that no device is suitable for.
+const NO_FIT_NOTICES_MAX: usize = 3;
+
 pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8, CliError> {
-    // The tasks of a file may have idempotency keys of their own.
+    // Label a task for which the user waits, so that its failure raises no alarm. The tasks of a file are not labelled:
+    // they may have idempotency keys of their own, and a label would change their requests.
     if args.wait.is_some() && args.file.is_none() {
         crate::submit::watched::mark(&mut args.task);
     }
@@ -36,6 +40,7 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
     }
 
     let (mut tasks, mut files) = SubmitTasks::read(&args, &SubmitInput::read(paths, &args).await?)?;
+    // The draft has placeholders for the files, so that the tasks are checked before anything is uploaded.
     let draft = tasks.checked_draft(&files).map_err(|error| with_task_type_hint(error, &args))?;
     let policy = if tasks.many { ClientPolicy::TASK_LIST } else { ClientPolicy::QUEUED_COMMAND };
     let policy = policy.running_later(args.wait.is_none());
@@ -55,6 +60,7 @@ pub(super) async fn submit(paths: &NodePaths, mut args: SubmitArgs) -> Result<u8
     session.client.set_trace(request::trace_of(args.task.traceparent));
     let submission = async {
         let mut prepared = None;
+        // Only commands have files to prepare.
         if tasks.command_permission() == CommandPermission::Needed {
             prepared = Some(files.prepare(paths, &mut session.client, policy, has_bars(&args)).await?);
         }
@@ -106,6 +112,8 @@ async fn send_and_report(
 ) -> Result<u8, CliError> {
     let many = body.many;
     let has_commands = mentions(&body.bytes, b"\"command\"");
+    // `args.wait` is `Some(None)` for `--wait` without a time limit. An embedded node runs in this process and ends
+    // with it, so the process then waits even without `--wait`.
     let waits = args.wait.is_some() || session.is_embedded();
     let mut interrupt = waits.then(InterruptListener::arm).transpose()?;
     let mut progress = reporter(args);
@@ -128,9 +136,12 @@ async fn send_and_report(
         print_accepted(&mut output, &accepted, many)?;
     }
 
+    // There is a listener exactly if this process waits.
     let Some(interrupt) = &mut interrupt else {
         return Ok(no_fit_code(&accepted));
     };
+    // Without a time limit, do not wait forever for a type that no device has. The notice exists only for a single
+    // task.
     if unknown_type.is_some() && args.wait.flatten().is_none() {
         let has_device = tokio::select! {
             found = unknown_type::finds_device(session, &accepted[0].task_id) => found?,
@@ -152,6 +163,7 @@ async fn send_and_report(
         return Ok(code);
     }
 
+    // A command has failed, perhaps for lack of a file or a flag.
     if code != 0 {
         aftermath::hint(&mut session.client, &ids, FlagInputs { flags: &args.files, stager }).await;
     }
@@ -195,14 +207,14 @@ fn print_notices(session: &NodeSession, args: &SubmitArgs, accepted: &[AcceptedV
     progress.notice(&stored(first.acks, &first.ack_devices, first.devices_up, args.ack));
     if args.wait.is_some() && accepted.len() == 1 {
         progress.notice(&format!("task {}", first.task_id));
-        // The wait reports why the task does not start.
+        // The warnings below are not needed: the wait for a single task itself reports why the task does not start.
         return;
     }
 
     for view in accepted.iter().filter(|view| says_removed(view.cause.as_ref())) {
         progress.notice(&format!("rc-node: {}; use a new key to run it again", files_removed(&view.task_id).title));
     }
-    for view in accepted.iter().filter(|view| fits_nowhere(view)).take(3) {
+    for view in accepted.iter().filter(|view| fits_nowhere(view)).take(NO_FIT_NOTICES_MAX) {
         let why = NoFitReason::new(view.cause.as_ref(), view.detail.as_ref());
         if session.is_embedded() {
             // When this process stops waiting, it prints what happens to the task.
@@ -299,7 +311,8 @@ async fn keep_node_running(
         let ended = task::one(&mut session.client, &view.task_id, limits, interrupt, progress).await?;
         match ended {
             WaitOutcome::Settled(result) => {
-                // Without --wait, scripts rely on standard output for the ids, and on the exit code for the acceptance.
+                // Without --wait, scripts expect only the ids on standard output, and an exit code that says whether
+                // the tasks were accepted. So the result goes to standard error, and its exit code is dropped.
                 let mut output = FormatPrinter::new(OutputFormat::Table, OutputStyle::of_stdout(), std::io::stderr());
                 drop(task_result::print(&session.client, &mut output, &result).await);
                 aftermath::name_files(&result);

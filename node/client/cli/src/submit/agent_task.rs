@@ -1,4 +1,5 @@
-//! Submits the task of an agent, which works on the granted files of another device.
+//! Submits the task of an *agent*: an `rc-node` that runs as a task on another device, and works on the files that the
+//! owner of that device has granted access to.
 
 use super::awaited_command;
 use crate::describe::request;
@@ -19,7 +20,7 @@ use rc_scheduler::Status;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// An agent is started again whenever its device was away, as often as any task can be.
+/// The highest number of retries that a task can have. An agent is started again whenever its device was away.
 const RESTARTS_MAX: u32 = 100;
 
 /// The work of an agent.
@@ -31,7 +32,8 @@ pub(crate) enum AgentWork {
     Store(Vec<InputFlag>),
 }
 
-/// A `map` of granted files. The paths of its request are its directories, its files, its `--to`, and its granted inputs.
+/// A `map` of granted files. Its paths are not here, but in the `paths` of the [`AgentRequest`], in this order: `dirs`
+/// directories, `files` files, the value of `--to` if `has_to`, and the inputs that are not `stored`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct AgentMap {
@@ -51,7 +53,7 @@ pub(crate) struct AgentInput {
     pub(crate) flag: InputFlag,
     /// Its name for the command.
     pub(crate) name: String,
-    /// Its copy; without one, it is the next granted path.
+    /// Its stored copy. Without a copy, the input is the next of the request's `paths`.
     pub(crate) stored: Option<CommandFile>,
 }
 
@@ -81,7 +83,7 @@ impl InputFlag {
 /// A granted file or directory as a blob, with its mode and date.
 pub(crate) type StoredPath = (CommandFile, FileDetails);
 
-/// The task of an agent on this device. `argv` is only for people.
+/// The task of an agent on `device`. `argv` is not run: it only shows people what the task does.
 pub(crate) fn agent_task(device: &str, argv: Vec<String>, paths: Vec<String>, work: &AgentWork) -> TaskRequest {
     let mut payload = CommandPayload::of_argv(argv);
     payload.map.set(AgentRequest { paths, work: serde_json::json!(work) });
@@ -90,11 +92,13 @@ pub(crate) fn agent_task(device: &str, argv: Vec<String>, paths: Vec<String>, wo
     task.requirements.only_devices = vec![device.to_owned()];
     task.sandbox = Some(SandboxRequest { allow_filesystem: Some(true), ..SandboxRequest::default() });
     task.retry.max_retries = Some(RESTARTS_MAX);
+    // 0 means that any number of attempts may be lost with the device.
     task.retry.crash_limit = Some(0);
     task
 }
 
-/// Submits the task of an agent. Unless it `may_wait`, that fails if its device cannot run it now.
+/// Submits the task of an agent. If its device cannot run the task now, this cancels the task and fails, unless
+/// `may_wait`.
 pub(crate) async fn submit(
     session: &mut NodeSession,
     task: TaskRequest,
@@ -122,11 +126,13 @@ pub(crate) async fn store(
     let argv = ["rc-node", "exec", flag.word(), &path.to_string()].map(str::to_owned).into();
     let mut task = agent_task(&path.device, argv, vec![path.path.clone()], &AgentWork::Store(vec![flag]));
     task.labels.insert(NOTIFY_LABEL.to_owned(), NOTIFY_OFF.to_owned());
-    let accepted = submit(session, task, &path.device, false).await?;
+    let may_wait = false;
+    let accepted = submit(session, task, &path.device, may_wait).await?;
 
     let view = end_of(&mut session.client, &accepted.task_id).await?;
     let output =
         crate::deliver::task_result::command_output(&view).filter(|_| view.status() == Some(Status::Completed));
+    // The agent prints a list with one element on its standard output.
     let stored =
         output.and_then(|output| serde_json::from_slice::<Vec<StoredPath>>(&output.into_streams().0).ok()?.pop());
     stored.ok_or_else(|| {

@@ -19,7 +19,8 @@ impl GivenFile {
 }
 
 impl ResultCommit<'_> {
-    /// Notes the new files that would be sent if the command ran again.
+    /// Notes the new files that the command line names, before they are written. If this process is killed and the command
+    /// runs again, it must not get these files as inputs (see `MapJournal::is_unfinished`).
     pub(super) fn announce_new(&self, results: &[ComparedResult<'_>]) -> Result<(), CliError> {
         let Some(first) = self.members.first() else { return Ok(()) };
         if !self.has_succeeded {
@@ -34,10 +35,11 @@ impl ResultCommit<'_> {
 
     /// Notes the changes to the command's own files before they are made, so that no crash can hide a change. If an
     /// announced change is never made, the file's stamp does not match the entry.
-    pub(super) fn announce(&self, own: &mut [PlannedResult<'_>]) -> Result<(), CliError> {
+    pub(super) fn announce_own_changes(&self, own: &mut [PlannedResult<'_>]) -> Result<(), CliError> {
         let mut members = self.members.clone();
         let mut has_any = false;
         for PlannedResult { arrival, .. } in own.iter_mut().filter(|result| result.plan.basis().is_some()) {
+            // The file's date is fixed now, so that its stamp is known before it is written.
             let modified = *arrival.attributes.modified.get_or_insert_with(SystemTime::now);
             if let Some((index, bytes)) = self.layout.own_index(&arrival.path).zip(arrival.content.bytes()) {
                 members[index].stamp = Some(ShortHash::future_stamp(bytes, modified));
@@ -66,8 +68,10 @@ impl ResultCommit<'_> {
             .filter_map(|given| Some((&given.named.path, ShortHash::of_blob(&given.sent.as_ref()?.blob))))
             .collect();
         let sent: HashSet<_> = sent_at.values().collect();
+        // A result whose content was sent is only a moved or copied file, and not a changed one.
         for file in self.entry.wrote.iter().filter(|file| !sent.contains(&file.content)) {
             let path = self.local(&file.path);
+            // A result replaces an own file if it lies at or below that file's path, or if the command has removed a file.
             if !self.entry.removed.is_empty() || path.ancestors().any(|above| self.layout.own_index(above).is_some()) {
                 self.work.changed.borrow_mut().add(&path, sent_at.get(&path).copied(), file.content)?;
             }
@@ -76,7 +80,8 @@ impl ResultCommit<'_> {
     }
 
     pub(super) fn final_entry(&self) -> JournalEntry {
-        // A run with other patterns is another run, but a user who has mistyped all of them must see that again.
+        // If no pattern of `--out` has matched, the user has probably mistyped them. The file is not done then, so that a
+        // resumed run repeats the notice. A run with corrected patterns has another journal anyway.
         let is_unmatched = !self.matched.is_empty() && !self.matched.contains(&true);
         let is_done = self.has_succeeded && self.problem.is_none() && !is_unmatched;
 

@@ -50,7 +50,8 @@ impl ComparedResult<'_> {
 }
 
 impl<'a> ResultCommit<'a> {
-    /// Compares a file that the command has named with its state when the command started.
+    /// Compares a file that the command has named with its state when the command started. A changed file is `Stale` if
+    /// the journal has its present version as a result, and `Edited` otherwise.
     pub(super) fn content_of(&self, given: &GivenFile, path: &Path) -> LocalContent {
         let now = self.work.snapshot(path);
         let writer = self.owner(path).filter(|owner| Some(owner.stamp) == now.stamp);
@@ -58,7 +59,8 @@ impl<'a> ResultCommit<'a> {
             _ if now != given.before && writer.is_some() => LocalContent::Stale,
             _ if now != given.before => LocalContent::Edited,
             None => LocalContent::Unsent,
-            // A tag editor keeps the length and the date of a file. A link has no hash.
+            // The stamp is the same, but a tag editor keeps the length and the date of a file. So the content is compared,
+            // too, except for a link, which has `NO_HASH`.
             Some(sent) if sent.blob != NO_HASH && !hash_of(path).is_ok_and(|hash| hash == sent.blob) => {
                 LocalContent::Edited
             }
@@ -84,9 +86,11 @@ impl<'a> ResultCommit<'a> {
         let is_own = self.layout.own_index(path).is_some();
         // An example of a shared file is an archive that each command adds to.
         let is_shared = given.is_some_and(|given| given.named.is_common && given.named.access == FileAccess::Any);
-        // The result was not fetched, because the local file had this content. Only another run can bring it back.
+        // The result was not fetched, because the local file had the same content, but that file has changed since. Only
+        // another run of the command can produce the result again.
         let is_gone = arrival.content.bytes().is_none() && given.is_some_and(|given| now != given.before);
 
+        // The local file may be the result of another command. `Unsent` lets this result replace it, with a backup.
         match owner.filter(|owner| !is_own && !is_shared && self.is_foreign(*owner)) {
             Some(owner) if owner.content == ShortHash::of_blob(&arrival.content.blob) => {
                 return TargetState::unseen(LocalContent::Unsent);
@@ -101,13 +105,14 @@ impl<'a> ResultCommit<'a> {
             }
             Some(_) if !command.watches => return TargetState::unseen(LocalContent::OtherResult),
             Some(owner) if owner.number > self.number => return TargetState::unseen(LocalContent::NewerResult),
+            // No other command has written the file, or `watch` has written it for an earlier file.
             _ => {}
         }
 
         let truncates = access == Some(FileAccess::Truncates);
         let Some(given) = given.filter(|_| now.stamp.is_some() || is_own) else {
-            // With `--to`, `>` replaces an earlier result, as in a loop. With `--delete`, that result is all that is left of
-            // another file with this name.
+            // The command did not get this file, as with `--to`. `>` then replaces an earlier result without a backup, as
+            // in a local loop. With `--delete`, the backup is made, because the input of that earlier result may be deleted.
             let is_earlier = owner.is_some_and(|owner| Some(owner.stamp) == now.stamp) && !command.deletes;
             return TargetState::unsent(if truncates && is_earlier {
                 OverwriteBasis::Truncated

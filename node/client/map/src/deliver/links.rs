@@ -9,9 +9,10 @@ use std::collections::HashSet;
 use std::path::Path;
 
 impl ResultCommit<'_> {
-    /// Call it after the files are written. `has_conflict`: the next run has to find the files as this one did.
-    pub(super) fn write_links(&mut self, left: &OutputFiles, has_conflict: bool) -> Result<(), CliError> {
-        if has_conflict || left.links().is_empty() {
+    /// Makes the links. Call it after the files are written. After a conflict it makes none, because the command has to run
+    /// again, and must then find the local files as this run did.
+    pub(super) fn write_links(&mut self, returned: &OutputFiles, has_conflict: bool) -> Result<(), CliError> {
+        if has_conflict || returned.links().is_empty() {
             return Ok(());
         }
 
@@ -22,17 +23,19 @@ impl ResultCommit<'_> {
         let written_path =
             |name: &Path| Some(command.target(layout, &layout.back(name)?)).filter(|path| files.contains(path));
 
-        for link in left.links() {
+        for link in returned.links() {
             let name = device_path(&link.path)?;
             let path = layout.back(&name).ok_or_else(|| not_requested(&name))?;
+            // A hard link only joins files that were written as results, so `wants` has judged them already.
             if !link.hard && !self.wants(&path) {
                 continue;
             }
 
             let path = self.target(&path)?;
             match write_link(&self.work.writer, link, &path, top, written_path) {
-                Err(error) => self.lacks(&error.to_string()),
+                Err(error) => self.fail_as_incomplete(&error.to_string()),
                 Ok(Some(backup)) => {
+                    // `Truncated` only selects the wording that does not call the old file unseen.
                     let text = backup_notice(&layout.shown(&path), &layout.shown(&backup), OverwriteBasis::Truncated);
                     self.tell(NoticeKind::BackedUp, &text);
                 }

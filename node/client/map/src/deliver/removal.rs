@@ -14,6 +14,9 @@ use rc_node_client::deliver::{FetchedFile, PathAliases, RemovalOutcome, RemovalR
 use rc_node_client::deliver::{LocalContent, OutputFiles, device_path, is_database_part, move_rights};
 use std::path::{Path, PathBuf};
 
+/// The argument of [`RemovedPaths::paths`] for the paths that are removed after the results are written.
+const NOT_IN_THE_WAY: bool = false;
+
 /// The two passes in which paths are removed from the folder of `--here`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum RemovalStage {
@@ -25,18 +28,22 @@ pub(super) enum RemovalStage {
 
 impl ResultCommit<'_> {
     /// The paths that the command has removed. `None` without `--here`, and with `--to`, which leaves the folder alone.
-    pub(super) fn removed_from_folder(&self, left: &OutputFiles, files: &mut [FetchedFile]) -> Option<RemovedPaths> {
+    pub(super) fn removed_from_folder(
+        &self,
+        returned: &OutputFiles,
+        files: &mut [FetchedFile],
+    ) -> Option<RemovedPaths> {
         if !self.layout.has_folder() || self.work.command.mirror.is_some() {
             return None;
         }
 
-        let details = left.details.as_ref()?;
+        let details = returned.details.as_ref()?;
         let local = |name: &BytePath| self.layout.back(&device_path(name).ok()?);
         let removed = details.removed.iter().filter_map(local).filter(|path| {
             self.layout.is_wanted(path) && !self.is_in_repository(path) && !self.inputs.hidden.contains(path)
         });
         let made = details.directories.iter().filter_map(|dir| dir.path.as_ref());
-        let made = made.chain(left.links().iter().map(|link| &link.path)).filter_map(local);
+        let made = made.chain(returned.links().iter().map(|link| &link.path)).filter_map(local);
         Some(RemovedPaths::new(&self.work.command.here, removed.collect(), files, made))
     }
 
@@ -44,11 +51,12 @@ impl ResultCommit<'_> {
     pub(super) fn remove_from_folder(&mut self, removed: &RemovedPaths, stage: RemovalStage) -> Result<(), CliError> {
         let are_in_the_way = stage == RemovalStage::BeforeResults;
         let is_complete = !are_in_the_way && self.has_succeeded && self.problem.is_none();
-        if !self.work.command.backs_up && removed.paths(false).next().is_some() {
+        // Without backups, the results have to be on the disk before the files that they were made from are removed.
+        if !self.work.command.backs_up && removed.paths(NOT_IN_THE_WAY).next().is_some() {
             durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
         }
         if is_complete {
-            self.announce_removal(&Vec::from_iter(removed.paths(false).cloned()))?;
+            self.announce_removal(&Vec::from_iter(removed.paths(NOT_IN_THE_WAY).cloned()))?;
         }
 
         for path in removed.paths(are_in_the_way) {
@@ -69,7 +77,9 @@ impl ResultCommit<'_> {
                     }
                     self.note_removed(path);
                 }
-                RemovalOutcome::Refused(why) if why.fails(ClientPolicy::MAP) => self.lacks(&why.notice(&shown)),
+                RemovalOutcome::Refused(why) if why.fails(ClientPolicy::MAP) => {
+                    self.fail_as_incomplete(&why.notice(&shown))
+                }
                 RemovalOutcome::Refused(why) => self.tell(NoticeKind::NotRemoved, &why.notice(&shown)),
             }
         }
@@ -77,16 +87,16 @@ impl ResultCommit<'_> {
     }
 
     /// Without `--here`: removes what the command has removed if `--delete` allows that, or says that it stays.
-    pub(super) fn remove(&mut self, left: &OutputFiles) -> Result<(), CliError> {
-        let deletes = self.work.command.deletes && self.has_succeeded && self.problem.is_none();
+    pub(super) fn remove_without_folder(&mut self, returned: &OutputFiles) -> Result<(), CliError> {
+        let may_delete = self.work.command.deletes && self.has_succeeded && self.problem.is_none();
         let mut removed = Vec::new();
-        for name in left.details.iter().flat_map(|details| &details.removed) {
+        for name in returned.details.iter().flat_map(|details| &details.removed) {
             removed.extend(self.layout.back(&device_path(name)?));
         }
         if removed.is_empty() {
             return Ok(());
         }
-        if deletes {
+        if may_delete {
             durable::sync_names(self.written()).map_err(|error| not_synced(&error))?;
             self.announce_removal(&removed)?;
         }
@@ -105,6 +115,7 @@ impl ResultCommit<'_> {
             // The arms that `continue` need no notice. The others give the reason why the path stays.
             let why = match given.and_then(|given| Some((given, given.sent.as_ref()?))) {
                 _ if !self.work.command.deletes => {
+                    // With this setting in the entry, a resumed run with `--delete` does not count the file as done.
                     self.entry.settings.extend([delete_setting(false)]);
                     // The user of `--to` expects the files to stay.
                     if self.work.command.mirror.is_some() {
@@ -112,15 +123,16 @@ impl ResultCommit<'_> {
                     }
                     "--delete removes it"
                 }
-                _ if !deletes => "the command has failed",
+                _ if !may_delete => "the command has failed",
                 _ if self.work.command.check_write(&path).is_err() => "the device's owner does not allow that",
-                // On a disk that ignores case, `a.JPG` is `a.jpg`.
+                // The path is a result under another spelling: on a disk that ignores case, `a.JPG` is `a.jpg`.
                 Some(_) if results.contains(&path) => continue,
                 Some((given, sent)) if self.content_of(given, &path) == LocalContent::Sent => {
                     self.remove_file(&path, &sent.blob)?;
                     continue;
                 }
                 Some(_) => "it has changed since",
+                // This guard removes the directory, which succeeds only if it is empty.
                 None if self.has_directory(&path)
                     && path.is_dir()
                     && self.work.writer.journal().remove(&path).is_ok() =>

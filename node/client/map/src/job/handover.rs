@@ -35,7 +35,8 @@ impl MapJob<'_> {
         })
     }
 
-    /// Leaves the command to the cluster: with its task, or as a request for the batch.
+    /// Leaves the command to the cluster: with its running `task`, or as a `request` for the batch in which a detached job
+    /// submits its remaining commands.
     pub(super) fn detached(&mut self, task: Option<&str>, request: Option<TaskRequest>) -> RunEnd {
         // The cluster still needs the command's blobs, so they must not be released.
         self.held.clear();
@@ -46,7 +47,8 @@ impl MapJob<'_> {
     }
 
     /// Decides what happens to an unfinished task when the job is detached: it keeps running if another device runs it.
-    /// Returns `None` if the task has ended, or has to end first.
+    /// Otherwise it is cancelled, and its command goes into the batch. Returns `None` if the caller has to wait for the
+    /// task's end instead.
     pub(super) async fn hand_over(&mut self, id: &str) -> Result<Option<RunEnd>, CliError> {
         let task = self.client.call(TASK.of(id).query(&NOT_LIVE)).await?;
         let peers = self.client.call(PEERS.call()).await?;
@@ -57,13 +59,13 @@ impl MapJob<'_> {
             Some(Status::Running) if is_elsewhere && self.work.hand_over.admits_running() => {
                 Some(self.detached(Some(id), None))
             }
-            // The task may start at any moment, and must not run twice.
+            // The task has started or is about to, and its effects must not be repeated. So it is left to finish.
             Some(status)
                 if status != Status::Pending && !self.work.command.may_rerun_anywhere(RerunCause::Detached) =>
             {
                 None
             }
-            // The task may end before the cancellation arrives.
+            // The cancellation fails if the task has ended meanwhile. The caller then gets its result.
             _ => self.client.call(CANCEL.of(id)).await.ok().map(|_| RunEnd::AgainDetached),
         })
     }
@@ -91,12 +93,12 @@ impl MapJob<'_> {
             }
         }
 
-        for (named, (stamp, sent, is_packed)) in self.layout.named.iter().zip(sent.given) {
+        for (named, (stamp, sent_file, is_packed)) in self.layout.named.iter().zip(sent.given) {
             let is_result =
                 stamp.is_some() && work.journal.borrow().owner(ShortHash::of_path(named.local_path())).is_some();
             // For this process, all results of the earlier process have the command number 0.
             let before = FileSnapshot { stamp, writer: is_result.then_some(0) };
-            self.given.push(GivenFile { named: named.clone(), before, sent, is_packed });
+            self.given.push(GivenFile { named: named.clone(), before, sent: sent_file, is_packed });
         }
 
         self.is_adopted = true;
@@ -106,9 +108,10 @@ impl MapJob<'_> {
     }
 }
 
-/// Ends a run whose files the cluster no longer has. If the user has removed them, no device was lost, and so no effect may
-/// be repeated.
+/// Ends a run whose files the cluster no longer has. Normally a device was lost, and then any command may run again. If
+/// the user has removed the files instead, a command with effects outside of its files fails.
 pub(super) async fn without_files(work: &MapContext, client: &mut ApiClient, task: &str, error: &CliError) -> RunEnd {
+    // `Detached` is a cause for which only a command without such effects, or an idempotent one, may run again.
     if !work.command.may_rerun_anywhere(RerunCause::Detached)
         && client.call(RESULT.of(task)).await.is_ok_and(|view| view.are_files_removed())
     {

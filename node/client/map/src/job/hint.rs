@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 impl MapJob<'_> {
     pub(super) fn hint(&self, view: &ResultView, output: &CommandOutput) -> Option<String> {
-        // An agent's current directory is not the user's.
+        // The hints speak of the user's current directory, but an agent runs the `map` on another device.
         if self.work.command.grant.is_some() {
             return None;
         }

@@ -9,10 +9,11 @@ use rc_node_outcome::command_output::CommandOutput;
 use rc_scheduler::Status;
 
 impl MapJob<'_> {
-    /// Whether the command has failed, and runs again because the job has more software now.
+    /// If the command has failed for lack of a program, adds that program to the job's software. Returns whether the failed
+    /// command should run again, because the job has more software now than this run had.
     pub(super) async fn gets_missed_program(&self, view: &ResultView, output: &CommandOutput) -> bool {
         let command = &self.work.command;
-        // An agent has no access to the user's shell.
+        // A job with a grant runs as an agent on another device, which has no access to the user's shell.
         if view.status() != Some(Status::Failed)
             || command.grant.is_some()
             || !command.traits.get().is_some_and(|traits| may_start_again_with_program(&traits))
@@ -20,15 +21,19 @@ impl MapJob<'_> {
             return false;
         }
 
-        // The other commands wait here while the first one's program is resolved.
-        let mut software = self.work.software.lock().await;
-        if *software == self.software {
-            let with = software.clone().unwrap_or_else(|| command.spec.with.clone());
-            let failed = FailedCommand { command, with, view, stderr: output.stderr() };
-            if let Some(with) = command.tasks.with_missed_program(failed).await {
-                *software = Some(with);
-            }
+        // All commands share the job's software. The others wait for this lock while the first one's program is resolved.
+        let mut job_software = self.work.software.lock().await;
+        let was_extended_by_other = *job_software != self.sent_software;
+        if was_extended_by_other {
+            return true;
         }
-        *software != self.software
+
+        // `None` stands for the software of the command line, which is that of `--with`.
+        let with = job_software.clone().unwrap_or_else(|| command.spec.with.clone());
+        let failed = FailedCommand { command, with, view, stderr: output.stderr() };
+        if let Some(extended) = command.tasks.with_missed_program(failed).await {
+            *job_software = Some(extended);
+        }
+        *job_software != self.sent_software
     }
 }

@@ -53,7 +53,7 @@ pub struct JobOutcome {
     pub repeated: Vec<rc_node_model::reasons::Repetition>,
     /// The command was left to the cluster: with its task, or else with a `request` for the batch.
     pub is_detached: bool,
-    /// See `is_detached`.
+    /// The request for the batch, if the command was detached without a task.
     pub request: Option<TaskRequest>,
     /// The command, if a later `attach` may have to write its results.
     pub sent: Option<Box<SentCommand>>,

@@ -1,4 +1,7 @@
 //! Stores the files, directories and data of one command, or puts them into its task.
+//!
+//! A file that the command names travels in one of three ways: *inlined* into the task, *singly* as a blob, or *packed*
+//! with the other files into one stored directory. A *common* file is one that every command of the job names.
 
 use super::{MapJob, UnreadableFile, io_reason, regular_file};
 use crate::client::{ApiClient, ClientError, TransferError};
@@ -29,8 +32,8 @@ use std::time::Duration;
 
 /// The files of a larger group are packed into one directory, because each blob costs syncs and a round trip.
 const UNPACKED_GROUP_MAX: usize = 8;
-/// Limit on the links and common files that are still sent singly when the other files are packed. The rest of `in` is
-/// reserved for files that cannot be packed.
+/// Limit on the links and common files that are still sent singly when the other files are packed. It is lower than
+/// `SINGLE_FILES_MAX`, to leave room for the files that cannot be packed.
 const PREFERRED_SINGLES_MAX: usize = 32;
 /// Longest common file that is inlined into each task. A longer file is a blob, which a device fetches once.
 const COMMON_INLINE_BYTES_MAX: u64 = 4 << 10;
@@ -74,6 +77,7 @@ impl MapContext {
     }
 
     /// Waits until one of the running commands has made room in the store. Returns `false` if waiting is futile.
+    /// `idle_tries` counts the calls in a row during which no command was running.
     async fn wait_for_room(&self, idle_tries: &mut u32) -> bool {
         let under_way = Vec::from_iter(self.tasks.borrow().keys().copied());
         *idle_tries = if under_way.is_empty() { *idle_tries + 1 } else { 0 };
@@ -81,6 +85,7 @@ impl MapContext {
             return false;
         }
 
+        // Waits until the first of these commands has ended, and then for its files to leave the store.
         while !under_way.is_empty() && under_way.iter().all(|number| self.tasks.borrow().contains_key(number)) {
             tokio::time::sleep(ROOM_PAUSE).await;
         }
@@ -92,7 +97,7 @@ impl MapContext {
 impl MapJob<'_> {
     /// Stores or inlines all inputs of the command.
     pub(super) async fn give_all(&mut self, is_detached: bool) -> Result<JobFiles, SendError> {
-        let mut files = self.give_inputs().await?;
+        let mut files = self.give_directories_and_data().await?;
         if self.layout.has_folder() {
             files.folder = self.inputs.trees.first().map(|folder| folder.stored.origin.clone());
             files.hints = self.inputs.folder_hints();
@@ -100,6 +105,7 @@ impl MapJob<'_> {
         }
 
         files.inline = InlineInputs::new(self.admit_inline(is_detached));
+        // The node offers room for inlined files only if all devices are new enough to take them.
         files.is_for_new_devices = self.work.inline.borrow().room.bytes > 0;
         files.inline.reserve(self.work.command.spec.text_bytes());
         self.give_block(&mut files).await?;
@@ -118,8 +124,8 @@ impl MapJob<'_> {
         files.hidden = self.paths_to_hide();
         self.inputs.hidden.clone_from(&files.hidden);
         files.following = self.work.following.borrow().get(&self.number).copied().unwrap_or_default();
-        self.software.clone_from(&*self.work.software.lock().await);
-        files.software.clone_from(&self.software);
+        self.sent_software.clone_from(&*self.work.software.lock().await);
+        files.software.clone_from(&self.sent_software);
         Ok(files)
     }
 
@@ -132,11 +138,13 @@ impl MapJob<'_> {
         let named = &self.layout.named;
         let room = SINGLE_FILES_MAX.saturating_sub(files.sent.len());
         let to_send = named.iter().filter(|named| named.access == FileAccess::Any && named.local_path().is_file());
+        // The first comparison only avoids asking the disk about each file.
         named.len() > room && to_send.count() > room
     }
 
-    /// The files inside sent directories that the command must not see. A file after `>>` has to be empty, and a link to
-    /// a directory that is not sent must not be in the way.
+    /// The entries of sent directories that are removed on the device before the command starts. There are three kinds: a
+    /// file after `>` or `>>`, which has to begin empty; a named file that no longer exists locally; and a link in the place
+    /// of a directory that has to be made.
     fn paths_to_hide(&self) -> Vec<PathBuf> {
         let is_gone = |path: &Path| self.inputs.tree_of(path).is_some() && path.symlink_metadata().is_err();
         let named = self.given.iter().map(|given| &given.named);
@@ -169,8 +177,9 @@ impl MapJob<'_> {
     /// Adds a file that the command names to `files` if it has to be sent, or marks it for the packed directory.
     async fn give(&mut self, named: NamedFile, files: &mut JobFiles) -> Result<(), SendError> {
         let source = named.local_path().clone();
+        // Only the command's own files and the files of `--in` have a source. Any other word may not be a file at all.
         let is_needed = named.source.is_some();
-        // A directory that is sent from another path may have a file of this name.
+        // A directory that `--in` sends from another path has a file of this name, so the local file is not meant.
         let is_foreign = !is_needed && self.inputs.has_file(&named.path) && self.inputs.tree_of(&named.path).is_none();
         let is_provided = is_foreign || self.layout.is_data(&named.path) || self.inputs.has_directory(&named.path);
         let before = self.work.snapshot(&source);
@@ -185,6 +194,7 @@ impl MapJob<'_> {
 
         let (file, metadata) = match self.open_input(&source) {
             Ok(opened) => opened,
+            // This is the only file that the command runs for, so the message names it already.
             Err(why) if self.given.is_empty() && self.layout.words.len() == 1 => {
                 return Err(SendError::CommandFails(why.to_string()));
             }
@@ -200,13 +210,15 @@ impl MapJob<'_> {
         given.before.stamp = Some(ShortHash::stamp(&metadata));
         let path = &given.named.path;
         let sent = SentFile::new(self.layout.there(&given.named.path), &source, &metadata);
-        // On the device, a directory of `--in` wins over the packed directory.
+        // On the device, a directory of `--in` wins over the packed directory. So a file cannot be packed if such a
+        // directory has a file or link at its path, or above it.
         let is_covered = files.are_packed && path.ancestors().any(|above| self.inputs.has_file(above));
         let may_be_in_tree = *path == source && ((is_covered && !sent.details.linked) || self.is_link_in_folder(path));
         let in_tree = if may_be_in_tree { self.inputs.given_at(self.work, path.clone()) } else { None };
         let is_preferred = (given.named.is_common || sent.details.linked) && files.sent.len() < PREFERRED_SINGLES_MAX;
 
         if let Some(in_tree) = in_tree.filter(|in_tree| in_tree.before == given.before) {
+            // A sent directory has this very version of the file, so the file is not sent again.
             given.sent = in_tree.sent;
         } else if files.are_packed && !is_covered && !is_preferred {
             given.is_packed = true;
@@ -232,7 +244,7 @@ impl MapJob<'_> {
         SendError::CommandFails(format!("cannot read {}: {why}", self.layout.shown(source).display()))
     }
 
-    /// Whether an input is a link that works in the folder of `--here`.
+    /// Whether an input is a link whose target is sent with the folder of `--here`, or lies outside of that folder.
     fn is_link_in_folder(&self, path: &Path) -> bool {
         let command = &self.work.command;
         let is_sent = |real: PathBuf| !real.starts_with(&command.here) || self.inputs.has_file(&real);
@@ -253,6 +265,7 @@ impl MapJob<'_> {
         if !is_common || metadata.len() <= COMMON_INLINE_BYTES_MAX {
             match rc_node_client::prepare::read_inline(inline, file, metadata) {
                 Ok(Some(hash)) => return Ok(hash),
+                // The task has no room for the file, so it becomes a blob.
                 Ok(None) => {}
                 Err(error) => return Err(self.cannot_read(source, &UnreadableFile::Io(error))),
             }
@@ -265,6 +278,7 @@ impl MapJob<'_> {
                 Ok(()) if is_common => {
                     work.uploads.store_common(&work.place, self.client, source, given.before, file, metadata).await
                 }
+                // The task may outlive this process, so its blob must not be transient.
                 Ok(()) if work.command.watches || work.hand_over.has_begun() => {
                     work.uploads.store(&work.place, source, file, metadata).await
                 }
@@ -292,8 +306,12 @@ impl MapJob<'_> {
 
         let mut tries = 0;
         while files.block.is_none() {
-            match work.uploads.store_block(&work.place, block, !work.hand_over.has_begun()).await {
-                Ok(blob) => self.held.push(files.block.insert(blob).clone()),
+            let is_transient = !work.hand_over.has_begun();
+            match work.uploads.store_block(&work.place, block, is_transient).await {
+                Ok(blob) => {
+                    self.held.push(blob.clone());
+                    files.block = Some(blob);
+                }
                 Err(TransferError::Local(error)) => return Err(SendError::CommandFails(io_reason(&error))),
                 Err(TransferError::Node(error)) => work.wait_to_store(self.client, error, &mut tries).await?,
             }
@@ -336,8 +354,8 @@ impl MapJob<'_> {
         Ok(())
     }
 
-    /// Stores the directories and the data.
-    async fn give_inputs(&mut self) -> Result<JobFiles, SendError> {
+    /// Stores the directories of `--in` and `--here`, and the inputs of `--data`.
+    async fn give_directories_and_data(&mut self) -> Result<JobFiles, SendError> {
         let work = self.work;
         let layout = &self.layout;
         let mut files = JobFiles { data: layout.downloads(), ..JobFiles::default() };
@@ -361,7 +379,8 @@ impl MapJob<'_> {
             };
 
             let CommandFile { blob, bytes, .. } = stored.entry.clone();
-            if index < layout.trees.len() {
+            let is_tree = index < layout.trees.len();
+            if is_tree {
                 files.sent.push(SentFile { blob, tree_bytes: bytes, ..SentFile::directory(path.into_bytes()) });
                 files.bytes += bytes.unwrap_or(0);
                 self.inputs.trees.push(PlacedTree { place: input.place.clone(), stored });

@@ -1,5 +1,5 @@
-//! Tells the user about results that take long to fetch. A command that may be repeated transfers its results before it
-//! ends, so the slow results are mostly from commands that must not run again on another device.
+//! Tells the user about results that take long to fetch. This mostly concerns commands that must not run again on another
+//! device. Any other command transfers its results before its task ends, so little is left to fetch.
 
 use crate::work::MapContext;
 use rc_node_base::units::show_duration;
@@ -10,13 +10,15 @@ use std::convert::Infallible;
 use tokio::time::{Instant, sleep};
 
 impl MapContext {
-    /// Prints a notice, once for each device, if the job has nothing to wait for but results such as these.
+    /// Runs while the results of `view` are fetched, and never returns. If no task of the job is added or finished for
+    /// `DELAY_AFTER`, prints a notice that names the sending device, once for each device.
     pub(super) async fn notice_slow_results(&self, name: &str, view: &ResultView) -> Infallible {
         let began = Instant::now();
         loop {
             let open = Vec::from_iter(self.tasks.borrow().keys().copied());
             sleep(DELAY_AFTER).await;
-            if self.tasks.borrow().keys().eq(&open) {
+            let is_stalled = self.tasks.borrow().keys().eq(&open);
+            if is_stalled {
                 break;
             }
         }

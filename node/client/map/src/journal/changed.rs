@@ -48,7 +48,7 @@ fn marks_of(metadata: &Metadata) -> [ShortHash; 2] {
 }
 
 impl ChangedFiles {
-    /// Reads the list of a command with these variables, which lies beside its journal.
+    /// Reads the list for this command `line` and these `variables`. The list is in the directory of the journal.
     pub fn open(journal: &MapJournal, line: &[u8], variables: &[String]) -> Result<Self, MapError> {
         let name = String::from(ShortHash::of(&json_line(&(line, variables))));
         let list = journal.path.with_file_name(name).with_extension("changed");
@@ -87,6 +87,7 @@ impl ChangedFiles {
                         path,
                         content: file.content,
                         before: None,
+                        // The journal has no lengths, so the stamp serves as both marks.
                         marks: [file.stamp; 2],
                     }));
                 }
@@ -94,11 +95,12 @@ impl ChangedFiles {
         })
     }
 
-    /// Adds the files into which other commands have changed the listed files. Otherwise two nightly jobs would give each
-    /// other work for ever.
+    /// If other command lines have changed a listed file further, lists their results, too. Otherwise two nightly jobs
+    /// that change the same files would each take the other's results for new files, and change them again every night.
     fn follow_other_commands(&mut self) -> Result<(), MapError> {
         let entries = self.list.parent().into_iter().flat_map(Path::read_dir).flatten().flatten();
         let beside = entries.map(|entry| entry.path());
+        // For each content, the files that other command lines have made from it.
         let mut made_of: HashMap<_, Vec<_>> = HashMap::new();
         for list in beside.filter(|list| list.extension() == self.list.extension() && *list != self.list) {
             MapJournal::read(&list, |line| {
@@ -131,7 +133,7 @@ impl ChangedFiles {
     }
 
     fn append(&mut self, file: ChangedFile) -> Result<(), MapError> {
-        // A crash may have cut the last line.
+        // The line begins with a newline, because a crash may have cut the last line.
         let line = [b"\n", &*json_line(&file)].concat();
         self.remember(file);
         let written =
@@ -144,10 +146,13 @@ impl ChangedFiles {
         self.by_content.is_empty()
     }
 
-    /// The path under which the command has changed a file. A copy of a file that is still there has none.
+    /// If the file at `path` is one that the command has changed, returns the path that it had then. Returns `None` for a
+    /// copy of such a file, as long as the original is still in its place.
     pub fn former_path(&self, path: &Path) -> Option<&Path> {
         let metadata = path.metadata().ok().filter(Metadata::is_file)?;
-        marks_of(&metadata).iter().find(|mark| self.marks.contains(mark))?;
+        if !marks_of(&metadata).iter().any(|mark| self.marks.contains(mark)) {
+            return None;
+        }
 
         let candidates = self.by_content.get(&ShortHash::of_blob(&hash_of(path).ok()?))?;
         let former = candidates

@@ -1,4 +1,4 @@
-//! The lines of a journal.
+//! The lines of a journal. A *stamp* is a hash of a file's length and date.
 
 use rc_node_base::file_details::BytePath;
 use rc_node_client::ShortHash;
@@ -21,7 +21,7 @@ pub enum FileState {
     Failed,
     /// `watch` found it at its first start.
     Found,
-    /// It was changed in place by a run before one that began anew.
+    /// An earlier run has changed it in place, and a run without `--resume` has discarded the rest of that run's journal.
     Superseded,
     /// Adds to the file's last entry that its output is printed.
     Printed,
@@ -87,7 +87,8 @@ pub(super) struct SharedResultAddition {
 }
 
 impl SharedResultAddition {
-    /// Whether this later addition shows that an announced one was never made.
+    /// Whether this addition shows that an `earlier` one was announced, but never made: it begins at a byte that the file
+    /// would have had already.
     pub(super) fn replaces(&self, earlier: &Self) -> bool {
         let spans = self.span.as_ref().zip(earlier.span.as_ref());
         self.to.path == earlier.to.path && spans.is_some_and(|(own, other)| own.start < other.end)
@@ -180,7 +181,8 @@ impl JournalEntry {
         Self { file, stamp, is_changed, content, others: others.to_vec(), ..self }
     }
 
-    /// Whether all is written. An entry that only announces a change lacks the new content, or the removed path.
+    /// Whether the command is done and all is written. A command also writes an entry before it changes or removes its own
+    /// files. Such an announcement marks a member as changed, but has neither its new content nor a removed path.
     pub(super) fn is_finished(&self) -> bool {
         let is_only_announced = self.members().any(|member| {
             member.is_changed && member.content.is_none() && (member.stamp.is_some() || self.removed.is_empty())

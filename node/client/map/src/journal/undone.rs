@@ -32,8 +32,8 @@ pub(super) struct UndoneResults(HashSet<RunResult>);
 /// Notes that the results of a [run](MapJournal::run) at these real paths were taken back, or are back again.
 pub fn note_undo(journal: &Path, run: u32, paths: &[&Path], is_undone: bool) -> io::Result<()> {
     let line = UndoLine { is_undone, run, paths: paths.iter().map(|path| ShortHash::of_real_path(path)).collect() };
-    // A crash may have cut the last line.
     let mut file = File::options().create(true).append(true).open(journal)?;
+    // The line begins with a newline, because a crash may have cut the last line.
     file.write_all(&[b"\n", &*json_line(&line)].concat()).and_then(|()| file.sync_data())
 }
 
@@ -41,6 +41,7 @@ impl UndoneResults {
     pub(super) fn read(journal: &Path) -> Result<Self, MapError> {
         let mut results = HashSet::new();
         MapJournal::read(journal, |line| {
+            // The prefix saves parsing the other lines. It relies on `is_undone` being the first field.
             if line.starts_with(b"{\"is_undone\"")
                 && let Ok(UndoLine { is_undone, run, paths }) = serde_json::from_slice(line)
             {

@@ -13,8 +13,11 @@ fn is_in_subdirectory(file: &Path) -> bool {
 }
 
 impl MapJournal {
-    /// Opens the journal of `watch` in a directory, given as typed and without links. At the first start, `found` lists
-    /// the files there by their paths from it, with their stamps: they are not new.
+    /// Opens and locks the journal of `watch` for a directory. `typed` is the directory's path as the user typed it, and
+    /// `dir` is its path without links.
+    ///
+    /// `found` is called only at the first start. It lists the files that exist already, with their stamps and their paths
+    /// relative to `dir`. The journal notes that these files are not new.
     pub fn of_watch(
         data_dir: &Path,
         words: &[Vec<u8>],
@@ -30,6 +33,7 @@ impl MapJournal {
             // Older versions keep the journal of `watch` with the journals of `map`.
             let mut older = Self::at(&data_dir.join("map"), words, here, BTreeMap::new())?;
             older.load(MissingResults::Ignore)?;
+            // Older versions write only digests. A journal with entries in `files` belongs to a `map`, and is not continued.
             let continues = older.path.exists() && older.files.is_empty();
             journal.write_first_entries(typed, dir, found(), continues.then_some(&older))?;
         }

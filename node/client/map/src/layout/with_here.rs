@@ -1,4 +1,6 @@
-//! The layout with `--here`. The shared folder lacks the large inputs, and each command gets its own large inputs in it.
+//! The layout with `--here`, which sends the current directory, the *folder*, to all commands. The *inputs* are the files
+//! and directories that the commands run for. Large inputs are left out of the folder, and each is sent only with its own
+//! command.
 
 use super::{FileFlags, JobLayout, PlacedInput};
 use rc_node_client::describe::template::{FileAccess, PathMention};
@@ -53,11 +55,12 @@ pub(super) fn add_directories(trees: &mut Vec<PlacedInput>, inputs: &[PathBuf]) 
         source: dir.clone(),
         selection: TreeSelection::Data.into_folder(),
     });
+    // They go first, because of several inputs with the same place, `merge_inputs` keeps the first.
     trees.splice(..0, directories);
 }
 
-/// The files that the shell of each command opens only with `>>`. If such a file is new, nothing else tells that the
-/// commands add to it.
+/// The files that the shell of each command opens only with `>>`. If such a file is new, each command returns a file of
+/// its own, and only the `>>` shows that these have to be appended to each other.
 pub(super) fn shared_logs(mentions: Vec<PathMention>) -> Vec<PathMention> {
     let (mut logs, others): (Vec<_>, Vec<_>) =
         mentions.into_iter().partition(|mention| mention.access == FileAccess::Appends);
@@ -75,6 +78,7 @@ impl FileFlags {
             .filter(|input| input.starts_with(here) && input != here)
             .map(SizedInput::measure)
             .collect();
+        // The limit for one input: all inputs are shared if they fit, or else the small ones. `None` if not even those fit.
         let bytes_max = [SHARED_BYTES_MAX, SMALL_BYTES_MAX].into_iter().find(|max| fit_into_folder(&sized, *max));
         let (shared, large): (Vec<_>, Vec<_>) =
             sized.into_iter().partition(|input| bytes_max.is_some_and(|max| input.bytes <= max));
@@ -101,7 +105,8 @@ impl JobLayout {
         self.trees.first().is_some_and(|tree| tree.selection.is_folder())
     }
 
-    /// Lets the command see the files after `>>` that the folder has.
+    /// Drops the files after `>>` that the folder has from the named files. The command then sees them with their content,
+    /// because only a named file after `>>` is emptied on the device.
     pub fn forget_logs(&mut self, is_in_folder: impl Fn(&Path) -> bool) {
         self.named.retain(|named| named.source.is_some() || !is_in_folder(&named.path));
         self.indexes = self.named.iter().enumerate().map(|(index, named)| (named.path.clone(), index)).collect();

@@ -47,7 +47,8 @@ pub(super) struct PollBudget {
 }
 
 impl PollBudget {
-    /// Calls `step` until it returns `false` or the budget is used up.
+    /// Calls `step` until it returns `false` or the budget is used up, unless the pause after the last call still lasts.
+    /// Returns the budget for the next call.
     pub(super) fn spend(self, mut step: impl FnMut() -> bool) -> Self {
         if self.paused_until.is_some_and(|until| Instant::now() < until) {
             return self;

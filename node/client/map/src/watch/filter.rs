@@ -44,13 +44,16 @@ fn whole_path_pattern(flag: &str, typed: &str, is_recursive: bool) -> Result<Str
         return refuse("is not a name or a path from the watched directory", "e.g. '*.jpg' or 'scans/*.pdf'");
     }
 
-    let below = if name.len() < typed.len() { "/**" } else { "" };
-    let is_deep = path.trim_start_matches("**/").contains('/') || !below.is_empty();
+    let names_directory = typed.ends_with('/');
+    let is_deep = path.trim_start_matches("**/").contains('/') || names_directory;
     if is_deep && !is_recursive {
         return refuse("names files in a subdirectory", "add --recursive, or leave out the directory");
     }
 
-    Ok(format!("{}{}{below}", if name.contains('/') { "" } else { "**/" }, composed(path)))
+    // A name without a slash matches at any depth, and a directory stands for all files below it.
+    let above = if name.contains('/') { "" } else { "**/" };
+    let below = if names_directory { "/**" } else { "" };
+    Ok(format!("{above}{}{below}", composed(path)))
 }
 
 fn whole_path_patterns(flag: &str, typed: &[String], is_recursive: bool) -> Result<Vec<String>, MapError> {

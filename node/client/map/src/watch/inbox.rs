@@ -34,11 +34,12 @@ pub struct WatchInbox {
     quiet: Duration,
     /// The new files, the earliest first.
     waiting: VecDeque<WaitingFile>,
-    /// The files that are worked on, and whether each was due once more meanwhile.
+    /// The files that are worked on. The value is `true` if a newer version of the file has become complete meanwhile.
     under_way: HashMap<PathBuf, bool>,
 }
 
-/// Whether a file still has this stamp, whatever a share has cached.
+/// Whether a file still has this stamp, the hash of its length and date. Opens the file, because a network share may
+/// answer other questions from its cache.
 fn is_unchanged(path: &Path, stamp: ShortHash) -> io::Result<bool> {
     // Opening a pipe would wait for its writer.
     if ShortHash::stamp_at(path) != Some(stamp) {
@@ -138,7 +139,7 @@ impl WatchInbox {
     pub fn take(&mut self, journal: &MapJournal) -> Option<(PathBuf, ShortHash)> {
         while self.has_due() {
             let WaitingFile { path: file, stamp, .. } = self.waiting.pop_front()?;
-            // A file that has another stamp by now is queued again further back.
+            // If the file has another stamp by now, the queue has a later entry for it, so this entry is dropped.
             if self.tree.stamp(&file) != Some(stamp) || self.verdict(journal, &file, stamp).is_some() {
                 continue;
             }
@@ -153,7 +154,7 @@ impl WatchInbox {
                     return Some((file, stamp));
                 }
                 Ok(false) => self.requeue(&file),
-                // The file may be unreadable until its writer is done.
+                // The file may be unreadable until its writer is done. It is queued again when the tree next visits it.
                 Err(_) => self.tree.forget(&file),
             }
         }

@@ -90,7 +90,8 @@ struct WatchedDirectory {
     files: BTreeMap<OsString, WatchedFile>,
     /// The directory's stamp before the last listing; `None` if that has failed.
     stamp: Option<DirectoryStamp>,
-    /// The last listing may lack a name although the stamp fits.
+    /// The directory was listed so soon after a change that a further change may have left its stamp the same. So the
+    /// listing may lack a name.
     is_doubtful: bool,
     is_unreadable: bool,
     /// The last listing. Without one, the next listing does not wait for a pause.
@@ -100,7 +101,7 @@ struct WatchedDirectory {
     watch: Option<WatchId>,
 }
 
-/// The known state of a directory and its subdirectories. All paths start from it.
+/// The known state of a directory and its subdirectories. All paths are relative to `root`, which itself is the empty path.
 #[derive(Debug)]
 pub struct WatchedTree {
     pub(super) root: PathBuf,
@@ -169,6 +170,7 @@ impl WatchedTree {
             }
         }
 
+        // The round covers only the subdirectories. The root is checked at every look.
         self.check(Path::new(""));
         self.round.budget = self.round.budget.spend(|| self.continue_round());
         self.list_stale();
@@ -188,6 +190,7 @@ impl WatchedTree {
     pub(super) fn forget(&mut self, path: &Path) {
         let dir = path.parent().and_then(|dir| self.dirs.get_mut(dir));
         if let Some(file) = dir.zip(path.file_name()).and_then(|(dir, name)| dir.files.get_mut(name)) {
+            // No file has the default stamp.
             file.stamp = ShortHash::default();
         }
     }
@@ -213,11 +216,12 @@ impl WatchedTree {
         }
 
         if dir.files.remove(name).is_some() {
-            // If the directory was away for an instant, its date does not say so.
+            // The file may only seem gone because its directory was away for an instant. The directory's date would not
+            // show that, so it is listed again in any case.
             self.stale.insert(parent.to_owned());
         }
 
-        // A link may lead in a circle, or to files that have another name here as well.
+        // A link to a directory is not followed: it may lead in a circle, or to files that have another name here as well.
         if metadata.is_some_and(|metadata| metadata.is_dir()) && self.filter.enters(path) && !full.is_symlink() {
             self.dirs.entry(path.to_owned()).or_default();
         }
@@ -237,7 +241,7 @@ impl WatchedTree {
         let Some(dir) = self.dirs.get_mut(path) else { return };
         let now = DirectoryStamp::at(&self.root.join(path)).ok();
         if now.map(|now| now.id) != dir.stamp.map(|before| before.id) && !dir.is_unreadable {
-            // Another directory is in its place, or none.
+            // Another directory is in its place, or none, so the next listing does not wait for a pause.
             dir.listed = None;
         }
         if dir.is_doubtful || now != dir.stamp {
@@ -245,6 +249,7 @@ impl WatchedTree {
         }
     }
 
+    /// The known directory that follows `dir` in the order of paths.
     fn after(&self, dir: &Path) -> Option<PathBuf> {
         self.dirs.range::<Path, _>((Excluded(dir), Unbounded)).next().map(|(next, _)| next.clone())
     }
@@ -270,6 +275,7 @@ impl WatchedTree {
         }
 
         self.list(&dir);
+        // After the last directory, the sweep returns to the root, which is the empty path.
         self.sweep.dir = self.after(&dir).unwrap_or_default();
         !self.sweep.dir.as_os_str().is_empty()
     }
@@ -302,13 +308,15 @@ impl WatchedTree {
         let meter = CostMeter::start();
         // The watch is added before the names are read, so that no change falls in between.
         let watch = self.notifier.add(&self.root.join(path), path);
-        self.has_spare_watches |= std::mem::replace(&mut dir.watch, watch).is_some_and(|before| Some(before) != watch);
+        let old_watch = std::mem::replace(&mut dir.watch, watch);
+        self.has_spare_watches |= old_watch.is_some() && old_watch != watch;
 
         let names = self.new_names(path, &mut dir);
         dir.listed = Some(Listing { ended_at: Instant::now(), cost: meter.cost() });
         if let Some(parent) = path.parent()
             && names.as_ref().is_err_and(is_gone)
         {
+            // The subdirectory is gone, so it is not put back into `dirs`. The root always stays.
             self.has_spare_watches = true;
             self.stale.insert(parent.to_owned());
             return;
@@ -362,6 +370,7 @@ impl WatchedTree {
             }
         }
 
+        // Drops the files that this listing has not named, and clears the flag of the others for the next listing.
         dir.files.retain(|_, file| std::mem::take(&mut file.is_listed));
         dir.stamp = Some(stamp);
         dir.is_doubtful = is_recent;

@@ -13,14 +13,23 @@ use tokio::time::{Instant, Sleep};
 /// Longest sleep on a timer of the runtime, which does not notice a suspend.
 const SLEEP_MAX: Duration = Duration::from_secs(30);
 
+/// Whether the timer is set, and for when.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum TimerState {
+    /// The timer has fired since it was last set, or was never set.
+    Unset,
+    /// The timer is set, but has no deadline.
+    Never,
+    At(MonoTime),
+}
+
 /// A timer with one deadline.
 #[derive(Debug)]
 pub(super) struct DeadlineTimer {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     kernel: Option<kernel::KernelTimer>,
     sleep: std::pin::Pin<Box<Sleep>>,
-    /// The argument of the last [`Self::set`]; `None` if the timer has fired since then, or was never set.
-    armed: Option<Option<MonoTime>>,
+    state: TimerState,
 }
 
 impl DeadlineTimer {
@@ -32,17 +41,18 @@ impl DeadlineTimer {
                 .inspect_err(|error| tracing::warn!(%error, "no timer that runs during suspend"))
                 .ok(),
             sleep: Box::pin(tokio::time::sleep(Duration::ZERO)),
-            armed: None,
+            state: TimerState::Unset,
         }
     }
 
     /// Sets the deadline, replacing the previous one; `None` means never.
     pub(super) fn set(&mut self, wake: Option<MonoTime>) {
-        if self.armed == Some(wake) {
+        let wanted = wake.map_or(TimerState::Never, TimerState::At);
+        if self.state == wanted {
             return;
         }
 
-        self.armed = Some(wake);
+        self.state = wanted;
         #[cfg(any(target_os = "linux", target_os = "android"))]
         if let Some(timer) = &self.kernel {
             match timer.set(wake) {
@@ -64,11 +74,11 @@ impl DeadlineTimer {
         #[cfg(any(target_os = "linux", target_os = "android"))]
         if let Some(timer) = &self.kernel {
             timer.ring().await;
-            self.armed = None;
+            self.state = TimerState::Unset;
             return;
         }
         self.sleep.as_mut().await;
-        self.armed = None;
+        self.state = TimerState::Unset;
     }
 }
 
@@ -98,7 +108,7 @@ mod kernel {
         }
 
         pub(super) fn set(&self, at: Option<MonoTime>) -> io::Result<()> {
-            // Zero would switch the timer off.
+            // Zero switches the timer off, so a deadline must be at least 1.
             let micros = at.map_or(0, |at| at.0.max(1));
             let spec = Itimerspec { it_interval: timespec(0), it_value: timespec(micros) };
 

@@ -33,23 +33,28 @@ impl AttemptPhases {
         serde_json::from_slice::<PhasesField>(&outcome.body).unwrap_or_default().phases
     }
 
-    /// Adds the field at the end of the outcome's body, because other marks have to stay at the beginning.
+    /// Appends the field `phases` to the JSON object in the outcome's body, unless the waits were short or there is no
+    /// room. It cannot go first, because a body that names blobs is recognised by its first bytes.
     pub(super) fn add_to(self, outcome: &mut AttemptOutcome) {
-        // All versions look for these marks at the end of the body, so nothing may follow them.
-        let is_marked = outcome.device_fault().is_some() || outcome.is_over_own_limit() || outcome.waits_for_data();
+        // These three kinds of failure are recognised, by all versions, from the last field of the body. Appending
+        // would hide that field, so such an outcome gets no phases.
+        let ends_with_mark =
+            outcome.device_fault().is_some() || outcome.is_over_own_limit() || outcome.waits_for_data();
         let has_waited = self.fetch_ms + self.store_ms >= RECORDED_MS_MIN
             || self.installed.is_some()
             || !self.suspensions.is_empty();
-        if is_marked || !has_waited {
+        if ends_with_mark || !has_waited {
             return;
         }
 
+        // Joins the texts of the two objects: `{"a":1}` and `{"phases":…}` become `{"a":1,"phases":…}`.
         let field = serde_json::to_vec(&PhasesField { phases: self }).expect("it has only numbers and strings");
         if let [unclosed @ .., b'}'] = outcome.body.as_slice()
-            && unclosed.len() > 1
+            && unclosed.len() > "{".len()
             && unclosed.len() + field.len() <= PAYLOAD_BYTES_MAX
         {
-            outcome.body = [unclosed, b",", &field[1..]].concat().into();
+            let field_without_opening_brace = &field[1..];
+            outcome.body = [unclosed, b",", field_without_opening_brace].concat().into();
         }
     }
 }

@@ -1,4 +1,8 @@
 //! Collects from the scheduler's view the settings that the handler of an attempt needs.
+//!
+//! A *guest* is a device of a certified cluster whose role is restricted, such as `submit-only`: `may_serve` is false for
+//! it. In this file, a *member* is any other device. Members submit some tasks on behalf of guests, and older versions
+//! do so without checking what the guest asks for. So several settings depend on the version of the task's acceptor.
 
 use rc_node_handler::{AttemptScope, AttemptSettings, CacheScope, OtherDevice, RerunOptions};
 use rc_node_model::capabilities::{
@@ -26,7 +30,7 @@ use rc_scheduler::{
 /// Limit on the other devices that a command asks for their programs.
 const OTHERS_MAX: usize = 8;
 
-/// The settings of an attempt that starts now.
+/// The settings of an attempt that starts now. For `has_old_layout`, see [`AttemptScope::has_old_layout`].
 pub(super) fn of(
     start: &StartAttempt,
     payload: &[u8],
@@ -67,6 +71,8 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
 
     let mut others = Vec::new();
     let mut other_homes = Vec::new();
+    // A task with a volume runs only where the volume is. So other devices are no candidates for a rerun, but only
+    // possible new homes for the volume.
     if volume_permission(spec).is_some() {
         let candidates = rerun_candidates(start, &without_volume(spec), submitter, view);
         other_homes.extend(candidates.iter().map(|other| other.device));
@@ -76,16 +82,20 @@ fn rerun_options(start: &StartAttempt, capacity: &Capacity, view: SchedulerView<
         }
     }
 
-    // The command has also failed without its placeholder. With placeholders, it would run twice on each further
-    // device.
+    // A placeholder stands in for a program that only other devices have, and notices when the command starts it. If
+    // none of those devices can take the command, it runs again without the placeholder (`Fallback`). If it has missed
+    // a program even then, placeholders would only make it run twice on each further device.
     let placeholders_are_useless = has_failed_with(record, RerunCause::Fallback)
         && (has_failed_with(record, RerunCause::MissingProgram)
             || has_failed_with(record, RerunCause::MissingInPipeline));
     let may_get_placeholders =
         spec.task_type == CommandPayload::TASK_TYPE && !is_replica(spec) && !placeholders_are_useless;
 
-    let job = TaskTraits::in_job(spec, job_place(spec), false).job;
-    // A task with a key does not say whether it is followed.
+    // `job` does not depend on `is_bulk`.
+    let is_bulk = false;
+    let job = TaskTraits::in_job(spec, job_place(spec), is_bulk).job;
+    // A task with an idempotency key does not say whether its submitter follows the output, so that is assumed. The
+    // keys of a schedule's runs do not count, because they are not a user's.
     let has_users_key = spec.idempotency_key.as_ref().is_some_and(|key| !key.starts_with(RUN_KEY_PREFIX));
 
     RerunOptions {
@@ -147,10 +157,11 @@ fn has_declined(record: Option<&FactRecord>, device: DeviceId) -> bool {
         .any(|(_, outcome)| outcome.cause().is_some_and(|cause| cause.fault() == DeviceFault::Unable))
 }
 
-/// Whether the task comes from 0.2.0 and names a checkpoint that later releases would take for a file. Those releases
-/// require a further capability for such a checkpoint.
+/// Whether the task comes from 0.2.0, for which every checkpoint is a directory, and names a checkpoint that later
+/// releases would take for a file. A later release would have made such a task require [`VOLUME_CAPABILITY`], too.
 fn has_old_checkpoint(start: &StartAttempt, payload: &[u8]) -> bool {
     let requires = |name| start.spec.required_permissions.contains(name);
+    // If the task uses the results of other tasks, `payload` has them filled in, and is no longer what was submitted.
     let submitted = if start.inputs.is_empty() { payload } else { &start.payload[..] };
     requires(CHECKPOINT_CAPABILITY) && !requires(VOLUME_CAPABILITY) && names_file(&CommandPayload::decode(submitted))
 }
@@ -161,7 +172,7 @@ fn acceptor(start: &StartAttempt, view: SchedulerView<'_>) -> Option<DeviceId> {
 }
 
 /// The members share their caches, and each guest has its own. A member with version 0.2.0 submits the parts of any
-/// large batch unchecked, so they may be a guest's.
+/// large batch unchecked, so its tasks may be a guest's. In a certified cluster, they therefore share no cache.
 fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<CacheScope> {
     if !start.spec.required_permissions.contains(CACHE_CAPABILITY) {
         return None;
@@ -177,8 +188,8 @@ fn cache_scope(start: &StartAttempt, view: SchedulerView<'_>) -> Option<CacheSco
     })
 }
 
-/// A guest's task gets no volume. A member with version 0.2.0 submits the replicas and large batches of guests
-/// unchecked.
+/// The name of the volume that the task asks for; `None` if the task may be a guest's. If the cluster has guests, that
+/// includes all tasks from a member with version 0.2.0, which submits the replicas and large batches of guests unchecked.
 fn granted_volume(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
     let name = volume_permission(&start.spec)?.strip_prefix(VOLUME_PREFIX)?;
     let device = acceptor(start, view)?;
@@ -198,6 +209,7 @@ fn may_read_volumes(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
         return false;
     }
 
+    // A command of `map` may come from a guest's agent. Versions since 0.4.0 are recognised by `HERE_CAPABILITY`.
     !has_guests(view) || (!is_of_map(&start.spec) && has_capability(view, device, HERE_CAPABILITY))
 }
 
@@ -225,7 +237,8 @@ pub(super) fn guest_of(task: TaskId, view: SchedulerView<'_>) -> Option<DeviceId
     TaskParties::of(record, view.spec(task).and_then(marked_guest)).guest(|device| !view.members().may_serve(device))
 }
 
-/// Whether a device checks the tasks that it submits for guests, as all versions since 0.3.0 do.
+/// Whether a device checks the tasks that it submits for guests. All versions since 0.3.0 do, and they are recognised by
+/// [`PROJECTS_CAPABILITY`].
 fn checks_guests(view: SchedulerView<'_>, device: DeviceId) -> bool {
     has_capability(view, device, PROJECTS_CAPABILITY)
 }
@@ -235,7 +248,7 @@ fn has_capability(view: SchedulerView<'_>, device: DeviceId, capability: &str) -
     record.is_some_and(|record| record.capacity.permissions.contains(capability))
 }
 
-/// Only the tasks of the same submitter share a warm process.
+/// A name for the task's submitter, because only tasks of the same submitter may share a warm process.
 fn warm_owner(start: &StartAttempt, view: SchedulerView<'_>) -> Option<String> {
     match &start.spec.submitter {
         Some(submitter) => Some(format!("{submitter:?}")),

@@ -53,7 +53,11 @@ fn cores(spec: &TaskSpec, cpu_percent: Option<f64>, capacity: &Capacity, attempt
     let share = if spec.requirements.exclusive { total } else { total / attempts.max(1) };
     let required = spec.requirements.min_cpu_cores_milli.unwrap_or(0).div_ceil(1_000);
     let limit = cpu_percent.map_or(total, |percent| (percent / 100.0).ceil() as u32);
-    share.max(required).min(limit.min(total)).max(1)
+
+    // The limit and the size of the device win over the requirement, but every attempt gets one core.
+    let wanted = share.max(required);
+    let allowed = limit.min(total);
+    wanted.min(allowed).max(1)
 }
 
 #[cfg(test)]

@@ -94,7 +94,7 @@ pub(super) fn lost_body() -> Bytes {
     ResultBody { truncated: true, cut: CUTTABLE_FIELDS.to_vec(), ..ResultBody::empty() }.to_json().into()
 }
 
-/// Adds the blobs that the attempt produced to the beginning of a body.
+/// Adds the blobs that the attempt produced to the beginning of a body, which is where readers look for them.
 pub fn with_blobs(blobs: &BodyBlobs, body: &[u8]) -> Bytes {
     with_fields(blobs, body)
 }
@@ -144,7 +144,8 @@ pub(super) fn assignment(start: &StartAttempt, payload: Vec<u8>) -> AttemptAssig
     }
 }
 
-/// The scheduler's outcome for an ended attempt, with a body of at most `body_bytes_max` bytes.
+/// The scheduler's outcome for an ended attempt, with a body of at most `body_bytes_max` bytes. `mark` is the handler's
+/// reason for running the task again.
 pub(super) fn outcome(
     ended: executor::ExecutionOutcome,
     mark: Option<RerunMark>,
@@ -183,7 +184,8 @@ pub(super) fn outcome(
         run: TimeSpan(u64::try_from(ended.duration.as_micros()).unwrap_or(u64::MAX)),
     };
 
-    // The executor's fault overrides the handler's mark, for example after a timeout.
+    // The handler's mark says why the task may run again, but the executor decides whether the device was at fault,
+    // and overrules the handler after a timeout, for example. So the mark is kept only if it implies the same fault.
     let mark = match (ended.device_fault, mark) {
         (Some(fault), Some(mark)) if mark.cause.fault() == fault => Some(mark),
         (Some(fault), _) => Some(fault.into()),

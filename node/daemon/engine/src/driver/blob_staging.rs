@@ -35,8 +35,9 @@ use tokio_util::sync::CancellationToken;
 /// `overrun`, because the reports keep the lease alive (rule 31c).
 const REPORT_FIRST: Duration = Duration::from_secs(2);
 const REPORT_PERIOD: Duration = Duration::from_secs(5);
-/// The result of a job's command is reported this early, because the report frees its slot for the next one (rule 28f).
-const REPORT_DELIVERY: Duration = Duration::from_millis(15);
+/// Replaces [`REPORT_FIRST`] while the results of a job's command are being copied. The first report of that transfer
+/// makes the scheduler give the command's slot to the next command, so it comes early (rule 28f).
+const REPORT_FIRST_IN_JOB: Duration = Duration::from_millis(15);
 
 /// Copies of a result on other devices, made before its end is reported.
 const COPIES: usize = 1;
@@ -51,8 +52,8 @@ pub(crate) enum StagingEvent {
     Fetched { start: StartAttempt, payload: Result<Vec<u8>, PayloadError> },
     /// The data or the result of an attempt is still being transferred.
     Transfer { task: TaskId, epoch: Epoch, text: String },
-    /// The result of an attempt has been stored.
-    Stored { task: TaskId, epoch: Epoch, outcome: AttemptOutcome },
+    /// The end of an attempt may be reported: its result has been stored, or it never started.
+    Ended { task: TaskId, epoch: Epoch, outcome: AttemptOutcome },
     /// A command uses or waits for `milli` thousandths of a core.
     CpuDemand { task: TaskId, milli: u32 },
 }
@@ -65,8 +66,9 @@ struct FetchingAttempt {
     is_suspended: bool,
     /// The attempt with its payload, once the fetch has ended.
     ready: Option<(StartAttempt, Vec<u8>)>,
-    /// The lease under which the attempt continues.
+    /// See [`StagedAttempt::later`].
     later: Option<Epoch>,
+    /// See [`StagedAttempt::is_before_0_3`].
     is_before_0_3: bool,
 }
 
@@ -77,6 +79,7 @@ struct FetchProgress {
     blob: watch::Sender<Option<BlobHash>>,
     /// The URL download that is running.
     download: watch::Sender<Option<DownloadProgress>>,
+    /// The progress at the time of the last report. Nobody subscribes to these two channels; they only hold a value.
     reported_blob: watch::Sender<BlobSample>,
     reported_download: watch::Sender<Option<DownloadSample>>,
 }
@@ -128,14 +131,18 @@ impl FetchProgress {
 }
 
 /// The devices that get the blobs of a result before its end is reported.
+///
+/// A *job* is a group of tasks that were submitted together, such as a `map` or a batch. A command of a job may have
+/// `awaiting_acceptor`, `batch`, or both.
 pub(super) struct ResultDestinations {
     /// The candidates for the second copy, the best first.
     pub(super) prefer: Vec<DeviceId>,
-    /// The device that accepted the job, if it may run the command again when the result is late. It gets the files
-    /// that the cluster does not replicate.
-    pub(super) home: Option<DeviceId>,
+    /// The device that accepted the job, if it is another device and may run the command again when the result is late.
+    /// The files that the cluster does not replicate ([`BodyBlobs::awaited`]) are delivered to it.
+    pub(super) awaiting_acceptor: Option<DeviceId>,
+    /// The batch that the task belongs to.
     pub(super) batch: Option<BatchId>,
-    /// The guest whose task it is.
+    /// The guest, a device with a restricted role, whose task it is.
     pub(super) guest: Option<DeviceId>,
     /// The task may run again if this device has no room for its result.
     pub(super) may_run_again: bool,
@@ -152,9 +159,10 @@ struct CopyCancellation {
 pub(super) struct StagedAttempt {
     pub(super) start: StartAttempt,
     pub(super) payload: Vec<u8>,
-    /// The lease under which the attempt continues.
+    /// The epoch of a later lease under which the attempt continues, if this device has leased the task to itself again.
     pub(super) later: Option<Epoch>,
-    /// A release before 0.3.0 has defined its schedule or service.
+    /// The task belongs to a schedule or a service that was defined with a release before 0.3.0. Its command must still
+    /// run as it did in that release.
     pub(super) is_before_0_3: bool,
 }
 
@@ -256,6 +264,7 @@ impl BlobStaging {
                 progress: &progress.download,
             };
             let fetch_all = async {
+                // Makes room on the disk for the data, by deleting kept directories if necessary.
                 kept.give_way(task_blobs::disk_needed(&blobs, &start)).await;
                 let payload = fetch_payload(&blobs, &secrets, &start, is_before_0_3, guest, &progress.blob).await?;
                 let payload = urls.resolved(&start.spec, payload).await?;
@@ -280,7 +289,8 @@ impl BlobStaging {
         self.fetching.insert((task, epoch), fetching);
     }
 
-    /// Stops an attempt whose data is still being fetched; `false` if it is not waiting for any.
+    /// Stops the transfers of an attempt. If its data was still being fetched, ends the attempt and returns `true`.
+    /// Otherwise returns `false`, also if its result was being copied.
     pub(super) fn stop(&mut self, task: TaskId, epoch: Epoch, why: StopReason) -> bool {
         // A drained device goes on copying: it is about to go offline, so its results need a copy most.
         if why != StopReason::Drained
@@ -343,9 +353,9 @@ impl BlobStaging {
         true
     }
 
-    /// Reports the end of an attempt that never started.
+    /// Reports the end of an attempt that never started, and so has nothing to store.
     pub(super) fn end(&self, task: TaskId, epoch: Epoch, outcome: AttemptOutcome) {
-        drop(self.events.send(StagingEvent::Stored { task, epoch, outcome }));
+        drop(self.events.send(StagingEvent::Ended { task, epoch, outcome }));
     }
 
     /// Stores the result of an attempt and has it copied. `public_body` replaces a private body in the record.
@@ -367,8 +377,8 @@ impl BlobStaging {
         boxed::spawn(async move {
             let text = "copying its result to another device";
             let report = || async { drop(events.send(StagingEvent::Transfer { task, epoch, text: text.to_owned() })) };
-            let is_of_job = outcome.is_ok() && (destinations.home.is_some() || destinations.batch.is_some());
-            let first_report = if is_of_job { REPORT_DELIVERY } else { REPORT_FIRST };
+            let is_of_job = destinations.awaiting_acceptor.is_some() || destinations.batch.is_some();
+            let first_report = if outcome.is_ok() && is_of_job { REPORT_FIRST_IN_JOB } else { REPORT_FIRST };
 
             let mut outcome = with_reports(
                 store_outcome(&blobs, outcome, refs, public_body, &destinations, &stop),
@@ -376,11 +386,13 @@ impl BlobStaging {
                 report,
             )
             .await;
-            if destinations.home.is_some() && superseded.is_cancelled() {
-                // A success would end the later attempt, and leave the job waiting for this device's link.
+            if destinations.awaiting_acceptor.is_some() && superseded.is_cancelled() {
+                // The results took so long that another attempt has replaced this one. If this one still reported a
+                // success, the task would end with it, and the other attempt would be stopped. The job would then
+                // have to wait for the results on this device's slow link. So this attempt fails (rule 28f).
                 outcome = failed(ErrorClass::Preempted, "its results were late".to_owned());
             }
-            drop(events.send(StagingEvent::Stored { task, epoch, outcome }));
+            drop(events.send(StagingEvent::Ended { task, epoch, outcome }));
         });
     }
 }
@@ -457,15 +469,16 @@ async fn store_outcome(
     if outcome.body.len() > PAYLOAD_BYTES_MAX || public_body.is_some() {
         match blobs.put(&outcome.body[..], Some(outcome.body.len() as u64), blobs.payload_bytes_max()).await {
             Ok(blob) => refs.body = Some(blob),
-            // The command may have changed a volume, so a full store must not make it run again. Its output counts as
-            // truncated.
+            // A private command may have changed a volume, so a full store must not make it run again. Only its output
+            // is lost, which `public_body` already marks as truncated.
             Err(error) if public_body.is_some() => tracing::warn!(%error, "cannot store the output of a private task"),
             Err(error) => {
                 if outcome.error.is_none() {
                     let message = format!("cannot store the result of {} bytes: {error}", outcome.body.len());
                     outcome.error = Some((ErrorClass::ResourceExhausted, message));
                     if destinations.may_run_again {
-                        // Another device may have room for the result.
+                        // Another device may have room for the result. `SuspectedKill` is the cause for a full disk,
+                        // too, and moves the task to another device if there is one.
                         mark = Some(RerunCause::SuspectedKill.into());
                     } else {
                         is_final = true;
@@ -477,6 +490,7 @@ async fn store_outcome(
     }
 
     let to_copy: Vec<_> = refs.body.iter().chain(&refs.made).copied().collect();
+    // The pins keep the blobs from being evicted until this function returns.
     let _pins = blobs.pin(to_copy.iter().chain(&refs.awaited).map(|blob| blob.hash));
     if let Some(guest) = destinations.guest {
         for blob in to_copy.iter().chain(&refs.awaited) {
@@ -484,24 +498,29 @@ async fn store_outcome(
         }
     }
 
-    if let Some(home) = destinations.home
+    if let Some(acceptor) = destinations.awaiting_acceptor
         && outcome.is_ok()
         && !refs.awaited.is_empty()
     {
-        // If that device has no room now, its client fetches the files later.
-        stop.run_until_cancelled(blobs.deliver(&refs.awaited, home)).await;
+        // A failure is ignored: if the acceptor has no room now, its client fetches the files later.
+        stop.run_until_cancelled(blobs.deliver(&refs.awaited, acceptor)).await;
     }
 
-    if !to_copy.is_empty() && destinations.batch.is_some_and(|batch| blobs.owe_results(batch, &to_copy)) {
-        // The submit of the batch is still open, and makes the copies.
+    // If the batch was submitted on this device and that submit has no answer yet, `owe_results` hands the blobs over
+    // to it. The submit then makes the copies (see `early_start`).
+    let is_left_to_submit =
+        !to_copy.is_empty() && destinations.batch.is_some_and(|batch| blobs.owe_results(batch, &to_copy));
+    if is_left_to_submit {
         refs.disks = Some(1);
     } else if !to_copy.is_empty() {
         let copying = blobs.copying(&to_copy);
-        // If the task ended without a copy, its batch would wait for this device, and no backup attempt could help.
+        // A task of a batch waits longer for its copy. As long as the task is open, another device can run it again if
+        // this one drops out. Once it has ended without a copy, the whole batch depends on this device.
         let time_limit = if destinations.batch.is_some() { copying.time.max(DELIVERY_TIMEOUT) } else { copying.time };
         let holders =
             stop.run_until_cancelled(blobs.replicate(&to_copy, COPIES, &destinations.prefer, time_limit)).await;
-        // All blobs of the outcome are on this many disks.
+        // `disks` counts the disks that have all blobs of the outcome: this one and the holders. It is already set to 1
+        // if the outcome also has blobs that are not replicated.
         refs.disks = refs.disks.or_else(|| u32::try_from(1 + holders.unwrap_or_default().len()).ok());
     }
 
@@ -542,6 +561,7 @@ pub(super) fn without_data(
         };
     };
 
+    // `lacking` has the members that have denied having the blob. Any other member may still have it.
     let away: Vec<_> = view.members().present().filter(|id| *id != view.me() && !lacking.contains(id)).collect();
     if !away.is_empty() {
         return waiting_for(view, &away, "which no online device has");

@@ -8,7 +8,7 @@ use rc_scheduler::{MonoTime, SchedulerView, TimeSpan};
 pub(crate) struct BootSummary {
     started: MonoTime,
     disk_found: Vec<String>,
-    /// Running time of earlier starts that the scheduler had not saved.
+    /// Running time of earlier starts that is missing from the scheduler's count, because it saves that count rarely.
     ran_unsaved: TimeSpan,
 }
 

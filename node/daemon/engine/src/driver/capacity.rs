@@ -136,7 +136,8 @@ impl OwnerSettings {
         let mut notes = BTreeMap::new();
         if !self.has_task_limit {
             notes.insert(SERVICES_BY_MEMORY_NOTE.to_owned(), String::new());
-            // Other systems do not report whether a process waits for a core.
+            // With this note, commands start only while the device has free CPU (rule 26c). Other systems do not report
+            // whether a process waits for a core.
             if cfg!(any(target_os = "linux", target_os = "android")) {
                 notes.insert(CPU_WATCH_NOTE.to_owned(), String::new());
             }
@@ -158,16 +159,18 @@ fn permille_to_ppm(permille: u32) -> u32 {
     permille.saturating_mul(1000).min(1_000_000)
 }
 
-/// The number of extra slots that a device offers, so that replicas do not take the slots of tasks. A sleeping replica
-/// always gets an extra slot. Any other replica gets one while the device has memory to spare, unless the owner has
-/// limited the number of tasks.
+/// The number of extra slots that a device offers, so that the replicas of services do not take the slots of tasks. A
+/// sleeping replica always gets an extra slot. Any other replica gets one while the device has memory to spare, unless
+/// the owner has limited the number of tasks.
 pub(super) fn slots_for_replicas(capacity: &Capacity) -> u32 {
     /// A record has room for 256 notes, and a replica has several.
     const BY_MEMORY_MAX: usize = 32;
 
     let has_memory = capacity.memory_available_bytes.is_some_and(|free| free >= memory_floor_bytes(capacity));
     let extra_max = if has_memory && capacity.notes.contains_key(SERVICES_BY_MEMORY_NOTE) { BY_MEMORY_MAX } else { 0 };
-    listed_replicas(capacity).count().min(extra_max).max(sleeping_replicas(capacity).count()) as u32
+    let by_memory = listed_replicas(capacity).count().min(extra_max);
+    let sleeping = sleeping_replicas(capacity).count();
+    by_memory.max(sleeping) as u32
 }
 
 /// Smooths the CPU use: a device in use may be busy in one second and idle in the next. The published value moves
@@ -180,6 +183,7 @@ pub(super) fn smooth(old: Option<u32>, new: Option<u32>) -> Option<u32> {
 /// Returns whether something relevant to placement has changed: any fixed value, or a measured one by more than its
 /// step.
 pub(super) fn is_news(published: &Capacity, now: &Capacity) -> bool {
+    // Undo the small changes of measurements in a copy. Any difference that remains is news.
     let mut damped = now.clone();
 
     let load_step = i128::from(published.load_milli.unwrap_or(0) / 4).max(500);

@@ -4,7 +4,7 @@
 use super::capacity::slots_for_replicas;
 use rc_scheduler::Capacity;
 
-/// Prefix of the names of cells with a device's record.
+/// Prefix of the names of the cells (named values on disk) with a device's record.
 pub(crate) const DEVICE_CELL: &str = "device/";
 
 /// The parts of a device's record that rarely change. The record is saved only when these parts change, because every

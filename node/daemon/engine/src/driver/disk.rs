@@ -3,6 +3,9 @@
 //!
 //! A batch that the disk refuses is kept and retried about once a second; everything after it waits. Only the removal
 //! of a dropped task does not wait. This module knows the kinds of entries, but not their meaning.
+//!
+//! A *batch* here is a group of writes, not of tasks. A *cell* is a named value that is stored beside the task records.
+//! A *commit* is the entry [`DiskEntry::Ended`], which says that the end of a task may be reported.
 
 use super::keys::{self, StoredEntries};
 use rc_node_store::storage::{
@@ -37,7 +40,8 @@ struct PendingWrite {
     /// The position of the batch in the order of writes. It never changes, while the writer's number for a refused
     /// batch changes with each retry.
     position: u64,
-    /// The scheduler's number, set on the last batch of each of its writes.
+    /// The number of the scheduler's write that this batch completes. `None` for the earlier batches of a large write,
+    /// and for the driver's own cells.
     upto: Option<u64>,
     is_durable: bool,
 }
@@ -82,13 +86,13 @@ pub(crate) struct DiskWriter<W = StorageWriter> {
     /// Records to read for which the writer had no room. The scheduler limits their number.
     loads: VecDeque<TaskId>,
     mode: DiskMode,
-    /// Tasks dropped while the disk is full, each with the next position at that time. The entries of such a task
-    /// in earlier batches are not written.
+    /// The tasks that were dropped while the disk is full, each with the value of `next_position` at that time. Batches
+    /// with a lower position are older than the drop, so their entries for that task must not be written.
     dropped: BTreeMap<TaskKey, u64>,
     /// A client may be waiting for a batch in `held`.
     urgent: bool,
     /// `held` has entries other than commits. A commit alone can wait, because its end has been reported already.
-    holds_others: bool,
+    holds_more_than_commits: bool,
     /// When the writer last received batches.
     flushed: MonoTime,
     /// When the writer is to receive the batches in `held`.
@@ -129,7 +133,7 @@ impl<W: BatchSink> DiskWriter<W> {
             mode: DiskMode::Working,
             dropped: BTreeMap::new(),
             urgent: false,
-            holds_others: false,
+            holds_more_than_commits: false,
             flushed: MonoTime(0),
             due: None,
             syncs: 0,
@@ -139,7 +143,7 @@ impl<W: BatchSink> DiskWriter<W> {
     /// Writes entries of the scheduler with the next [`Self::flush`].
     pub(super) fn persist(&mut self, upto: u64, entries: Vec<DiskEntry>) {
         self.urgent |= entries.iter().any(is_urgent);
-        self.holds_others |= entries.iter().any(|entry| !matches!(entry, DiskEntry::Ended(..)));
+        self.holds_more_than_commits |= entries.iter().any(|entry| !matches!(entry, DiskEntry::Ended(..)));
         if self.mode != DiskMode::Working {
             self.drop_now(&entries);
         }
@@ -149,6 +153,7 @@ impl<W: BatchSink> DiskWriter<W> {
         for entry in entries {
             match put_entry(&mut batch, &mut buffer, &entry) {
                 Ok(()) => continue,
+                // The batch is full, so the entry begins a new one.
                 Err(LimitError::Batch(_)) if !batch.is_empty() => {
                     self.push(std::mem::take(&mut batch), None);
                     if put_entry(&mut batch, &mut buffer, &entry).is_ok() {
@@ -164,10 +169,12 @@ impl<W: BatchSink> DiskWriter<W> {
         self.push(batch, Some(upto));
     }
 
-    /// Removes dropped tasks from a full disk, which still accepts removals: a part of a refused submit may be there,
-    /// and must not run after a restart. The entries of these tasks are also removed from the held batches.
+    /// Writes the removals of dropped tasks ahead of the held batches, because a full disk still accepts removals. Some
+    /// tasks of a refused submit may have reached the disk, and they must not run after a restart. Also takes the entries
+    /// of the dropped tasks out of the held batches.
     fn drop_now(&mut self, entries: &[DiskEntry]) {
-        // Purged tasks may be removed only when their numbers are on disk.
+        // A purged task may be removed only after the list of purged task numbers is on disk. So the removals that come
+        // with such a list must not overtake it.
         if entries.iter().any(|entry| matches!(entry, DiskEntry::PurgedNumbers(..))) {
             return;
         }
@@ -198,8 +205,10 @@ impl<W: BatchSink> DiskWriter<W> {
     /// Removes from a batch the entries of the tasks that were dropped after it was made.
     fn leave_out_dropped(&self, held: &mut HeldBatch) {
         let position = held.position;
-        if held.batch.leave_out(|task| self.dropped.get(task).is_some_and(|from| position < *from)) {
-            // Removals alone would not show whether there is room for new entries.
+        let has_shrunk = held.batch.leave_out(|task| self.dropped.get(task).is_some_and(|from| position < *from));
+        if has_shrunk {
+            // The retry of this batch tests whether the disk has room again. A batch with only removals left would
+            // succeed on a full disk, too, so it gets something to write.
             let fits = held.batch.put_cell(ROOM_CELL, &[]);
             debug_assert!(fits.is_ok(), "an entry was larger");
         }
@@ -242,6 +251,7 @@ impl<W: BatchSink> DiskWriter<W> {
             WriterEvent::Durable { upto } => self.handle_durable(upto, &mut change),
             WriterEvent::Refused { upto, batch, error } => self.handle_refused(now, upto, batch, &error, &mut change),
             WriterEvent::Failed(error) => tracing::error!(%error, "the disk failed: check it, then restart the node"),
+            // The driver handles this event itself.
             WriterEvent::Loaded { .. } => {}
         }
 
@@ -335,7 +345,8 @@ impl<W: BatchSink> DiskWriter<W> {
     }
 
     fn push(&mut self, batch: WriteBatch, upto: Option<u64>) {
-        self.holds_others |= upto.is_none();
+        // A batch without a number has cells of the driver, or is a part of a large write.
+        self.holds_more_than_commits |= upto.is_none();
         let position = self.next_position;
         self.next_position += 1;
         self.writes.push_back(PendingWrite { position, upto, is_durable: false });
@@ -347,13 +358,15 @@ impl<W: BatchSink> DiskWriter<W> {
     pub(super) fn flush(&mut self, now: MonoTime, may_wait: bool) {
         self.due = None;
         if self.mode == DiskMode::Working && !self.held.is_empty() {
-            let may_delay = (may_wait || !self.holds_others) && !self.urgent;
+            let may_delay = (may_wait || !self.holds_more_than_commits) && !self.urgent;
             if may_delay && now < self.flushed + BATCH_TIME {
                 self.due = Some(self.flushed + BATCH_TIME);
             } else {
                 self.urgent = false;
                 self.flushed = now;
-                self.holds_others = !self.submit(self.held.len());
+                let is_submitted = self.submit(self.held.len());
+                // Batches for which the writer had no room stay held, and no longer count as commits that can wait.
+                self.holds_more_than_commits = !is_submitted;
             }
         }
 
@@ -426,6 +439,7 @@ fn decode_or_empty(record: Result<Option<TaskRecord>, ReadError>) -> StoredEntri
 /// case after a submit, a cancel or a retry.
 fn is_urgent(entry: &DiskEntry) -> bool {
     match entry {
+        // Devices write the listed facts in the course of a task. All other facts count as a client's request.
         DiskEntry::Fact(_, fact) | DiskEntry::Ended(_, fact, _) => !matches!(
             fact,
             Fact::Leased(_) | Fact::Closed(_) | Fact::Settled(_) | Fact::Committed(_) | Fact::DepDone(_)

@@ -18,7 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A copy gives priority to the transfers that commands wait for, but at most for this long.
 const YIELD_TIME_MAX: Duration = Duration::from_secs(4);
 
-/// Cancels its tasks when it is dropped: their client has disconnected before it was told their ids.
+/// A guard that cancels its tasks when it is dropped. The submit empties the list when it answers, so tasks are only
+/// cancelled if their client has disconnected before it was told their ids.
 pub(super) struct UnansweredTasks(pub(super) NodeHandle, pub(super) Vec<TaskId>);
 
 impl Drop for UnansweredTasks {
@@ -33,7 +34,7 @@ impl Drop for UnansweredTasks {
 }
 
 impl NodeHandle {
-    /// Returns when all these tasks have ended.
+    /// Returns when all these tasks have ended. Never returns if the end of one of them cannot be found out.
     pub(super) async fn all_ended(&self, tasks: &[TaskId]) {
         for task in tasks {
             if self.wait(*task).await.is_err() {
@@ -62,7 +63,10 @@ impl CopyCandidate {
 }
 
 /// Copies the inputs of open tasks and the results of ended tasks, a portion at a time, to the first of `hosts` that
-/// takes them. Returns all blobs that need a second disk at the end; most of them have been copied by then.
+/// takes them. The tasks run meanwhile, and those that end on this device add their results to `owed`.
+///
+/// Returns all blobs that need a second disk at the end; most of them have been copied by then. Moves the host that took
+/// the last portion to the front of `hosts`, and empties `hosts` if none took it.
 pub(super) async fn copy_beside_work(
     blobs: &BlobRepository,
     owed: OwedCopies<'_>,
@@ -85,6 +89,7 @@ pub(super) async fn copy_beside_work(
         let copying = blobs.copying(&portion);
         tokio::select! {
             biased;
+            // The copy is abandoned when no task needs this portion any more.
             () = until(|| !covered.iter().any(|item| item.is_needed(blobs))) => {}
             holders = blobs.replicate_among(&portion, 1, hosts.clone(), copying.time) => match holders.first() {
                 Some(holder) => {
@@ -96,14 +101,17 @@ pub(super) async fn copy_beside_work(
         }
 
         queue.extend(owed.take_results().into_iter().map(|blob| CopyCandidate { reader: None, blob }));
-        // Small results may arrive faster than one per round trip, so the loop does not wait for an empty queue.
-        if next >= inputs.len() && queue[next..].iter().map(|item| item.total_bytes(blobs)).sum::<u64>() < PORTION_BYTES
-        {
+        // Small results may arrive faster than they are copied, so the queue may never become empty. The loop ends when
+        // the inputs, which are at the front of the queue, are done, and less than one portion of results is left.
+        let are_inputs_done = next >= inputs.len();
+        let bytes_left = || queue[next..].iter().map(|item| item.total_bytes(blobs)).sum::<u64>();
+        if are_inputs_done && bytes_left() < PORTION_BYTES {
             break;
         }
     }
 
-    // This must come before `owed` is closed, so that a task that ends in between has its results in `owed`.
+    // The order matters: drop the inputs of ended tasks first, and close `owed` afterwards. A task that ends between the
+    // two steps can then still add its results to `owed`.
     queue.retain(|item| item.is_needed(blobs));
     let needed: BTreeSet<_> = queue.into_iter().map(|item| item.blob).chain(owed.close()).collect();
     needed.into_iter().collect()

@@ -37,6 +37,8 @@ impl Driver {
                 self.attempts.refuse(&start, self.core.fed_at().mono, "it was queued by a device after its revocation");
             }
             Effect::Start(start) => {
+                // A schedule or service that was defined before 0.3.0 keeps the behaviour of that release. For example,
+                // its tasks require their memory, but do not reserve it (rule 26b).
                 let is_before_0_3 = self.tasks.system_tasks.is_before_0_3(view, &start.spec);
                 if is_before_0_3 {
                     self.core.waive_memory(start.task);
@@ -61,7 +63,8 @@ impl Driver {
                     task_blobs::note(self.attempts.blobs(), *task, fact, view);
                     task_blobs::note_removal(self.attempts.kept_dirs(), *task, fact, view);
                     self.tasks.note(*task, fact, view);
-                    // These facts say that the end of the task is committed, or that its files are removed.
+                    // The checkpoints may be obsolete once the end of the task is committed, or its files are removed.
+                    // A removal is stored as `Fact::Unknown` (rule 31k). `task_ended` checks whether the task is over.
                     if matches!(fact, Fact::Committed(_) | Fact::Unknown { .. })
                         && view.spec(*task).is_some_and(has_checkpoints)
                     {

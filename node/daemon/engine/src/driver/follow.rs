@@ -1,5 +1,9 @@
 //! Follows a task's output from device to device: reads from the device that runs it, or from a copy if that device is
 //! gone, and continues with the next attempt. Output that no device has any more is taken from the result.
+//!
+//! The *journal* of an attempt is its live output: stdout and stderr in the order in which they were written. A *copy of
+//! the output* is that journal on another device. A *copy of an attempt* is a second run of a late attempt on another
+//! device; its field `beside` has the epoch of the original. The field `guardian` names the coordinator of an attempt.
 
 use super::handle::NodeHandle;
 use super::stored_output::StoredOutput;
@@ -35,6 +39,7 @@ impl NodeHandle {
     /// As [`NodeHandle::task`].
     pub async fn logs(&self, task: TaskId, stay: bool) -> Result<mpsc::Receiver<LogEvent>, DriverError> {
         let news = self.watch();
+        // Fails early if the task does not exist.
         self.task(task).await?;
 
         let (sender, events) = mpsc::channel(EVENTS_MAX);
@@ -62,6 +67,7 @@ impl NodeHandle {
         }
 
         let live = self.live();
+        // Asks for the output after its end, because only the state is wanted.
         let request = LiveRequest::Follow { key: (task, attempt.epoch), from: u64::MAX, stay: false };
         let read_state = async {
             let mut stream = live.open(attempt.device, request).await.ok()?;
@@ -79,7 +85,7 @@ impl NodeHandle {
 struct ReportedOutput {
     /// The position to continue from, in bytes of both streams together.
     at: u64,
-    /// Bytes reported of each stream.
+    /// Bytes reported of stdout and of stderr, indexed by [`OutputStream`].
     streams: [u64; 2],
     /// Some output was skipped.
     has_gap: bool,
@@ -176,6 +182,7 @@ impl LogFollower {
             let latest = self.handle.task(self.task).await?;
             let has_later_lease = current_state(&latest, attempt.clone()).epoch != attempt.epoch;
             if has_later_lease {
+                // The same attempt goes on under the later lease, so more output may follow.
                 self.reported.is_complete = false;
                 continue;
             }
@@ -224,12 +231,14 @@ impl LogFollower {
             asked.push(device);
 
             let is_source = device == attempt.device;
-            // While the attempt continues, its device may come back with the output that a copy lacks.
+            // A gap in a copy of the output is not skipped while the attempt is being followed, because the attempt's
+            // own device may come back with the missing part.
             let may_skip = is_source || !stay;
             // A copy of the output is read only once, because only the attempt's own device has new output.
             let stay = stay && is_source;
             let request = LiveRequest::Follow { key: (self.task, attempt.epoch), from: self.reported.at, stay };
 
+            // The task may end while the stream is being opened, and its record may then have all of the output.
             let mut opening = pin!(timeout(ANSWER_TIME_MAX, live.open(device, request)));
             let opened = loop {
                 tokio::select! {
@@ -244,8 +253,9 @@ impl LogFollower {
 
             match self.read_from(stream, attempt, stay, may_skip).await? {
                 FollowOutcome::Complete => return Ok(true),
-                // Another device may have a newer copy.
+                // No copy has more output than the attempt's own device.
                 FollowOutcome::CaughtUp if is_source => return Ok(false),
+                // The next device may have a newer copy.
                 FollowOutcome::CaughtUp | FollowOutcome::Unavailable => {}
             }
         }
@@ -255,8 +265,8 @@ impl LogFollower {
     /// Reports the rest of the output from the record, if the record has all of it: a short command ends sooner than a
     /// stream to its device opens and answers. Returns whether nothing is left to read.
     async fn read_record(&mut self, report: &TaskReport, attempt: &AttemptReport) -> Result<bool, DriverError> {
-        // If a copy has beaten the attempt, its device is slow or offline, so the follower does not wait for its
-        // output.
+        // If a copy of the attempt has decided the task, the device of the original attempt is slow or offline. So the
+        // follower does not wait for the rest of its output, unless the task has itself asked for speculative copies.
         let is_beaten_by_copy =
             report.attempts.iter().any(|row| row.beside == Some(attempt.epoch) && Some(row.epoch) == report.decided);
         if is_beaten_by_copy && self.stay && !report.spec.as_ref().is_some_and(|spec| spec.speculative) {
@@ -307,6 +317,7 @@ impl LogFollower {
                     continue;
                 }
             };
+            // Each frame restarts the deadline, if there is one.
             if deadline.is_some() {
                 deadline = Some(Instant::now() + ANSWER_TIME_MAX);
             }
@@ -342,7 +353,7 @@ impl LogFollower {
         self.emit(LogEvent::Attempt { epoch: attempt.epoch, attempt: attempt.attempt, device: attempt.device }).await
     }
 
-    /// Reports once that a copy runs beside an attempt that is still running.
+    /// Reports each new copy of an attempt once, as long as the attempt itself is still running.
     async fn emit_new_copy(&mut self, report: &TaskReport, attempt: &AttemptReport) -> Result<(), DriverError> {
         let copies = report.attempts.iter().filter(|row| row.beside == Some(attempt.epoch) && goes_on(row));
         let Some(copy) = copies.max_by_key(|row| row.epoch) else { return Ok(()) };
@@ -361,7 +372,8 @@ impl LogFollower {
             return Ok(());
         }
 
-        let bytes = at - std::mem::replace(&mut self.reported.at, at);
+        let bytes = at - self.reported.at;
+        self.reported.at = at;
         self.reported.has_gap = true;
         self.emit(LogEvent::Missing(bytes)).await
     }
@@ -415,7 +427,9 @@ impl LogFollower {
             is_truncated |= stored.is_cut && !is_complete;
 
             let offset = usize::try_from(reported_bytes[stored.stream as usize]).unwrap_or(usize::MAX);
-            if !has_gap && (offset == 0 || stored.exact) && offset < stored.bytes.len() {
+            // If the stored text has replacement characters, its positions differ from those of the live output.
+            let is_offset_valid = offset == 0 || stored.exact;
+            if !has_gap && is_offset_valid && offset < stored.bytes.len() {
                 self.emit_stored(stored.stream, &stored.bytes, offset).await?;
             }
         }
@@ -480,7 +494,6 @@ fn goes_on(row: &AttemptReport) -> bool {
 /// Returns whether the attempt will not continue.
 fn is_over(report: &TaskReport, epoch: Epoch) -> bool {
     let row = report.attempts.iter().find(|row| row.epoch == epoch);
-    report.status.is_terminal()
-        || !row.is_some_and(goes_on)
-        || report.attempts.iter().any(|row| row.epoch > epoch && row.beside.is_none())
+    let is_successor = |other: &AttemptReport| other.epoch > epoch && other.beside.is_none();
+    report.status.is_terminal() || !row.is_some_and(goes_on) || report.attempts.iter().any(is_successor)
 }

@@ -67,7 +67,8 @@ impl RequestSender {
 }
 
 impl NodeHandle {
-    /// Also connects the subsystems that ask the driver themselves.
+    /// Creates the first handle. Also gives weak handles to the subsystems that send requests to the driver themselves.
+    /// Their method `ask` only stores that handle.
     pub(super) fn new(requests: mpsc::Sender<DriverRequest>, driver: &Driver, subsystems: NodeSubsystems) -> Self {
         let weak = WeakHandle(requests.downgrade());
         subsystems.live.ask(Arc::new(weak.clone()));

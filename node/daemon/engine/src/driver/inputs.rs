@@ -36,6 +36,7 @@ impl Driver {
         let update = self.disk.handle(clock::now().mono, event);
         if let Some(healthy) = update.healthy {
             self.feed(SchedulerInput::Storage { healthy });
+            // `publish` blocks the device again if its disk still does not work.
             let mut capacity = self.capacity.current().clone();
             capacity.blocked.remove(&Blocked::Storage);
             self.publish(capacity);
@@ -76,6 +77,8 @@ impl Driver {
             self.feed(SchedulerInput::OwnUsage { cpu_ppm });
         }
 
+        // `gives_up` says that the running attempts have to stop. A device that only rests (heat, battery, charger or
+        // hours) keeps its commands suspended instead of giving them back (rule 27d).
         if gives_up && self.capacity.is_resting() && self.membership.why_draining().is_none() {
             // The scheduler has suspended the commands, and is stopping all other attempts.
             self.attempts.hurry_replicas(self.core.view());
@@ -98,6 +101,7 @@ impl Driver {
         } else if let Some(why) = self.membership.why_draining() {
             accept_nothing(&mut capacity, why);
         } else if self.shutdown.restart_drains > 0 {
+            // A node that drains for a restart tells the other devices that it is stopping.
             capacity.stops();
         }
 
@@ -146,7 +150,8 @@ impl Driver {
 
     fn handle_link_up(&mut self, peer: PeerId, address: Multiaddr) {
         tracing::info!(%peer, %address, "connected");
-        // The task types must be withdrawn before any message from this member is handled.
+        // Some task types are offered only while this device is alone. They must be withdrawn before any message from
+        // this member is handled, because it could lease a task of such a type to this device.
         if self.capacity.withdraw_local_types() {
             self.update_capacity(self.capacity.current().clone());
         }
@@ -213,6 +218,7 @@ impl Driver {
         self.feed(self.capacity.input(self.core.view()));
         self.attempts.blobs().set_departed(super::blob_replicas::departed(self.core.view()));
 
+        // There is a new capacity only if this device has lost or regained its own membership.
         if let Some(capacity) = self.membership.judge_itself(&self.links.client().me(), self.capacity.current()) {
             let gives_up = self.membership.why_draining().is_some();
             self.handle_capacity(CapacityUpdate { capacity, own_cpu_ppm: None, gives_up, grants: None });

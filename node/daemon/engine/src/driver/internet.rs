@@ -41,10 +41,10 @@ impl InternetProbe {
         Self { targets, running: None, last_result: None, next_check: MonoTime(0), pause: PAUSE_MIN }
     }
 
-    /// Starts a check if one is wanted and due. `route` is what the system reports about the default route.
+    /// Starts a check if one is wanted and due. `route` says whether the system has a default route; `None` if unknown.
     pub(crate) fn check(&mut self, wanted: bool, route: Option<bool>, now: MonoTime) {
         if route == Some(false) {
-            // The device may connect to another network next.
+            // The next network may be another one, so earlier results and pauses no longer apply.
             self.last_result = None;
             self.next_check = now;
             self.pause = PAUSE_MIN;
@@ -78,10 +78,11 @@ impl InternetProbe {
         }
     }
 
-    /// The state to publish: a missing route is certain; otherwise the last result, if it is still valid.
+    /// Whether the device reaches the Internet: certainly not without a route, and otherwise as the last check has found.
+    /// `None` if there is no valid result.
     pub(crate) fn state(&self, route: Option<bool>, now: MonoTime) -> Option<bool> {
         if route == Some(false) {
-            return route;
+            return Some(false);
         }
         self.last_result.filter(|result| now < result.valid_until).map(|result| result.reached)
     }

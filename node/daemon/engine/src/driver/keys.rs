@@ -1,5 +1,5 @@
 //! The layout of facts and members in the log. Each fact has a short, unique key, by which it can be replaced and
-//! removed.
+//! removed. Values that belong to no task are stored in *cells*, which have names.
 
 use ciborium::de::Error as CborError;
 use rc_node_device::identity::MEMBER_CELL;
@@ -8,6 +8,7 @@ use rc_scheduler::{ClusterMember, DeviceId, Fact, TaskId, Tombstone, wire};
 
 /// Appends the value of a fact: the wire number of its kind, then its body.
 pub(super) fn write_value(fact: &Fact, out: &mut Vec<u8>) {
+    // The first byte is reserved for the kind, which `write_fact` returns after it has appended the body.
     let start = out.len();
     out.push(0);
     out[start] = wire::write_fact(fact, out);
@@ -77,6 +78,7 @@ pub(crate) fn decode_record(record: TaskRecord) -> StoredEntries {
 
         match decode_fact(&value) {
             Ok(fact) => {
+                // If there are several commits, the earliest time counts.
                 stored.ended = [stored.ended, ended_of(&fact, &value)].into_iter().flatten().min();
                 stored.facts.push(fact);
             }
@@ -88,7 +90,7 @@ pub(crate) fn decode_record(record: TaskRecord) -> StoredEntries {
 
 /// Prefix of the cells with the purged task numbers of each acceptor.
 pub(crate) const PURGED_CELL: &str = "graves/";
-/// The cell with the device's total running time and the series of its task numbers.
+/// The cell with the device's total running time and its series: the upper half of the highest task number it has used.
 pub(crate) const CLOCK_CELL: &str = "clock";
 
 /// Name and value of the cell with an acceptor's purged task numbers.

@@ -58,6 +58,7 @@ impl PeerLinks {
 
         let bytes = wire::encode(message);
         let sent = match message {
+            // The peer answers a heartbeat at once, so the network may take a missing answer for a broken link.
             PeerMessage::Beat(beat) if !beat.reply => self.client.ask(peer, bytes),
             _ => self.client.send(peer, bytes),
         };

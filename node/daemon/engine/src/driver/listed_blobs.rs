@@ -23,7 +23,8 @@ pub(super) struct ListedBlobs {
 }
 
 impl ListedBlobs {
-    /// Adds the list and the measured rate to a capacity. Warm processes get up to half of the list.
+    /// Adds the list, and the rate at which this device receives blobs, to a capacity. Up to half of the list is used for
+    /// the keys of warm processes, which attract tasks in the same way as blobs.
     pub(super) fn apply(&mut self, blobs: &BlobRepository, warm: &WarmState, capacity: &mut Capacity) {
         let usage = blobs.usage();
         if usage.blobs != self.store_blobs || usage.used != self.store_bytes {

@@ -1,4 +1,6 @@
 //! The attempts on this device, from the scheduler's order to start one until the input that reports its end.
+//!
+//! A *replica* here is a task that runs one instance of a service.
 
 use super::attempt_phases::AttemptPhases;
 use super::blob_staging::{BlobStaging, ResultDestinations, StagedAttempt, StagingEvent, failed, without_data};
@@ -43,13 +45,18 @@ const STOP_GRACE: Duration = Duration::from_secs(2);
 /// Limit on the time that a replica gets to stop if the device is reclaimed, or its node stops.
 const URGENT_STOP_GRACE_MAX: Duration = Duration::from_secs(60);
 
+/// The values for the last argument of [`TaskExecutor::suspend`], which also resumes attempts.
+const SUSPEND: bool = true;
+const RESUME: bool = false;
+
 /// Runs attempts, and moves their data before and after.
 pub(crate) struct LocalAttempts {
     executor: TaskExecutor,
     staging: BlobStaging,
     live: LiveFeeds,
     warm: WarmState,
-    /// The start times of the attempts whose ends have not been reported to the scheduler.
+    /// The attempts whose ends have not been reported to the scheduler. The time is at first that of the scheduler's
+    /// order, and is replaced when the executor starts the attempt.
     started_at: HashMap<(TaskId, Epoch), MonoTime>,
     /// How long these attempts have waited for their files, in milliseconds.
     fetch_ms: HashMap<(TaskId, Epoch), u64>,
@@ -139,7 +146,8 @@ impl LocalAttempts {
         }
     }
 
-    /// Starts an attempt, after fetching its data if necessary.
+    /// Starts an attempt, after fetching its data if necessary. `is_before_0_3` says that the task belongs to a schedule
+    /// or a service that was defined with a release before 0.3.0, so its command must run as it did in that release.
     pub(super) fn start(
         &mut self,
         start: StartAttempt,
@@ -198,7 +206,8 @@ impl LocalAttempts {
         settings.cpu_demand = self.staging.cpu_reporter(task);
         let settings = Arc::new(settings);
 
-        // A follower that never comes must not use up the attempt's time.
+        // The submitter has announced a reader for the output. The wait for that reader is limited, so that one who
+        // never comes does not use up the attempt's timeout.
         let follower_wait = is_followed(&start.spec).then(|| FOLLOWER_WAIT_MAX.min(assignment.timeout / 4));
         assignment.listener = AttemptListener(Some(self.live.begin(task, epoch, follower_wait)));
         if let Some(later) = later {
@@ -249,12 +258,12 @@ impl LocalAttempts {
         }
     }
 
-    /// Suspends an attempt. An attempt that cannot be suspended is stopped, unless it only lends its slot. In that
-    /// case, its command is suspended as soon as it has started.
+    /// Suspends an attempt, or stops it if its handler cannot suspend it.
     pub(super) fn suspend(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>) {
-        // The same input may have ended the suspension.
+        // `view` shows the state after the whole input, which may have begun and also ended this suspension. It then has
+        // no cause any more, and the effect that resumes the attempt is already queued behind this one.
         let Some(cause) = view.suspension_cause(task) else {
-            self.executor.suspend(&task.to_string(), epoch.0, true);
+            self.executor.suspend(&task.to_string(), epoch.0, SUSPEND);
             return;
         };
 
@@ -266,18 +275,22 @@ impl LocalAttempts {
             tracing::info!(%task, %epoch, %trace_id, why, "suspending the attempt");
         }
 
+        // An attempt that is still fetching its data only has to be kept from starting.
         if self.staging.suspend(task, epoch) {
             return;
         }
         self.suspensions.begin(task, epoch, why, clock::now());
         let name = task.to_string();
-        if self.executor.suspend(&name, epoch.0, true) {
+        let is_suspended = self.executor.suspend(&name, epoch.0, SUSPEND);
+        if is_suspended {
             return;
         }
 
         let reason = match cause {
             SuspensionCause::Isolation => executor::AttemptStopReason::LeaseLost,
             SuspensionCause::Policy => executor::AttemptStopReason::Preempted,
+            // The attempt only lends its slot to another task, which is no reason to stop it. The executor keeps the
+            // request, and suspends the command as soon as it has started.
             _ => return,
         };
         self.executor.stop(&name, epoch.0, reason, STOP_GRACE);
@@ -289,7 +302,7 @@ impl LocalAttempts {
         if self.staging.resume(task, epoch) {
             self.start_if_ready(task, epoch, view, capacity);
         } else {
-            self.executor.suspend(&task.to_string(), epoch.0, false);
+            self.executor.suspend(&task.to_string(), epoch.0, RESUME);
         }
     }
 
@@ -341,7 +354,7 @@ impl LocalAttempts {
 
         let now = clock::now();
         let started_at = self.started_at.get(&(task, epoch)).copied().unwrap_or(now.mono);
-        // A driver that has stalled learns of the start late.
+        // A driver that has stalled notes the start too late. The executor's own measurement is then the longer one.
         let ran_ms = now.mono.since(started_at).as_ms().max(ended.duration.as_millis() as u64);
         // The wall clock may have been corrected since the start.
         let started_wall_ms = now.wall_ms.saturating_sub(ran_ms);
@@ -354,9 +367,9 @@ impl LocalAttempts {
             outcome.body = attempts::with_fields(&json!({ "output_order": order }), &outcome.body);
         }
 
-        // The outcome names the warm process, because the device's record takes up to a second to tell the coordinator.
-        let key = || affinity_key(view.spec(task)?, &view.record(task)?.resolve().submitted?.payload);
-        if let Some(key) = self.warm.listed(key)
+        // If this device now has a warm process for such tasks, the outcome carries the key of that process. The
+        // coordinator can then send the next task here at once. The device's record lists the key up to a second later.
+        if let Some(key) = self.warm.listed(|| warm_key(view, task))
             && outcome.body.len() < PAYLOAD_BYTES_MAX
         {
             outcome.body = attempts::with_fields(&json!({ "warm_key": key }), &outcome.body);
@@ -382,7 +395,9 @@ impl LocalAttempts {
                 None
             }
             StagingEvent::Fetched { start, payload: Err(error) } => {
-                if !self.staging.fetch_failed(start.task, start.epoch) {
+                let was_fetching = self.staging.fetch_failed(start.task, start.epoch);
+                if !was_fetching {
+                    // The attempt was stopped meanwhile, which has already reported its end.
                     return None;
                 }
                 self.handle_end(start.task, start.epoch, without_payload(view, start.task, error), Vec::new(), view)
@@ -390,8 +405,9 @@ impl LocalAttempts {
             StagingEvent::Transfer { task, epoch, text } => {
                 Some(SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Progress { percent: None, text } })
             }
+            // The driver passes this event to the scheduler itself.
             StagingEvent::CpuDemand { .. } => None,
-            StagingEvent::Stored { task, epoch, outcome } => {
+            StagingEvent::Ended { task, epoch, outcome } => {
                 self.staging.store_ended(task, epoch);
                 let store_ms = clock::now().wall_ms.saturating_sub(outcome.finished_wall_ms);
                 Some(self.report_end(task, epoch, outcome, store_ms, view))
@@ -411,6 +427,8 @@ impl LocalAttempts {
     ) -> Option<SchedulerInput> {
         let mut refs = BodyBlobs { made, ..BodyBlobs::default() };
         if !refs.made.is_empty() && view.spec(task).is_some_and(|spec| !keeps_files(spec)) {
+            // The submitter waits for the files and fetches them at once, so the cluster does not replicate them. They
+            // are listed as awaited instead of made, and count as stored on this disk only (rule 31f).
             refs.awaited = std::mem::take(&mut refs.made);
             refs.disks = Some(1);
         }
@@ -468,13 +486,22 @@ fn refusal_before_start(
         return Some(outcome.with_device_fault(DeviceFault::Unable));
     }
 
-    // Any other task with this permission would evade the owner's limit on slots.
+    // A task with the permission `beside` shares the slot of a replica instead of taking its own (rule 33j). That is
+    // allowed only if its payload calls for the permission, as the field `beside` does. Any other task could require it
+    // just to evade the owner's limit on slots.
     if is_beside(&start.spec) && !required(&start.spec.task_type, payload).contains(&BESIDE_CAPABILITY) {
         let why = "only a command beside a replica may require the permission `beside`".to_owned();
         return Some(failed(ErrorClass::PermissionDenied, why));
     }
 
     None
+}
+
+/// The key that identifies the warm process which would serve a task, if the task can use one.
+fn warm_key(view: SchedulerView<'_>, task: TaskId) -> Option<u32> {
+    let spec = view.spec(task)?;
+    let submitted = view.record(task)?.resolve().submitted?;
+    affinity_key(spec, &submitted.payload)
 }
 
 /// Converts the executor's name for an attempt to the scheduler's.
@@ -494,12 +521,13 @@ fn result_destinations(view: SchedulerView<'_>, task: TaskId) -> ResultDestinati
     prefer.extend(view.replica_set(task));
 
     let guest = attempt_settings::guest_of(task, view);
+    // Devices with a restricted role (guests) get only the results of their own tasks.
     prefer.retain(|device| view.members().may_serve(*device) || guest == Some(*device));
 
     let spec = view.spec(task);
     ResultDestinations {
         prefer,
-        home: view.awaits_results(task),
+        awaiting_acceptor: view.awaits_results(task),
         batch: spec.and_then(|spec| Some(spec.batch?.batch)),
         guest,
         may_run_again: !spec.is_some_and(|spec| TaskTraits::of(spec).has_outside_effects()),

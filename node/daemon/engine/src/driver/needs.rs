@@ -28,6 +28,7 @@ struct NeedsPayload<'a> {
 
 /// The program of a command, or all programs of its shell line.
 fn programs(payload: &NeedsPayload<'_>) -> String {
+    // Three words are enough to recognise `sh -c LINE`.
     let words: Vec<String> =
         payload.argv.iter().take(3).map_while(|word| serde_json::from_str(word.get()).ok()).collect();
     match payload.command.as_deref().or_else(|| line_of(&words)) {
@@ -49,6 +50,7 @@ pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> TaskNeeds {
 
     let payload_needs = built_in(&spec.task_type).map_or(PayloadNeeds::Nothing, |known| known.needs);
     let parse_payload = || serde_json::from_slice::<NeedsPayload<'_>>(payload).unwrap_or_default();
+    // `TaskNeeds::program` stands for whatever the task runs or reaches, so it may also be the origin of a URL.
     let program = match payload_needs {
         PayloadNeeds::Nothing => None,
         PayloadNeeds::Program => Some(programs(&parse_payload())),
@@ -61,7 +63,8 @@ pub(crate) fn read_needs(spec: &TaskSpec, payload: &[u8]) -> TaskNeeds {
         }
     };
 
-    // The software is part of the name, because a device that lacks a program may have it with other software.
+    // The task's software is appended, because a device that lacks the program for this task may have it for a task
+    // that names other software.
     let mut program = program.unwrap_or_default();
     if let Some(lock) = software_of(spec) {
         program.push_str(" with ");

@@ -72,6 +72,7 @@ impl OwnCapacity {
     pub(super) fn input(&self, view: SchedulerView<'_>) -> SchedulerInput {
         let max_concurrent_tasks = self.current.max_concurrent_tasks + slots_for_replicas(&self.current);
         let mut capacity = Capacity { max_concurrent_tasks, ..self.current.clone() };
+        // A device with a restricted role in a certified cluster does not offer what its role forbids.
         if !view.members().may_serve(view.me()) {
             capacity.permissions.remove(PRIVATE_FILES_CAPABILITY);
         }
@@ -98,7 +99,8 @@ impl OwnCapacity {
     /// Replaces the software that the next capacity offers. Returns whether the offer has changed.
     #[cfg(unix)]
     pub(crate) fn offer_software(&mut self, offer: SoftwareOffer) -> bool {
-        std::mem::replace(&mut self.software, offer) != self.software
+        let before = std::mem::replace(&mut self.software, offer);
+        before != self.software
     }
 
     /// Accepts no more work, because the node stops.
@@ -130,6 +132,7 @@ impl OwnCapacity {
     pub(super) fn remove_withdrawn(&self, capacity: &mut Capacity) {
         capacity.task_types.retain(|name| !self.withdrawn.contains(name));
         for name in &self.withdrawn {
+            // This name is withdrawn together with the task types, but is a permission.
             if name == Capacity::SOFTWARE_PERMISSION {
                 capacity.permissions.remove(name);
             } else {

@@ -8,7 +8,7 @@ use rc_scheduler::DeviceId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Prefix of the names of cells with a member's addresses.
+/// Prefix of the names of the cells (named values on disk) with a member's addresses.
 pub(crate) const PEER_CELL: &str = "peer/";
 /// Prefix of the names of cells with a member's version.
 pub(crate) const VERSION_CELL: &str = "version/";
@@ -79,14 +79,14 @@ impl PeerDirectory {
         self.versions.get(&device)
     }
 
-    /// Stores a peer's version. Returns the cell to save if it has changed.
+    /// Stores a peer's version. Returns the name and the value of the cell to save if it has changed.
     pub(super) fn learn_version(&mut self, peer: &PeerId, version: String) -> Option<(String, String)> {
         let device = device_id(peer);
         let before = self.versions.insert(device, version.clone());
         (before.as_ref() != Some(&version)).then(|| (format!("{VERSION_CELL}{device}"), version))
     }
 
-    /// Stores a peer's addresses. Returns the cell to save if they have changed.
+    /// Stores a peer's addresses. Returns the name and the value of the cell to save if they have changed.
     pub(super) fn learn(&mut self, peer: PeerId, mut addresses: Vec<Multiaddr>) -> Option<(String, String)> {
         addresses.truncate(ADDRESSES_MAX);
         let set: BTreeSet<_> = addresses.iter().cloned().collect();

@@ -80,6 +80,7 @@ impl PendingRequests {
 
     /// Answers the waiters of a task whose end may now be reported.
     pub(super) fn answer_waiters(&mut self, task: TaskId, view: SchedulerView<'_>) {
+        // The last waiter is set aside to get the report itself, so a single waiter costs no clone.
         let mut waiters = self.waiters.take(task);
         let Some(last) = waiters.pop() else { return };
 

@@ -54,7 +54,8 @@ fn inline_outputs(body: &[u8]) -> Option<InlineFiles> {
     serde_json::from_value(body.get("result")?.get(OUTPUTS_FIELD)?.clone()).ok()
 }
 
-/// Returns the payload with its placeholders filled, or unchanged if the task uses no results.
+/// Returns the payload with its placeholders filled, or unchanged if the task uses no results. `is_before_0_3` says that
+/// the task belongs to a schedule or a service that was defined with a release before 0.3.0.
 pub(super) async fn filled(
     blobs: &BlobRepository,
     start: &StartAttempt,
@@ -75,10 +76,11 @@ pub(super) async fn filled(
     let mut text =
         String::from_utf8(payload).map_err(|error| PayloadError::Fill(InterpolationError::Json(error.to_string())))?;
 
-    // The runs of a schedule from before 0.3.0 get results as plain text. A task with an approval never does, because
-    // the approval does not cover the key that marks a task as such a run.
-    let takes_text = is_before_0_3 && TaskApproval::of(&start.spec).is_none();
-    if task_type == CommandPayload::TASK_TYPE && !takes_text {
+    // Since 0.3.0, results are put into a command's script so that the shell cannot run a part of them. The runs of an
+    // older schedule still get them as plain text. A task that is approved for secrets is always protected: such a run is
+    // recognised by its idempotency key, which the approval does not cover, and which could therefore be forged.
+    let takes_plain_text = is_before_0_3 && TaskApproval::of(&start.spec).is_none();
+    if task_type == CommandPayload::TASK_TYPE && !takes_plain_text {
         if splits_quoted_result(&text, &results) {
             let mut payload = CommandPayload::decode(text.as_bytes());
             payload.add_variable(NOTICE_VARIABLE, QUOTES_NOTICE.to_owned());

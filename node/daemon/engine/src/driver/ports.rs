@@ -1,11 +1,11 @@
-//! Remembers the free ports that the node has chosen, because other devices save this device's address. Also remembers
-//! the addresses that those devices have saved.
+//! Remembers the free ports that the node has chosen. Other devices save this device's address, so it listens on the same
+//! ports after a restart. Also remembers its own former addresses, at which the network looks for members, too.
 
 use rc_p2p::{Multiaddr, multiaddr::Protocol};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// Cell: the chosen ports as JSON, by configured address.
+/// The name of the cell (a named value on disk) with the chosen ports as JSON, by configured address.
 pub(crate) const PORTS_CELL: &str = "ports";
 /// Key prefix in that cell for the addresses that this device had when it last met a member.
 const USED_PREFIX: &str = "used ";
@@ -14,6 +14,7 @@ const USED_PREFIX: &str = "used ";
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ListenPorts {
     configured: Vec<Multiaddr>,
+    /// The content of the cell: the port for each configured address, and the keys that begin with [`USED_PREFIX`].
     chosen: BTreeMap<String, u16>,
 }
 
@@ -44,7 +45,8 @@ impl ListenPorts {
         self.chosen.keys().filter_map(|key| key.strip_prefix(USED_PREFIX)?.parse().ok()).collect()
     }
 
-    /// Records the IPv4 addresses, which DHCP may give to a member later. Returns the cell to save if it has changed.
+    /// Records this device's own IPv4 addresses when it meets a member. DHCP may later give one of them to a member,
+    /// which can then be found there. Returns the cell to save if it has changed.
     pub(crate) fn met_member(&mut self, listening: &[Multiaddr]) -> Option<Vec<u8>> {
         let before = self.chosen.clone();
         self.chosen.retain(|key, _| !key.starts_with(USED_PREFIX));

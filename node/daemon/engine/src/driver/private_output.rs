@@ -29,6 +29,7 @@ pub(super) fn without_output(body: &[u8]) -> Option<Vec<u8>> {
 
 /// Whether the body in a record replaces a private body that has text on its standard error.
 pub(crate) fn hides_errors(body: &[u8]) -> bool {
+    // A body that would fit into the record is in a blob only if it is private.
     if BodyBlobs::of(body).short_body().is_none() {
         return false;
     }

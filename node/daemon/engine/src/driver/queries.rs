@@ -83,7 +83,7 @@ impl NodeHandle {
         .await
     }
 
-    /// Finds at most 16 ids that start with `prefix`; `last` is the last task accepted on this device.
+    /// Finds at most 16 ids that start with `prefix`. The word `last` finds the last task accepted on this device.
     pub async fn find(&self, prefix: String) -> Result<Vec<TaskId>, DriverError> {
         self.call(move |driver, to| {
             if prefix == LAST {
@@ -156,8 +156,9 @@ impl NodeHandle {
     pub async fn plan(&self, mut tasks: Vec<NewTask>) -> Result<Vec<TaskExplanation>, DriverError> {
         for task in &mut tasks {
             let sizes = sizes_here(self.blobs(), task);
-            // An idempotency key covers the whole task, but parts of it are only known when it is submitted: the
-            // lengths of its blobs, the blob of a long payload, and the ids of tasks submitted with it.
+            // An idempotency key covers the whole task, but some parts are only known when it is submitted: the lengths
+            // of its blobs, the blob of a long payload, and the ids of tasks submitted with it. So a task with such
+            // parts is planned without its key and its payload.
             if task.payload.len() > PAYLOAD_BYTES_MAX || !task.spec.blobs.is_empty() || !task.after_new.is_empty() {
                 task.payload = Bytes::default();
                 task.spec.idempotency_key = None;
@@ -176,7 +177,8 @@ impl NodeHandle {
         .await?
     }
 
-    /// Looks up which of these tasks have ended, and which no device knows.
+    /// Looks up how these tasks have ended. A task that no device knows gets the status `None`, and one that may still be
+    /// open is left out.
     async fn dependency_ends(&self, dependencies: BTreeSet<TaskId>) -> Result<DependencyEnds, DriverError> {
         let lookups = dependencies.into_iter().map(|task| async move {
             match self.task(task).await {

@@ -69,6 +69,7 @@ fn build(
     let decided = if reportable { state.settled.and_then(|settled| settled.verdict.epoch()) } else { None };
     let holder = decided.and_then(|epoch| attempts::holder(record, epoch));
     let disks = if reportable { state.committed.map_or(0, |committed| committed.disks) } else { 0 };
+    // A result is only as safe as its blobs, which may be on fewer disks than its record.
     let blob_disks = state.outcome.and_then(|outcome| BodyBlobs::of(&outcome.body).disks);
 
     let mut report = TaskReport {
@@ -80,6 +81,7 @@ fn build(
         cause: status_now.cause,
         acceptor: state.submitted.map(|submitted| submitted.by),
         submitted_wall_ms: state.submitted.map_or(0, |submitted| submitted.wall_ms),
+        // The device of the deciding attempt, or else of an open lease, or else of the latest lease.
         device: holder.or_else(|| interruptions::open_leases(&state).next().or(state.lease).map(|lease| lease.to)),
         attempts: attempts::attempts(record, &state, live.as_ref()),
         decided,

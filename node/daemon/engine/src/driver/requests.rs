@@ -22,6 +22,7 @@ impl Driver {
 
         match request {
             DriverRequest::Submit { mut tasks, disks, answer } => {
+                // Clears `side_effects` in the tasks whose handler on this device says that it has none.
                 self.attempts.ask_handlers(&mut tasks);
                 self.feed_command(UserCommand::Submit { tasks, disks }, PendingCommand::Submit(answer));
             }
@@ -30,6 +31,7 @@ impl Driver {
                 None => self.read_record(task, to, |view, found| Ok(report::found(view, found, clock::now()))),
             },
             DriverRequest::Wait { task, waiter } => {
+                // `wait` hands the waiter back if the task's record is not on this device.
                 if let Some(waiter) = self.requests.wait(task, waiter, self.core.view()) {
                     waiter.answer(task, Err(DriverError::NotFound));
                 }
@@ -97,7 +99,7 @@ impl Driver {
         }
     }
 
-    /// Cancels the tasks that devices queued after they were revoked.
+    /// Cancels the barred tasks: those that a device queued after it was revoked.
     pub(super) fn cancel_barred(&mut self) {
         for task in self.tasks.revoked.take_barred(self.core.view()) {
             let trace_id = trace_id(self.core.view(), task);
@@ -130,8 +132,11 @@ impl Driver {
         }
     }
 
-    /// Begins or continues to leave the cluster. Without `force`, leaving does not begin if the caller has found an
-    /// obstacle, or if no online device can take the tasks that only this device stores.
+    /// Begins or continues to leave the cluster. The device first takes no new tasks, and stops storing records for others
+    /// once its running tasks have ended, or at once with `force`.
+    ///
+    /// Without `force`, leaving does not begin if the caller has found an obstacle, or if no online device can take the
+    /// tasks that only this device stores.
     pub(crate) fn leave(&mut self, force: bool, has_obstacle: bool) -> LeaveProgress {
         let view = self.core.view();
         let me = view.me();
@@ -142,10 +147,12 @@ impl Driver {
         let can_begin = force || (!has_obstacle && (online > 0 || tasks_only_here == 0));
         if !self.membership.is_leaving() && can_begin {
             self.membership.begin_leaving();
+            // `update_capacity` now finds the device leaving, and blocks all new work.
             self.update_capacity(self.capacity.current().clone());
         }
 
         let own = self.core.view().own();
+        // A service's replica that no other device could run ends only with the node, so it is not waited for.
         let running = ((own.active_tasks + own.queued_tasks) as usize).saturating_sub(self.immovable_replicas());
         if self.membership.is_leaving() && (running == 0 || force) {
             self.store_for_others(false);
@@ -157,7 +164,8 @@ impl Driver {
             others,
             online,
             running,
-            // Until the other devices have been asked, a record that is only on disk counts as stored nowhere else.
+            // Counted again, because the steps above may have changed the number. A record that is on disk but not in
+            // memory counts as stored nowhere else until the other devices have been asked about it.
             tasks_only_here: self.core.view().only_here(),
             blobs_only_here: 0,
             refused: None,

@@ -19,13 +19,16 @@ const DRAIN_TIME: Duration = Duration::from_secs(10);
 #[derive(Default)]
 struct AwaitedWork {
     tasks: usize,
+    /// The jobs to which these tasks belong.
     jobs: BTreeSet<u64>,
-    /// Further tasks will follow that may run nowhere else.
+    /// These tasks or their jobs will bring further tasks that perhaps only this device can run, so it must not drain.
     needs_this_device: bool,
 }
 
 impl NodeHandle {
-    /// Accepts no new tasks for some seconds, unless a running job would then hang, or fail on the other devices.
+    /// Makes the device accept no new tasks for some seconds. The device keeps accepting tasks if a running job needs it:
+    /// the job would otherwise hang, or fail on devices that lack one of its programs.
+    ///
     /// Returns the number of tasks that a restart would interrupt.
     #[doc(hidden)]
     pub async fn drain_for_restart(&self) -> Result<usize, DriverError> {
@@ -49,7 +52,7 @@ fn awaited_work(driver: &Driver) -> AwaitedWork {
     let view = driver.core.view();
     let mut work = AwaitedWork::default();
     for task in driver.attempts.tasks() {
-        // Replicas never end.
+        // The replicas of a service never end, so the restart does not wait for them.
         let Some(spec) = view.spec(task).filter(|spec| !is_replica(spec)) else { continue };
         // A suspension by the owner's policy can last for days, and the restart may be meant to end it.
         if view.suspension_cause(task) == Some(SuspensionCause::Policy) {
@@ -57,10 +60,13 @@ fn awaited_work(driver: &Driver) -> AwaitedWork {
         }
 
         work.tasks += 1;
-        // An agent waits for tasks of its own.
+        // An agent is a task that runs a `map`. It submits the commands of that job, and ends only when they have run.
         work.needs_this_device |= spec.required_permissions.contains(AGENT_PERMISSION);
 
-        if let Some(job) = TaskTraits::in_job(spec, job_place(spec), false).job {
+        // Only `job` is read from the traits, and it does not depend on this flag.
+        let is_bulk = false;
+        if let Some(job) = TaskTraits::in_job(spec, job_place(spec), is_bulk).job {
+            // If an earlier attempt lacked a program, the other commands of the job may need this device as well.
             let mut failures = view.record(task).into_iter().flat_map(|record| record.failures());
             work.needs_this_device |=
                 failures.any(|(_, end)| matches!(end.cause(), Some(Placeholder | MissingProgram | MissingInPipeline)));
@@ -70,7 +76,7 @@ fn awaited_work(driver: &Driver) -> AwaitedWork {
     work
 }
 
-/// Whether this obstacle ends with the device's restart.
+/// Whether a device refuses a task because its node is stopping, or is draining for a restart.
 pub(crate) fn is_restart(unmet: &UnmetRequirement) -> bool {
     matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Draining, why } if why == STOPPING)
 }
@@ -87,6 +93,7 @@ pub(crate) fn fits_after_restart(rows: &[ExplanationRow]) -> bool {
 fn begin_drain(driver: &mut Driver, node: NodeHandle) -> usize {
     driver.shutdown.restart_drains += 1;
     if driver.shutdown.restart_drains == 1 {
+        // `update_capacity` blocks all new work while `restart_drains` is above 0.
         driver.update_capacity(driver.capacity.current().clone());
     }
 
@@ -105,6 +112,7 @@ fn expire_drain(driver: &mut Driver) {
     }
 
     let mut capacity = driver.capacity.current().clone();
+    // A drain with another reason, such as the owner's order, must stay.
     if capacity.blocked_why.get(&Blocked::Draining).is_some_and(|why| why == STOPPING) {
         capacity.blocked.remove(&Blocked::Draining);
         capacity.blocked_why.remove(&Blocked::Draining);

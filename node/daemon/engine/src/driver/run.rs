@@ -31,7 +31,7 @@ pub(crate) struct EventSources {
     pub(crate) network: rc_p2p::EventReceiver,
     /// Measurements, and changes of the owner's policy.
     pub(crate) capacity: mpsc::Receiver<CapacityUpdate>,
-    /// Changes when the statements of a certified cluster do.
+    /// Counts the changes to the signed statements of a certified cluster, which say who is a member and who is revoked.
     pub(crate) statements: watch::Receiver<u64>,
 }
 
@@ -57,21 +57,27 @@ impl DriverLoop {
         let mut alarm = DeadlineTimer::new();
 
         while !self.driver.has_stopped() {
+            // The device is "streaming" while short attempts end in quick succession and more are queued. Writes may then
+            // wait for those of the next turns, so that they share a disk sync.
             let may_wait = self.driver.core.view().is_streaming() && !self.driver.shutdown.has_begun();
             self.driver.disk.flush(clock::now().mono, may_wait);
             alarm.set(self.driver.next_wake());
 
             self.handle_next(&mut alarm).await;
             self.take_turns();
-            if self.driver.attempts.take_started() && !self.driver.core.view().is_streaming() {
-                // Lets the attempt run first: if it ends at once, its end shares a sync with its lease.
+            let has_attempt_started = self.driver.attempts.take_started();
+            if has_attempt_started && !self.driver.core.view().is_streaming() {
+                // Lets the new attempt run before the next flush. If it ends at once, one disk sync stores both its lease
+                // and its end.
                 tokio::task::yield_now().await;
                 self.take_turns();
             }
             self.driver.handle_time(clock::now().mono);
         }
 
-        self.driver.disk.flush(clock::now().mono, false);
+        // No further turn follows whose writes could share the sync.
+        let may_wait = false;
+        self.driver.disk.flush(clock::now().mono, may_wait);
         self.driver.telemetry.events().close();
         drop(self.sources.disk);
         let client = self.driver.links.client().clone();
@@ -86,7 +92,8 @@ impl DriverLoop {
             Some(event) = sources.disk.recv() => driver.handle_disk(event),
             Some(event) = sources.executor.recv() => driver.handle_executor(event),
             Some(event) = sources.staging.recv() => driver.handle_staging(event),
-            // Before the network, so that a revocation applies to everything that the peer which brought it sends.
+            // Statements come before network events. If a peer has brought a revocation, the driver thus knows of it
+            // before it handles any later message from that peer.
             Ok(()) = sources.statements.changed() => driver.statements_changed(),
             event = sources.network.next() => match event {
                 Some(event) => driver.handle_network(event),
@@ -103,8 +110,10 @@ impl DriverLoop {
                     driver.begin_stop(None);
                 }
             },
+            // The alarm only ends the wait. The caller then runs everything that is due, in `handle_time`.
             () = alarm.ring() => {}
         }
+        // The event may have brought a revocation, or a task that a revoked device has queued.
         driver.cancel_barred();
     }
 
@@ -122,6 +131,7 @@ impl DriverLoop {
 
         for _ in 0..TURN_MAX {
             let Some(event) = self.sources.network.try_next() else { break };
+            // As in `handle_next`, a revocation must take effect before the event is handled.
             if self.sources.statements.has_changed().unwrap_or(false) {
                 self.sources.statements.mark_unchanged();
                 self.driver.statements_changed();
@@ -141,12 +151,15 @@ impl DriverLoop {
 impl Driver {
     /// Gives the restored scheduler its first inputs.
     fn begin(&mut self) {
+        // A cutoff is the number of the last task that still counts from a revoked device.
         self.tasks.revoked.set_cutoffs(self.membership.cutoffs(self.core.view().me()), self.core.view());
+        // Carries out the effects that the scheduler has produced while it was restored.
         self.drain();
         self.feed(self.capacity.input(self.core.view()));
 
         if self.core.view().members().present().any(|device| device == self.core.view().me()) {
-            // The node may have been stopped while it was leaving.
+            // If the node was stopped while it was leaving, it has announced that it stores no records for others. It is
+            // still a member, so it takes that back.
             self.store_for_others(true);
         } else {
             tracing::warn!("{REMOVED}");
@@ -170,10 +183,11 @@ impl Driver {
         self.catch_up(now);
 
         if self.capacity.is_sample_due(now) {
+            // The device is "resting" while the owner's policy keeps its commands suspended.
             let is_busy = !self.attempts.is_empty() && !self.capacity.is_resting();
             self.capacity.sample(now, is_busy, self.core.view().asks_internet());
 
-            // These checks need no timers of their own.
+            // These checks run with each measurement, so that they need no timers of their own.
             for (task, epoch) in self.attempts.take_long_runs(now) {
                 self.telemetry.notice_long_run(task, epoch, now, self.core.view());
             }

@@ -9,7 +9,8 @@ use rc_scheduler::{MonoTime, TimeSpan};
 /// Time limit for stopping. Attempts that do not end by then, and writes that a full disk refuses, are abandoned.
 const STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(6);
 
-/// Time limit for stopping while a replica or a task with checkpoints runs. systemd kills a unit after 90 s.
+/// Time limit for stopping while a service's replica or a task with checkpoints runs, which may have to save its state.
+/// It is below the 90 s after which systemd kills a unit.
 const SAVING_STOP_TIME_MAX: TimeSpan = TimeSpan::from_secs(80);
 
 /// The progress of a stop, and the callers that wait for its end.
@@ -23,7 +24,8 @@ pub(crate) struct ShutdownState {
 }
 
 impl ShutdownState {
-    /// Begins the stop; `false` if it has begun before.
+    /// Begins the stop; `false` if it has begun before. Either way, `caller` is answered when the stop is complete.
+    /// `is_saving` means that a running attempt may have to save its state, and selects the longer time limit.
     pub(super) fn begin(&mut self, caller: Option<ReplySender<()>>, is_saving: bool) -> bool {
         self.callers.extend(caller);
         if self.has_begun() {
@@ -52,6 +54,7 @@ impl ShutdownState {
         // The network can only end after its last events have been read.
         tokio::join!(client.shutdown(), async { while events.next().await.is_some() {} });
 
+        // Dropping the writer waits for its thread, so that must not happen on a thread of the runtime.
         let writer = disk.into_writer();
         // Only a panic is reported: the blocking task may also be cancelled because the process ends.
         if tokio::task::spawn_blocking(move || drop(writer)).await.is_err_and(|error| error.is_panic()) {

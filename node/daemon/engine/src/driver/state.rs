@@ -1,4 +1,5 @@
-//! The state of the driver: a list of parts. Each has private fields, and its module does not import `Driver`.
+//! The state of the driver, which consists of independent parts. Each part keeps its fields private, and the module of a
+//! part does not import `Driver`.
 
 use super::boot_summary::BootSummary;
 use super::disk::DiskWriter;
@@ -17,7 +18,7 @@ use crate::membership::driver::OwnMembership;
 pub(crate) struct Driver {
     /// Makes all decisions about tasks.
     pub(crate) core: TimedScheduler,
-    /// Writes the scheduler's entries and the cells of the other parts.
+    /// Writes the scheduler's log entries, and the cells (small named values) in which the other parts keep their state.
     pub(crate) disk: DiskWriter,
     /// The connections to other devices.
     pub(crate) links: PeerLinks,

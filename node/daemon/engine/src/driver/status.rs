@@ -9,7 +9,7 @@ use rc_node_base::clock;
 use rc_node_model::catalog::is_system_task;
 use rc_node_model::reasons::CodedReason;
 use rc_node_model::reports::{DriverError, NodeStatus};
-use rc_scheduler::{Capacity, Liveness, UnmetRequirement};
+use rc_scheduler::{Capacity, DeviceId, Liveness, UnmetRequirement};
 use std::collections::BTreeMap;
 
 impl NodeHandle {
@@ -31,7 +31,8 @@ fn status(driver: &Driver, name: String) -> NodeStatus {
     let links = driver.links.client().stats().peers;
     let system_tasks = driver.tasks.system_task_counts(view);
     let online = || view.peers().filter(|peer| peer.liveness == Liveness::Online);
-    // A forgotten device that has come back runs tasks as long as it is online.
+    // A device that was removed from the cluster ("forgotten") may come back. It runs tasks as long as it is online, so it
+    // counts as a member for that time.
     let forgotten_online = online().filter(|peer| view.members().has_left(peer.device)).count();
 
     NodeStatus {
@@ -40,6 +41,7 @@ fn status(driver: &Driver, name: String) -> NodeStatus {
         incarnation: view.incarnation(),
         synced: view.is_synced(),
         listening: driver.links.listening(),
+        // The count includes this device.
         peers_up: 1 + online().count(),
         members: view.members().present().count() + forgotten_online,
         tasks_open: view.open_tasks().saturating_sub(system_tasks.open),
@@ -65,7 +67,9 @@ fn status(driver: &Driver, name: String) -> NodeStatus {
 fn metrics(driver: &Driver, name: String) -> MetricsReport {
     let view = driver.core.view();
     let mut peers = BTreeMap::new();
-    for peer in report::peers(view, clock::now().mono, driver.links.peers(), |_| false) {
+    // A device that has left and is offline is not counted, even if it waits for approval to join again.
+    let awaits_approval = |_: DeviceId| false;
+    for peer in report::peers(view, clock::now().mono, driver.links.peers(), awaits_approval) {
         *peers.entry(peer.state).or_default() += 1;
     }
 

@@ -16,7 +16,8 @@ use serde::Deserialize;
 #[derive(Debug)]
 pub(crate) struct StoredOutput {
     pub(crate) streams: [StoredStream; 2],
-    /// The lengths that were written to stdout and stderr in turn; empty if that is unknown.
+    /// How the streams were interleaved: the numbers of bytes that went to stdout, then to stderr, then to stdout again, and
+    /// so on. Empty if that is unknown.
     order: Vec<usize>,
 }
 
@@ -25,8 +26,8 @@ pub(crate) struct StoredOutput {
 pub(crate) struct StoredStream {
     pub(crate) stream: OutputStream,
     pub(crate) bytes: Vec<u8>,
-    /// False if replacement characters may stand for other bytes, so that positions differ from those of the original:
-    /// older versions store only text.
+    /// Whether `bytes` are certain to be the bytes that were written. Older versions store only text, with U+FFFD in place
+    /// of invalid UTF-8. In such a text, the positions may differ from those in the original stream.
     pub(crate) exact: bool,
     /// The stream is longer than `bytes`.
     pub(crate) is_cut: bool,
@@ -62,18 +63,23 @@ struct StoredOutputBody {
     stderr: String,
     stdout_base64: Option<String>,
     stderr_base64: Option<String>,
+    /// Some field was too long and has been shortened.
     truncated: bool,
+    /// The names of the shortened fields.
     cut: Vec<String>,
     output_order: Vec<usize>,
     result: serde_json::Value,
 }
 
 impl StoredOutputBody {
-    /// Reads the body from the record, or from the blob that the record names.
+    /// Reads the body from the record, or from the blob that the record names. If that blob is unavailable, the body is
+    /// empty and counts as truncated.
     async fn load(handle: &NodeHandle, report: &TaskReport, body_blobs: &BodyBlobs) -> Self {
         let blobs = handle.blobs();
         let bytes = match body_blobs.body {
+            // A body that was too long for the record is one of the task's files, and has been removed with them.
             Some(_) if report.are_files_removed() && body_blobs.long_body().is_some() => None,
+            // This device is a guest, and the output is private.
             Some(_) if !handle.gets_output_of(report) => None,
             Some(blob) => blobs.load(blob, blobs.payload_bytes_max()).await.ok(),
             None => Some(report.outcome.as_ref().map(|outcome| outcome.body.to_vec()).unwrap_or_default()),
@@ -115,7 +121,7 @@ impl StoredOutput {
 
         let hashes = [("stdout", result.stdout_blob), ("stderr", result.stderr_blob)];
         for (stream, (name, hash)) in streams.iter_mut().zip(hashes) {
-            // Older versions do not say which stream is longer.
+            // Older versions leave `cut` empty. Either stream may then be the shortened one.
             stream.is_cut = body.truncated && (body.cut.is_empty() || body.cut.iter().any(|cut| cut == name));
             if !report.are_files_removed() {
                 stream.whole = hash.and_then(|hash| produced_blob(&body_blobs, &hash));
@@ -125,8 +131,8 @@ impl StoredOutput {
         Self { streams, order: body.output_order }
     }
 
-    /// Rebuilds the journal of a command that has ended with this attempt. Returns `None` unless the result is short,
-    /// and has all of the output and its order.
+    /// Rebuilds the journal of a command: its output as chunks, in the order in which they were written. Returns `None`
+    /// unless the attempt `epoch` has ended the task, and its result is short and has all of the output and its order.
     pub(crate) async fn journal(handle: &NodeHandle, report: &TaskReport, epoch: Epoch) -> Option<Vec<OutputChunk>> {
         let is_command = report.spec.as_ref()?.task_type == CommandPayload::TASK_TYPE;
         let is_short = BodyBlobs::of(&report.outcome.as_ref()?.body).long_body().is_none();
@@ -136,6 +142,7 @@ impl StoredOutput {
         Self::of(handle, report).await.pieces()
     }
 
+    /// Interleaves the two streams as `order` says. Returns `None` unless that gives exactly the output that was written.
     fn pieces(self) -> Option<Vec<OutputChunk>> {
         let lengths = self.streams.each_ref().map(|stored| stored.bytes.len());
         // If a stream is empty, the order is obvious.
@@ -144,12 +151,14 @@ impl StoredOutput {
         let mut pieces = Vec::new();
         let mut offsets = [0_usize; 2];
         for (turn, length) in order.into_iter().enumerate().filter(|(_, length)| *length > 0) {
-            let stored = &self.streams[turn % 2];
-            let offset = offsets[turn % 2];
+            // Even turns belong to stdout, and odd turns to stderr.
+            let stream_index = turn % 2;
+            let stored = &self.streams[stream_index];
+            let offset = offsets[stream_index];
             let bytes = stored.bytes.get(offset..offset.checked_add(length)?)?.to_vec();
             let at = (offsets[0] + offsets[1]) as u64;
             pieces.push(OutputChunk { at, stream: stored.stream, offset: offset as u64, bytes });
-            offsets[turn % 2] += length;
+            offsets[stream_index] += length;
         }
 
         let is_complete = offsets == lengths && self.streams.iter().all(|stored| stored.exact && !stored.is_cut);

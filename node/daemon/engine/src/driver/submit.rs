@@ -1,5 +1,7 @@
 //! Submits tasks: stores payloads that are too large for facts as blobs, and copies all named blobs to as many disks as
 //! requested before the tasks are accepted.
+//!
+//! A task *names* the blobs that its specification lists. To *stage* them is to bring them into this device's store.
 
 use super::blob_replicas::replica_hosts;
 use super::early_start::{PORTION_BYTES, UnansweredTasks, copy_beside_work};
@@ -29,8 +31,8 @@ struct StagedSubmit {
 }
 
 impl NodeHandle {
-    /// Assigns trace ids: all tasks join the submitter's trace, or each gets its own, with one for all tasks of a
-    /// batch. [`NodeHandle::submit`] assigns ids to tasks that have none.
+    /// Assigns trace ids. With a `context`, all tasks join the submitter's trace. Without one, the tasks of a batch share a
+    /// new trace, and every other task gets its own. [`NodeHandle::submit`] assigns ids to tasks that have none.
     pub fn trace(&self, tasks: &mut [NewTask], context: Option<TraceContext>) {
         let now = clock::now().wall_ms;
         let new_trace = || TaskTrace::new(self.traces.next(now));
@@ -59,14 +61,15 @@ impl NodeHandle {
         self.submit_as(tasks, disks, None).await
     }
 
-    /// Submits tasks exactly as they are. The tasks of an `awaited` batch
-    /// [start before their blobs are copied](super::early_start).
+    /// Submits tasks without looking for the forms in which earlier releases store them. `awaited` is their batch if its
+    /// client waits for the end. Such tasks may [start before their blobs are copied](super::early_start).
     pub(crate) async fn submit_as(
         &self,
         mut tasks: Vec<NewTask>,
         disks: Option<usize>,
         awaited: Option<BatchId>,
     ) -> Result<AcceptedTasks, DriverError> {
+        // Shortly after the node's start, other members may still correct its clock.
         clock::confirmed().await;
         self.declare_volumes(&tasks).await?;
         self.trace(&mut tasks, None);
@@ -93,11 +96,13 @@ impl NodeHandle {
         disks: Option<usize>,
         awaited: Option<BatchId>,
     ) -> Result<StagedSubmit, DriverError> {
-        let is_only_here = tasks.iter().any(reads_unnamed_blobs);
+        let has_uncopied_inputs = tasks.iter().any(reads_unnamed_blobs);
         note_for_placement(self.blobs(), &mut tasks).await;
         let (named, _pins) = stage(self.blobs(), &mut tasks).await?;
         let staged_ms = clock::now().wall_ms;
 
+        // An awaited batch with large inputs starts early. `owe_copies` registers this submit as the one that copies the
+        // batch's blobs, and returns `None` if another submit already does.
         let mut accepted = if let Some(batch) = awaited
             && disks.is_none()
             && total_bytes(self.blobs(), &named) > PORTION_BYTES
@@ -110,7 +115,8 @@ impl NodeHandle {
             self.submit_with_blobs(tasks, disks, &named).await?
         };
 
-        if is_only_here {
+        // A record is of no use without the task's inputs, so only this device's disk counts. It is the first in the list.
+        if has_uncopied_inputs {
             accepted.disks.truncate(1);
             accepted.least = 1;
         }
@@ -151,9 +157,10 @@ impl NodeHandle {
         let has_key = tasks.iter().any(|task| task.spec.idempotency_key.is_some());
 
         let accepted = self.ask(|answer| DriverRequest::Submit { tasks, disks: Some(1), answer }).await?;
-        // Tasks with a key are not cancelled if the client goes away, because it can find them with the same request.
-        let mut unanswered =
-            UnansweredTasks(self.detached(), if has_key { Vec::new() } else { accepted.tasks.clone() });
+        // If the client goes away before the answer, this future is dropped, and the guard cancels the tasks. Tasks with a
+        // key are spared, because the client can find them again by repeating its request.
+        let cancelled_on_drop = if has_key { Vec::new() } else { accepted.tasks.clone() };
+        let mut cancel_guard = UnansweredTasks(self.detached(), cancelled_on_drop);
 
         let mut inputs = Vec::new();
         for (task, task_blobs) in accepted.tasks.iter().zip(blobs_by_task) {
@@ -161,19 +168,23 @@ impl NodeHandle {
         }
 
         let copied = async {
+            // Copies most blobs while the tasks run, and then makes sure that one other disk has all that are still needed.
             let needed = copy_beside_work(blobs, owed, &inputs, &mut hosts).await;
             let copying = blobs.copying(&needed);
-            let holders = blobs.replicate_among(&needed, 1, hosts, copying.time).await;
-            self.with_complete_replicas(accepted.clone(), &needed, &holders, 1, copying.time).await
+            let copies = 1;
+            let holders = blobs.replicate_among(&needed, copies, hosts, copying.time).await;
+            self.with_complete_replicas(accepted.clone(), &needed, &holders, copies, copying.time).await
         };
         let answer = tokio::select! {
             answer = copied => answer,
             () = self.all_ended(&accepted.tasks) => {
+                // Nothing more is copied. With no blobs and no holders, the answer counts only this device's disk.
                 self.with_complete_replicas(accepted.clone(), &[], &BTreeSet::new(), 0, Duration::ZERO).await
             }
         };
 
-        unanswered.1.clear();
+        // The client gets its answer, so the guard must cancel nothing.
+        cancel_guard.1.clear();
         Ok(answer)
     }
 
@@ -184,7 +195,8 @@ impl NodeHandle {
         Ok(self.blobs().nearest_first(named, hosts).await)
     }
 
-    /// Sends the records to the `holders` of the blobs. The answer counts only the disks that have both.
+    /// Sends the records of the tasks to `holders`, the other devices that have stored the blobs. The answer counts only the
+    /// disks that have both records and blobs. `copies` is the wanted number of such disks besides this device's.
     async fn with_complete_replicas(
         &self,
         mut accepted: AcceptedTasks,
@@ -195,7 +207,8 @@ impl NodeHandle {
     ) -> AcceptedTasks {
         let mut complete = self.share_records(&accepted.tasks, holders).await;
 
-        // A device may fail between the blobs and the records. Another one that has the records takes its place.
+        // A holder may fail before it has stored the records. The blobs then go to a device that already has the records.
+        // The first of `accepted.disks` is this device, so it is skipped here and kept below.
         let others = accepted.disks.iter().skip(1).filter(|device| !holders.contains(*device));
         let others: Vec<_> = others.copied().take(copies.saturating_sub(complete.len())).collect();
         complete.extend(self.blobs().replicate_to(named, &others, time).await);
@@ -236,10 +249,13 @@ pub(crate) async fn stage(
         }
 
         for blob in task.spec.payload_blob.iter_mut().chain(&mut task.spec.blobs) {
-            // The submitter may not know the length of a blob, but it is known here.
             pins.push(blobs.pin([blob.hash]));
+            // The submitter may not know the length of a blob, so its reference is replaced by the store's.
             *blob = blobs.ensure(blob.hash, None).await.map_err(DriverError::blob)?;
-            if named.insert(*blob) && !blobs.is_whole(&blob.hash) {
+
+            let is_new = named.insert(*blob);
+            // A blob may list further blobs, its members. It is whole when those are here too.
+            if is_new && !blobs.is_whole(&blob.hash) {
                 blobs.ensure_with_members(blob.hash, None).await.map_err(|failed| DriverError::blob(failed.error))?;
             }
         }

@@ -59,7 +59,7 @@ impl SuspensionLog {
         current + TimeSpan::from_ms(attempt.past.iter().map(TimelineSuspension::length_ms).sum())
     }
 
-    /// Removes an ended attempt, and returns the suspensions from which it was resumed.
+    /// Removes an ended attempt, and returns its finished suspensions. A suspension that still lasts is dropped.
     pub(super) fn take(&mut self, task: TaskId, epoch: Epoch) -> Vec<TimelineSuspension> {
         self.0.remove(&(task, epoch)).unwrap_or_default().past
     }

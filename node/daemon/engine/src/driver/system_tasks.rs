@@ -17,6 +17,7 @@ pub(crate) struct SystemTasks(BTreeSet<TaskId>);
 /// The numbers of system tasks on this device.
 pub(super) struct SystemTaskCounts {
     pub(super) open: usize,
+    /// Stored on this device, whether open or ended.
     pub(super) kept: usize,
     /// Ended, with the record on disk only.
     pub(super) resting: usize,
@@ -28,7 +29,7 @@ impl SystemTasks {
         Self(view.tasks().filter(|task| !is_user_task(view, *task)).collect())
     }
 
-    /// Adds a task if it is a system task; returns whether it is new here.
+    /// Adds a task if it is a system task. Returns true only for a system task that was not in the set.
     pub(super) fn note(&mut self, view: SchedulerView<'_>, task: TaskId) -> bool {
         !is_user_task(view, task) && self.0.insert(task)
     }
@@ -64,12 +65,14 @@ impl SystemTasks {
             });
         }
 
+        // In the key of a schedule's run, the schedule's id stands between the prefix and the next slash.
         let run = spec.idempotency_key.as_deref().and_then(|key| key.strip_prefix(RUN_KEY_PREFIX)?.split_once('/'));
         let Some((schedule_id, _)) = run else { return false };
         let newest_version = specs_of_type(SCHEDULE_KEPT_AS)
             .filter_map(ScheduleKind::stored_by)
             .filter(|schedule| schedule.id == schedule_id)
             .max_by_key(|schedule| schedule.begun_ms);
+        // A schedule's "meaning" is the release whose rules its runs follow.
         newest_version.is_some_and(|schedule| schedule.meaning() == Some(NodeRelease::V0_2))
     }
 

@@ -18,6 +18,7 @@ use rc_scheduler::{BlobHash, DeviceId, Fact, FactRecord, LeaseEnd, SchedulerView
 fn may_name_blobs(fact: &Fact) -> bool {
     match fact {
         Fact::Submitted(submitted) => {
+            // These are the names, or parts of the names, of the fields that can refer to a blob.
             let in_payload = |word: &[u8]| mentions(&submitted.payload, word);
             mentions(&submitted.spec, b"blob")
                 || in_payload(b"blob\"")
@@ -53,7 +54,8 @@ pub(crate) fn of_record(me: DeviceId, record: &FactRecord, spec: Option<&TaskSpe
     let blobs = TaskBlobs::new(me, stage_of(record), record, spec, read).with_parties(parties, is_private);
 
     match spec {
-        // The first blob has the tasks of the part, and the others are their inputs.
+        // This system task stores a part of a large batch. Its first blob has the tasks of the part. The other blobs are
+        // their inputs, which it only keeps for them ("borrows"), and so must not make public.
         Some(spec) if spec.task_type == BATCH_PART_KEPT_AS => {
             blobs.with_borrowed(spec.blobs.iter().skip(1).map(|blob| blob.hash))
         }
@@ -77,7 +79,8 @@ pub(crate) fn of_stored(me: DeviceId, facts: &[Fact]) -> Option<TaskBlobs> {
     Some(of_record(me, &record, spec.as_ref())).filter(|blobs| !blobs.is_empty())
 }
 
-/// The inputs that open tasks of this device do not name. Nothing has copied them to a second disk.
+/// The blobs that an open task reads although its specification does not list them, for the tasks that this device has
+/// accepted. A submit copies only the listed blobs to a second disk.
 pub(crate) fn unnamed_inputs(view: SchedulerView<'_>) -> Vec<(TaskId, BlobHash)> {
     let mut inputs = Vec::new();
     for task in view.tasks() {
@@ -102,8 +105,8 @@ pub(super) fn note(blobs: &BlobRepository, task: TaskId, fact: &Fact, view: Sche
     }
 }
 
-/// Tells the store about an end when it is reported, which may be before its commit is stored. The client's next upload
-/// may need the space of this task's inputs.
+/// Tells the store that a task has ended, as soon as the client is told. [`note`] would do so only when the commit is
+/// stored, which may be too late: the client's next upload may need the space that this task's inputs take.
 pub(super) fn note_end(blobs: &BlobRepository, task: TaskId, view: SchedulerView<'_>) {
     if blobs.has_blobs_of(task) {
         update_references(blobs, task, view);
@@ -120,7 +123,9 @@ fn update_references(blobs: &BlobRepository, task: TaskId, view: SchedulerView<'
 pub(super) fn disk_needed(blobs: &BlobRepository, start: &rc_scheduler::StartAttempt) -> u64 {
     let files = CommandPayload::decode(&start.payload).files.read().unwrap_or_default();
     let absent = start.spec.all_blobs().filter(|blob| !blobs.is_whole(&blob.hash)).map(|blob| blob.bytes);
-    absent.chain(files.iter().filter_map(|file| file.bytes?.checked_mul(2))).fold(0, u64::saturating_add)
+    // As in `make_work_room`, each file counts twice: once for its copy, and once for as much output.
+    let in_work_dir = files.iter().filter_map(|file| file.bytes?.checked_mul(2));
+    absent.chain(in_work_dir).fold(0, u64::saturating_add)
 }
 
 /// Deletes the kept work directory of a task when a fact says that its files were removed.
@@ -141,7 +146,8 @@ pub(super) async fn make_work_room(blobs: &BlobRepository, task_type: &str, payl
 
     for bytes in [copies.saturating_mul(2), copies] {
         let spare = if bytes > COMMAND_LARGE_BYTES { LARGE_COMMAND_SPARE_BYTES } else { COMMAND_SPARE_BYTES };
-        if blobs.make_disk_room(bytes.saturating_add(spare)).await {
+        let has_room = blobs.make_disk_room(bytes.saturating_add(spare)).await;
+        if has_room {
             return;
         }
     }

@@ -13,7 +13,7 @@ use rc_scheduler::{
 };
 use std::collections::BTreeMap;
 
-/// A payload is not filled beyond this length just to see which files it takes.
+/// Limit on the length of a payload whose placeholders are filled in only to see which files it uses.
 const FILLED_BYTES_MAX: usize = 1 << 20;
 
 /// The reader for the scheduler.
@@ -24,39 +24,43 @@ fn sizes(blobs: impl IntoIterator<Item = BlobRef>) -> BlobSizes {
     blobs.into_iter().map(|blob| (blob.hash.short(), blob.bytes)).collect()
 }
 
+/// The blobs that an attempt has left on its device, and the warm process that ran it, read from the body of its outcome.
 fn results(body: &[u8]) -> BlobSizes {
     #[derive(serde::Deserialize)]
     struct WarmBody {
         warm_key: u32,
     }
 
+    // Saves parsing most bodies: `warm_key` is the first field, unless the fields that name blobs were put before it.
     let may_have_key = body.starts_with(br#"{"warm_key""#) || BodyBlobs::may_be_in(body);
     let warm = if may_have_key { serde_json::from_slice::<WarmBody>(body).ok() } else { None };
 
     let BodyBlobs { body, made, .. } = BodyBlobs::of(body);
     let mut all = sizes(body.into_iter().chain(made));
-    // A warm process is listed like a blob of length 0.
+    // A warm process keeps running between tasks. It is listed like a blob of length 0, so that tasks go to it as to data.
     all.extend(warm.map(|warm| (warm.warm_key, 0)));
     all
 }
 
+/// The blobs that a task reads. `bodies` has the results of the dependencies that its payload uses.
 fn inputs(spec: &TaskSpec, payload: &[u8], bodies: &[Bytes]) -> BlobSizes {
-    let named: Vec<_> = bodies.iter().map(|body| BodyBlobs::of(body)).collect();
-    let has_files = named.iter().any(|named| !named.made.is_empty());
+    let dependency_blobs: Vec<_> = bodies.iter().map(|body| BodyBlobs::of(body)).collect();
+    let has_files = dependency_blobs.iter().any(|blobs| !blobs.made.is_empty());
 
-    // A step may take only some files of an earlier one. If the payload cannot be filled here, all of them count.
-    let filled = if has_files { filled(spec, payload, bodies) } else { None };
+    // A task may take only some of the files that a dependency has made: those whose hashes appear in its payload once the
+    // placeholders are filled. If the payload cannot be filled here, all files count.
+    let filled = if has_files { fill_payload(spec, payload, bodies) } else { None };
     let is_taken = |blob: &BlobRef| filled.as_ref().is_none_or(|text| mentions(text, blob.hash.to_string().as_bytes()));
 
     let mut all = wire_sizes(spec, filled.as_deref().unwrap_or(payload));
-    for BodyBlobs { body, made, .. } in named {
+    for BodyBlobs { body, made, .. } in dependency_blobs {
         all.extend(sizes(body.into_iter().chain(made.into_iter().filter(is_taken))));
     }
     all
 }
 
 /// The payload with the results in the place of their placeholders.
-fn filled(spec: &TaskSpec, payload: &[u8], bodies: &[Bytes]) -> Option<Vec<u8>> {
+fn fill_payload(spec: &TaskSpec, payload: &[u8], bodies: &[Bytes]) -> Option<Vec<u8>> {
     let texts = bodies.iter().map(|body| String::from_utf8_lossy(body).into_owned());
     let results: BTreeMap<_, _> = used_names(spec).into_iter().zip(texts).collect();
     let payload = std::str::from_utf8(payload).ok().filter(|payload| !payload.is_empty())?;
@@ -85,7 +89,8 @@ pub(crate) fn note_sizes(blobs: &BlobRepository, task: &mut NewTask) {
     // A long payload becomes a blob, which a coordinator does not read.
     let readable_payload = if task.payload.len() > PAYLOAD_BYTES_MAX { &[] } else { &task.payload[..] };
     let stated = input_sizes(&task.spec, readable_payload);
-    // The stated lengths need not be exact: a directory's archives are a little longer than its files.
+    // A stated length is good enough if it is at least half the true one. It need not be exact, because the archives of a
+    // directory are a little longer than its files.
     let is_understated = here.iter().any(|(blob, bytes)| stated.get(blob).is_none_or(|stated| *stated < bytes / 2));
 
     // The tasks of a batch always get the note, because the summary of a batch sees no specification.
@@ -97,7 +102,8 @@ pub(crate) fn note_sizes(blobs: &BlobRepository, task: &mut NewTask) {
 /// Notes in the tasks of one request everything that placement needs to know about their blobs.
 pub(super) async fn note_for_placement(blobs: &BlobRepository, tasks: &mut [NewTask]) {
     let read: Vec<_> = tasks.iter().map(|task| blobs_here(blobs, task)).collect();
-    // The blobs that all tasks of a batch read.
+    // The blobs that all tasks of a batch read; empty unless the tasks are a batch. Without tasks, `common` starts empty, so
+    // `tasks[0]` is never evaluated.
     let mut common = read.first().cloned().unwrap_or_default();
     common.retain(|hash, _| tasks[0].spec.batch.is_some() && read.iter().all(|here| here.contains_key(hash)));
 
@@ -112,6 +118,7 @@ pub(super) async fn note_for_placement(blobs: &BlobRepository, tasks: &mut [NewT
             }
         }
 
+        // The amount of a task's work is estimated from its own inputs, without those that the whole batch shares.
         let work_bytes = here.iter().filter(|(hash, _)| !common.contains_key(hash)).map(|(_, bytes)| bytes).sum();
         note_estimates(&mut task.spec, &compressed, work_bytes);
     }

@@ -1,5 +1,5 @@
-//! Finds the tasks on this device by properties that the scheduler does not know: names and keys, a latest start, and
-//! whether a user submitted them.
+//! Finds the tasks on this device by properties that the scheduler does not know: names and keys, a deadline for the start,
+//! and whether a user submitted them.
 
 use super::answer::ReplySender;
 use super::overdue::StartDeadlines;
@@ -36,7 +36,8 @@ struct StartedJob {
 }
 
 impl StartedJob {
-    /// The job that begins with this task; `None` unless it is the first task of a whole batch.
+    /// The job that begins with this task; `None` unless it is the first task of a batch. The numbered parts in which a
+    /// large batch is submitted begin no job.
     fn beginning_with(task: TaskId, view: SchedulerView<'_>) -> Option<Self> {
         let spec = view.spec(task)?;
         let position = spec.batch?;
@@ -44,6 +45,7 @@ impl StartedJob {
             return None;
         }
 
+        // The name of the batch may say that it belongs to a `map`. The id of that job counts then.
         let id = BatchHead::of(spec).name.as_deref().and_then(job_of_batch).unwrap_or(position.batch);
         Some(Self { id, first_task: task })
     }
@@ -100,7 +102,8 @@ impl TaskIndex {
 
     /// Remembers the last task and the last job among tasks that this device has accepted.
     pub(super) fn accepted(&mut self, tasks: &[TaskId], view: SchedulerView<'_>) {
-        // The later parts of a large batch are submitted by the node.
+        // A large batch is submitted in numbered parts. The node submits those after part 1 by itself, so they do not count
+        // as a user's last task. Other tasks have no part number, and `None` compares as less than `Some(1)`.
         let part_number = |task| view.spec(task).and_then(|spec| spec.batch?.batch.part());
         let last = tasks.iter().rev().copied().find(|task| is_user_task(view, *task) && part_number(*task) <= Some(1));
         self.last_accepted = last.or(self.last_accepted);
@@ -109,8 +112,8 @@ impl TaskIndex {
         self.last_job = job.or(self.last_job);
     }
 
-    /// The last job that began on this device. The scheduler's newest batch is only a fallback, because each report
-    /// of a `map` makes its batch the newest.
+    /// The last job that began on this device. The scheduler's newest batch is only a fallback: a running `map` stores each
+    /// progress report as a task of its batch, which makes that batch the newest again.
     pub(super) fn last_job(&self, view: SchedulerView<'_>) -> Option<BatchId> {
         self.last_job.filter(|job| view.keeps(job.first_task)).map(|job| job.id).or_else(|| view.newest_batch())
     }
@@ -120,7 +123,7 @@ impl TaskIndex {
         self.last_accepted
     }
 
-    /// Takes out the tasks whose latest start has passed.
+    /// Takes out the tasks whose deadline for the start has passed.
     pub(super) fn take_overdue(&mut self, now_ms: u64) -> Vec<TaskId> {
         self.overdue.take(now_ms)
     }
@@ -128,7 +131,9 @@ impl TaskIndex {
     /// Whether an event is about a system task. Notes such a task if it is new.
     pub(super) fn is_about_system_task(&mut self, event: &SchedulerEvent, view: SchedulerView<'_>) -> bool {
         let Some(task) = task_of(event) else { return false };
-        if self.system_tasks.note(view, task) && !self.revoked.bars(view, task) {
+        let is_new_system_task = self.system_tasks.note(view, task);
+        // The task may store a schedule, which must not run if a device submitted it after its revocation.
+        if is_new_system_task && !self.revoked.bars(view, task) {
             self.schedule_watch.system_task_arrived(view, &self.system_tasks);
         }
         self.system_tasks.contains(task)
@@ -138,7 +143,7 @@ impl TaskIndex {
         self.system_tasks.counts(view)
     }
 
-    /// Answers as soon as this device stores an open task of this type.
+    /// Answers as soon as this device stores an open task of this type. Schedules are stored as such system tasks.
     pub(super) fn wait_for_schedules(
         &mut self,
         task_type: &'static str,

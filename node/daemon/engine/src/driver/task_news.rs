@@ -15,9 +15,11 @@ pub(super) async fn news(events: &mut broadcast::Receiver<SchedulerEvent>, task:
         tokio::select! {
             () = &mut timeout => return,
             event = events.recv() => match event {
+                // The lost device may have run the task, and the missed events may have been about it.
                 Ok(SchedulerEvent::PeerLost { .. }) | Err(broadcast::error::RecvError::Lagged(_)) => return,
                 Ok(event) if task_of(&event) == Some(task) => return,
                 Ok(_) => {}
+                // No further event will come. Returning at once would make a caller's loop spin.
                 Err(broadcast::error::RecvError::Closed) => return timeout.await,
             }
         }

@@ -20,7 +20,9 @@ const NEWS_MAX: usize = 1024;
 
 /// The receivers of the scheduler's events.
 pub(crate) struct DriverTelemetry {
+    /// Passes the events unchanged to watchers inside this process.
     news: broadcast::Sender<SchedulerEvent>,
+    /// The recent events, for listeners of the API. This is not the program's log, which `tracing` writes.
     log: EventLog,
     counts: MetricCounts,
     spans: Option<SpanExporter>,
@@ -63,14 +65,14 @@ impl DriverTelemetry {
             SchedulerEvent::Settled { task } => {
                 tracing::debug!(%task, trace_id = %trace_id(view, *task), "settled");
             }
-            // Only the device that decided the failure logs it. The normal level is used, because the line leads to the
-            // trace of the failed task.
+            // Only the device that decided the failure logs it. The line has the level `info`, so that it is shown by
+            // default: users need its trace id to investigate the failure.
             SchedulerEvent::Alert { task, class, message, attempts } => {
                 let class = class.word();
                 let trace_id = trace_id(view, *task);
                 tracing::info!(%task, %trace_id, class, attempts, error = message, "task failed");
             }
-            // A device that this one has never met sends its name in the next message.
+            // A device that this one has never met sends its name in the next message. `device_named` logs it then.
             SchedulerEvent::PeerHeard { device, .. } if name_of(view, *device).is_empty() => {
                 self.nameless.insert(*device);
             }
@@ -84,7 +86,7 @@ impl DriverTelemetry {
                     name => tracing::warn!(name: DEVICE_OFFLINE, name, %device, why, "device offline"),
                 }
             }
-            // Logged when the connection is made.
+            // Only another device can reach this peer. `PeerLinks::connect_through` logs that when it asks for a relay.
             SchedulerEvent::HeardThrough { .. } => {}
             SchedulerEvent::Woke { incarnation } => {
                 tracing::info!(
@@ -101,8 +103,9 @@ impl DriverTelemetry {
                     "tasks are waiting and every suitable device is busy: add a device"
                 );
             }
-            SchedulerEvent::Overloaded { is } => {
-                let change = if *is { "use too much of its CPU; it accepts no more" } else { "use less CPU again" };
+            SchedulerEvent::Overloaded { is: is_overloaded } => {
+                let change =
+                    if *is_overloaded { "use too much of its CPU; it accepts no more" } else { "use less CPU again" };
                 tracing::warn!(event = "device.overloaded", "the tasks on this device {change}")
             }
             SchedulerEvent::Twins { device } => {

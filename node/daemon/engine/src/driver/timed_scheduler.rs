@@ -33,30 +33,32 @@ impl TimedScheduler {
         self.core.handle(self.fed_at, input);
     }
 
-    /// Has the scheduler send records to a device; an input like the others.
+    /// Has the scheduler send records to a device. As after [`Self::handle`], all effects must be polled.
     pub(super) fn share(&mut self, tasks: &[TaskId], device: DeviceId) {
         self.fed_at = clock::now();
         self.core.share(self.fed_at, tasks, device);
     }
 
-    /// Withdraws a task; an input like any other.
+    /// Cancels a task unless it runs or has succeeded. As after [`Self::handle`], all effects must be polled.
     pub(super) fn withdraw(&mut self, id: CommandId, task: TaskId) {
         self.fed_at = clock::now();
         self.core.withdraw(self.fed_at, id, task);
     }
 
-    /// Adds facts of the node's own to records; an input like any other.
+    /// Adds facts that the scheduler stores but does not interpret. As after [`Self::handle`], all effects must be polled.
     pub(crate) fn annotate(&mut self, facts: Vec<(TaskId, Fact)>) {
         self.fed_at = clock::now();
         self.core.annotate(self.fed_at, facts);
     }
 
-    /// Passes on the CPU that a command wants; an input like any other.
+    /// Passes on the CPU that a command wants, in thousandths of a core. As after [`Self::handle`], all effects must be
+    /// polled.
     pub(super) fn note_cpu_demand(&mut self, task: TaskId, milli: u32) {
         self.fed_at = clock::now();
         self.core.note_cpu_demand(self.fed_at, task, milli);
     }
 
+    /// Gives back the memory that the task's attempt has reserved. Takes effect with the next input.
     pub(super) fn waive_memory(&mut self, task: TaskId) {
         self.core.waive_memory(task);
     }

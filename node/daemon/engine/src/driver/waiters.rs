@@ -41,6 +41,7 @@ impl TaskWaiter {
 #[derive(Debug)]
 pub(crate) struct TaskWaiters {
     by_task: HashMap<TaskId, Vec<TaskWaiter>>,
+    /// When `by_task` has this many tasks, the waiters whose callers have gone away are removed.
     sweep_at: usize,
 }
 

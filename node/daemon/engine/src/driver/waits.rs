@@ -48,12 +48,13 @@ impl NodeHandle {
 
         // The driver keeps a waiter for each task whose record is on this device, and returns the other tasks.
         let local_sender = sender.clone();
-        let elsewhere = self.query(move |driver| {
+        let query = self.query(move |driver| {
             let view = driver.core.view();
+            // `wait` registers the waiter, or hands it back if the record is not here.
             tasks.retain(|task| driver.requests.wait(*task, TaskWaiter::Many(local_sender.clone()), view).is_some());
             tasks
         });
-        let elsewhere = elsewhere.await?;
+        let elsewhere = query.await?;
 
         if !elsewhere.is_empty() {
             let handle = self.clone();
@@ -80,7 +81,8 @@ impl NodeHandle {
             while let Some(Ok((task, report))) = round.join_next().await {
                 match report {
                     Ok(report) if !report.status.is_terminal() => open.push(task),
-                    // An error means that the caller no longer waits.
+                    // An end or a failed query is the answer for this task. Sending fails only if the caller no longer
+                    // waits.
                     report => drop(ended.send((task, report)).await),
                 }
             }

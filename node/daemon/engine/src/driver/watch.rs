@@ -20,9 +20,9 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
-/// Shortest pause between two measurements of CPU and memory, used when the node is awake anyway.
+/// Shortest pause between two measurements of CPU and memory. After this time, a node that is awake anyway measures again.
 pub(super) const SAMPLE_EVERY: TimeSpan = TimeSpan::from_secs(3);
-/// Longest pause: the node wakes up for the next measurement.
+/// Longest pause between two measurements. At the latest after this time, an idle node wakes up just to measure.
 pub(super) const SAMPLE_LATEST: TimeSpan = TimeSpan::from_secs(6);
 /// The battery is measured every this many rounds, or in every round while a task runs.
 const POWER_EVERY: u32 = 5;
@@ -34,12 +34,13 @@ pub(crate) struct CapacityUpdate {
     pub(super) capacity: Capacity,
     /// CPU use of the attempts on this device in parts per million, if the scheduler should count it.
     pub(super) own_cpu_ppm: Option<u32>,
-    /// The owner wants running tasks given back.
+    /// The device must now give up its running tasks: suspend them, or give them back to the cluster.
     pub(super) gives_up: bool,
     pub(super) grants: Option<Box<GrantChange>>,
 }
 
-/// New permissions. They pass through the sampling task, so the driver gets the handlers and the record in one step.
+/// A change of the permissions that the owner grants. It passes through the sampling task, which builds the capacity record,
+/// so that the driver gets the new handlers and the record that offers them in one step.
 pub(crate) struct GrantChange {
     pub(crate) offer: GrantedOffer,
     pub(crate) registry: HandlerRegistry,
@@ -73,6 +74,7 @@ pub(crate) struct SamplingTask {
     pub(crate) latest: LatestSample,
     pub(crate) signal: Arc<SampleSignal>,
     pub(crate) internet: InternetProbe,
+    /// Requests to read or change the owner's policy.
     pub(crate) asks: mpsc::Receiver<PendingPolicyCommand>,
     pub(crate) warm: WarmState,
     /// Kept work directories are expired and evicted during the measurements, so they need no timer.
@@ -87,11 +89,18 @@ pub(crate) fn first_capacity(
     sampler: &DeviceSampler,
 ) -> Capacity {
     let capabilities = sampler.capabilities();
-    controller.judge(SensorReadings::of(capabilities), clock::moment(), true);
+    judge_new_sample(controller, capabilities);
     let mut capacity = owner.capacity(capabilities);
     // No task is running yet, so there is none to give back.
     let _: bool = controller.apply(&mut capacity);
     capacity
+}
+
+/// Lets the owner's policy decide on a measurement that was just taken.
+fn judge_new_sample(controller: &mut PolicyController, sample: &DeviceCapabilities) {
+    // Some rules count consecutive measurements, and count only those that are marked as fresh.
+    let is_fresh = true;
+    controller.judge(SensorReadings::of(sample), clock::moment(), is_fresh);
 }
 
 /// Measures whenever notified, until the driver is gone. `published` is the record published last.
@@ -147,6 +156,7 @@ struct ChangeSources {
     signal: Arc<SampleSignal>,
     names: watch::Receiver<String>,
     grants: mpsc::Receiver<Box<GrantChange>>,
+    /// The keys of the warm processes, which keep running between tasks. The capacity record lists them.
     warm_keys: watch::Receiver<BTreeMap<u32, usize>>,
     policy_commands: mpsc::Receiver<PendingPolicyCommand>,
 }
@@ -170,6 +180,7 @@ struct SamplingLoop {
     internet: InternetProbe,
     /// The last measurement, with the changes since then.
     known: DeviceCapabilities,
+    /// A copy of the last measurement, for the `system_info` task.
     latest: LatestSample,
     publisher: CapacityPublisher,
 }
@@ -178,15 +189,18 @@ impl SamplingLoop {
     async fn run(mut self, mut controller: PolicyController, mut sources: ChangeSources) {
         loop {
             let judge_again_in = controller.again().map(until);
+            // Unless a branch returns or continues, the capacity record is built again below. A branch that does nothing
+            // else is there for that purpose.
             let reading = tokio::select! {
                 () = self.publisher.out.closed() => return,
                 () = sources.signal.notify.notified(), if self.sampling.is_none() => {
                     let Some(sampler) = self.idle_sampler.take() else { return };
-                    self.start_round(sampler, &sources.signal).await;
+                    self.sampling = self.start_round(sampler, &sources.signal).await;
                     if self.sampling.is_some() {
+                        // The round goes on in a blocking thread, and the next branch receives its result.
                         continue;
                     }
-                    controller.judge(SensorReadings::of(&self.known), clock::moment(), true);
+                    judge_new_sample(&mut controller, &self.known);
                     CpuReading::Fresh
                 }
                 sampled = next_sample(&mut self.sampling), if self.sampling.is_some() => {
@@ -197,13 +211,14 @@ impl SamplingLoop {
                     };
                     self.store_sample(&sampler);
                     self.idle_sampler = Some(sampler);
-                    controller.judge(SensorReadings::of(&self.known), clock::moment(), true);
+                    judge_new_sample(&mut controller, &self.known);
                     CpuReading::Fresh
                 }
                 Ok(()) = sources.names.changed() => {
                     self.publisher.owner.name.clone_from(&sources.names.borrow_and_update());
                     CpuReading::Unchanged
                 }
+                // Not during a measurement, whose result would overwrite `known` with the old sandbox level.
                 Some(change) = sources.grants.recv(), if self.sampling.is_none() => {
                     self.known.sandbox_level = change.offer.sandbox_level;
                     self.publisher.owner.offer = change.offer.clone();
@@ -228,15 +243,20 @@ impl SamplingLoop {
                 }
             };
 
-            if !self.publisher.publish(&mut controller, &self.known, reading).await {
+            let has_driver = self.publisher.publish(&mut controller, &self.known, reading).await;
+            if !has_driver {
                 return;
             }
         }
     }
 
-    /// Measures the device. A round that reads slow sensors continues on a blocking thread, and sets `self.sampling`.
-    /// Any other round is complete on return.
-    async fn start_round(&mut self, mut sampler: DeviceSampler, signal: &SampleSignal) {
+    /// Measures the device. A round that reads slow sensors continues on a blocking thread, whose handle is returned. Any
+    /// other round is complete on return.
+    async fn start_round(
+        &mut self,
+        mut sampler: DeviceSampler,
+        signal: &SampleSignal,
+    ) -> Option<JoinHandle<DeviceSampler>> {
         sampler.set_sandbox_level(self.publisher.owner.offer.sandbox_level);
         self.round = self.round.wrapping_add(1);
         let is_busy = signal.busy.load(Ordering::Relaxed);
@@ -253,8 +273,7 @@ impl SamplingLoop {
         let measures_power = is_busy || self.round.is_multiple_of(POWER_EVERY);
         if plan.measures_all || measures_power {
             let kept = self.publisher.kept.clone();
-            self.sampling = Some(tokio::task::spawn_blocking(move || sample_blocking(sampler, &kept, plan)));
-            return;
+            return Some(tokio::task::spawn_blocking(move || sample_blocking(sampler, &kept, plan)));
         }
 
         // CPU and memory are fast enough to read without a separate thread.
@@ -266,6 +285,7 @@ impl SamplingLoop {
         let wants_check = signal.asks_internet.load(Ordering::Relaxed) && self.publisher.published.blocked.is_empty();
         self.internet.check(wants_check, sampler.capabilities().internet, clock::now().mono);
         self.idle_sampler = Some(sampler);
+        None
     }
 
     fn store_sample(&mut self, sampler: &DeviceSampler) {
@@ -310,9 +330,11 @@ fn sample_blocking(mut sampler: DeviceSampler, kept: &KeptDirs, plan: RoundPlan)
     sampler.sample_own(plan.measures_own_cpu);
     sampler.sample_power(plan.is_busy);
     sampler.keep_awake(plan.is_busy);
+    // Asks for no extra bytes, and so only enforces the limits on the kept directories.
     kept.make_room(0);
 
     if plan.measures_all {
+        // Originals are the files that runs have replaced or removed, which are kept for `undo`.
         kept.expire_originals();
         sampler.sample_slow();
     }
@@ -399,12 +421,16 @@ impl CapacityPublisher {
         let reports_own_cpu = is_measured && (was_high || self.own_cpu_ppm.is_some_and(is_high));
         let own_cpu_ppm = reports_own_cpu.then(|| self.own_cpu_ppm.unwrap_or(0));
 
+        // `apply` writes the policy's decision into the record. It returns true, once, when the device must suspend its
+        // running tasks or give them back.
         let gives_up = controller.apply(&mut capacity);
         self.blobs.limit_uploads(capacity.upload_rate_max);
         self.listed.apply(&self.blobs, &self.warm, &mut capacity);
+        // Ends idle warm processes if the device takes no work or is short of memory.
         self.warm.follow(&capacity);
 
-        if self.grants.is_none() && !gives_up && !reports_own_cpu && !is_news(&self.published, &capacity) {
+        let must_send = self.grants.is_some() || gives_up || reports_own_cpu || is_news(&self.published, &capacity);
+        if !must_send {
             return true;
         }
 

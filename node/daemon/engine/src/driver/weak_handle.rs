@@ -41,6 +41,7 @@ impl WeakHandle {
         let (answer, answered) = oneshot::channel();
         let requests = self.0.upgrade().ok_or(DriverError::Stopping)?;
         requests.send(DriverRequest::Task { task, answer }).await.map_err(|_| DriverError::Stopping)?;
+        // A strong sender would keep the node running while the answer is awaited.
         drop(requests);
         answered.await.map_err(|_| DriverError::Stopping)?
     }
@@ -85,6 +86,7 @@ impl LeaseLookup for WeakHandle {
     }
 
     async fn may_follow(&self, peer: DeviceId, task: TaskId) -> bool {
+        // A device that may store the tasks of others may follow any of them. Every other device is a guest.
         if self.read(move |view| view.members().may_serve(peer)).await == Some(true) {
             return true;
         }
@@ -121,6 +123,8 @@ fn copies(view: SchedulerView<'_>, task: TaskId) -> Vec<DeviceId> {
     devices
 }
 
+/// Whether another device may get a copy of a task's live output. In a certified cluster, the output of a private task must
+/// not reach any guest other than the one that submitted it.
 fn may_get_copy(view: SchedulerView<'_>, task: TaskId, device: DeviceId) -> bool {
     if device == view.me() {
         return false;
@@ -129,7 +133,7 @@ fn may_get_copy(view: SchedulerView<'_>, task: TaskId, device: DeviceId) -> bool
         return true;
     }
 
-    // A device before 0.6.0 shows its copy to any guest.
+    // A device before 0.6.0 shows its copy to any guest. Later versions are recognised by a capability that came with 0.6.0.
     let hides_from_guests =
         record_of(view, device).is_some_and(|record| record.capacity.permissions.contains(ENV_BLOB_CAPABILITY));
     hides_from_guests && (view.members().may_serve(device) || guest_of(task, view) == Some(device))

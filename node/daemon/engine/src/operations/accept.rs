@@ -11,7 +11,7 @@ use rc_node_model::states::DeviceState;
 use rc_node_model::trace::{TaskTrace, TraceContext};
 use rc_scheduler::{NewTask, Status, TaskId};
 
-/// Up to this many tasks, the answer includes their placement.
+/// The answer to a submit includes the placement of its tasks if there are at most this many.
 const PLACED_MAX: usize = 16;
 
 /// Submits tasks and returns their state.
@@ -63,6 +63,7 @@ pub(crate) async fn devices_up<N: NodeApi>(cluster: &ClusterOperations<N>, disks
 
     let peers_up = cluster.node().status().await.ok()?.peers_up;
     let roles = cluster.node().registrar().map(MembershipRegistrar::roles).unwrap_or_default();
+    // Only a certified cluster has roles. In any other, the map is empty, and every device stores tasks.
     if roles.values().all(|(role, _)| stores_tasks(role)) {
         return Some(peers_up);
     }

@@ -40,11 +40,13 @@ pub(crate) async fn convert_part<N: NodeApi>(
     }
 
     registered::resolve(cluster, &mut requests, at).await?;
+    // Only the run of a schedule has these two: the approvals for its secrets, and the release whose rules it follows.
     let approvals = requests.iter().find_map(|request| request.approvals.clone());
     let meaning = requests.first().and_then(|request| request.meaning);
     let names_devices = requests.iter().any(|request| request.devices_named().next().is_some());
     let names = if names_devices { cluster.names_now().await } else { KnownDevices::default() };
 
+    // From the size, `compute` decides whether the work is long enough to count as blocking.
     let bytes = requests.iter().map(|request| size_of::<TaskRequest>() + request.payload.get().len()).sum();
     let mut tasks = compute(bytes, || into_tasks(requests, &names, at))?;
 
@@ -73,10 +75,11 @@ fn into_tasks(
         .collect()
 }
 
-/// Adds the version of this device's programs to a single, followed command. This saves two round trips, in which the
-/// command's device would ask whether the programs have changed.
+/// Notes the version of this device's list of programs in a single command whose output the client follows. The device that
+/// runs the command needs that list. If it already has this version, it saves the two round trips of asking for it.
 fn add_programs_version<N: NodeApi>(cluster: &ClusterOperations<N>, tasks: &mut [NewTask]) {
-    // A task with a key, whose id must not depend on the programs, is never marked as followed.
+    // The id of a task with a key must not depend on the programs. Such a task is never marked as followed, so the condition
+    // leaves it out.
     if let ([NewTask { spec, .. }], Some(node)) = (tasks, cluster.node().driver_handle())
         && is_followed(spec)
     {

@@ -1,6 +1,12 @@
-//! Makes a request with an idempotency key the same task in every version. A task's id is a hash of the task as it is
-//! stored, and earlier releases store some requests in another form: fd43b88 with a default timeout, and both releases
-//! without barriers. Such a form is used if the cluster has the task in it, or has a member that would use it.
+//! Makes a request with an idempotency key the same task in every version.
+//!
+//! The id of such a task is a hash of the task as it is stored, and earlier releases store some requests in another *form*:
+//!
+//! - The first release (0.1.0+fd43b88) gives a default timeout to a task that has none.
+//! - Both releases before 0.2.0 store a flow without barriers. A barrier is a task that does nothing. It stands between
+//!   many tasks and the many that wait for them, and replaces their *direct* dependencies.
+//!
+//! An earlier form is used if the cluster already has the task in that form, or has a member that would use it.
 //!
 //! A later version must store a request with a key as this one does, or add this one's form here.
 
@@ -23,7 +29,8 @@ use tokio::time::{Instant, timeout_at};
 
 /// The timeout that the first release gives a task without one.
 const FIRST_TIMEOUT: TimeSpan = TimeSpan::from_secs(300);
-/// Most dependencies of a flow that is searched for without barriers; earlier releases stalled long before that.
+/// A flow with more direct dependencies than this is not looked up in its form without barriers. No earlier release can have
+/// stored it, because those stall on much smaller flows.
 const SEARCHED_DEPENDENCIES_MAX: usize = 2_000_000;
 /// Most dependencies of a new flow without barriers: earlier releases take cubic time for them.
 const NEW_DEPENDENCIES_MAX: usize = 65_536;
@@ -35,7 +42,9 @@ const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
 /// The earlier releases that members of the cluster run.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct OldMembers {
+    /// Some member runs the first release.
     pub(crate) first_release: bool,
+    /// Some member runs a release before 0.2.0.
     without_barriers: bool,
 }
 
@@ -55,11 +64,10 @@ impl OldMembers {
     }
 }
 
-/// Keeps commands away from members before 0.3.0 that would run them differently. If a difference is possible but not
-/// certain, those members still run the commands for which no other device may fit.
+/// Keeps commands away from members before 0.3.0 that would run them differently. Such a command is *guarded*: it requires a
+/// capability that only 0.3.0 and later have.
 ///
-/// A task with a key is changed only if every device that can submit it makes the same change. The `meaning` of the
-/// task's schedule may ensure that.
+/// `meaning` is set for the run of a schedule, and names the release whose rules the run follows.
 pub(super) async fn require_same_meaning<N: NodeApi>(
     cluster: &ClusterOperations<N>,
     tasks: &mut [NewTask],
@@ -74,12 +82,15 @@ pub(super) async fn require_same_meaning<N: NodeApi>(
         return;
     }
 
+    // The guard changes the id of a task with a key, so every device that can submit the task must add it. That holds only
+    // for the run of a schedule with a `meaning`, and only if no member runs 0.3.x, which submits such runs unguarded.
     let may_change_keyed = meaning.is_some() && !devices.has_version(compat::submits_unguarded_runs);
     for task in tasks {
         let is_keyed = task.spec.idempotency_key.is_some();
         let is_guarded = match compat::difference_before_0_3(&task.spec, &task.payload) {
             None => false,
             Some(RunDifference::Certain) => !is_keyed || may_change_keyed,
+            // The difference is only possible. The command is guarded only if a newer device is sure to fit it.
             Some(_) => {
                 !is_keyed
                     && task.spec.requirements == Requirements::default()
@@ -92,13 +103,13 @@ pub(super) async fn require_same_meaning<N: NodeApi>(
     }
 }
 
-/// Whether each request leaves its timeout to the default.
+/// Returns a flag for each request: whether it states no timeout.
 pub(crate) fn without_timeout(requests: &[TaskRequest]) -> Vec<bool> {
     requests.iter().map(|request| !request.requirements.has_timeout()).collect()
 }
 
-/// The tasks as the first release stores them. It also sorts the fields in the payloads of a flow, and writes their
-/// numbers in its own way.
+/// The tasks as the first release stores them: those that are flagged in `without_timeout` get its default timeout. In a
+/// flow, that release also parses each payload and writes it again, which sorts the fields and reformats the numbers.
 pub(crate) fn as_first_release(tasks: &[NewTask], without_timeout: &[bool], is_flow: bool) -> Vec<NewTask> {
     let mut converted = Vec::with_capacity(tasks.len());
     for (task, without_timeout) in tasks.iter().zip(without_timeout) {
@@ -123,19 +134,23 @@ pub(crate) fn as_first_release(tasks: &[NewTask], without_timeout: &[bool], is_f
 /// Replaces barriers with the direct dependencies that they stand for. Returns `None` if that gives more tasks or
 /// dependencies than any earlier release accepted.
 pub(crate) fn without_barriers(requests: &[TaskRequest]) -> Option<Vec<TaskRequest>> {
-    // For each request, the indexes in `direct` of the tasks that it stands for.
+    // For each request, the indexes in `direct` of the tasks that it stands for. An ordinary request stands for itself,
+    // and a barrier for all the tasks that it waits for.
     let mut stands_for: Vec<BTreeSet<u32>> = Vec::new();
     let mut direct = Vec::new();
     let mut dependencies = 0;
     for request in requests {
+        // The dependencies are `ids` (existing tasks) and `new` (indexes of earlier requests).
         let TaskLinks { ids, new, uses, .. } = &request.links;
         let expand = |index: &u32| stands_for[*index as usize].iter().copied();
         let mut links = TaskLinks { new: new.iter().flat_map(expand).collect(), ..request.links.clone() };
 
         let waits_for_barrier = new.iter().any(|index| requests[*index as usize].marks.barrier.is_some());
         if waits_for_barrier {
+            // Sorts the dependencies and removes duplicates.
             links.new = Vec::from_iter(BTreeSet::from_iter(links.new));
-            // `uses` has positions in `ids` followed by `new`, and the order of `new` has just changed.
+            // `uses` points to the dependencies whose results the payload uses, by their positions in `ids` followed by
+            // `new`. The order of `new` has just changed, so each position is looked up again.
             for (position, old_position) in links.uses.iter_mut().zip(uses) {
                 let used_request = new.get((*old_position as usize).checked_sub(ids.len())?)?;
                 let used_task = expand(used_request).next()?;
@@ -165,7 +180,8 @@ pub(crate) fn without_barriers(requests: &[TaskRequest]) -> Option<Vec<TaskReque
 
 /// Whether the cluster has each of these tasks.
 pub(crate) async fn exist<N: NodeApi>(cluster: &ClusterOperations<N>, mut tasks: Vec<NewTask>) -> Vec<bool> {
-    // An error is reported when the tasks are submitted.
+    // Staging turns long payloads into blobs and fills in the lengths of blobs, and the ids depend on both. An error is
+    // ignored here, because it is reported when the tasks are submitted.
     if let Some(blobs) = cluster.node().blobs() {
         drop(stage(blobs, &mut tasks).await);
     }
@@ -210,17 +226,22 @@ pub(super) async fn choose_forms<N: NodeApi>(
         return tasks;
     }
 
-    let old_forms = as_first_release(&tasks, &without_timeout, false);
+    let is_flow = false;
+    let old_forms = as_first_release(&tasks, &without_timeout, is_flow);
     let has_old_member = OldMembers::of(cluster).await.first_release;
     let (preferred, alternatives) = if has_old_member { (old_forms, tasks) } else { (tasks, old_forms) };
 
+    // The other form wins only for a task that the cluster already has in that form.
     let found = exist(cluster, alternatives.clone()).await;
     let forms = preferred.into_iter().zip(alternatives).zip(found);
     forms.map(|((preferred, alternative), is_found)| if is_found { alternative } else { preferred }).collect()
 }
 
-/// Supports Rust programs that take `side_effects` from `TaskSpec::default()`, where it is `false` up to 0.5.0. A
-/// harmless built-in type may still be speculative, and a key still finds the task that such a version has stored.
+/// Supports Rust programs that take `side_effects` from `TaskSpec::default()`, where it is `false` up to 0.5.0 and `true` in
+/// later versions. The flag is cleared in two cases:
+///
+/// - A speculative task has a built-in type without side effects. It may then still get a second, speculative attempt.
+/// - The cluster already has a task with the same key and the flag cleared. The key then still finds that task.
 pub(crate) async fn with_earlier_effects(node: &NodeHandle, mut tasks: Vec<NewTask>) -> Vec<NewTask> {
     for NewTask { spec, .. } in &mut tasks {
         if spec.speculative && built_in(&spec.task_type).is_some_and(|known| !known.side_effects) {
@@ -231,15 +252,18 @@ pub(crate) async fn with_earlier_effects(node: &NodeHandle, mut tasks: Vec<NewTa
         return tasks;
     }
 
-    // A task's id depends on the forms of its dependencies, so each task that is found may reveal further ones.
+    // A task's id depends on the ids of its dependencies, and so on their forms. A task can therefore be found only after
+    // the forms of its dependencies are known, and the search is repeated until it finds nothing new.
     let cluster = ClusterOperations::new(node.clone());
     let mut is_stored = vec![false; tasks.len()];
     loop {
         let stored_before = is_stored.clone();
+        // Looks for the tasks as they are now.
         for (is_stored, is_found) in is_stored.iter_mut().zip(exist(&cluster, tasks.clone()).await) {
             *is_stored |= is_found;
         }
 
+        // Looks for the remaining tasks with the flag cleared. Tasks that were found keep their form.
         let mut old_forms = tasks.clone();
         for (task, is_stored) in old_forms.iter_mut().zip(&is_stored) {
             task.spec.side_effects &= *is_stored;

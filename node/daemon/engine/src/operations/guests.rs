@@ -1,4 +1,5 @@
-//! Keeps guests away from volumes, and from the caches and folders of members.
+//! Keeps guests away from volumes, and from the caches and folders of members. A guest is a device of a certified cluster
+//! that is neither a full member nor a worker; those two roles are *trusted*.
 //!
 //! A device normally recognises a guest's task by the device that accepted it. That is not enough for a guest's
 //! schedule, service or large batch, because a member accepts their tasks.
@@ -40,7 +41,8 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 }
 
-/// Refuses the tasks of a guest's stored work if they use a cache, a volume, a snapshot or `beside`.
+/// Checks the tasks of a guest's schedule or large batch. Refuses them if they use a cache, a volume or a snapshot, or run
+/// `beside` the replica of a service.
 pub(crate) fn refuse_caches(tasks: &[NewTask]) -> Result<(), InvalidRequest> {
     let refused = [
         ("payload.cache", CACHE_CAPABILITY),
@@ -67,6 +69,7 @@ pub(crate) async fn may_read_work_dir(node: &NodeHandle, peer: DeviceId, task: T
 /// Whether a guest may read the output and the work directory of a task.
 pub(crate) fn is_open_to_guest(report: &TaskReport, guest: DeviceId, is_trusted: impl Fn(DeviceId) -> bool) -> bool {
     let TaskReport { spec: Some(spec), acceptor: Some(acceptor), .. } = report else { return false };
+    // A member that submits a task on behalf of a guest marks it with that guest. A mark from a guest is not believed.
     let author = if is_trusted(*acceptor) { marked_guest(spec) } else { Some(*acceptor) };
     author == Some(guest) || !is_private(spec)
 }

@@ -37,9 +37,10 @@ pub(super) async fn require_access<N: NodeApi>(cluster: &ClusterOperations<N>, t
     }
 }
 
-/// Makes commands that need a POSIX shell require a limit on the size of files. Devices of all versions list that limit
-/// if they have such a shell, and all coordinators compare it. If such a command reaches Windows anyway, that device
-/// passes it on.
+/// Keeps commands that need a POSIX shell away from Windows, by requiring a device that can limit the size of files.
+///
+/// The limit itself does not matter. It stands for "has a POSIX shell", because exactly the Unix devices offer it, in all
+/// versions, and coordinators of all versions check it. If such a command reaches Windows anyway, that device passes it on.
 pub(super) async fn require_shell<N: NodeApi>(cluster: &ClusterOperations<N>, tasks: &mut [NewTask]) {
     if tasks.iter().any(may_require_shell) && cluster.names().await.has_windows() {
         for task in tasks.iter_mut().filter(|task| may_require_shell(task) && needs_shell(&task.payload)) {
@@ -48,8 +49,8 @@ pub(super) async fn require_shell<N: NodeApi>(cluster: &ClusterOperations<N>, ta
     }
 }
 
-/// Whether the requirement may be added to a task. Like the id of a task with a key, the approval of a task's secrets
-/// must not depend on the devices.
+/// Whether the requirement may be added to a task. It depends on the devices that the cluster has now, so it must change
+/// neither the id of a task with a key, nor a task with secrets, whose approval covers its requirements.
 fn may_require_shell(task: &NewTask) -> bool {
     is_unkeyed_command(&task.spec) && !task.spec.required_permissions.contains(SECRETS_CAPABILITY)
 }

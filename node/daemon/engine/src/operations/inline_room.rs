@@ -6,9 +6,11 @@ use rc_node_model::compat;
 use rc_node_model::inline_files::InlineRoom;
 use std::path::Path;
 
-/// Length of the log from which no more files are inlined. Inlined files stay for days on every replica, which may be a
-/// phone, and nothing can free their space. The log of the accepting device contains all of them, so a limit on its
-/// length also limits what this device adds to any other.
+/// No more files are inlined once this device's log of task records is this long.
+///
+/// An inlined file is part of its task's record. It stays for days on every device that stores the record, which may be a
+/// phone, and cannot be evicted like a blob. This device stores every task that it accepts, so a limit on its own log also
+/// limits the inlined bytes that it sends to any other device.
 const LOG_BYTES_MAX: u64 = 512 << 20;
 
 fn bytes_in(dir: &Path) -> u64 {
@@ -17,7 +19,8 @@ fn bytes_in(dir: &Path) -> u64 {
 }
 
 impl<N: NodeApi> ClusterOperations<N> {
-    /// The room for files inside a new task. There is none if a member cannot run such a task, or if the log is long.
+    /// The room for files inside a new task. There is none, which is the default value, if a member cannot run such a task,
+    /// or if the log is long.
     #[doc(hidden)]
     pub async fn inline_room(&self) -> InlineRoom {
         let Some(handle) = self.node().driver_handle() else { return InlineRoom::default() };

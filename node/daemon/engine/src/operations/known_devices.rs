@@ -43,7 +43,7 @@ struct DeviceTable {
     permissions: HashSet<String>,
     has_windows: bool,
     versions: HashSet<String>,
-    /// The devices with 0.3.0 or later.
+    /// The devices with 0.3.0 or later, which are recognised by [`PROJECTS_CAPABILITY`].
     updated: Vec<Capacity>,
 }
 

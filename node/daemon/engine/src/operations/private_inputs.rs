@@ -18,14 +18,18 @@ use std::collections::BTreeMap;
 type FinalForm<'a> = &'a (dyn Fn(Vec<NewTask>) -> Vec<NewTask> + Sync);
 
 impl<N: NodeApi> ClusterOperations<N> {
-    /// Moves the private content out of requests. A request with a key stays as it is if the cluster already has its
-    /// task in that form, from an earlier release or from before the cluster was certified.
+    /// Moves the private content of requests into blobs.
+    ///
+    /// That changes the id of a task with a key. If the cluster already has the task with its content in the payload,
+    /// from an earlier release or from before the cluster was certified, the content stays there, so that the key finds
+    /// that task.
     pub(crate) async fn hide_inputs(
         &self,
         requests: &mut Vec<TaskRequest>,
         form: FinalForm<'_>,
     ) -> Result<(), ApiProblem> {
         let Some(blobs) = self.private_store() else {
+            // There are no guests, so the private variables become ordinary ones.
             requests.iter_mut().for_each(remove_private_names);
             return Ok(());
         };
@@ -37,9 +41,10 @@ impl<N: NodeApi> ClusterOperations<N> {
         if requests[first].idempotency_key.is_some() {
             let mut plain = requests.clone();
             plain.iter_mut().for_each(remove_private_names);
-            // An error is reported when the requests are submitted.
+            // An error is ignored here, and so needs no index. It is reported when the requests are submitted.
             if let Ok(tasks) = Box::pin(convert(self, plain.clone(), &|error, _| error)).await {
                 let mut tasks = form(tasks);
+                // The first private task decides for all. The tasks before it stay, because its id may depend on theirs.
                 tasks.truncate(first + 1);
                 if exist(self, tasks).await.last() == Some(&true) {
                     *requests = plain;
@@ -83,8 +88,10 @@ fn with_payload(task: &RawValue, payload: &RawValue) -> serde_json::Result<Box<R
 
 async fn store(blobs: &BlobRepository, inputs: &PrivateInputs) -> Result<(), ApiProblem> {
     for content in &inputs.contents {
-        // The commands of a job have the same variables, which are written once.
-        if blobs.expect_task(&BlobHash(*blake3::hash(content).as_bytes())).is_none() {
+        // The commands of a job have the same variables, so the blob is often here already. `expect_task` then protects it
+        // from eviction, like a new upload, until a task names it.
+        let existing = blobs.expect_task(&BlobHash(*blake3::hash(content).as_bytes()));
+        if existing.is_none() {
             blobs.put(&content[..], Some(content.len() as u64), u64::MAX).await?;
         }
     }

@@ -25,6 +25,7 @@ pub(super) struct FinishedLookup {
 async fn modules<N: NodeApi>(cluster: &ClusterOperations<N>) -> Result<RegisteredModules, ApiProblem> {
     let requested_at = Instant::now();
     let mut last = cluster.0.modules.lock().await;
+    // Another request may have made a whole lookup while this one waited for the lock.
     if let Some(lookup) = last.as_ref()
         && lookup.started_at > requested_at
     {

@@ -61,10 +61,11 @@ impl<Id: Copy + PartialEq + ToString> NameMatches<Id> {
     }
 }
 
-/// A batch that has the key or name that is searched for.
+/// A batch that has the key or name that is searched for. `retry --fresh` runs a job again as a new batch, so one job can
+/// have several runs.
 struct BatchRun {
     batch: BatchId,
-    /// The job that the batch belongs to, if the batch is a run of `retry --fresh`.
+    /// The batch of the job's first run, if this batch is a later run.
     first_run: Option<BatchId>,
 }
 
@@ -98,6 +99,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             return self.task_matches(text).await?.best().only(text, "tasks")?.ok_or_else(|| no_task(text));
         }
 
+        // For `last`, this search returns the last task that this device has accepted, if there is one.
         if let Some(id) = self.tasks_by_id_prefix(LAST).await?.pop() {
             return Ok(id);
         }
@@ -197,7 +199,8 @@ impl<N: NodeApi> ClusterOperations<N> {
             }
         }
 
-        // A run of `retry --fresh` stands for its job, as long as the cluster still has the job's first run.
+        // All runs of a job count as one match, with the id of the first run. If that run is not among the matches, for
+        // example because it was purged, each later run counts by itself.
         let mut by_name = Vec::new();
         for run in &runs {
             let job = run.first_run.filter(|job| runs.iter().any(|other| other.batch == *job)).unwrap_or(run.batch);
@@ -234,7 +237,8 @@ impl<N: NodeApi> ClusterOperations<N> {
         Ok(best_tasks(matches))
     }
 
-    /// Finds tasks by the first characters of their ids, or `last`. Leaves out system tasks.
+    /// Finds tasks by the first characters of their ids, and leaves out system tasks. The text `last` is no prefix: it
+    /// finds the last task that this device has accepted.
     async fn tasks_by_id_prefix(&self, text: &str) -> Result<Vec<TaskId>, ApiProblem> {
         if !(1..ID_CHARS).contains(&text.len()) || !text.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
             return Ok(Vec::new());
@@ -249,7 +253,9 @@ impl<N: NodeApi> ClusterOperations<N> {
             }
         }
 
-        // A search that has reached its limit may have missed matches, so it must not yield a single task.
-        Ok(if all.len() >= FOUND_MAX && found.len() < 2 { all } else { found })
+        // A search that has reached its limit may have missed matches. If at most one task is left, the caller would take
+        // that for the whole truth, so it gets the unfiltered list and reports the text as ambiguous.
+        let may_have_missed = all.len() >= FOUND_MAX;
+        Ok(if may_have_missed && found.len() < 2 { all } else { found })
     }
 }

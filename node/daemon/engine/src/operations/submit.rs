@@ -25,7 +25,8 @@ pub struct SubmitOptions<'a> {
     pub waits: bool,
     /// The id for a batch without a key, by which its client finds it if the node stops before the answer.
     pub batch: Option<rc_scheduler::BatchId>,
-    /// The tasks are a run of a schedule, which the first release never submits.
+    /// The batch is a run of a schedule. Every device must submit such a run alike, so its private inputs are not moved into
+    /// blobs. It is also not looked up in the form of the first release, which has no schedules.
     pub is_scheduled: bool,
 }
 
@@ -68,6 +69,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         Ok(plans.iter().map(ExplainView::new).collect())
     }
 
+    /// Turns requests into the tasks that are submitted.
     async fn prepare(&self, requests: TaskRequests, options: &SubmitOptions<'_>) -> Result<Vec<NewTask>, ApiProblem> {
         let is_list = matches!(requests, TaskRequests::Many(_));
         let (mut requests, at) = into_list(requests);
@@ -79,9 +81,14 @@ impl<N: NodeApi> ClusterOperations<N> {
             request.followed |= options.follows;
         }
 
-        self.hide_inputs(&mut requests, &|tasks| tasks).await?;
-        let without_timeout = without_timeout(&requests);
+        // Unlike the tasks of a batch, which get their positions, these tasks are submitted just as they are converted.
+        let final_form = |tasks: Vec<NewTask>| tasks;
+        self.hide_inputs(&mut requests, &final_form).await?;
+
+        // A task with a key and no timeout may have to take the form in which the first release stores it. Only the requests
+        // show whether a timeout was given, so that is noted before they are converted.
+        let lacks_timeout = without_timeout(&requests);
         let tasks = convert(self, requests, &at).await?;
-        Ok(choose_forms(self, tasks, without_timeout).await)
+        Ok(choose_forms(self, tasks, lacks_timeout).await)
     }
 }

@@ -21,7 +21,7 @@ pub struct TaskListing {
     pub tasks: Vec<TaskView>,
     /// More tasks match than the limit allows.
     pub has_more: bool,
-    /// The number of the newest tasks that were compared, if older ones may match as well.
+    /// Set if the search stopped after this many of the newest tasks without filling the list, so older tasks may match too.
     pub searched: Option<u32>,
     /// The members that did not answer, with their names.
     pub silent: Vec<(DeviceId, String)>,
@@ -38,9 +38,11 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         let open_of = query.open_of.take();
         let filter = TaskListFilter::new(self, query).await?;
-        // One task beyond the limit shows whether there are more.
+        // One task beyond the limit shows whether there are more. A filter that is applied here may drop any number of
+        // tasks, so it needs as many as can be fetched.
         let enough = if filter.needs_more_than_status() { LIST_MAX } else { LIST_MAX.min(limit + 1) };
-        // The facts alone do not tell open statuses apart, so all open tasks are fetched and filtered here.
+        // Members filter by the facts in a task's record, which do not tell one open status from another. For an open
+        // status, all open tasks are therefore fetched and filtered here. An empty list of statuses asks for every task.
         let (fetch_limit, statuses) = match filter.status {
             Some(status) if status.is_terminal() => (enough, vec![status]),
             Some(_) => (LIST_MAX, open_statuses()),

@@ -29,7 +29,7 @@ pub enum AttemptStopReason {
 pub struct ExecutionOutcome {
     /// The result. May be present beside an error, e.g. the output of a failed command.
     pub result: Option<Value>,
-    /// The result as a program wrote it, if that may have more digits.
+    /// The JSON text of the result as the program wrote it. It keeps the digits of long numbers, which `result` rounds.
     pub written_result: Option<String>,
     /// The error.
     pub error: Option<TaskError>,

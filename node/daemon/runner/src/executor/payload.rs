@@ -13,19 +13,20 @@ use serde_json::Value;
 /// Limit on the JSON values in the payload of a built-in type. Values that the handler only passes on do not count.
 const VALUES_MAX: usize = 200_000;
 
-/// Returns the payload for `handler`. In a long payload, an empty list replaces the part that the handler only passes
-/// on.
+/// Returns the payload for `handler`. A handler may *pass on* the payload, or one of its fields, as text without looking at
+/// it. In a long payload, an empty list replaces that part, and the handler takes the text from its context.
 pub(super) fn parse(payload: &[u8], bytes_max: usize, handler: &dyn TaskHandler) -> Result<Value, TaskError> {
     if payload.len() > bytes_max {
         let message = format!("the payload has {} bytes; the limit is {bytes_max}", payload.len());
         return Err(TaskError::invalid(message));
     }
 
-    // serde_json rejects more than 128 levels, so the depth is limited too.
+    // The depth needs no check of its own, because serde_json rejects more than 128 levels.
     if !PassedOn::is_long(payload) {
         return serde_json::from_slice(payload).map_err(not_json);
     }
 
+    // Checks the whole text first, without building values, because `parse_long` skips the part that is passed on.
     compute(payload.len(), || serde_json::from_slice::<CheckedJson>(payload)).map_err(not_json)?;
     compute(payload.len(), || parse_long(payload, handler))
 }
@@ -77,6 +78,7 @@ impl<'de> Deserialize<'de> for CheckedJson {
     }
 }
 
+/// Defines methods of a visitor that accept a scalar and ignore its value.
 macro_rules! any_scalar {
     ($($visit:ident($($kind:ty)?)),+) => { $(fn $visit<E>(self $(, _: $kind)?) -> Result<Self, E> { Ok(self) })+ };
 }

@@ -56,6 +56,7 @@ pub(super) struct RunningAttempt {
     cleanup_time: Duration,
     /// Set when the attempt is stopped or times out.
     deadline: Mutex<Option<AttemptDeadline>>,
+    /// Set once the attempt itself or the watchdog has begun to report the end.
     closed: AtomicBool,
     /// Whether the attempt keeps the watchdog awake. A service's replica does not, because it runs for months and never
     /// blocks its thread.
@@ -101,6 +102,7 @@ impl RunningAttempt {
             cleanup_time: inner.limits.let_go,
             deadline: Mutex::new(None),
             closed: AtomicBool::new(false),
+            // A service's replica is recognised by a variable in its environment.
             is_watched: assignment.env.iter().all(|(name, _)| name != rc_node_model::serve::REPLICA_VARIABLE),
         }
     }
@@ -139,6 +141,7 @@ impl RunningAttempt {
 
     fn request_end(&self, why: InterruptCause, grace: Duration) {
         let now = Instant::now();
+        // After these stops, no attempt will resume from this one's state, so the handler gets no time to save it.
         if matches!(why, InterruptCause::Stopped(AttemptStopReason::Cancelled | AttemptStopReason::LeaseLost)) {
             self.ctx.set_saves_on_stop(false);
         }
@@ -161,8 +164,10 @@ impl RunningAttempt {
         locked(&self.deadline)
     }
 
-    /// Whether the handler has exceeded even its extra time, which happens only if it blocks its thread. Also stops a
-    /// handler whose deadline passed unnoticed for the same reason.
+    /// Whether the watchdog must abandon the attempt. `wait_for_handler` normally does that at `abandon_at`, but cannot run
+    /// while the handler blocks its thread. The watchdog steps in when another `cleanup_time` has passed.
+    ///
+    /// A blocked thread also misses the time limit, so this call times the attempt out if that limit is long past.
     pub(super) fn is_overdue(&self, now: Instant) -> bool {
         if self.run_time() > self.ctx.limits().timeout.saturating_add(self.cleanup_time) {
             self.time_out();
@@ -172,7 +177,7 @@ impl RunningAttempt {
 
     fn time_out(&self) {
         if self.deadline().is_none() {
-            // The flag lets the handler tell a timeout from other stops.
+            // The handler sees only that it is cancelled. This flag tells it that the cause is a timeout.
             self.ctx.set_over_own_limit();
             self.request_end(InterruptCause::TimedOut, self.ctx.limits().stop_grace);
         }
@@ -193,7 +198,8 @@ impl RunningAttempt {
         };
         let outcome = outcome.with_context(&self.ctx);
 
-        // A handler may have timed out before the owner's limit, because of a shorter limit in the payload.
+        // A timeout at the owner's limit counts as this device's fault, so that the task may run elsewhere. The run time is
+        // checked too, because a shorter limit in the payload may have ended the handler earlier.
         let reached_owners_limit = self.is_owners_limit && self.run_time() >= limit;
         let killed = (outcome.timed_out && reached_owners_limit).then_some(DeviceFault::Killed);
         let device_fault = outcome.device_fault.or(killed);
@@ -209,7 +215,8 @@ pub(super) async fn drive(
     payload: Vec<u8>,
 ) {
     let started = ExecutorEvent::Started { task: run.task.clone(), epoch: run.epoch };
-    // An error means that the receiver is gone; the attempt is about to be stopped.
+    // Reserves room in the channel first, because the lock below cannot be held while waiting. An error means that the
+    // receiver is gone; the attempt is about to be stopped.
     if let Ok(slot) = inner.events.reserve().await {
         // `finish` takes this lock before it reports the end, so `Finished` cannot overtake `Started`.
         let _order = inner.running();
@@ -246,7 +253,9 @@ async fn wait_for_handler(
         () = timeout => run.time_out(),
     }
 
+    // The handler has been told to stop, and has until `abandon_at` to return.
     loop {
+        // The stop or the timeout above has set the deadline.
         let abandon_at = (*run.deadline())?.abandon_at;
         tokio::select! {
             biased;

@@ -22,6 +22,7 @@ pub(super) async fn watch(executor: Weak<ExecutorInner>, wake: Arc<Notify>) {
                 return;
             };
             let Some(overdue) = inner.overdue(Instant::now()) else {
+                // No running attempt needs the watchdog, so it sleeps until the next one starts.
                 break;
             };
 
@@ -32,6 +33,7 @@ pub(super) async fn watch(executor: Weak<ExecutorInner>, wake: Arc<Notify>) {
                     trace_id,
                     "abandoned a task that did not stop; its thread may still run"
                 );
+                // `None`: the handler has not returned.
                 inner.finish(&run, run.outcome(None)).await;
             }
         }

@@ -1,5 +1,5 @@
-//! The ways in which the user's file can relate to a result for its path. The Python package has the rules for plain
-//! versions, too, and `tests/cases/results.json` tests both.
+//! The ways in which the user's file can relate to a result for its path. The Python package has its own copy of the rules
+//! that only compare hashes, and `tests/cases/results.json` tests both.
 
 use super::{FilePlan, LeaveReason};
 use crate::deliver::OverwriteBasis;
@@ -8,9 +8,11 @@ use crate::deliver::OverwriteBasis;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LocalContent {
-    /// The command had these very bytes.
+    /// The command had these very bytes. Also stands for a missing file or one that equals the result, because
+    /// replacing those loses nothing either.
     Sent,
-    /// The command had these bytes, but may have put them into git, and its repository does not come back.
+    /// The command had these bytes, but may have moved them into a commit or a stash. Its copy of the repository does not
+    /// come back, so the local file may be the only copy.
     Stashed,
     /// The file was not sent with the command, or does not exist.
     Unsent,
@@ -22,9 +24,10 @@ pub enum LocalContent {
     Stale,
     /// The user or another program has changed it meanwhile.
     Edited,
-    /// One of the four cases above, for a file in a cache. Any version will do.
+    /// One of the four cases above, for a file in a cache, where any version will do. Also stands for other cases in
+    /// which the file stays and the result is dropped without a backup.
     Cached,
-    /// `.rcignore` has kept it from the command, whose result is only a stand-in.
+    /// `.rcignore` has kept it from the command, which has made a file of its own instead, such as a default `.env`.
     LeftOut,
     /// `.rcignore` has kept its whole directory from the command, or the result is machine code: it is an earlier build.
     LeftOutBuild,
@@ -32,15 +35,17 @@ pub enum LocalContent {
     OtherSpelling,
     /// It is machine code for this device, and the result is not.
     OwnPlatform,
-    /// The result is empty, and the command has missed a file in `/tmp`.
+    /// The result is empty, probably because the command has looked for a file in `/tmp` and not found it.
     LostInTmp,
 }
 
 impl LocalContent {
-    /// Compares hashes. `is_edited`: the local file was written after the command was submitted.
+    /// Compares the hashes of the sent file, the local file (`here`) and the result; `None` means that there is no such
+    /// file. `is_edited`: the local file was written after the command was submitted.
     pub(super) fn of_versions(sent: Option<&str>, here: Option<&str>, result: &str, is_edited: bool) -> Self {
         match sent {
             _ if here.is_none() || here == sent || here == Some(result) => Self::Sent,
+            // The command has not changed the file, so the local change stays. This has nothing to do with a cache.
             Some(sent) if sent == result => Self::Cached,
             Some(_) if is_edited => Self::Edited,
             _ => Self::Unsent,

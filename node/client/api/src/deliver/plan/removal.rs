@@ -8,9 +8,9 @@ use std::path::Path;
 pub struct RemovalRecord<'a> {
     /// The hash of the file or the link.
     pub sent: Option<&'a str>,
-    /// It may have been a directory.
+    /// The command may have had a directory at this path.
     pub is_directory: bool,
-    /// The client knows that the file has changed since, whatever its hash is.
+    /// The client knows that the file has changed since it was sent, whatever its hash is.
     pub has_changed: bool,
 }
 
@@ -49,7 +49,7 @@ pub enum RemovalRefusal {
 }
 
 impl RemovalRefusal {
-    /// Whether the command fails for it. The user's further files and directories are no conflict.
+    /// Whether this refusal makes the command fail. Files or directories that the user has added never do.
     pub const fn fails(self, policy: ClientPolicy) -> bool {
         policy.fails_for_refused_removal && !matches!(self, Self::UnseenFiles | Self::NowDirectory)
     }
@@ -90,13 +90,14 @@ pub(in crate::deliver) fn plan_removal<E>(
             return Ok(RemovalPlan::RemoveDirectory);
         }
         (_, None) => return Ok(RemovalPlan::Refuse(RemovalRefusal::Unknown)),
-        // The state of a link is that of its target, which may be gone by now.
+        // A link was sent as the content of its target. That may be gone by now, so a link counts as unchanged.
         (PathKind::Link, Some(_)) => true,
         (PathKind::File, Some(hash)) => !record.has_changed && has_hash(hash)?,
         (PathKind::Directory, Some(_)) => return Ok(RemovalPlan::Refuse(RemovalRefusal::NowDirectory)),
         (PathKind::Special, Some(_)) => false,
     };
 
+    // A file in a cache needs no backup, and no notice if it stays.
     Ok(match (is_as_sent, facts.is_in_cache) {
         (true, false) if facts.needs_backup => RemovalPlan::KeepAside,
         (true, _) => RemovalPlan::Delete,

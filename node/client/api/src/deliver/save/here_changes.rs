@@ -1,4 +1,5 @@
-//! The parts of saving that only a command with `--here` needs: dates, removals, and the limits of an assistant.
+//! The parts of saving that mainly a command with `--here` needs: dates, removals, and the check that keeps a confined
+//! client, which is an AI assistant, inside its folder. The *folder* is the directory of `--here`.
 
 use super::{FileSaver, MissingChange, SaveTarget};
 use crate::client::ApiClient;
@@ -22,6 +23,7 @@ use std::path::{Path, PathBuf};
 pub(super) async fn passed_files(client: &mut ApiClient, task: &TaskDetail) -> Result<Vec<SentFile>, FilesError> {
     let payload = CommandPayload::decode(task.payload.as_ref().map_or("", |json| json.get()).as_bytes());
     let entries: Vec<serde_json::Value> = payload.files.read_as().unwrap_or_default();
+    // An entry that is a string can be a placeholder for the files of an earlier step: `{{tasks.NAME.result.files}}`.
     let placeholders: String = entries.iter().filter_map(|entry| entry.as_str()).collect();
     if payload.here.is_unset() || placeholders.is_empty() {
         return Ok(Vec::new());
@@ -37,6 +39,7 @@ pub(super) async fn passed_files(client: &mut ApiClient, task: &TaskDetail) -> R
         }
 
         let left = OutputFiles::of(client.call(RESULT.of(id)).await?.result.as_deref());
+        // `SentFile::directory` only supplies the name and empty details; `tree_bytes: None` makes it a plain file.
         all.extend(left.single().iter().map(|file| SentFile {
             blob: file.blob.clone(),
             tree_bytes: None,
@@ -47,7 +50,8 @@ pub(super) async fn passed_files(client: &mut ApiClient, task: &TaskDetail) -> R
 }
 
 impl FileSaver<'_> {
-    /// Gives the results their dates, and remembers the folder's device with its clock.
+    /// Gives the results their dates. For the next command in this folder, also remembers which device has run this one,
+    /// and how far the clock of that device is behind (its lag).
     pub(super) fn date(
         &self,
         results: &mut [FetchedFile],
@@ -66,7 +70,7 @@ impl FileSaver<'_> {
             if dir.is_folder { left.date(results, dir.time.clone(), lag.as_ref()) } else { None }
         });
 
-        // Only the process that has waited knows when the command ended.
+        // The lag was measured against the end of the command, and only a process that has waited knows that time.
         if let Some(behind) = behind
             && self.awaited.is_some()
         {
@@ -120,6 +124,7 @@ impl FileSaver<'_> {
         };
         for name in names {
             let on_device = device_path(name)?;
+            // A path that was not requested, or lies outside the directory of the results, is skipped silently.
             if let Ok(path) = self.destination(dir, &on_device)
                 && on_device.starts_with(&dir.results_in)
             {

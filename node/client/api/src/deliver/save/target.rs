@@ -1,4 +1,5 @@
-//! Reads from a task where its results belong, and what its command has seen.
+//! Reads from a task where its results belong, and which files its command has *seen*, that is, which were sent with
+//! it.
 
 use super::AwaitedTasks;
 use super::here_changes::passed_files;
@@ -36,23 +37,27 @@ pub(super) struct SaveTarget<'a> {
     pub(super) results_in: PathBuf,
     /// The command has run with `--here`.
     pub(super) is_folder: bool,
+    /// The details that were sent with the folder of `--here`, such as its links.
     pub(super) hints: FolderHints,
-    /// The command has `--out`.
+    /// The user has named the results with `--out`.
     pub(super) are_named: bool,
     /// The time from before the command's files were read until its end was known locally.
     pub(super) time: Range<SystemTime>,
     /// The files on the device that the command line names only after `>>`.
     logs: BTreeSet<PathBuf>,
+    /// Whether the results of this task were written to `dir` before.
     pub(super) earlier: EarlierDelivery,
     /// The results that an incomplete delivery has written.
     pub(super) arrived_before: BTreeSet<BytePath>,
-    /// The folder of `--here`.
+    /// The absolute path of the folder of `--here` on the submitter's device.
     origin: Option<PathBuf>,
+    /// `None` if the device has not looked for result files.
     task: Option<TaskDetail>,
 }
 
 impl<'a> SaveTarget<'a> {
-    /// Asks the node for the task, if it has listed files.
+    /// `left` describes the files that the command has left on its device. The node is asked for the task only if the
+    /// device has looked for such files.
     pub(super) async fn new(
         client: &mut ApiClient,
         view: &ResultView,
@@ -70,6 +75,7 @@ impl<'a> SaveTarget<'a> {
         let submitted = task.as_ref().and_then(|task| parse_rfc3339(task.submitted_at.as_deref()?)).unwrap_or(0);
         let submitted_at = SystemTime::UNIX_EPOCH + Duration::from_millis(submitted);
         let began = awaited.map_or(submitted_at, |awaited| awaited.began);
+        // A task with an idempotency key may be an old one, and the results of a batch may have been fetched already.
         let is_first_time = awaited.is_some()
             && task.as_ref().is_some_and(|task| task.idempotency_key.is_none() && task.batch.is_none());
 
@@ -77,6 +83,7 @@ impl<'a> SaveTarget<'a> {
         let results_in = spec.map_or(details.results_in, CommandSpec::results_in).unwrap_or_default().to_path();
         let is_folder = spec.map_or(!payload.here.is_unset(), |spec| spec.folder.is_some());
         let outs = payload.out.clone().read();
+        // Without `--out`, `--here` adds a pattern for all changes. That pattern is not the user's.
         let are_named = outs.iter().flatten().any(|out| results_in.join(ALL_CHANGES) != Path::new(out));
 
         Ok(Self {
@@ -94,6 +101,7 @@ impl<'a> SaveTarget<'a> {
         })
     }
 
+    /// The local path for the result that has the path `name` on the device.
     pub(super) fn path_of(&self, name: &Path) -> PathBuf {
         let name = name.strip_prefix(&self.results_in).unwrap_or(name);
         if self.dir == Path::new(".") && name != Path::new("") { name.to_owned() } else { self.dir.join(name) }
@@ -114,6 +122,7 @@ impl<'a> SaveTarget<'a> {
         let mut sent = task.payload.as_deref().map(sent_files).unwrap_or_default();
         sent.extend(passed_files(client, task).await?);
 
+        // A name that was sent as a single file need not be looked up in the directories.
         names.retain(|name| sent.iter().all(|file| file.name != *name || file.tree_bytes.is_some()));
         let mut seen = sent_in_trees(node, &sent, &names, self.dir).await;
         seen.extend(sent.into_iter().map(|file| (file.name.clone(), file)));
@@ -130,7 +139,8 @@ impl<'a> SaveTarget<'a> {
         path.metadata().and_then(|metadata| metadata.modified()).is_ok_and(|date| date >= self.time.start)
     }
 
-    /// The job or single task whose receipt covers these results, if they have one.
+    /// The id of the job or single task whose receipt covers these results. A receipt records which results have
+    /// arrived in the current directory. Only commands with `--here` and tasks of a batch have one.
     pub(super) fn receipt_id(&self) -> Option<String> {
         let is_here = self.dir.canonicalize().ok()? == Path::new(".").canonicalize().ok()?;
         if !is_here || !(self.is_folder || self.is_in_batch()) {
@@ -152,10 +162,12 @@ impl<'a> SaveTarget<'a> {
         self.task.as_ref().is_some_and(|task| task.batch.is_some())
     }
 
+    /// Whether this one result was written to `dir` before.
     pub(super) fn earlier_of(&self, result: &FetchedFile) -> EarlierDelivery {
         if self.arrived_before.contains(&result.name) { EarlierDelivery::Complete } else { self.earlier }
     }
 
+    /// Whether the command only appends to this file with `>>`.
     pub(super) fn is_log(&self, result: &FetchedFile) -> bool {
         self.logs.contains(&result.name.to_path())
     }

@@ -1,4 +1,4 @@
-//! Answers the questions of the plan from the disk.
+//! Reads from the disk the facts that `plan_file` asks for while it decides about a result.
 
 use super::ResultWriter;
 use crate::deliver::plan::{DiskFact, DiskFacts};
@@ -14,7 +14,9 @@ pub(super) struct ResultOnDisk<'a> {
     writer: &'a ResultWriter,
     result: &'a FetchedFile,
     basis: OverwriteBasis<'a>,
+    /// The hash of the local file; `None` inside if the file cannot be read.
     hash: OnceCell<Option<String>>,
+    /// `None` inside if the result is not the sent file with further lines.
     added_lines: OnceCell<Option<Vec<u8>>>,
 }
 
@@ -43,6 +45,7 @@ impl DiskFacts for ResultOnDisk<'_> {
             DiskFact::AddsLines => self.adds_lines(),
             DiskFact::Empties => self.result.empties(),
             DiskFact::InCache => command.is_cache(path),
+            // The local file suits this device, and the result is for another platform that the user has not asked for.
             DiskFact::OwnPlatform => command.foreign_builder(self.result).is_some_and(|builder| {
                 !builder.is_named && NativePlatform::of(path).is_some_and(|platform| platform.suits(&builder.own))
             }),

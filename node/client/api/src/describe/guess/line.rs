@@ -25,10 +25,13 @@ fn is_argument_beside(word: &TemplateWord, other: &TemplateWord) -> bool {
 /// Whether the beginning of a word may be the path `place`, or a path above or below it.
 fn may_name(word: &TemplateWord, place: &str) -> bool {
     let start = match &word.pieces[..] {
+        // A computed start is taken for `~` or `$HOME`.
         [WordPiece::Computed, WordPiece::Text(rest), ..] => format!("~{rest}"),
+        // In `--out=/tmp/a`, the path follows the `=`.
         [WordPiece::Text(start), ..] => start.rsplit('=').next().unwrap_or_default().to_owned(),
         _ => return false,
     };
+    // A single character, such as `/`, says too little.
     start.len() > 1 && (place.starts_with(&start) || start.starts_with(place))
 }
 
@@ -49,8 +52,10 @@ fn known_path(word: &TemplateWord, names: &[Vec<u8>], number: u64) -> Vec<u8> {
 }
 
 impl CommandTemplate {
-    /// Whether the command line means `~/NAME`, `/tmp/NAME` or `/dev/shm` as a place for results, and not as a temporary
-    /// file; `None` if the line does not name the place. `is_own`: the name is derived from the name of the command's file.
+    /// Whether the user expects results at `place` on this device. `place` is `~/NAME`, `/tmp/NAME` or `/dev/shm`,
+    /// where the command has left a file on its device. Returns `Some(false)` if that seems to be a temporary file, and
+    /// `None` if the line does not name the place. `is_own` says that `NAME` is derived from the name of the command's
+    /// input file.
     pub fn means_local(&self, place: &str, is_own: bool) -> Option<bool> {
         let words = || self.line.words.iter();
         let mkdirs: Vec<_> = words().filter(|word| word.text() == Some("mkdir")).map(|word| word.command).collect();
@@ -62,7 +67,7 @@ impl CommandTemplate {
                 let is_per_file = has_placeholder(word);
                 Some(is_own || is_per_file || place.starts_with('~') || std::path::Path::new(place).is_dir())
             }
-            // A temporary file is named again, when it is read.
+            // A place that is named several times is taken for a temporary file, which is first written and then read.
             _ => Some(false),
         }
     }
@@ -87,8 +92,9 @@ impl CommandTemplate {
             && !BLIND_TO_CONTENT.contains(&program)
     }
 
-    /// The words of the command [for a group](Self::for_group) with these names. An option's value counts as a word, and
-    /// so does the directory before a part that only the shell knows.
+    /// The words that may be paths in the command [for a group](Self::for_group) with these names. The value in
+    /// `--option=VALUE` counts as a further word. Of a word with a part that the shell computes, only the directory
+    /// before that part counts.
     pub fn mentions(&self, names: &[Vec<u8>], number: u64) -> Vec<PathMention> {
         let mut all = Vec::new();
         for (at, word) in self.line.words.iter().enumerate() {
@@ -104,8 +110,10 @@ impl CommandTemplate {
                     });
                     continue;
                 }
+                // A program without a slash is looked up on the `PATH`, so it names no file here.
                 WordRole::Program | WordRole::Keyword if !path.contains(&b'/') => continue,
-                // After `set -C`, the shell looks whether the file exists.
+                // After `set -C`, `>` fails if the file exists. So in a line with `set`, the old file may matter, and
+                // the access is `Any`.
                 WordRole::Truncated if !self.runs("set") => FileAccess::Truncates,
                 WordRole::Appended => FileAccess::Appends,
                 _ => FileAccess::Any,

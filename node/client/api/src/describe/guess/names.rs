@@ -2,6 +2,9 @@
 //!
 //! The input `a/b` is found at `a/b`. Command lines written for 0.2.0 expect it at `b`, so it gets that name, too,
 //! wherever the command may use it. `tests/cases/names.json` has examples.
+//!
+//! In this file, `a/b` is the input's *path*, `b` its *name*, and `a` the *top* of the path. The *scripts* of a command are
+//! its short text inputs that the command line names.
 
 use crate::describe::input::{InputSource, NamedInput};
 use crate::system::database_log;
@@ -24,9 +27,10 @@ pub struct InputNaming {
     pub command: String,
     /// The patterns of its results.
     pub outs: Vec<String>,
-    /// The request has an idempotency key, so it changes only if it could not work in 0.2.0.
+    /// The request has an idempotency key. Such a request must stay as 0.2.0 wrote it, so its inputs get other places
+    /// only if the command could not work in 0.2.0.
     pub is_keyed: bool,
-    /// The command can be given the directories above its own.
+    /// Inputs may lie above the command's directory, so that `../a` is found at `../a`.
     pub may_climb: bool,
     /// This process fetches the results, so they may lie above the command's directory, too.
     pub may_save_above: bool,
@@ -42,8 +46,8 @@ enum InputPlaces {
     Both,
 }
 
-/// Whether an input leaves no room for another input at this path. A directory that is sent under its local path does
-/// leave room for the inputs inside it.
+/// Whether `input` is in the way of another input at `path`, because one would lie inside the other. A directory that
+/// is sent under its local path is not in the way of the inputs inside it.
 fn blocks(input: &NamedInput, path: &str) -> bool {
     let name = Path::new(&input.name);
     let is_in_place = input.source.path().is_some_and(|local| local.strip_prefix(".").unwrap_or(local) == name);
@@ -54,6 +58,7 @@ fn blocks(input: &NamedInput, path: &str) -> bool {
 /// payload can list every input twice.
 fn final_names(inputs: &[NamedInput], at: usize, places: InputPlaces, has_room: bool) -> Vec<&String> {
     let name = &inputs[at].name;
+    // Without `typed`, the path is the same as the name, or the user has chosen the name.
     let Some(path) = &inputs[at].typed else { return vec![name] };
     let is_taken =
         |wanted: &String| inputs.iter().enumerate().any(|(index, other)| index != at && other.name == *wanted);
@@ -61,6 +66,7 @@ fn final_names(inputs: &[NamedInput], at: usize, places: InputPlaces, has_room: 
     match places {
         _ if is_taken(path) => vec![name],
         InputPlaces::Path => vec![path],
+        // Another input has the same name, so the path stands in. A path with `..` does so only if it is wanted anyway.
         _ if (places == InputPlaces::Both || !path.starts_with("../")) && is_taken(name) => vec![path],
         InputPlaces::Both if has_room && !inputs.iter().any(|other| blocks(other, path)) => vec![name, path],
         _ => vec![name],
@@ -88,12 +94,12 @@ impl InputNaming {
         self.words().any(|word| words.contains(&word))
     }
 
-    /// The first place at which the command has this path, or a path below it.
+    /// The byte offset in the command of the first mention of this path, or of a path below it.
     pub fn mention(&self, path: &str) -> Option<usize> {
         mentions(&self.command, path).next()
     }
 
-    /// The first mention of a path, or else the place of the first pattern that matches it.
+    /// The byte offset of the first mention of a path, or else of the first pattern that matches the path.
     fn use_of(&self, path: &str) -> Option<usize> {
         if let Some(at) = self.mention(path) {
             return Some(at);
@@ -117,7 +123,8 @@ impl InputNaming {
         inputs.iter().filter_map(|input| self.script(input)).any(|text| text.contains(path))
     }
 
-    /// The command followed by its scripts; `None` if another input, such as a manifest or a module, may know paths.
+    /// A copy of `self` in which the texts of the scripts follow the command. Returns `None` if an input that may
+    /// contain paths is no script, such as a manifest or a module that the command line does not name.
     fn with_scripts(&self, copied: &[NamedInput]) -> Option<Self> {
         let mut whole = self.clone();
         for input in copied.iter().filter(|input| input.typed.is_none() || self.mention(&input.name).is_some()) {
@@ -136,8 +143,9 @@ impl InputNaming {
         Some(whole)
     }
 
-    /// Whether a copy at `path` could only do harm: the command makes that directory, or finds the input by listing its
-    /// own directory and knows neither name.
+    /// Whether a second copy of the input at `path` could only do harm. That is so if the command creates the top
+    /// directory of `path`, and would fail because it exists. It is also so if the command mentions neither the path
+    /// nor the name, and lists its own directory, where it would come across the copy.
     fn needs_only_name(&self, path: &str, name: &str) -> bool {
         let top = path.split('/').next().unwrap_or_default();
         let by_pattern = self
@@ -169,7 +177,8 @@ impl InputNaming {
             || self.identifiers().any(|word| LISTERS.contains(&word))
     }
 
-    /// The notice for an input `a/b` that the command finds twice, or at one place that its line has not asked for.
+    /// The notice for an input `a/b` that is sent as `b`, if the user may not expect that: the input is at `a/b`, too,
+    /// or the command does not use `b`. A command that uses only `b` gets no notice.
     pub fn place_notice(&self, input: &NamedInput, is_twice: bool) -> Option<String> {
         let path = input.typed.as_ref().filter(|path| !path.starts_with("../"))?;
         let name = path.rsplit('/').next()?;
@@ -189,30 +198,37 @@ impl InputNaming {
         Some(format!("the command finds {path} {places}; to choose its place, write {path}:{name} or {path}:{path}"))
     }
 
-    /// The places that the command asks for; `None` if it says nothing, as a script does.
+    /// The places at which the command line looks for an input. Returns `None` if the line uses neither the path nor
+    /// the name, as when it only starts a script.
     fn asked_for(&self, path: &str, name: &str, inputs: &[NamedInput]) -> Option<InputPlaces> {
         let top = path.split('/').next().unwrap_or_default();
         let is_result = self.outs.iter().any(|out| out_matches(out.as_bytes(), name.as_bytes()));
         let mut scripts = inputs.iter().filter(|input| input.typed.is_none()).filter_map(|input| self.script(input));
 
         match (self.use_of(path), self.use_of(name)) {
+            // Only a script uses `../b`.
             (None, _) if top == ".." && self.may_climb && self.is_in_script(path, inputs) => Some(InputPlaces::Both),
+            // Otherwise `../b` keeps its path only if that is possible and the command uses the path.
             (by_path, _) if top == ".." && !(self.may_climb && by_path.is_some()) => Some(InputPlaces::Name),
+            // `mkdir a` would fail if the input were at `a/b`.
             _ if self.makes(top) || (self.is_keyed && self.mention(&format!("mkdir {top}")).is_some()) => {
                 Some(InputPlaces::Name)
             }
+            // The command uses only the path, but one of its scripts uses the name.
             (Some(_), None)
                 if !self.is_keyed && !is_result && scripts.any(|text| mentions(&text, name).count() > 0) =>
             {
                 Some(InputPlaces::Both)
             }
             (Some(_), None) => Some(InputPlaces::Path),
-            // As in `ffmpeg -i films/a.mp4 a.mp4`.
+            // The name is that of a result and not of the input, as in `ffmpeg -i films/a.mp4 a.mp4`.
             (Some(by_path), Some(by_name)) if by_path < by_name && is_result && !self.is_keyed => {
                 Some(InputPlaces::Path)
             }
+            // The command could work in 0.2.0, so its request stays as it was.
             _ if self.is_keyed => Some(InputPlaces::Name),
             (None, None) => None,
+            // The command uses only the name, and could pick up a second copy at `a/b` by mistake.
             (None, Some(_))
                 if self.mention(top).is_none() && (is_result || self.would_list(top) || self.has_any(&["."])) =>
             {
@@ -222,8 +238,8 @@ impl InputNaming {
         }
     }
 
-    /// The redirection for a local input that the command finds as `name`, and knows by another path. A request with a
-    /// key stays as it is, because that path could work in 0.2.0 on a device without a sandbox.
+    /// The change to the command's text for a local input that the command calls `path`, but finds as `name` on the
+    /// device. A request with a key is not changed, because `path` could work in 0.2.0 on a device without a sandbox.
     pub fn moved(&self, path: &Path, name: &str, cwd: Option<&str>) -> Option<MovedInput> {
         if self.is_keyed {
             return None;
@@ -239,7 +255,8 @@ impl InputNaming {
             let Some(below) = out.strip_prefix(&current).filter(|below| !below.is_empty()) else { continue };
             let plain = |pattern: &str| pattern.trim_end_matches("/**").trim_end_matches('/').to_owned();
             let change = self.moved(Path::new(&plain(out)), &plain(below), cwd);
-            // Otherwise the command may write to that path on the device.
+            // If the command keeps an absolute path into the current directory, it may write to that path on the
+            // device. The pattern then stays absolute, too.
             if change.is_some() || !self.command.contains(&current) {
                 *out = below.to_owned();
                 moved.extend(change);
@@ -253,9 +270,11 @@ impl InputNaming {
     pub fn place(&self, inputs: &[NamedInput], copied: &[NamedInput]) -> Vec<NamedInput> {
         let asked: Vec<_> =
             inputs.iter().map(|input| self.asked_for(input.typed.as_ref()?, &input.name, inputs)).collect();
+        // `tar c .` or `grep -r x .` would process both copies of an input.
         let would_see_twice = self.has_any(&["."]) && (self.has_any(&ARCHIVERS) || self.has_any(&SEARCHERS));
         let prefers_path = would_see_twice || asked.contains(&Some(InputPlaces::Path));
         let with_scripts = std::cell::LazyCell::new(|| self.with_scripts(copied));
+        // For the inputs about which the command line says nothing.
         let default_places = |input: &NamedInput| match &input.typed {
             _ if prefers_path => InputPlaces::Path,
             Some(path) if with_scripts.as_ref().is_some_and(|whole| whole.needs_only_name(path, &input.name)) => {

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 /// Words after which a directory has to exist.
 const BEFORE_DIRECTORY: [&str; 4] = ["cd", "-C", "--outdir", "-path"];
 
-/// A payload's line for a shell, in either of its spellings.
+/// A payload's line for a shell: its field `command`, or the `LINE` of an `argv` such as `sh -c LINE`.
 pub(in crate::describe) fn shell_line(payload: &CommandPayload<'_>) -> Option<ShellLine> {
     let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
     let line = payload.command.clone().read().or_else(|| line_of(&argv).map(str::to_owned));
@@ -23,8 +23,9 @@ fn shell_words(payload: &CommandPayload<'_>) -> Vec<ShellWord<()>> {
     shell_line(payload).map(|line| line.words).unwrap_or_default()
 }
 
-/// The words of a payload's command, and of its line for a shell. The list is empty with `--here`, and for a command that
-/// starts elsewhere than in `here`, which stands for the current directory.
+/// The words of a payload's line for a shell, followed by those of its `argv`. `here` is the path below the work
+/// directory that stands for the user's current directory. The list is empty with `--here`, and for a command that
+/// starts elsewhere than in `here`.
 fn words_of(payload: &CommandPayload<'_>, here: &Path) -> Vec<ShellWord<()>> {
     if !payload.here.is_unset() || payload.cwd.clone().read().is_some_and(|cwd| Path::new(&cwd) != here) {
         return Vec::new();
@@ -35,6 +36,7 @@ fn words_of(payload: &CommandPayload<'_>, here: &Path) -> Vec<ShellWord<()>> {
     words.extend(argv.into_iter().enumerate().map(|(at, word)| ShellWord {
         pieces: vec![WordPiece::Text(word)],
         role: if at == 0 { WordRole::Program } else { WordRole::Argument },
+        // `argv` counts as one more simple command, whose number no command of the line has.
         command: usize::MAX,
         is_pattern: false,
     }));
@@ -81,8 +83,10 @@ pub fn named_directories(payload: &CommandPayload<'_>, files: &[&BytePath], here
     // A directory that the command creates is not sent, or `mkdir` would fail at the second run.
     let made = words.iter().filter(|word| makers.contains(&word.command)).filter_map(ShellWord::text);
     let mut taken: Vec<_> = made.map(|dir| resolved(here, dir)).collect();
+    // Nor can a directory take the place of a file that is sent.
     taken.extend(files.iter().map(|file| PathBuf::from(file_name(file.0.clone()))));
 
+    // If the command starts below its work directory, it needs that directory, too.
     let mut found = BTreeSet::from_iter(is_below(here).then(|| path_bytes(here)));
     for (at, word) in words.iter().enumerate() {
         let Some(WordPiece::Text(text)) = word.pieces.first() else { continue };

@@ -30,6 +30,8 @@ pub(super) fn read(path: &Path, access: &FileAccess<'_>) -> Result<ListedSoftwar
     let wheels: Vec<_> = dependencies.iter().flat_map(|entry| texts(&entry["pip"])).collect();
     let mut listed = requirements::read_text(path, &wheels.join("\n"), path.parent().unwrap_or(path), access)?;
     for entry in dependencies.iter().filter(|entry| entry.get("pip").is_none()) {
+        // An entry is a string, or a table that selects a platform. The entries for Unix count, and those for Windows
+        // are skipped.
         match entry.as_str().or(entry["sel(unix)"].as_str()) {
             Some(text) => {
                 let normalised = conda::normalised(&with_operator(text));
@@ -46,6 +48,7 @@ pub(super) fn read(path: &Path, access: &FileAccess<'_>) -> Result<ListedSoftwar
         return Err(ListError::OtherChannel { place, channel: channel.clone() });
     }
 
+    // Channels are listed by priority, so `defaults` before conda-forge is a preference that is not followed.
     if channels.iter().take_while(|channel| !is_forge(channel)).any(|channel| channel == "defaults") {
         listed.notices.push(format!("{place}: all packages come from conda-forge, and none from `defaults`"));
     }

@@ -25,7 +25,7 @@ use crate::deliver::NativePlatform;
 
 pub use debian::is_in_every_system;
 
-/// The start of a program, which names its interpreter or its loader.
+/// The length of a program's head, in which its interpreter or its loader is named.
 const HEAD_BYTES: usize = 8 << 10;
 
 /// The formulas of Homebrew that have other names in conda-forge. In conda-forge, `fd` and `yq` are other programs.
@@ -41,6 +41,7 @@ const CONDA_NAMES: [(&str, &str); 6] = [
 /// The software for a program, and its origin in words.
 struct ProgramOrigin {
     listed: ListedSoftware,
+    /// Completes the notice `local:NAME is …`.
     words: String,
 }
 
@@ -148,10 +149,12 @@ impl ListedSoftware {
     }
 }
 
-/// Finds out where a program has come from. `sent` has the files that are already being sent.
+/// Finds out where a program has come from. `sent` has the files that are already being sent, so that scripts which
+/// call each other are sent once.
 fn origin(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, OriginError> {
     let path = &behind_shim(path).unwrap_or_else(|| path.to_owned());
     let real = &path.canonicalize().map_err(|error| unreadable(path, error))?;
+    // The program of a snap is a link to `snap` itself.
     if real.ends_with("snap") || real.iter().any(|part| part == "flatpak") {
         return Err(OriginError::SnapOrFlatpak);
     }
@@ -159,11 +162,11 @@ fn origin(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, Or
         return Ok(origin);
     }
 
-    let file = || of_lone_file(path);
+    let fallback = || of_lone_file(path);
     // npm comes before Debian: other vendors pack npm into their `nodejs`, and Debian's package of that name lacks it.
-    let packaged = conda::origin(real, file)
+    let packaged = conda::origin(real, fallback)
         .or_else(|| of_npm(real))
-        .or_else(|| debian::origin(path, file))
+        .or_else(|| debian::origin(path, fallback))
         .or_else(|| of_homebrew(real))
         .or_else(|| of_rustup(path));
     match packaged {
@@ -186,6 +189,7 @@ fn behind_shim(path: &Path) -> Option<PathBuf> {
     real.is_file().then_some(real)
 }
 
+/// The npm package that contains the file `real`, together with the version of Node.js in the user's shell.
 fn of_npm(real: &Path) -> Option<ProgramOrigin> {
     let (top, package) = real.ancestors().find_map(|dir| {
         let package: Value = serde_json::from_slice(&std::fs::read(dir.join("package.json")).ok()?).ok()?;
@@ -198,6 +202,7 @@ fn of_npm(real: &Path) -> Option<ProgramOrigin> {
 
     let node = printed(Command::new("node").arg("--version"));
     let of_node = node.strip_prefix('v').map(|version| ProgramOrigin::of_package("nodejs", version, "conda-forge"));
+    // npm itself comes with Node.js.
     if top.ends_with("node_modules/npm") {
         return of_node;
     }
@@ -218,8 +223,10 @@ fn of_homebrew(real: &Path) -> Option<ProgramOrigin> {
     Some(ProgramOrigin::of_package(name, version, source))
 }
 
-/// `cargo` and `rustc` are other names of rustup, which needs the user's home directory.
+/// The package `rust` for a program that is rustup under another name, as `cargo` and `rustc` are. rustup itself cannot
+/// be sent, because it needs the user's home directory.
 fn of_rustup(path: &Path) -> Option<ProgramOrigin> {
+    // A program counts as rustup if the `rustup` beside it has the same length.
     if path.with_file_name("rustup").metadata().ok()?.len() != path.metadata().ok()?.len() {
         return None;
     }
@@ -228,7 +235,8 @@ fn of_rustup(path: &Path) -> Option<ProgramOrigin> {
     Some(ProgramOrigin::of_package("rust", output.split([' ', '-']).nth(1)?, "rustup; conda-forge's stands in for it"))
 }
 
-/// The file of a packaged program, if that needs no other program and has a name that an entry can hold.
+/// The file of a packaged program as a fallback for its package. Returns `None` if the file needs another program, or
+/// has a name that an entry cannot hold.
 fn of_lone_file(path: &Path) -> Option<ProgramFallback> {
     let mut sent = BTreeSet::new();
     let file = of_file(path, &mut sent).ok()?;
@@ -272,6 +280,7 @@ fn of_file(path: &Path, sent: &mut BTreeSet<PathBuf>) -> Result<ProgramOrigin, O
         // The devices have their own shells and system interpreters.
         if is_own(&interpreter) && !file_name(&interpreter).ends_with("sh") {
             parts.push(interpreter.clone());
+            // The interpreter has another path on the device, so the line after `#!` is rewritten to find it by its name.
             let command = Vec::from_iter([file_name(&interpreter)].into_iter().chain(words));
             let split = if command.len() > 1 { "-S " } else { "" };
             content.splice(2..2 + shebang.len(), format!("/usr/bin/env {split}{}", command.join(" ")).into_bytes());
@@ -298,6 +307,7 @@ fn is_own(program: &Path) -> bool {
 /// The user's own programs that a script names, and the scripts and Python modules beside it.
 fn own_parts(script: &Path, text: &str) -> Vec<PathBuf> {
     let mut needs = ShellNeeds::default();
+    // A Python script is not read as shell code.
     needs.add_script(if script.extension() == Some("py".as_ref()) { "" } else { text });
     let programs = needs.programs().filter_map(find_program).filter(|path| is_own(path));
 

@@ -8,7 +8,8 @@ use toml::{Table, Value};
 /// The last line of a block, and the beginning of its first one.
 const FENCE: &str = "# ///";
 
-/// The settings of uv that choose a source. Without them, a package of the same name would come from PyPI.
+/// The settings of uv that choose a source. They are refused, because ignoring them would install a package of the same
+/// name from PyPI.
 const UV_SOURCES: [&str; 4] = ["index", "index-url", "extra-index-url", "find-links"];
 /// The settings of uv that choose versions, and count only through a lock file.
 const UV_VERSIONS: [&str; 4] = ["resolution", "prerelease", "exclude-newer-package", "dependency-metadata"];
@@ -62,9 +63,11 @@ fn script_blocks(text: &str) -> Vec<ScriptBlock> {
         let Some(kind) = line.strip_prefix(FENCE).and_then(|rest| rest.strip_prefix(' ')).filter(is_type) else {
             continue;
         };
-        // A block ends at the last fence of these comments, so no other one can begin in them.
+        // The block ends at the last fence in this run of comment lines. So the whole run is consumed, and no other
+        // block can begin in it.
         let comments = lines.by_ref().map_while(|(_, line)| line.strip_prefix("# ").or((line == "#").then_some("")));
         let comments: Vec<_> = comments.collect();
+        // The comments have lost their `# `, so a fence is `///`. A block needs at least one line before that fence.
         if let Some(end @ 1..) = comments.iter().rposition(|line| *line == "///")
             && kind == "script"
         {
@@ -145,6 +148,7 @@ pub(super) fn settings(whole: &Table, python: Option<&Value>, place: &str) -> Re
 
     let excluded = requirements_at(uv("exclude-dependencies"), place)?;
     listed.files.overrides = requirements_at(uv("override-dependencies"), place)?;
+    // An override with a marker that is never true removes the package.
     listed.files.overrides.extend(excluded.iter().map(|name| format!("{name}; os_name == \"none\"")));
     listed.files.exclude_newer = uv("exclude-newer").and_then(Value::as_str).map(str::to_owned);
     Ok(listed)

@@ -122,6 +122,7 @@ impl ProjectFile {
     fn default_groups(&self) -> Vec<String> {
         let all = by_name(self.get("dependency-groups"));
         match self.get("tool.uv.default-groups") {
+            // The only string that uv accepts here is "all".
             Some(Value::String(_)) => all.into_keys().collect(),
             Some(listed) => canonical_names(&texts_at(Some(listed))),
             None if all.contains_key("dev") || self.get("tool.uv.dev-dependencies").is_some() => vec!["dev".to_owned()],
@@ -129,7 +130,8 @@ impl ProjectFile {
         }
     }
 
-    /// The requirements of a dependency group (PEP 735).
+    /// The requirements of a dependency group (PEP 735). `depth` is the number of `include-group` items that have led
+    /// to it.
     fn group(&self, name: &str, depth: usize) -> Result<Vec<String>, ListError> {
         let place = &self.place;
         let groups = by_name(self.get("dependency-groups"));
@@ -160,7 +162,7 @@ impl ProjectFile {
 
         let build_backend = self.get("build-system.build-backend").and_then(Value::as_str).map(str::to_owned);
         let mut requires = requirements_at(self.get("build-system.requires"), place)?;
-        // Backends ask for these only when they run, which is without network.
+        // A backend asks for these packages only while it runs, and by then it has no network.
         let more: &[&str] = match build_backend.as_deref().and_then(|name| name.split('.').next()) {
             None | Some("setuptools") => &["setuptools", "wheel"],
             Some("hatchling" | "pdm") => &["editables"],
@@ -193,7 +195,8 @@ impl ProjectFile {
         }
 
         for (extra, list) in by_name(self.get("project.optional-dependencies")) {
-            // An extra with a URL matters only to a command that asks for it.
+            // An extra with a requirement that is refused, such as a URL, is skipped. `check_extras` reports it if the
+            // command asks for that extra.
             let Ok(requirements) = requirements_at(Some(list), &self.place) else { continue };
             project.requires.extend(requirements.iter().map(|requirement| match requirement.split_once("; ") {
                 Some((package, marker)) => format!("{package}; ({marker}) and extra == \"{extra}\""),
@@ -222,6 +225,7 @@ impl ProjectFile {
                     files.insert(path.to_string_lossy().replace('\\', "/"), text);
                 }
             } else if ["", "src"].map(Path::new).contains(&below) {
+                // Look into the directories at the top and in `src`. For a file, the list of names is empty.
                 self.add_setup_files(access, &path, files);
             }
         }
@@ -266,7 +270,7 @@ impl ProjectFile {
 
 impl ListedSoftware {
     /// Adds a project, the members of its workspace, and the projects that its `tool.uv.sources` names by path. `used`
-    /// are its further requirements.
+    /// has the requirements that come on top of the project's own, from its dependency groups.
     fn add_project(
         &mut self,
         file: &ProjectFile,
@@ -277,7 +281,8 @@ impl ListedSoftware {
         if self.files.projects.len() == PROJECTS_MAX {
             return Err(ListError::TooManyProjects { place: file.place.clone() });
         }
-        // With setup files, only the build backend knows the extras.
+        // `files` has the setup files of a project with dynamic dependencies. Only the build backend knows the extras
+        // of such a project, so they cannot be checked here.
         if project.files.is_empty() {
             file.check_extras(project.requested.as_deref().unwrap_or_default())?;
         }
@@ -319,9 +324,12 @@ impl ListedSoftware {
                 None if source.get("workspace").is_none() => {
                     return Err(ListError::ChoosesSource { place: file.place.clone(), key: format!("sources.{name}") });
                 }
+                // The source is `workspace = true`, but is no member of this project's workspace. If this is the first
+                // project, the command has started in a member instead of at the top of the workspace.
                 None if self.files.projects.len() == 1 && file.name().as_ref() != Some(&name) => {
                     return Err(ListError::WorkspaceMember { place: file.place.clone(), name });
                 }
+                // The source is the project itself, or a sibling that the top of its workspace adds.
                 None => {}
             }
         }
@@ -337,6 +345,7 @@ impl ListedSoftware {
     ) -> Result<(), ListError> {
         let file = ProjectFile::read(dir, access)?;
         self.entries.extend(metadata::python_entry(file.get("project.requires-python"), &file.place)?);
+        // If the project was added earlier only as a dependency of another one, the new entry replaces that one.
         self.files.projects.retain(|known| known.requested.is_some() || Some(&known.name) != file.name().as_ref());
 
         let mut project = file.project(access, Installation::Whole)?;
@@ -399,6 +408,7 @@ pub(super) fn of_project(
         project.requested = Some(canonical_names(&choice.extras));
         listed.add_project(&file, project, &requirements, access)?;
     } else {
+        // Only the dependencies are wanted, and they are plain requirements, so entries are enough.
         requirements = requirements_at(file.get("project.dependencies"), &file.place)?;
     }
     if file.get("project").is_none() {

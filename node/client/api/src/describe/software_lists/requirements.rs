@@ -92,7 +92,7 @@ pub(super) fn read(path: &Path, access: &FileAccess<'_>) -> Result<ListedSoftwar
     read_text(path, &access.text(path)?, Path::new(""), access)
 }
 
-/// Reads lines that stand in the file at `path`.
+/// Reads `text`, which is all or a part of the file at `path`. The paths of projects in it are relative to `base`.
 pub(super) fn read_text(
     path: &Path,
     text: &str,
@@ -137,7 +137,7 @@ impl RequirementsReader<'_> {
     }
 
     fn parse_line(&self, line: &str, role: FileRole) -> Result<RequirementLine, LineError> {
-        // Joining files leaves their byte-order marks in the middle.
+        // A file that was concatenated from several files may have a byte-order mark at the start of any line.
         let line = without_comment(line.trim_start_matches('\u{feff}')).trim();
         let expanded = self.expanded(line)?;
         meaning(&expanded, role)
@@ -173,6 +173,7 @@ impl RequirementsReader<'_> {
         let mut parts = line.split("${");
         let mut whole = parts.next().unwrap_or_default().to_owned();
         for part in parts {
+            // Once the line is too long, no more values are filled in, so that it cannot grow much further.
             let named = part.split_once('}').filter(|(name, _)| is_name(name) && whole.len() <= LINE_BYTES_MAX);
             match named.and_then(|(name, rest)| Some(((self.access.variable)(name)?, rest))) {
                 Some((value, rest)) if !value.is_empty() => whole.extend([value.as_str(), rest]),
@@ -191,6 +192,7 @@ fn joined_lines(text: &str) -> impl Iterator<Item = (usize, String)> {
     std::iter::from_fn(move || {
         let (number, mut line) = lines.next()?;
         let mut whole = String::new();
+        // A comment line ends the continuation, and is dropped.
         while !line.trim_start().starts_with('#') {
             if !line.ends_with('\\') {
                 return Some((number, whole + line));
@@ -214,6 +216,7 @@ fn split_option(word: &str) -> (&str, Option<&str>) {
     (option, if value.is_empty() { None } else { Some(value) })
 }
 
+/// Parses a line without its comment: a package, or options, or a package followed by options.
 fn meaning(line: &str, role: FileRole) -> Result<RequirementLine, LineMistake> {
     let start = if line.starts_with('-') { 0 } else { line.find(" -").unwrap_or(line.len()) };
     let (package, options) = line.split_at(start);
@@ -237,13 +240,13 @@ fn meaning(line: &str, role: FileRole) -> Result<RequirementLine, LineMistake> {
                 include = Some((value()?, if is_constraint { FileRole::Constraints } else { FileRole::Requirements }));
             }
             "-r" | "--requirement" | "-c" | "--constraint" => return Err(LineMistake::NeedsOwnLine(option.to_owned())),
-            // Wheels come first in any case.
+            // Wheels are preferred in any case, so `--only-binary` and `--prefer-binary` have no effect.
             "--only-binary" => drop(value()?),
             "--require-hashes" if package.is_empty() => return Ok(RequirementLine::RequireHashes),
             "--prefer-binary" | "--require-hashes" => {}
             "-e" | "--editable" => return project(&value()?),
             _ if SOURCES.contains(&option) => {
-                // Pipenv names the usual index.
+                // PyPI itself is accepted, because the files that Pipenv exports name it.
                 if !value().is_ok_and(|url| pip::is_pypi(&url)) {
                     return Err(LineMistake::ChoosesIndex);
                 }

@@ -10,7 +10,7 @@ use toml::Table;
 /// Parts of the names of the build plugins that ask git.
 const GIT_PLUGINS: [&str; 4] = ["scm", "vcs", "dynamic-versioning", "pbr"];
 
-/// The version of the project in `dir`, whose `pyproject.toml` is `table`.
+/// The probable version of the project in `dir`, whose `pyproject.toml` is `table`.
 pub(super) fn probable(dir: &Path, table: &Table, access: &FileAccess<'_>) -> Option<String> {
     let setting = |key: &str| find(table, key)?.as_str();
     let text = |path: &str| access.text(&dir.join(path)).ok();
@@ -26,7 +26,7 @@ pub(super) fn probable(dir: &Path, table: &Table, access: &FileAccess<'_>) -> Op
         in_module(dir, access, setting("tool.flit.module.name").or(setting("project.name"))?, "__version__")?
     } else if dir.as_os_str().is_empty() && asks_git(table) {
         let exact = (access.git_version)()?;
-        // A commit must not change the request.
+        // The part after `.dev` differs with each commit. It is replaced, so that a commit does not change the request.
         exact.split_once(".dev").map_or_else(|| exact.clone(), |(release, _)| format!("{release}.dev0"))
     } else {
         return None;
@@ -73,12 +73,14 @@ pub fn version_by_git() -> Option<String> {
         .output()
         .ok()?;
     let description = String::from_utf8(output.stdout).ok()?;
+    // git prints `TAG-DISTANCE-gHASH`, where the distance is the number of commits since the tag.
     let [commit, distance, tag] = description.trim().rsplitn(3, '-').collect::<Vec<_>>()[..] else { return None };
 
     let tag = &tag[tag.find(|c: char| c.is_ascii_digit())?..];
     if distance == "0" {
         return Some(tag.to_owned());
     }
+    // After the tag, the version is a preview of the next one: `1.2-5-gabc` becomes `1.3.dev5+gabc`.
     let tag = tag.split(".dev").next()?;
     let stem = tag.trim_end_matches(|c: char| c.is_ascii_digit());
     Some(format!("{stem}{}.dev{distance}+{commit}", tag[stem.len()..].parse::<u64>().ok()?.saturating_add(1)))

@@ -6,9 +6,11 @@
 use rc_node_base::shell::ShellQuoting;
 use std::ops::Range;
 
-/// A command, with the quotes at each byte at which the shell begins to read something.
+/// A command, and the kind of quotes that each of its bytes is in.
 pub(super) struct QuotedCommand<'a> {
     pub(super) text: &'a str,
+    /// Indexed by byte, with one more element for the end. `None` for a byte at which the shell does not begin to read
+    /// anything, such as one inside a replacement string.
     pub(super) quotes: Vec<Option<ShellQuoting>>,
 }
 
@@ -26,15 +28,17 @@ impl QuotedCommand<'_> {
         (wide.start..string.start + 1).find_map(longest_from).unwrap_or_else(|| string.clone())
     }
 
-    /// The ends up to `limit` of the parts from `begin` that close all quotes and parentheses that they open, and no
-    /// others, and that have no operator.
+    /// The offsets up to `limit` at which a repeatable part that starts at `begin` can end. Such a part closes exactly
+    /// the quotes and parentheses that it opens, and contains no operator such as `;`.
     fn ends(&self, begin: usize, limit: usize) -> impl Iterator<Item = usize> {
         let mut depth = 0_usize;
         let mut is_in_backticks = false;
-        let mut has_passed_operator = self.quotes[begin].is_none();
+        // No part can start in the middle of something, and no part can reach beyond an operator.
+        let mut is_over = self.quotes[begin].is_none();
+        // The filter scans the text: it decides about `at`, and then updates the state with the byte at `at`.
         (begin..=limit).filter(move |at| {
             let Some(quoting) = self.quotes[*at] else { return false };
-            if has_passed_operator {
+            if is_over {
                 return false;
             }
 
@@ -45,7 +49,7 @@ impl QuotedCommand<'_> {
                 (_, [b'$', b'(', ..]) => depth += 1,
                 (ShellQuoting::Bare, [b'(', ..]) if depth > 0 => depth += 1,
                 (ShellQuoting::Bare, [b')', ..]) if depth > 0 => depth -= 1,
-                (ShellQuoting::Bare, [next, ..]) => has_passed_operator = depth == 0 && b";|&<>()\n".contains(next),
+                (ShellQuoting::Bare, [next, ..]) => is_over = depth == 0 && b";|&<>()\n".contains(next),
                 _ => {}
             }
             is_end

@@ -19,7 +19,8 @@ struct NameVariable {
     /// The index of its file.
     file: usize,
     part: FileNamePart,
-    /// It begins a word, which a program could take for an option.
+    /// The string begins a word. A value that starts with `-` then gets `./` in front, so that no program takes it for
+    /// an option.
     begins_word: bool,
 }
 
@@ -62,7 +63,8 @@ impl CommandTemplate {
             let begins_word = found.begins_word && part != FileNamePart::Number && !self.has_values;
             let variable = NameVariable { file, part, begins_word };
             used.insert(variable);
-            // Arithmetic takes no quotes, and a number needs none.
+            // A number is inserted without quotes, because `$((…))` accepts none and a number needs none. `reference`
+            // adds no quotes for `Double`.
             let is_number =
                 part == FileNamePart::Number || (self.has_values && is_integer(&variable.value(names, number)));
             let is_bare_number = is_number && found.quoting == ShellQuoting::Bare;
@@ -74,7 +76,7 @@ impl CommandTemplate {
 
         line.push_str(&self.command[done..]);
         if self.ends_in_background() {
-            // Every process of a command ends with it.
+            // All processes of a command are killed when the command ends, so wait for those in the background.
             line.push_str("\nwait $! && wait");
         }
 
@@ -98,8 +100,8 @@ impl CommandTemplate {
         edited(&self.command, edits.collect())
     }
 
-    /// The program and the arguments that the [script](Self::script) would start, if it does nothing else. Starting a
-    /// shell takes half as long as a short command.
+    /// The program and the arguments that the [script](Self::script) would start, if it does nothing else. The device
+    /// can then skip the shell, whose start takes half as long as a short command.
     pub fn argv(&self, names: &[Vec<u8>], number: u64) -> Option<Vec<String>> {
         if !is_literal(&self.with_dummy_names()) || !is_plain_program(self.line.words.first()?.text()?) {
             return None;
@@ -134,6 +136,7 @@ impl CommandTemplate {
 
     /// The most bytes that one more file with this name adds to the script.
     pub fn script_bytes(&self, name: &[u8]) -> usize {
+        // The longest name that a variable is expected to have.
         let variable = "rc_name_stem9999_";
         let strings = self.strings().filter(|string| string.is_repeated()).count();
         let words: usize = self.repeated.iter().map(|part| part.len() + 1).sum();
@@ -141,8 +144,8 @@ impl CommandTemplate {
     }
 }
 
-/// Whether a program can be started without a shell. A script with a path may lack `#!`, and a device falls back to the
-/// shell only for a name from its `PATH`.
+/// Whether a program can be started without a shell. A path cannot, because it may lead to a script without `#!`. A
+/// device passes such a script to the shell only if it has found the name on its `PATH`.
 fn is_plain_program(name: &str) -> bool {
     !name.contains(['/', '=']) && SHELL_WORDS.split(' ').all(|word| word != name)
 }
@@ -151,7 +154,7 @@ fn is_integer(value: &[u8]) -> bool {
     str::from_utf8(value).is_ok_and(|text| text.parse::<i64>().is_ok())
 }
 
-/// Whether a line means only its words to a shell.
+/// Whether a shell would only split the line into words and remove their quotes, and expand nothing.
 fn is_literal(text: &str) -> bool {
     let mut quote = None;
     for c in text.chars() {

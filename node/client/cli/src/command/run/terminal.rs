@@ -25,6 +25,7 @@ const NOTICES_MAX: usize = 256;
 pub(super) struct NodeTerminal {
     /// Stays empty if the log goes to standard error.
     notices: mpsc::Receiver<String>,
+    /// The terminal shows notices instead of the log.
     replaces_log: bool,
     has_greeted: bool,
     has_listed_nearby: bool,
@@ -56,9 +57,10 @@ impl NodeTerminal {
         daemon: &dyn RunningNode,
         settings: &DaemonConfig,
     ) -> Result<(), CliError> {
-        if std::mem::replace(&mut self.has_greeted, true) {
+        if self.has_greeted {
             return Ok(());
         }
+        self.has_greeted = true;
 
         let mut session = NodeSession::daemon(paths).await?;
         let device = session.client.call(CLUSTER.call()).await?;
@@ -81,7 +83,8 @@ impl NodeTerminal {
         print(&lines.join("\n"))
     }
 
-    /// Shows the notices, and accepts a typed invitation for as long as the device is alone.
+    /// Shows the notices, and accepts a typed invitation for as long as the device is alone. Never returns: the caller
+    /// drops the future when the node stops.
     pub(super) async fn interact(&mut self, paths: &NodePaths) -> Infallible {
         let notices = async {
             while let Some(notice) = self.notices.recv().await {
@@ -117,12 +120,14 @@ impl Drop for NodeTerminal {
 }
 
 fn print(text: &str) -> Result<(), CliError> {
-    FormatPrinter::stdout(OutputFormat::Table).prose(&format!("{text}\n"), 2)
+    let hanging_indent = 2;
+    FormatPrinter::stdout(OutputFormat::Table).prose(&format!("{text}\n"), hanging_indent)
 }
 
 fn describe_permissions(paths: &NodePaths, settings: &DaemonConfig) -> [String; 2] {
     let granted = settings.node.permissions();
     let missing = Vec::from_iter(["command", "software"].into_iter().filter(|name| !granted.allow.contains(*name)));
+    // If both usual permissions are granted, point to the help, which has the others.
     let more = if missing.is_empty() { "-h".to_owned() } else { missing.join(",") };
 
     let mut command = paths.start();

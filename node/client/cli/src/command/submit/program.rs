@@ -20,6 +20,7 @@ pub(super) async fn submit(paths: &NodePaths, args: &SubmitArgs) -> Result<u8, C
     }
 
     let exec = exec_args(args);
+    // With `--all`, `-t` or `-T`, `submit` behaves exactly as `exec` does.
     if !exec.is_queued {
         if exec.wait_limit.is_some() {
             return Err(CliError::usage(
@@ -44,6 +45,7 @@ pub(super) async fn submit(paths: &NodePaths, args: &SubmitArgs) -> Result<u8, C
     Box::pin(submitted).await
 }
 
+/// The arguments of `exec` that correspond to those of `submit`.
 fn exec_args(args: &SubmitArgs) -> ExecArgs {
     let ExecOnlyFlags { all, later, rolling, input, terminal, pipes, no_backup, .. } = args.exec;
     let is_connected = terminal || pipes;
@@ -67,6 +69,7 @@ fn exec_args(args: &SubmitArgs) -> ExecArgs {
     }
 }
 
+/// Submits the command, and shows its output while it runs.
 async fn send_and_follow(
     paths: &NodePaths,
     session: &mut NodeSession,

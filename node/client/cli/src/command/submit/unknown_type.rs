@@ -16,7 +16,9 @@ pub(super) async fn notice(session: &mut NodeSession, accepted: &[AcceptedView])
     let [view] = accepted else { return None };
     let task_type = NoFitReason::new(view.cause.as_ref(), view.detail.as_ref()).unknown_type?;
 
-    // The reason is only about the closest device, and a member without a record may have any type.
+    // The reason describes only the device that comes closest to being suitable, so check all devices. One without a
+    // platform has not described itself yet, and may have any type. One that lists the type in `lacks` knows the type,
+    // but does not run it.
     for peer in session.client.call(PEERS.call()).await.ok()? {
         if peer.platform.is_none() || peer.task_types.contains(&task_type) || peer.lacks.contains_key(&task_type) {
             return None;

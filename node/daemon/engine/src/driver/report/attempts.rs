@@ -20,11 +20,13 @@ pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Optio
     let state = record.resolve();
     let settled = state.settled?;
     let lacked_memory = state.outcome.is_some_and(AttemptOutcome::is_out_of_memory);
-    if !lacked_memory && leases(record).nth(1).is_none() {
+    let has_several_leases = || leases(record).nth(1).is_some();
+    if !lacked_memory && !has_several_leases() {
         return None;
     }
 
     let all = attempt_leases(record);
+    // The attempt that the decision names counts. If it names none, the last attempt does.
     let counted = settled.verdict.epoch().or(all.last().map(|lease| lease.epoch));
     let was_suspended = state.outcome.is_some_and(|outcome| !AttemptPhases::of(outcome).suspensions.is_empty());
 

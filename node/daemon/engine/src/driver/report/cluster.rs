@@ -63,6 +63,7 @@ fn peer_report(peer: &PeerSnapshot<'_>, now: MonoTime, network: &PeerDirectory) 
         address: network.address(peer.device).map(ToString::to_string),
         version: network.version(peer.device).cloned(),
         twins: peer.duplicate_identity,
+        // The caller fills this in from the network.
         drops_large_packets: false,
     }
 }
@@ -74,6 +75,7 @@ fn blocked_state(record: &DeviceRecord) -> Option<DeviceState> {
     if blocked.contains(&Blocked::Draining) {
         Some(DeviceState::Draining)
     } else if blocked.iter().all(|by| *by == Blocked::Busy) {
+        // The device is not blocked at all, or only overloaded.
         None
     } else {
         Some(DeviceState::Paused)

@@ -29,9 +29,11 @@ pub(crate) fn explain(
 
     let state = record.resolve();
     let not_before = not_before(task, &state, &spec);
-    // Without a clock it is unknown whether the pause is over, so the time of its end is reported instead.
+    // Without a clock it is unknown whether the pause after a failed attempt is over. So `by_facts` is told of no pause,
+    // and if it finds that the task only waits for room, the reason is replaced by the time at which the pause ends.
+    let no_pause = || None;
     let mut status_now =
-        status_now::by_facts(view, task, record, live.as_ref(), Some(&spec), || None, |_| explained.rows.clone());
+        status_now::by_facts(view, task, record, live.as_ref(), Some(&spec), no_pause, |_| explained.rows.clone());
     if not_before.is_some() && status_now.reason == Some(Reason::Resources) {
         status_now.reason = Some(Reason::BackoffUntil);
         status_now.detail = None;
@@ -64,6 +66,7 @@ pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEn
     explained.rows = with_notes(view, explained.rows);
 
     let incomplete = spec.after.iter().filter(|task| ended.get(*task) != Some(&Some(Status::Completed)));
+    // A stand-in for the task, of which only the list of incomplete dependencies is read.
     let waiting = TaskSpec { after: incomplete.copied().collect(), ..TaskSpec::idempotent() };
     let error = waiting.after.iter().find_map(|task| dependency_error(*task, ended));
 
@@ -96,7 +99,7 @@ pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEn
     }
 }
 
-/// The error that a dependency causes which has not completed; `None` if it may still complete.
+/// The error of a task whose dependency `task` has not completed; `None` if the dependency may still complete.
 fn dependency_error(task: TaskId, ended: &DependencyEnds) -> Option<(ErrorClass, String)> {
     let message = match ended.get(&task)? {
         Some(status) => format!("dependency {task} did not complete: {status}"),
@@ -107,8 +110,8 @@ fn dependency_error(task: TaskId, ended: &DependencyEnds) -> Option<(ErrorClass,
 
 /// The end of the pause after the failed attempt.
 fn not_before(task: TaskId, state: &ResolvedState<'_>, spec: &TaskSpec) -> Option<u64> {
-    // While a copy is still running, no new attempt follows.
     let (_, outcome) = state.failure()?;
+    // The status is another one while a copy of the failed attempt is still running, and no new attempt follows then.
     if state.status() != Status::Retrying {
         return None;
     }

@@ -1,4 +1,7 @@
 //! Lists a task's facts in causal order, and adds losses that follow from missing facts.
+//!
+//! A new *round* begins when an ended task is retried. A *term* is the tenure of one coordinator, and forms the upper 32
+//! bits of the epochs of its leases.
 
 use super::attempts::{attempts, holder, is_late};
 use rc_node_model::reasons::{AttemptEnd, CodedReason, ReasonKind};
@@ -16,7 +19,7 @@ pub(crate) fn history(record: &FactRecord) -> Vec<HistoryRow> {
     let mut facts: Vec<_> = record.facts().collect();
     let rounds = RoundBounds::of(&facts);
     facts.sort_by_key(|fact| (rounds.sort_key(fact), fact.key()));
-    // Several devices may have replaced the same result.
+    // If a later attempt overtakes a result, several devices may each begin a new round for that. One row is enough.
     facts.dedup_by(|one, other| match (one, other) {
         (Fact::Reopened(one), Fact::Reopened(other)) => one.epoch == other.epoch && overtakes(one, record),
         _ => false,
@@ -68,7 +71,9 @@ struct HistorySortKey {
     round: u32,
     /// The epoch of an attempt, or the end of a term.
     epoch: u64,
-    /// The order among the facts of one epoch.
+    /// The order among the facts of one epoch. In an attempt, 0 is its lease, 1 the lease of a copy, and 2 an end. At the
+    /// end of a term, 0 is a request to cancel, 1 the settlement, and 2 its commit. In epoch 0, the submit or the retry
+    /// is 0, and the end of a dependency is 1.
     step: u8,
     /// Orders the ends of an attempt and its copy.
     ended_wall_ms: u64,
@@ -130,6 +135,7 @@ impl<'a> RoundBounds<'a> {
                 let settled = settlements.find(|settled| is_commit_of(commit, settled));
                 HistorySortKey::new(commit.round, settled.map_or(u64::MAX, settlement_epoch), 2)
             }
+            // These facts, such as the removal of the files, come last.
             Fact::Unknown { .. } => HistorySortKey::new(u32::MAX, 0, 0),
         }
     }
@@ -244,6 +250,7 @@ fn settled_row(settled: &SettledFact, state: &ResolvedState<'_>) -> HistoryRow {
 
 fn committed_row(commit: &CommittedFact, state: &ResolvedState<'_>) -> HistoryRow {
     let is_current = state.committed == Some(commit);
+    // The row names the device that commits the current decision, which is not the holder even if the holder decided.
     let by = match state.marker() {
         Some((committer, _)) if is_current => committer,
         _ => commit.by,

@@ -63,7 +63,9 @@ pub(super) fn lost_work(view: SchedulerView<'_>, record: &FactRecord, spec: &Tas
     let is_active = matches!(state.status(), Status::Assigned | Status::Running);
     let mut ended = attempt_leases(record);
     ended.retain(|lease| {
-        lease.epoch > state.floor && lease.copy_of.is_none() && !(is_active && state.lease == Some(lease))
+        let is_of_this_round = lease.epoch > state.floor;
+        let goes_on = is_active && state.lease == Some(lease);
+        is_of_this_round && lease.copy_of.is_none() && !goes_on
     });
 
     let mut losses = Vec::new();

@@ -137,6 +137,7 @@ pub(super) fn by_facts(
         Status::Pending | Status::Queued => {
             waiting_for_dependencies(record, spec).or_else(|| waiting_for_data(view, &state)).unwrap_or_else(unplaced)
         }
+        // No retry follows, but the task is shown as running until its coordinator has recorded the failure.
         Status::Retrying if is_last(&state, spec) => StatusNow::plain(Status::Running),
         Status::Retrying => pause().unwrap_or_else(unplaced),
         Status::Assigned if offline_holder.is_some() => unplaced(),
@@ -210,6 +211,7 @@ fn lack_of_room(view: SchedulerView<'_>, spec: &TaskSpec, device: DeviceId) -> O
 
     let other_replicas = listed_replicas(capacity).filter(|(id, _)| Some(*id) != ReplicaId::of(spec));
     let services: Vec<_> = other_replicas.map(|(id, _)| id.service).collect();
+    // The replicas of services take all slots of the device.
     if services.len() >= capacity.max_concurrent_tasks.max(1) as usize {
         let unmet = vec![ReasonKind::HeldByServices { services: services.join(", ") }.into()];
         return Some(ReasonKind::ClosestDevice { device: capacity.name.clone(), unmet });
@@ -320,8 +322,9 @@ pub(super) fn waiting_for_device(status: Status, rows: &[ExplanationRow]) -> Sta
 
 /// The cause if a task waits for its volume: another command has it, it moves, or its device is away.
 fn volume_wait(rows: &[ExplanationRow]) -> Option<ReasonKind> {
-    if let Some(home) = rows.iter().find(|row| may_wait_there(row)) {
-        let user = home.unmet.iter().find_map(UnmetRequirement::volume_user)?;
+    // If a device fits, the volume is not missing, and the task waits for it only if another command is using it.
+    if let Some(suitable) = rows.iter().find(|row| may_wait_there(row)) {
+        let user = suitable.unmet.iter().find_map(UnmetRequirement::volume_user)?;
         return Some(ReasonKind::VolumeInUse { user });
     }
 
@@ -369,12 +372,13 @@ const fn is_busy(unmet: &UnmetRequirement) -> bool {
     matches!(unmet, UnmetRequirement::Blocked { by: Blocked::Busy, .. })
 }
 
-/// Returns whether no attempt follows the failed one. The task counts as failed only once that has been recorded.
+/// Returns whether the current attempt has failed, and no further attempt will follow it.
 pub(super) fn is_last(state: &ResolvedState<'_>, spec: Option<&TaskSpec>) -> bool {
     let (Some((_, outcome)), Some(lease), Some(spec)) = (state.failure(), state.lease, spec) else { return false };
     let is_final = outcome.error.as_ref().is_some_and(|(class, _)| !spec.retry.retries(*class))
         || outcome.is_over_own_limit()
         || lease.attempt > spec.retry.max_retries;
+    // Such an attempt has not started, because only other devices have its program. The task goes to one of them.
     let awaits_program = outcome.cause() == Some(RerunCause::AwaitsProgram);
     // A killed task usually starts again, whatever its retry policy.
     is_final && !awaits_program && outcome.device_fault() != Some(DeviceFault::Killed)

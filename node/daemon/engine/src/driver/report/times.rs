@@ -1,17 +1,18 @@
-//! Removes times that a device recorded before its clock was set; they would read as 56 years ago.
+//! Removes times that a device recorded before its clock was set. Such a clock starts in 1970, so the times would read as
+//! decades ago. In a report, the time 0 stands for an unknown time.
 
 use rc_node_base::clock::are_comparable;
 use rc_node_model::reports::TaskReport;
 use std::cmp::Reverse;
 
-/// The order of a list. An open task whose submission is unknown counts as new, so that it is not overlooked.
+/// The sort key for a list of tasks. An open task whose time of submission is unknown comes first, so that it is not
+/// overlooked.
 pub(in crate::driver) fn newest_first(report: &TaskReport) -> Reverse<u64> {
     let is_new = report.submitted_wall_ms == 0 && !report.status.is_terminal();
     Reverse(if is_new { u64::MAX } else { report.submitted_wall_ms })
 }
 
-/// Replaces wrong times with 0, which stands for an unknown time. An unknown submission counts as just before the first
-/// attempt.
+/// Replaces wrong times with 0. A wrong time of submission becomes the earliest known start of an attempt, if there is one.
 pub(super) fn drop_wrong(report: &mut TaskReport, now_ms: u64) {
     for attempt in &mut report.attempts {
         for wall_ms in attempt.started_wall_ms.iter_mut().chain(&mut attempt.finished_wall_ms) {

@@ -23,7 +23,8 @@ struct InstalledCondaPackage {
 }
 
 impl InstalledCondaPackage {
-    /// conda-forge has nearly all packages of Anaconda's own channel, too.
+    /// Whether conda-forge may lack the package. Anaconda's own channel does not count as another one, because
+    /// conda-forge has nearly all of its packages.
     fn is_of_other_channel(&self) -> bool {
         !["conda-forge", "pkgs/main", "defaults"].iter().any(|usual| self.channel.contains(usual))
     }
@@ -33,7 +34,8 @@ impl InstalledCondaPackage {
     }
 }
 
-/// The package of a program. If conda-forge may lack it, the file is its fallback.
+/// The package of the program with the canonical path `real`. If conda-forge may lack the package, `file` is called for
+/// the program's own file as a fallback.
 pub(super) fn origin(real: &Path, file: impl FnOnce() -> Option<ProgramFallback>) -> Option<ProgramOrigin> {
     let top = real.ancestors().find(|dir| dir.join("conda-meta").is_dir())?;
     let records = top.join("conda-meta").read_dir().ok()?.flatten().flat_map(|record| std::fs::read(record.path()));

@@ -13,6 +13,7 @@ const FORMAT: &str = "-f${db:Status-Status}\t${Package}\t${Version}\t${source:Pa
     ${Pre-Depends}, ${Depends}\t${Recommends}\n";
 /// The sections whose programs load any other package of their section.
 const MODULAR_SECTIONS: [&str; 3] = ["tex", "gnu-r", "php"];
+/// Limit on the symbolic links that are followed from a program.
 const LINKS_MAX: usize = 16;
 /// Limit on the added packages that the notice names.
 const NAMED_MAX: usize = 4;
@@ -51,15 +52,17 @@ fn names_in(field: &str) -> impl Iterator<Item = &str> {
 fn owners(program: &Path) -> Vec<String> {
     let real_dir = |path: &Path| Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
     let next = |link: &PathBuf| real_dir(&link.with_file_name(link.read_link().ok()?));
+    // The program, and each file that a link leads to from there.
     let chain = Vec::from_iter(std::iter::successors(real_dir(program), next).take(LINKS_MAX));
     if !chain.iter().any(|path| path.starts_with("/usr") && path.file_name() == program.file_name()) {
         return Vec::new();
     }
 
-    // A package may list its files as they were before `/bin` became a link.
+    // On systems with a merged `/usr`, a package may still list `/usr/bin/x` as `/bin/x`.
     let unmerged = chain.iter().filter_map(|path| Some(Path::new("/").join(path.strip_prefix("/usr").ok()?)));
     let found = printed(Command::new("dpkg-query").arg("--search").args(&chain).args(unmerged));
     let names = found.lines().filter_map(|line| line.split([':', ',']).next());
+    // A line such as `diversion by dash from: …` begins with no package name.
     names.filter(|name| !name.contains(' ')).map(str::to_owned).collect()
 }
 
@@ -90,7 +93,7 @@ fn extends(name: &str, base: &str, all: &InstalledPackages<'_>) -> bool {
         || (all[base].section == section && MODULAR_SECTIONS.contains(&section))
 }
 
-/// The owners, and the installed packages that their programs use without depending on them.
+/// The packages that own a program, and the installed packages that the program may use without depending on them.
 fn with_additions<'a>(owners: &[&'a str], all: &InstalledPackages<'a>) -> BTreeSet<&'a str> {
     let bases = with_completions(owners, all);
     let extensions = all.keys().copied().filter(|name| bases.iter().any(|base| extends(name, base, all)));
@@ -113,8 +116,8 @@ fn is_listed(package: &str) -> bool {
     !printed(Command::new("apt-cache").args(["madison", package])).is_empty()
 }
 
-/// The package of a program, with the additions as optional packages. If apt may not find the package, the file is its
-/// fallback.
+/// The package of a program, with the additions as optional packages. If apt may not find the package, `file` is called
+/// for the program's own file as a fallback.
 pub(super) fn origin(program: &Path, file: impl FnOnce() -> Option<ProgramFallback>) -> Option<ProgramOrigin> {
     let owners = owners(program);
     if owners.is_empty() {
@@ -155,6 +158,7 @@ pub fn is_in_every_system(program: &Path) -> bool {
     let owners = owners(program);
     let status = status();
     let all = read_status(&status);
+    // Devices install `mawk` in addition to the essential packages.
     owners.iter().any(|name| name == "mawk" || all.get(&**name).is_some_and(|package| package.is_essential))
 }
 

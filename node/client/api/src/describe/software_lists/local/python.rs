@@ -39,6 +39,8 @@ impl InstalledProjects {
             return Err(OriginError::NotFromIndex { package: owner.clone() });
         }
 
+        // Read the requirements as if they were a file with the name `list`. Other files, such as those of an editable
+        // project, come from the disk.
         let text = self.requirements.join("\n");
         let list = Path::new("the environment's packages");
         let read = |path: &Path| if path == list { Ok(text.clone().into_bytes()) } else { (LOCAL.read)(path) };
@@ -66,11 +68,14 @@ impl InstalledProjects {
 /// The origin of a Python, or of a program that a package has installed in a virtual environment.
 pub(super) fn of_environment(path: &Path, real: &Path) -> Result<Option<ProgramOrigin>, OriginError> {
     if !is_python(path) {
+        // A program of a virtual environment is at `TOP/bin/NAME`.
         let is_inside = real.ancestors().nth(2).is_some_and(|top| top.join("pyvenv.cfg").is_file());
         return if is_inside { of_script(&real.with_file_name("python"), real) } else { Ok(None) };
     }
 
-    let installed = InstalledProjects::of(path, "".as_ref())?;
+    let no_program = Path::new("");
+    let installed = InstalledProjects::of(path, no_program)?;
+    // The file of an interpreter is no fallback for its package, hence `|| None`.
     let of_conda = if installed.is_virtual { None } else { conda::origin(real, || None) };
     if !installed.is_virtual
         && installed.requirements.is_empty()
