@@ -16,6 +16,9 @@ use std::process::ExitCode;
 
 type ExampleResult<T> = std::result::Result<T, Box<dyn Error>>;
 
+/// Lets the node choose how many devices must have stored a task before `submit` returns.
+const DEFAULT_DISKS: Option<usize> = None;
+
 fn main() -> ExitCode {
     let mut args = std::env::args().skip(1);
     let first = args.next();
@@ -62,7 +65,7 @@ fn resolve_device(name: &str) -> std::result::Result<DeviceId, String> {
 
 /// Submits tasks as one batch and waits for all results.
 async fn submit_and_wait(handle: &NodeHandle, tasks: Vec<NewTask>, batch: BatchId) -> ExampleResult<Vec<Value>> {
-    let accepted = handle.submit(tasks, None).await?;
+    let accepted = handle.submit(tasks, DEFAULT_DISKS).await?;
     let mut ends = handle.wait_many(accepted.tasks.clone()).await?;
 
     let mut results = vec![Value::Null; accepted.tasks.len()];
@@ -79,11 +82,13 @@ async fn run_batch(handle: &NodeHandle, n: usize) -> ExampleResult<Value> {
     let tasks: Vec<_> = (0..n).map(|n| json!({"task_type": "echo", "payload": {"n": n}})).collect();
     let request = parse_batch(json!({"name": "numbers", "tasks": tasks}).to_string().as_bytes())?;
     let batch = new_batch_id(None, clock::now().wall_ms);
-    let head = BatchHead::new(request.name, request.description, false)?;
+    let is_flow = false;
+    let head = BatchHead::new(request.name, request.description, is_flow)?;
     submit_and_wait(handle, batch_tasks(batch, head, request.tasks, &resolve_device)?, batch).await?;
 
-    // Any device can answer this. `handle.reopen` would retry the failed tasks.
-    let (found, _) = handle.batch(batch, vec![Status::Failed]).await?;
+    // Any device can report the state of a batch. This also asks for the ids of the failed tasks, which `handle.reopen`
+    // could retry.
+    let (found, _silent_devices) = handle.batch(batch, vec![Status::Failed]).await?;
     let completed = found.statuses.iter().filter(|status| **status == Some(Status::Completed)).count();
     Ok(json!({"batch": batch.to_string(), "completed": completed, "of": found.statuses.len()}))
 }
@@ -103,17 +108,18 @@ async fn run_flow(handle: &NodeHandle, n: usize) -> ExampleResult<Value> {
     let rc_node::api::model::TaskRequests::One(request) = parse_tasks(request.to_string().as_bytes())? else {
         return Err("one was asked for".into());
     };
-    handle.submit(vec![request.into_task(&resolve_device)?], None).await?;
+    handle.submit(vec![request.into_task(&resolve_device)?], DEFAULT_DISKS).await?;
 
-    // The rest could also run on another device.
-    let (templates, _) = handle.open_of(TEMPLATE_KEPT_AS.to_owned()).await?;
+    // Finds the template again and runs it. Any other device of the cluster could do the same.
+    let (templates, _silent_devices) = handle.open_of(TEMPLATE_KEPT_AS.to_owned()).await?;
     let template = handle.task(templates.first().ok_or("there is no template")?.id).await?;
     let mut flow: Value = serde_json::from_slice(&template.payload)?;
     flow["set"] = json!({ "n": n });
     let plan = parse_flow(flow.to_string().as_bytes())?;
 
     let batch = new_batch_id(None, clock::now().wall_ms);
-    let head = BatchHead::new(Some("pair".to_owned()), None, true)?;
+    let is_flow = true;
+    let head = BatchHead::new(Some("pair".to_owned()), None, is_flow)?;
     let requests = flow_tasks(&plan).map_err(|error| error.to_string())?;
     let mut results = submit_and_wait(handle, batch_tasks(batch, head, requests, &resolve_device)?, batch).await?;
     Ok(results.pop().unwrap_or_default())

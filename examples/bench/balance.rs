@@ -1,9 +1,10 @@
-//! Measures how soon 300 commands of unknown length end on eight devices that differ up to 16-fold, beside an ideal
-//! scheduler that gives each task to the first free slot. Fails if rc-node misses its bounds.
+//! Measures the makespan, the time until all have ended, of 300 commands of unknown length on eight devices whose speeds
+//! differ up to 16-fold. Compares it with a scheduler without overhead that gives each task to the first free slot. Fails
+//! if rc-node misses its bounds.
 //!
 //! `balance [--quick] [--seed N]`: ten sets of devices and tasks for each of two distributions in the simulator. Without
-//! `--quick`, a logarithmic one also runs as a `map` on real nodes, whose commands sleep for as long as their device
-//! would compute.
+//! `--quick`, one set of the logarithmic distribution also runs as a `map` on real nodes, whose commands sleep for as long
+//! as their device would compute.
 
 use super::nodes::{BenchCluster, rc_node};
 use super::{BenchArgs, BenchResult, figure};
@@ -15,11 +16,13 @@ use std::time::Instant;
 /// The fastest device may be this many times as fast as the slowest.
 const SPEED_RATIO_MAX: u64 = 16;
 const TASKS: usize = 300;
+/// The number of simulated sets of devices and tasks for each distribution.
+const SEEDS: u64 = 10;
 const DISTRIBUTIONS: [Distribution; 2] = [
     Distribution { name: "skewed", shape: BagShape::Skewed, ratio_max: 2.2 },
     Distribution { name: "logarithmic", shape: BagShape::Logarithmic, ratio_max: 1.6 },
 ];
-/// Limit on the median of the extra work, in percent.
+/// Limit on the median of the extra work, which is that of attempts whose results were not needed, in percent.
 const EXTRA_MAX: f64 = 15.0;
 
 /// A distribution of the commands' lengths.
@@ -42,7 +45,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     }
 
     for Distribution { name, shape, ratio_max } in DISTRIBUTIONS {
-        let results = over_seeds(shape, SPEED_RATIO_MAX, TASKS, SubmitMethod::Batch, 10)?;
+        let results = over_seeds(shape, SPEED_RATIO_MAX, TASKS, SubmitMethod::Batch, SEEDS)?;
         let ratio = median(&results, |result| result.ratio);
         let extra = median(&results, |result| result.extra_percent);
 
@@ -84,7 +87,9 @@ async fn on_real_nodes(seed: u64) -> BenchResult<()> {
     for (number, job) in jobs.iter().enumerate() {
         let mut script = "case $RC_DEVICE in\n".to_owned();
         for (device, machine) in machines.iter().enumerate() {
-            writeln!(script, "bench-{device}) sleep {:.3};;", job.length as f64 / machine.speed_permille as f64 / 1e3)?;
+            // A job's length is in microseconds at a speed of 1,000 per mille.
+            let seconds = job.length as f64 / machine.speed_permille as f64 / 1e3;
+            writeln!(script, "bench-{device}) sleep {seconds:.3};;")?;
         }
         std::fs::write(cluster.dir.join(format!("{number}.sh")), script + "esac\n")?;
         map.arg(format!("{number}.sh"));
@@ -96,6 +101,7 @@ async fn on_real_nodes(seed: u64) -> BenchResult<()> {
         return Err(String::from_utf8_lossy(&output.stderr).into());
     }
 
+    // `bound` is the least makespan of any schedule, and `in_line` that of the first-free-slot scheduler; in microseconds.
     let bound = bound(&machines, &jobs) as f64;
     figure("real_makespan_over_bound", begun.elapsed().as_secs_f64() * 1e6 / bound);
     figure("real_first_come_makespan_over_bound", in_line(&machines, &jobs) as f64 / bound);

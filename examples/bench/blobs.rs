@@ -95,7 +95,8 @@ async fn bench(mib: u64, dir: &Path) -> BenchResult<()> {
     let begun = Instant::now();
     let mut small_task_times = Vec::new();
     let mut submitter = second.another();
-    // A task that only names the blob makes the other node fetch and check it.
+    // The second node accepts a task that names the blob, and so has to fetch and check the blob. It answers only when two
+    // devices have stored both (`acks` is 2), so the time of this request is the time of the copy.
     let task = json!({"task_type": "sleep", "payload": {"duration": 0}, "blobs": [blob.blob], "requirements": {"only_devices": ["bench-1"]}});
     let body = serde_json::to_vec(&task)?;
     let copy = async {

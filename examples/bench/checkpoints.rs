@@ -1,7 +1,8 @@
 //! Measures the work that a task with checkpoints loses, and the bytes that a checkpoint sends. Needs root.
 //!
-//! `checkpoints [--quick]`: a count of 120 s that saves every second is reclaimed five times; another one loses its node;
-//! 10 MB of a state of 1 GB change. With `--quick`: 12 s, and a twentieth of the state.
+//! `checkpoints [--quick]` has three parts. A task that counts for 120 s and saves every second is stopped five times by the
+//! owner of its device (reclaimed). Another such task loses its node. In a state of 1 GB, 10 MB change between two
+//! checkpoints. With `--quick`: 12 s, and a twentieth of the state.
 
 use super::lan::{Lan, PATIENCE};
 use super::rig::movement;
@@ -10,6 +11,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 const RECLAIMS: u32 = 5;
+/// The number of equally large files in the state, of which one changes.
+const STATE_FILES: usize = 100;
 
 /// Counts seconds up to its argument, and prints where it starts and each count.
 const COUNT: &str = "n=$(cat state/n || echo 0); echo from $n
@@ -28,9 +31,9 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     measure_lost_node(&mut lan, seconds, every)?;
     drop(lan);
 
-    figure("state_mb", file_bytes as f64 / 1e4);
+    figure("state_mb", file_bytes as f64 * STATE_FILES as f64 / 1e6);
     figure("changed_mb", file_bytes as f64 / 1e6);
-    let sent_times = movement::checkpoint_after_a_change(&movement::cluster(3, &[]), 100, file_bytes);
+    let sent_times = movement::checkpoint_after_a_change(&movement::cluster(3, &[]), STATE_FILES, file_bytes);
     figure("sent_mb", sent_times * file_bytes as f64 / 1e6);
     Ok(())
 }
@@ -61,6 +64,7 @@ fn measure_reclaims(lan: &Lan, seconds: u64) -> BenchResult<()> {
 
 /// Measures the work that a count loses when its node is killed. It saves a checkpoint once in `every` seconds.
 fn measure_lost_node(lan: &mut Lan, seconds: u64, every: u64) -> BenchResult<()> {
+    // `barn` and `cellar` are the second and the third host. The first one has to survive, because it follows the task.
     let id = submit_count(lan, seconds, &format!("--checkpoint-every {every}s --only-device barn,cellar"));
     // The worst moment is just before a checkpoint.
     sleep(Duration::from_secs(3 * every) - Duration::from_millis(100));
@@ -72,6 +76,7 @@ fn measure_lost_node(lan: &mut Lan, seconds: u64, every: u64) -> BenchResult<()>
     let (resumed, _) = rc_rig::wait::until("it resumes", PATIENCE, || {
         let printed = lan.hosts[0].say(&logs).out;
         let mut starts = printed.lines().filter_map(|line| line.strip_prefix("from ")?.parse::<u64>().ok());
+        // The first attempt prints `from 0`, and the resumed one prints the count of its checkpoint.
         starts.find(|from| *from > 0).ok_or_else(|| printed.clone())
     });
     figure("interval_s", every as f64);

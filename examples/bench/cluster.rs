@@ -26,7 +26,9 @@ const CHUNK: usize = 1_000;
 const WRITE_BYTES: usize = 300;
 
 struct ClusterOptions {
+    /// The number of tasks in the batch.
     tasks: usize,
+    /// The number of tasks that run one after the other.
     sequential: usize,
     idle: Duration,
     dir: PathBuf,
@@ -162,7 +164,7 @@ async fn cost(cluster: &BenchCluster, clients: &mut [ApiClient]) -> BenchResult<
     Ok(cost)
 }
 
-/// Prints what one task cost all nodes together.
+/// Prints what one task cost all nodes together. The `air` figures count all network traffic, including headers.
 fn print_cost_per_task(what: &str, spent: ResourceCost, tasks: usize) {
     let figures = [
         ("cpu_us", spent.cpu_s * 1e6),
@@ -197,6 +199,7 @@ pub(crate) async fn run_batch(client: &mut ApiClient, tasks: usize) -> BenchResu
     client
         .post_lines("/v1/wait", body, |line: &[u8]| {
             completed += usize::from(is_completed(line));
+            // Asks for further lines.
             true
         })
         .await?;

@@ -1,5 +1,5 @@
-//! Measures real commands on three nodes, each beside its peers: a batch of `/bin/true` beside dramatiq and Parsl, and
-//! `map 'gzip -k {}'` beside GNU parallel; both beside `xargs`. All take turns in each round,
+//! Measures real commands on three nodes, and compares them with other tools (the peers). A batch of `/bin/true` is compared
+//! with dramatiq, Parsl and `xargs`, and `map 'gzip -k {}'` with GNU parallel and `xargs`. All take turns in each round,
 //! and the medians are printed.
 //!
 //! `commands [--quick] [--rounds N] [--before PROGRAM] [--dir DIR]`. `--before` names an earlier `rc-node`, which takes
@@ -47,6 +47,7 @@ fn median(times: &mut [f64]) -> f64 {
 }
 
 struct CommandsOptions {
+    /// The number of files to compress. The batch of `/bin/true` has twice as many tasks.
     files: usize,
     rounds: i32,
     /// An earlier `rc-node` to compare with.
@@ -138,7 +139,7 @@ async fn measure_nodes(
         eprintln!("bench: the sandbox has level {level} here, not 2");
     }
 
-    // The peers get such a warm-up, too.
+    // The first batch is a warm-up, which the other task systems get, too.
     time_batch_of_true(&cluster, files)?;
     times.add("batch_of_true_s", system, time_batch_of_true(&cluster, 2 * files)?);
 
@@ -147,6 +148,7 @@ async fn measure_nodes(
     times.add("map_gzip_s", system, compress(map, &cluster.dir.join("files"), files)?);
 
     if options.before.is_some() {
+        // The first batch is a warm-up.
         run_batch(&mut client, files).await?;
         times.add("batch_of_echo_s", system, run_batch(&mut client, 10 * files).await?.as_secs_f64());
 

@@ -23,6 +23,7 @@ pub(crate) struct ResourceCost {
     /// Bytes of these frames, before encryption and headers.
     pub(crate) frame_bytes: f64,
     /// All bytes that the processes of this network namespace receive from each other, with headers (`/proc/net/dev`).
+    /// The printed figures call them `air_bytes`.
     pub(crate) wire_bytes: f64,
     /// The number of these packets.
     pub(crate) packets: f64,
@@ -44,9 +45,10 @@ impl ResourceCost {
         }
 
         let net = fs::read_to_string("/proc/net/dev")?;
-        // Multicast leaves through the interface of the idle benchmark, and every node receives it.
+        // Multicast leaves through `rc-air`, which only the idle benchmark creates, and every node receives each packet.
         for (interface, receivers) in [("lo:", 1.0), ("rc-air:", pids.len() as f64)] {
             let Some(row) = net.lines().find_map(|line| line.trim().strip_prefix(interface)) else { continue };
+            // Eight columns about received data are followed by the bytes and the packets that were sent.
             let sent: Vec<f64> = row.split_whitespace().skip(8).filter_map(|field| field.parse().ok()).collect();
             cost.wire_bytes += sent[0] * receivers;
             cost.packets += sent[1] * receivers;

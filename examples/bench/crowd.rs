@@ -1,8 +1,8 @@
 //! Measures devices that all start at the same moment, each on a host of its own: for the first time, and again after
 //! a power cut. They find each other by mDNS, or through the address of the first one. Needs root.
 //!
-//! `crowd [--quick] [--devices N] [--only mdns|peer]`. Times count from the start. The task is submitted at once and
-//! must run on another device; `exec --all` follows when its device sees all others.
+//! `crowd [--quick] [--devices N] [--only mdns|peer]`. Times count from the start. One task is submitted at once and
+//! must run on another device; `exec --all` follows when the submitting device sees all others.
 
 use super::cost::{ResourceCost, rss_max_mb};
 use super::net::{self, Family, Net};
@@ -75,7 +75,8 @@ fn create_devices(net: &Net, dir: &Path, count: usize, discovery: &str) -> Vec<D
         devices.push(device);
     }
 
-    // The ticket names no address that the others can use.
+    // The first device makes the ticket while it listens only on loopback, so the ticket names no address that the others
+    // can use. They have to find each other by the method that is measured.
     devices[0].flags = ["--no-mdns", "--listen", "127.0.0.1:0", "--http", "off"].map(String::from).into();
     devices[0].start();
     let ticket = devices[0].ticket();
@@ -100,6 +101,7 @@ fn namespace(net: &Net, host: usize) -> String {
 #[expect(clippy::disallowed_methods, reason = "no phone runs the benchmarks")]
 fn measure(net: &Net, devices: &mut [Device], gate: &Path, name: &str) -> BenchResult<()> {
     let count = devices.len();
+    // Each node is spawned behind `flock`, and so waits until this exclusive lock is released.
     let lock = File::create(gate)?;
     lock.lock()?;
     for (host, device) in devices.iter_mut().enumerate() {
@@ -119,7 +121,7 @@ fn measure(net: &Net, devices: &mut [Device], gate: &Path, name: &str) -> BenchR
 
     let user = &devices[count / 2];
     wait(&|| user.get("/v1/peers").is_ok())?;
-    // Its exit code says whether another device is known yet.
+    // The exit code is ignored: it reports a failure if no other device is known yet, but the task is submitted anyway.
     user.command(&["submit", "echo", "--exclude-devices", &user.name]).output()?;
     wait(&|| user.get("/v1/tasks/last").is_ok_and(|task| task["status"] == "completed"))?;
     report("task_s", begun.elapsed().as_secs_f64());

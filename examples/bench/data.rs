@@ -21,8 +21,9 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     };
 
     let lan = movement::cluster(8, &[]);
-    figure("directory_mb", bytes as f64 / 1e7);
-    let [first, edited] = movement::directory_and_edit(&lan, bytes / 10);
+    let directory_bytes = bytes / 10;
+    figure("directory_mb", directory_bytes as f64 / 1e6);
+    let [first, edited] = movement::directory_and_edit(&lan, directory_bytes);
     figure("directory_times", first);
     figure("directory_after_an_edit_times", edited);
 
@@ -37,6 +38,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     figure("model_mb", 3.0 * bytes as f64 / 1e6);
     figure("model_for_30_tasks_most_written_times", movement::most_written_for_data(&lan, 3 * bytes, TASKS));
     let without = median_task_ms(&lan, "");
+    // `most_written_for_data` has left the file `model` on the first host.
     let with = median_task_ms(&lan, "--data model");
     figure("task_without_model_ms", without);
     figure("task_with_model_more_ms", with - without);
@@ -48,6 +50,7 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     figure("slow_link_submit_times", movement::sent_by_first(&lan, bytes / 4));
     drop(lan);
 
+    // Each store has room for two and a half of the large files (the films).
     let limit = (bytes * 5 / 2).to_string();
     let lan = movement::cluster(3, &["--blobs-max-bytes", &limit]);
     figure("films_left_after_prune_times", movement::left_of_films(&lan, bytes));

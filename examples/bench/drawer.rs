@@ -1,5 +1,5 @@
-//! Measures how a job of real computing scales with the number of devices, beside GNU parallel over SSH. Needs root and
-//! FFmpeg; the peer also needs `sshd`.
+//! Measures how a job of real computing scales with the number of old devices from a drawer, compared with GNU parallel over
+//! SSH (the peer). Needs root and FFmpeg; the peer also needs `sshd`.
 //!
 //! `drawer [--quick] [1|2|4|8…] [map|parallel] [calm|lost]`: FFmpeg encodes 96 clips with x264. Each device has a fifth of a
 //! core for its node, its client and its commands, and all traffic shares 40 Mbit/s. The nodes have their default settings.
@@ -16,13 +16,14 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
-/// Eight devices fit on two cores.
+/// The share of a core that each device gets, so that eight devices fit on two cores.
 const CORES: f64 = 0.2;
 const CHOICES: [&[&str]; 3] = [&["1", "2", "4", "8"], &["map", "parallel"], &["calm", "lost"]];
 const CLIP: &str = "ffmpeg -v error -f lavfi -i testsrc2=s=480x270:d=1.2 -c:v mpeg4 -q:v 3 -f mp4 clip";
 const ENCODE: &str = "ffmpeg -nostdin -v error -y -i $1 -threads 1 -c:v libx264 -f nut $1.out";
-/// The peer's fastest line gives each device one slot, and each clip one SSH session. `--trc` needs several sessions for a
-/// clip, which starve the submitter. The arguments are the slot, the clip and the addresses of the other devices.
+/// The script that GNU parallel runs for each clip. Its arguments are the slot, the clip and the addresses of the other
+/// devices. Slot 1 works locally, and each further slot on one of those devices, with one SSH session for each clip. That is
+/// the peer's fastest way: its own `--trc` needs several sessions for a clip, which starve the submitter.
 const ON_SLOT: &str = r#"slot=$1 clip=$2
 [ $slot = 1 ] && exec work $clip
 shift $slot
@@ -49,6 +50,7 @@ pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
 
     let clips = if quick.is_empty() { 96 } else { 6 };
     for count in counts {
+        // A single device cannot be lost, and GNU parallel would not retry the lost clips.
         for event in events.iter().filter(|event| (count, **event) != ("1", "lost")) {
             for tool in tools.iter().filter(|tool| (**tool, *event) != ("parallel", "lost")) {
                 figure(&format!("{tool}_on_{count}_{event}_s"), measure(count.parse()?, tool, event, clips)?);
@@ -74,6 +76,7 @@ fn measure(devices: usize, tool: &str, event: &str, clips: u32) -> BenchResult<f
         quotas.push(CpuQuota::of_host(&mut lan, host, CORES)?);
     }
 
+    // Declared outside of the branch, because the connections must stay open until the job has ended.
     let ssh;
     let line = if tool == "map" {
         lan.start_cluster(|_| vec!["--allow=command".to_owned()]);
@@ -94,7 +97,9 @@ fn measure(devices: usize, tool: &str, event: &str, clips: u32) -> BenchResult<f
     thread::scope(|scope| {
         let job = scope.spawn(|| time_job(laptop, quotas.first(), &line, clips).map_err(|error| error.to_string()));
         if event == "lost" {
-            while !job.is_finished() && fs::read_dir(laptop.path("w"))?.count() < clips as usize * 4 / 3 {
+            // The directory then has all clips, and a third of their results.
+            let files_at_loss = clips as usize * 4 / 3;
+            while !job.is_finished() && fs::read_dir(laptop.path("w"))?.count() < files_at_loss {
                 thread::sleep(Duration::from_millis(200));
             }
             lan.net.link_down(devices - 1);
@@ -138,6 +143,7 @@ pub(super) fn start_ssh(lan: &Lan, quotas: &[CpuQuota]) -> BenchResult<SshConnec
         });
         let master = laptop.run(&format!("ssh {address} true >/dev/null 2>&1 && ssh -O check {address} 2>&1"));
 
+        // Both texts contain a process id. The server counts against its host's quota, and the client against the laptop's.
         for (quota, printed) in [(&quotas[number], server), (&quotas[0], master)] {
             let pid = printed.trim_matches(|c: char| !c.is_ascii_digit());
             ssh.processes.extend(Pid::from_raw(pid.parse()?));

@@ -1,4 +1,5 @@
-//! Measures a day of edits with `exec --here`, beside rsync, SSH and rsync. Needs root; the peer also `sshd`.
+//! Measures a day of edits with `exec --here`. It is compared with the usual way (the peer): rsync to the other device, SSH
+//! for the command, and rsync back. Needs root; the peer also needs `sshd`.
 //!
 //! `edit [--quick]`: a folder has 3,000 text files of 6 kB, and 30 MB that do not compress; a tenth with `--quick`. All traffic
 //! shares 40 Mbit/s.
@@ -9,6 +10,7 @@ use super::net::Family;
 use super::{BenchArgs, BenchResult, figure};
 use std::time::Instant;
 
+/// A command that changes one small file.
 const STAMP: &str = "date +%N > out";
 /// The name of each step, the user's edit, and the command.
 const STEPS: [[&str; 3]; 7] = [
@@ -47,14 +49,17 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
 
     let laptop = &lan.hosts[0];
     let remote = lan.net.address(1);
+    // Appended zeros multiply `files`: the database has 10 kB for each text file, and each text file has 100 lines.
     laptop.run(&format!(
         "mkdir -p here/src; head -c {files}0000 /dev/urandom > here/data.db
         shuf -rn {files}00 -i 1-999999999999 | sed 's|.*|GET /shop/item/& HTTP/1.1 200 Mozilla/5.0 (X11)|' | split -l 100 -a 3 - here/src/
         cp -a here rsync; sync -f here"
     ));
 
+    // Columns 2 and 10 are the bytes received and sent.
     let traffic_mb = || laptop.run("awk '/eth0/ { print ($2 + $10) / 1e6 }' /proc/net/dev").trim().parse::<f64>();
     for [step, edit, command] in STEPS {
+        // Each tool works in its own copy of the folder, which has the tool's name.
         let lines = [
             ("here", format!("rc-node exec --here --only-device {} -- sh -c '{command}'", NAMES[1])),
             ("rsync", format!("rsync -az . {remote}:w && ssh {remote} 'cd w; {command}' && rsync -az {remote}:w/ .")),

@@ -19,7 +19,7 @@ pub(crate) struct TimedJob {
 
 /// Times a shell line in the directory `w`. The line must leave `files` result files named `*.out`.
 pub(crate) fn time_job(laptop: &Host, quota: Option<&CpuQuota>, line: &str, files: u32) -> BenchResult<TimedJob> {
-    // The shell waits for the end of its input, so that the job starts only when the shell has its quota.
+    // `read` holds the job back until the shell has its quota. The job starts when `wait_with_output` closes the input.
     let mut shell = laptop.shell(&format!("read -r _; cd w && ({line}) 2>&1"));
     let begun = Instant::now();
     let child = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
@@ -42,14 +42,14 @@ pub(crate) fn install_work(host: &Host, script: &str) {
     host.run_as_root("install /home/user/work /usr/local/bin/work");
 }
 
-/// Limits a host's link in each direction, with these settings of `tbf`.
+/// Limits a host's link in each direction, with these settings of `tbf`, the token bucket filter of `tc`.
 pub(crate) fn limit_link(lan: &Lan, host: usize, limit: &str) -> BenchResult<()> {
     output_of(&format!("tc -n {} qdisc replace dev eth0 root tbf {limit}", lan.net.host(host)))?;
     output_of(&format!("tc -n {} qdisc replace dev p{host} root tbf {limit}", lan.net.switch())).map(drop)
 }
 
-/// Limits the traffic of all hosts together, with these settings of `tbf`. Every packet crosses one wire before it
-/// reaches the switch.
+/// Limits the traffic of all hosts together, as on Wi-Fi, with these settings of `tbf`. Every packet that enters the switch
+/// is redirected through one limited interface, `air`.
 pub(crate) fn share_link(lan: &Lan, limit: &str) -> BenchResult<()> {
     let switch = lan.net.switch();
     output_of(&format!("ip -n {switch} link add name air up type ifb"))?;

@@ -1,7 +1,8 @@
-//! Measures what `forward` adds to a connection, beside `haproxy` in TCP mode, on loopback.
+//! Measures what `forward` adds to a connection, compared with `haproxy` in TCP mode, on loopback.
 //!
 //! `forward [--quick]`: 2,000 connections of one byte each way, and 1 GB from the service; a twentieth with `--quick`.
-//! The replica runs on this device (`here`) or on another one (`there`); `haproxy` is one hop.
+//! The service runs on the same device as `forward` (`here`) or on another one (`there`). `haproxy` connects directly to the
+//! server.
 
 use super::nodes::BenchCluster;
 use super::{BenchArgs, BenchResult, figure, ms};
@@ -11,7 +12,7 @@ use std::os::fd::OwnedFd;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-/// The name under which this program is the service.
+/// The first argument with which this program acts as the service.
 pub(crate) const SERVER: &str = "__server";
 
 /// Answers each connection with as many bytes as it asks for.
@@ -82,6 +83,7 @@ async fn bench(divisor: u64) -> BenchResult<()> {
         &config,
         format!("global\nmaxconn 100\nlisten bench\nmode tcp\n{timeouts}\nbind fd@0\nserver one {direct}\n"),
     )?;
+    // `haproxy` gets the open listener as its standard input (`fd@0`). The cluster kills it at the end, like its nodes.
     let haproxy = Command::new("haproxy").args(["-db", "-f"]).arg(config).stdin(OwnedFd::from(proxy_listener)).spawn();
     cluster.children.push(haproxy.map_err(|error| format!("haproxy: {error}"))?);
     measure("haproxy", &proxy, divisor)?;
@@ -105,7 +107,7 @@ async fn bench(divisor: u64) -> BenchResult<()> {
         measure(name, address.trim(), divisor)?;
     }
 
-    // A killed node would leave the replica's files.
+    // Stops the service and waits for its end. Killing the nodes before that would leave the service's files behind.
     cluster.command(0)?.args(["serve", "rm", "bytes"]).status()?;
     while client.get::<Vec<serde_json::Value>>("/v1/tasks?status=cancelled").await?.is_empty() {
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;

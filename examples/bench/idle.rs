@@ -1,11 +1,16 @@
 //! Measures an idle cluster: CPU time, wake-ups, traffic and memory per node, and whether any device was wrongly
 //! declared lost.
 //!
-//! `idle [--quick] [--seconds N] [--devices N] [--dir DIR]`. Figures are per node. For comparison, the same number of
-//! bare networks runs first: the same libp2p protocols with every process linked to every other, but without messages
-//! from rc-node. Their cost is close to zero, because idle links need no timers. The figures are only printed if all
-//! bare networks still have all links at the end. If the system allows it, everything runs in a separate network
-//! namespace, so that no other traffic is counted; there, all nodes also use multicast DNS.
+//! `idle [--quick] [--seconds N] [--devices N] [--dir DIR]`. Figures are per node. Those with `air` in their names count
+//! all network traffic, including headers; they come from `wire_bytes` and `packets` of [`ResourceCost`].
+//!
+//! For comparison, the same number of *bare networks* runs first. A bare network is one process that runs only the network
+//! layer of a node: the same libp2p protocols, but no messages of rc-node. Each such process is linked to every other.
+//! Their cost is close to zero, because idle links need no timers. The figures are only printed if all of them still have
+//! all links at the end.
+//!
+//! If the system allows it, everything runs in a separate network namespace, so that no other traffic is counted; there,
+//! all nodes also use multicast DNS.
 
 use super::cost::{ResourceCost, rss_max_mb};
 use super::nodes::{BenchCluster, alive};
@@ -25,9 +30,10 @@ use std::time::{Duration, Instant};
 const SETTLE: Duration = Duration::from_secs(12);
 /// Extra time to settle for each node.
 const SETTLE_EACH: Duration = Duration::from_secs(1);
-/// Extra time for each node of a large cluster. Joining keeps the shared CPU busy, and the nodes need two pauses of
-/// rule 19c to tell each other that the CPU is idle again.
-const READINGS_EACH: Duration = Duration::from_secs(2);
+/// Further time to settle for each node of a large cluster. Joining keeps the shared CPU busy, and afterwards each node
+/// tells the others that the CPU is idle again. It delays that news by a pause that grows with the cluster, to 96 s among
+/// 100 devices (rule 19c). Waiting for two such pauses keeps these messages out of the measurement.
+const SETTLE_EACH_IF_LARGE: Duration = Duration::from_secs(2);
 /// A cluster with at least this many nodes counts as large.
 const LARGE: usize = 17;
 /// Time limit for all bare networks to find each other.
@@ -114,7 +120,7 @@ async fn bench(options: &IdleOptions) -> BenchResult<()> {
 
     settle(options.nodes).await;
     if options.nodes >= LARGE {
-        tokio::time::sleep(READINGS_EACH * options.nodes as u32).await;
+        tokio::time::sleep(SETTLE_EACH_IF_LARGE * options.nodes as u32).await;
     }
 
     let reported_before = ResourceCost::reported_by(&mut clients).await?;
@@ -127,6 +133,7 @@ async fn bench(options: &IdleOptions) -> BenchResult<()> {
     figure("frames_per_s", rate(reported.frames));
     figure("frame_bytes_per_s", rate(reported.frame_bytes));
     figure("beyond_libp2p_thread_wakes_per_s", rate(spent.wakes) - bare_rate(bare.wakes));
+    // "Air" is the figures' name for `wire_bytes`.
     figure("beyond_libp2p_air_bytes_per_s", rate(spent.wire_bytes) - bare_rate(bare.wire_bytes));
     figure("rss_mb_max", rss_max_mb(&cluster.pids())?);
 
@@ -199,6 +206,7 @@ impl BareNetworks {
         let mut first = None;
         for _ in 0..nodes {
             let mut command = Command::new(std::env::current_exe()?);
+            // The first process gets no address. All others get the address of the first one.
             command.arg(BARE).args(&first).stdout(Stdio::piped());
             started.children.push(command.spawn()?);
 

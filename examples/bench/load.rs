@@ -198,6 +198,7 @@ async fn closed_loop(
     for client in connected {
         handles.push(tokio::spawn(run_client(client, Arc::clone(&task), Arc::clone(&counters))));
     }
+    // A client ends this early only if it has failed. Its error is returned below.
     while counters.working_clients.load(Relaxed) < clients as u64 && !handles.iter().any(JoinHandle::is_finished) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

@@ -1,6 +1,7 @@
 //! Measures what an interruption costs a long command, and how long a small job waits behind long ones. Needs root.
 //!
-//! `long [--quick] [ROW…]`: a minute of work stands for a film of an hour. Each row is one run on a new cluster.
+//! `long [--quick] [ROW…]`: the long command, the *film*, takes a minute and stands for encoding a film for an hour. Each
+//! row of [`INTERRUPTIONS`] and [`WAITS`] is one run on a new cluster. `--quick` runs only the row `urgent`.
 //!
 //! - For an interruption, a laptop gives one command to one of two phones. After 45 s, something happens for 15 s. In `heat`,
 //!   each phone is too hot after 20 s of work, and cool again after 15 s of rest. The ideal loses only these breaks.
@@ -101,6 +102,7 @@ fn fill_all_slots(lan: &Lan, priority: &str) {
     laptop.run(&format!("rc-node map -d --priority {priority} '{}' ::: $(seq 24)", film()));
     until("all slots are taken", PATIENCE, || {
         let peers = laptop.run("rc-node peers");
+        // `2/2` is a device on which both slots are in use.
         if peers.matches("2/2").count() == 3 { Ok(()) } else { Err(peers) }
     });
 }
@@ -170,6 +172,7 @@ impl Phones {
         let link_down = |host| lan.net.link_down(host);
         let link_up = |host| lan.net.link_up(host);
         match interruption {
+            // `time_film` has `warm_up_from_work` produce the heat, and never calls this function for it.
             Interruption::None | Interruption::Heat => {}
             Interruption::Wifi => take_break(&[phone], link_down, link_up),
             Interruption::Router => take_break(&[0, 1, 2], link_down, link_up),
@@ -181,6 +184,7 @@ impl Phones {
         }
     }
 
+    /// Makes a phone too hot whenever it has worked for [`HOT_AFTER`], and cool again a [`BREAK`] after it has stopped.
     fn warm_up_from_work(&self, phone: usize, has_ended: impl Fn() -> bool) {
         while !has_ended() {
             sleep(POLL_INTERVAL);

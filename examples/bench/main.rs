@@ -3,6 +3,9 @@
 //! Run `cargo build --release`, then `cargo run --release -p rc-bench -- BENCHMARK [OPTIONS]`. Each file describes its
 //! benchmark and options; `--quick` shortens all of them. Figures are printed as JSON lines. The nodes run the
 //! `rc-node` binary built beside this program.
+//!
+//! In the benchmarks, a *peer* is usually another tool that rc-node is compared with, such as GNU parallel. A *host* is an
+//! emulated machine with a network namespace of its own; the first host, often called the laptop, submits the work.
 
 mod balance;
 mod blobs;

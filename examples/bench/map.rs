@@ -1,5 +1,5 @@
-//! Measures `rc-node map`: many small files beside GNU parallel, if that is installed, and 50 files of 0.2 s each on one device and on
-//! four.
+//! Measures `rc-node map` in two jobs. The first copies many small files, and is compared with GNU parallel if that is
+//! installed. The second has 50 commands that take 0.2 s each, and runs on one device and on four.
 //!
 //! `map [--quick] [--files N] [--dir DIR]`: 10,000 small files by default, 300 with `--quick`.
 

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const START_TIME_MAX: Duration = Duration::from_secs(60);
 /// Extra time for each node, because every pair of nodes connects.
 const START_TIME_EACH: Duration = Duration::from_secs(3);
-/// Submits one task and waits for its result.
+/// The route that submits one task and waits for its result.
 pub(crate) const RUN: &str = "/v1/tasks?wait=60";
 
 /// Nodes that are killed with this program, and their data directory.
@@ -22,7 +22,7 @@ pub(crate) struct BenchCluster {
     pub(crate) children: Vec<Child>,
     /// Additional flags for each node.
     pub(crate) flags: Vec<String>,
-    /// The address of a private network on which the nodes use multicast DNS. Without one, they stay on loopback.
+    /// The address in a private network at which the nodes listen and use multicast DNS. `None` keeps them on loopback.
     pub(crate) lan: Option<&'static str>,
     /// The `rc-node` binary to run instead of the one beside this program.
     pub(crate) program: Option<PathBuf>,

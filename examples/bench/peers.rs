@@ -1,4 +1,4 @@
-//! Gives the same work to other task systems, as far as `python3` has them, and prints how rc-node compares.
+//! Gives the same work to other task systems (the peers), as far as `python3` has them, and prints how rc-node compares.
 
 use super::{BenchResult, figure};
 use std::io::ErrorKind;

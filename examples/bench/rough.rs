@@ -1,4 +1,4 @@
-//! Measures what an unreliable device costs a job, beside the same job if that device had never been there. Needs root.
+//! Measures what an unreliable device costs a job, compared with the same job without that device. Needs root.
 //!
 //! `rough [--quick] [EVENT…] [map|batch|executor…]`: four equal devices with two slots and 40 Mbit/s each run 64 commands
 //! that sleep for a second, with 150 kB in and out. After 3.3 s, something happens to the fourth. Each figure is the median
@@ -13,6 +13,7 @@ use std::thread::{self, ScopedJoinHandle, sleep};
 use std::time::{Duration, Instant};
 
 const FILES: u32 = 64;
+/// The index of the host that gets into trouble.
 const FOURTH: usize = 3;
 const TROUBLE_AFTER: Duration = Duration::from_millis(3_300);
 const CLIENTS: [&str; 3] = ["map", "batch", "executor"];
@@ -45,6 +46,7 @@ const EVENTS: [(&str, DeviceEvent); 6] = [
     }),
     ("weak_signal", |lan, _| shape(lan, FOURTH, "100kbit")),
     ("throttled", |lan, _| {
+        // `work` reads its duration from this file, so commands that start from now on take 40 s instead of one.
         lan.hosts[FOURTH].run_as_root("echo 40 > /usr/local/next && mv /usr/local/next /usr/local/seconds");
         Ok(())
     }),
@@ -61,6 +63,7 @@ pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
         words = ["map", "throttled"].map(String::from).into();
     }
 
+    // If the arguments name no client, all clients are chosen; the same goes for the events.
     let is_named = |name: &&str| words.iter().any(|word| word == name);
     let is_chosen = |name, among: &[&str]| among.contains(&name) && (is_named(&name) || !among.iter().any(is_named));
 
@@ -89,7 +92,8 @@ fn shape(lan: &Lan, host: usize, rate: &str) -> BenchResult<()> {
 
 /// The seconds of one job. Without an event, there is no fourth device.
 fn measure(way: &SubmitWay, event: Option<DeviceEvent>) -> BenchResult<f64> {
-    let mut lan = Lan::new(FOURTH + usize::from(event.is_some()), Family::Both);
+    let devices = if event.is_some() { FOURTH + 1 } else { FOURTH };
+    let mut lan = Lan::new(devices, Family::Both);
     for (host, name) in lan.hosts.iter().zip(NAMES) {
         install_work(host, &format!("sleep $(cat /usr/local/seconds) && (cat $1; echo; echo {name}) > $1.out"));
         host.run_as_root("echo 1 > /usr/local/seconds");

@@ -1,9 +1,11 @@
-//! Measures whether a job is done sooner than on the laptop alone: each client beside `xargs` there, and beside a
-//! schedule that knows everything. Needs root.
+//! Measures whether a job is done sooner on the cluster than with `xargs` on the laptop alone. Also prints the time of an
+//! ideal schedule, which knows all durations in advance. Needs root.
 //!
 //! `speedup [--quick] [JOB…] [WAY…]`: three devices with two slots each take 1, 2 and 6 times as long. The first has the files
-//! and a link of 40 Mbit/s each way. `--quick` takes a tenth of the files. Without a [way](ways::WAYS), `ways`
-//! takes all that the machine has, and the other jobs take `map`.
+//! and a link of 40 Mbit/s each way. `--quick` takes a tenth of the files.
+//!
+//! A [way](ways::WAYS) is a client that submits the job, such as `map` or joblib. If the arguments name none, the job called
+//! `ways` runs through all clients that the machine has, and the other jobs run through `map`.
 
 use super::emulation::{CpuQuota, TimedJob, install_work, limit_link, output_of, share_link, time_job};
 use super::host::Host;
@@ -30,7 +32,7 @@ enum JobSetting {
     SharedLink,
     /// They sleep, and the link has 2 Mbit/s.
     SlowLink,
-    /// They sleep, and the link has 25 Mbit/s, so that sending a file never pays.
+    /// They sleep, and the link has 25 Mbit/s. Sending a file then never pays, so the work should stay on the first device.
     Home,
     /// They sleep, and the files are logs, which compress.
     Logs,
@@ -117,7 +119,8 @@ fn is_way_chosen(way: &SubmitWay, job: SpeedupJob, named: &[String]) -> bool {
     named.iter().any(|name| name == way.name)
 }
 
-/// A line that makes new files in `w`, so that no device has them yet.
+/// A line that makes new files in `w`, so that no device has them yet. They are numbered from 1001, so that their names
+/// sort like their numbers.
 fn new_files(SpeedupJob { files, input_kb, setting, .. }: SpeedupJob) -> String {
     let content = match setting {
         JobSetting::Logs => format!(
@@ -181,11 +184,13 @@ fn time_with_new_files(laptop: &Host, quota: Option<&CpuQuota>, job: SpeedupJob,
 fn work_line(job: SpeedupJob, slowness: f64) -> String {
     match job.setting {
         JobSetting::CpuQuotas => {
+            // Perl computes until it has used that much CPU time. The host's quota supplies the slowness.
             let cpu_seconds = job.seconds * QUOTA / SLOTS as f64;
             format!("perl -e 'do {{ $x += sqrt for 1..9999 }} while (times)[0] < {cpu_seconds}'")
         }
         JobSetting::LargestLast => {
             let usual_ms = (job.seconds * slowness * 1e3).round();
+            // Bytes / `input_kb` is 1,000 for a file of the usual size, so the product is in microseconds.
             format!("sleep $(($(stat -Lc%s $1) / {} * {usual_ms}))e-6", job.input_kb)
         }
         JobSetting::ImageMagick => "convert jpg:$1 -auto-orient -resize '1200x1200>' -quality 85 jpg:$1.out".to_owned(),

@@ -19,10 +19,15 @@ use std::time::{Duration, Instant};
 const CHUNK: usize = 1_000;
 /// Submissions in progress at a time.
 const AHEAD: usize = 4;
+/// The number of devices that must have stored a task before `submit` returns.
+const ONE_DISK: Option<usize> = Some(1);
 
 struct StateOptions {
+    /// The number of tasks that run to their end.
     tasks: usize,
+    /// The number of tasks that keep waiting.
     live: usize,
+    /// The node's limit on the finished tasks that it stores.
     keep: usize,
     dir: PathBuf,
 }
@@ -96,7 +101,7 @@ async fn measure_waiting_tasks(options: &StateOptions, dir: &Path) -> BenchResul
     let mut unplaceable = TaskSpec { task_type: "echo".to_owned(), ..TaskSpec::idempotent() };
     unplaceable.requirements = Requirements { required_tags: ["nobody".to_owned()].into(), ..Requirements::default() };
     for _ in 0..options.live.div_ceil(CHUNK) {
-        node.handle().submit(chunk_of(&unplaceable), Some(1)).await?;
+        node.handle().submit(chunk_of(&unplaceable), ONE_DISK).await?;
     }
     figure(
         "waiting",
@@ -119,7 +124,7 @@ async fn run_all_tasks(node: &Node, options: &StateOptions, dir: &Path) -> Bench
 
     while done < options.tasks {
         while submitted < options.tasks && ahead.len() < AHEAD {
-            let accepted = node.handle().submit(chunk_of(&echo), Some(1)).await?;
+            let accepted = node.handle().submit(chunk_of(&echo), ONE_DISK).await?;
             ahead.push_back(node.handle().wait_many(accepted.tasks).await?);
             submitted += CHUNK;
         }

@@ -1,8 +1,8 @@
-//! Measures transfers on limited links, beside other programs on the same links. Needs root, and Debian's
+//! Measures transfers on limited links, compared with other programs on the same links. Needs root, and Debian's
 //! `python3-libtorrent` for the comparison with libtorrent.
 //!
 //! `swarm [--quick]`: 64 MiB go to seven devices, and every device sends at most 8 MiB/s. Then 32 MiB cross a link of
-//! 20 Mbit/s and 20 ms each way, beside plain TCP: clean, with 2 % loss, and with 15 ms of jitter besides.
+//! 20 Mbit/s and 20 ms each way, compared with plain TCP: clean, with 2 % loss, and with 15 ms of jitter besides.
 //! `--quick` takes a sixteenth of the sizes.
 
 use super::lan::Lan;
@@ -70,7 +70,7 @@ fn print_distribution(lan: &Lan, name: &str, bytes: u64, seconds: f64, sent_befo
 fn slow_link(bytes: u64) -> BenchResult<()> {
     figure("slow_link_mib", (bytes / MIB) as f64);
     for (case, loss_percent, jitter_ms) in [("clean", 0, 0), ("loss", 2, 0), ("loss_and_jitter", 2, 15)] {
-        // The link is slow from the start, because yamux measures a changed delay only after up to 10 s.
+        // The link is slowed before the nodes start. Their multiplexer, yamux, takes up to 10 s to notice a changed delay.
         let mut lan = Lan::new(2, Family::Both);
         lan.net.shape(0, Link { delay_ms: 20, jitter_ms, loss_percent, mbit: Some(20) });
         lan.start_cluster(|_| Vec::new());
@@ -134,7 +134,7 @@ struct PeerProgram {
 impl PeerProgram {
     fn wait_for_line(&mut self, word: &str) -> BenchResult<()> {
         let mut line = String::new();
-        // A program prints its next line only after it has read one, so the buffer takes nothing away.
+        // Dropping the `BufReader` loses no output: the program prints its next line only after it has been sent one.
         BufReader::new(self.child.stdout.as_mut().ok_or("no output")?).read_line(&mut line)?;
         if line.trim() == word { Ok(()) } else { Err(format!("the other program ended before it was {word}").into()) }
     }
@@ -161,6 +161,7 @@ fn time_peer_program(lan: &Lan, program: &str, arguments: impl Fn(usize) -> Stri
 
     let begun = Instant::now();
     for program in &mut programs {
+        // A line on its input tells each program to begin.
         program.child.stdin.as_mut().ok_or("no input")?.write_all(b"\n")?;
     }
     for program in &mut programs {

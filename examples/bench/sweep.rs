@@ -1,5 +1,6 @@
-//! Measures large requests on three nodes: a flow of two chained groups at two sizes, a long payload, and a sweep. Also
-//! prints the memory of the accepting node, and the longest time for which it did not respond.
+//! Measures large requests on three nodes: a flow of two chained groups at two sizes, a long payload, and a sweep, which is
+//! a batch with one task for each point. Also prints the memory of the accepting node, and the longest time for which that
+//! node did not respond.
 //!
 //! `sweep [--quick] [--points N] [--dir DIR]`: 1,000,000 points by default, 11,000 with `--quick`.
 

@@ -13,7 +13,7 @@ const MIB: f64 = (1 << 20) as f64;
 
 pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     let (mib, seconds) = match args.next().as_deref() {
-        // A store records the uses of its blobs up to a minute late.
+        // A store writes down the uses of its blobs up to a minute late, so the idle cluster is watched for longer.
         None => (100, 65),
         Some("--quick") => (10, 2),
         Some(other) => return Err(format!("{other}: unknown; --quick").into()),
@@ -23,12 +23,16 @@ pub(crate) fn run(mut args: BenchArgs) -> BenchResult<()> {
     let written_without = measure_at_rest(&lan, "without_volume", seconds);
 
     let database = ServedDatabase::start(&lan, mib);
+    // The table has 1,024 rows for each MiB, so the five rows are spread over all of it.
     let (sent, mut pauses): (Vec<_>, Vec<_>) = (1..=5).map(|part| database.change_row(part * mib * 200)).unzip();
     pauses.sort_by(f64::total_cmp);
     figure("volume_mib", mib as f64);
     figure("row_sent_to_two_devices_mib", sent.into_iter().fold(0.0, f64::max) / MIB);
     figure("pause_ms", pauses[pauses.len() / 2]);
-    if measure_at_rest(&lan, "unchanged", seconds) > written_without && seconds > 60 {
+    let written_with = measure_at_rest(&lan, "unchanged", seconds);
+    // The time of `--quick` is too short to tell such late writes from others.
+    let is_long_enough = seconds > 60;
+    if written_with > written_without && is_long_enough {
         return Err("an unchanged volume writes to the disk".into());
     }
 

@@ -1,5 +1,5 @@
-//! Measures `rc-node watch`: a backlog beside `map` with the same files, and its cost when nothing happens. Fails if the
-//! backlog takes four times as long as `map`, or if waiting takes 1 % of a core.
+//! Measures how long `rc-node watch` takes for a backlog, compared with `map` on the same files, and what it costs when
+//! nothing happens. Fails if the backlog takes four times as long as `map`, or if waiting takes 1 % of a core.
 //!
 //! `watch [--quick] [--dir DIR]`: a backlog of 3,000 files and 100,000 idle ones; with `--quick`, 300 and 20,000.
 
@@ -12,7 +12,8 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-/// The tasks of `watch` have keys, so their files are blobs; that alone doubles the time.
+/// Limit on the time of `watch`, as a multiple of the time of `map`. The tasks of `watch` have idempotency keys, so even
+/// their small files travel as blobs instead of inside the tasks. That alone doubles the time.
 const SLOWDOWN_MAX: f64 = 4.0;
 const IDLE_PERCENT_MAX: f64 = 1.0;
 const IDLE_TIME: Duration = Duration::from_secs(10);

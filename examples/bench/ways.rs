@@ -7,10 +7,12 @@ use crate::emulation::output_of;
 use crate::host::Host;
 use serde_json::{Value, json};
 
+/// One way to submit the job: a client, and how it is called.
 pub(super) struct SubmitWay {
     pub(super) name: &'static str,
+    /// The shell line that runs the job on the cluster.
     pub(super) line: &'static str,
-    /// The same tool without the cluster, if it costs more than `xargs`.
+    /// The line that runs the job with the same tool but without the cluster. `None` if `xargs` is a fair baseline.
     pub(super) own_line: Option<&'static str>,
     /// The Python module that the client needs.
     module: Option<&'static str>,
@@ -92,6 +94,7 @@ pub(super) fn install(laptop: &Host, files: u32) -> BenchResult<()> {
 
     let site = laptop.say("mkdir -p $(python3 -m site --user-site) && python3 -m site --user-site").out;
     let home = laptop.run("echo $HOME/");
+    // Copies the packages into the user's `site-packages`. A host without Python prints no such path, and gets none.
     if let Some(site) = site.trim().strip_prefix(&home) {
         let sources = concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/python");
         output_of(&format!(

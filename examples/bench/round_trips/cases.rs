@@ -1,40 +1,43 @@
-//! Counts the round trips of `exec` on another device: the time that a delay of the first host's link adds to it,
-//! divided by the round-trip time.
+//! Counts the round trips of `exec` on another device. Each command is timed twice: on a fast network, and after the first
+//! host's link has been delayed. The difference, divided by the round-trip time of that link, is the count.
 
 use crate::lan::Lan;
 use crate::net::Link;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Longer than a credit is valid, so that the next task has to ask for one.
+/// Longer than a credit (a device's consent to get a task) is valid, so that the next task has to ask for a new one.
 const IDLE_TIME: Duration = Duration::from_millis(2_050);
 
-/// A command for `exec`, with the shell line that checks its output.
+/// A command for `exec`.
 pub struct ExecJob {
+    /// The arguments of `exec`.
     line: String,
-    check: String,
+    /// The shell line that checks the output, and prepares the next run.
+    check_and_reset: String,
 }
 
 impl ExecJob {
     /// Writes to both streams, whose order must be kept.
     pub fn without_files() -> Self {
         let line = "-- sh -c 'echo a; sleep 0.01; echo b >&2' > said 2>&1".to_owned();
-        Self { line, check: r#"test "$(sort said | xargs)" = 'a b'"#.to_owned() }
+        Self { line, check_and_reset: r#"test "$(sort said | xargs)" = 'a b'"#.to_owned() }
     }
 
     /// Takes a new file of this length, and returns another one.
     pub fn with_files(lan: &Lan, bytes: u64) -> Self {
-        let new = format!("head -c {bytes} /dev/urandom > in{bytes}");
-        lan.hosts[0].run(&new);
+        // Each run gets new content, so that the other device never has the input already.
+        let make_input = format!("head -c {bytes} /dev/urandom > in{bytes}");
+        lan.hosts[0].run(&make_input);
         let line = format!("--in in{bytes}:in --out out -- sh -c 'tr a-z A-Z < in > out'");
-        Self { line, check: format!("tr a-z A-Z < in{bytes} | cmp - out && rm out && {new}") }
+        Self { line, check_and_reset: format!("tr a-z A-Z < in{bytes} | cmp - out && rm out && {make_input}") }
     }
 
     fn time(&self, lan: &Lan) -> Duration {
         let begun = Instant::now();
         lan.hosts[0].run(&format!("rc-node exec --only-device cellar {}", self.line));
         let time = begun.elapsed();
-        lan.hosts[0].run(&self.check);
+        lan.hosts[0].run(&self.check_and_reset);
         time
     }
 }
@@ -74,6 +77,7 @@ impl DelayedLan {
 
         lan.net.shape(0, Link { delay_ms, ..Link::default() });
         let pings = lan.hosts[0].run_as_root(&format!("ping -n -q -c 4 -i 0.1 {}", lan.net.address(2)));
+        // The last line is `rtt min/avg/max/mdev = 200.1/…`.
         let least_ms = pings.rsplit_once("= ").and_then(|(_, times)| times.split('/').next()?.parse::<f64>().ok());
         Self {
             lan,
