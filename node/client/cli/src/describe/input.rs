@@ -20,8 +20,9 @@ pub(crate) const FLOW_BYTES_MAX: u64 = 64 << 20;
 const REST_BYTES_MAX: u64 = 1 << 20;
 /// The beginning of a longer file is checked before the rest is read.
 const BEGINNING_BYTES: u64 = 1 << 20;
-/// Longest line of a list or a table, bytes. No system passes a longer argument to a command.
-const LINE_BYTES_MAX: usize = 1 << 20;
+/// Longest line of a list or a table, bytes. This is far more than an argument can have, because a command may take
+/// only the line's number, `{#}`, and read the line itself.
+const LINE_BYTES_MAX: usize = 16 << 20;
 
 /// A file or standard input, as far as it has been read.
 pub(crate) struct InputText {
@@ -212,10 +213,10 @@ mod tests {
     fn an_endless_line_is_refused_with_its_number() {
         for lines_before in [0, 1, 700_000] {
             let endless = io::Cursor::new("ab\n".repeat(lines_before)).chain(io::repeat(b'x'));
-            let why = format!("LIST:{}: the line is longer than 1 MiB", lines_before + 1);
-            assert_eq!(read_lines(endless, 8 << 20), Err(why));
+            let why = format!("LIST:{}: the line is longer than 16 MiB", lines_before + 1);
+            assert_eq!(read_lines(endless, 64 << 20), Err(why));
         }
-        assert_eq!(read_lines(io::repeat(b'\n'), 8 << 20).unwrap_err(), "LIST is too long; the limit is 8.0 MiB");
+        assert_eq!(read_lines(io::repeat(b'\n'), 64 << 20).unwrap_err(), "LIST is too long; the limit is 64.0 MiB");
     }
 
     #[test]
@@ -223,8 +224,8 @@ mod tests {
         for end in ["\n", "\r\n", "\r"] {
             let longest = "x".repeat(LINE_BYTES_MAX);
             let list = ["a", &longest, &longest].join(end);
-            assert_eq!(read_lines(io::Cursor::new(list.clone()), 8 << 20), Ok(list.len()));
-            assert!(read_lines(io::Cursor::new(list + "x"), 8 << 20).is_err());
+            assert_eq!(read_lines(io::Cursor::new(list.clone()), 64 << 20), Ok(list.len()));
+            assert!(read_lines(io::Cursor::new(list + "x"), 64 << 20).is_err());
         }
     }
 
