@@ -6,7 +6,8 @@ use rc_node_base::shell::{ShellLine, WordPiece};
 use rc_node_model::command_payload::CommandPayload;
 
 /// Variables that a command has on every device, or that have no meaning there.
-const DEVICE_VARIABLES: [&str; 9] = ["PATH", "PWD", "OLDPWD", "TMPDIR", "LANG", "TERM", "IFS", "SHLVL", "_"];
+const DEVICE_VARIABLES: [&str; 11] =
+    ["PATH", "PWD", "OLDPWD", "TMPDIR", "LANG", "TERM", "IFS", "SHLVL", "_", "VIRTUAL_ENV", "CONDA_PREFIX"];
 
 /// The variable that an entry of `--env` or `--secret` sets.
 pub fn variable_of(entry: &str) -> &str {
