@@ -276,6 +276,8 @@ class PageTest(PageCase):
         context = self.chromium.new_context(locale="en-GB")
         self.addCleanup(context.close)
         page = context.new_page()
+        page.goto(f"{self.nodes[0].url}/docs?page=many-files#replacement-strings")
+        expect(page.get_by_role("heading", name="Replacement strings", exact=True)).to_be_in_viewport()
         page.goto(f"{self.nodes[0].url}/docs?page=tasks#results")
         expect(page.get_by_role("heading", name="Results", exact=True)).to_be_in_viewport()
         expect(page.locator("nav strong")).to_contain_text(["Guides", "Cookbook", "Reference"])

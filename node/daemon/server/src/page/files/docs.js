@@ -165,7 +165,16 @@ async function show() {
   if (query.has("search")) fill(main, await found(query.get("search")))
   else fill(main, page === API ? api(await get("/openapi.json")) : await manual(page))
   document.title = `${main.querySelector("h1")?.textContent} – rc-node`
-  if (location.hash) document.getElementById(decodeURIComponent(location.hash.slice(1)))?.scrollIntoView()
+  if (location.hash) showSection(page)
+}
+
+// The sections of a guide include those of its page of details.
+function showSection(page) {
+  const section = document.getElementById(decodeURIComponent(location.hash.slice(1)))
+  const details = `/docs?page=${page}-details`
+  const links = [...document.querySelectorAll("#topics a")]
+  if (section) section.scrollIntoView()
+  else if (links.some((a) => a.getAttribute("href") === details)) location.replace(details + location.hash)
 }
 
 // The page's security policy lets no form submit itself.
