@@ -100,6 +100,11 @@ impl Coordinator {
 
 impl DeviceChooser<'_> {
     /// Marks the devices that should not be given this task now as having no room.
+    ///
+    /// Busy devices, which have enough queued work, are skipped in three passes:
+    /// 1. For every task: the busy devices to which data is on its way.
+    /// 2. For a task of a batch or a `map`: all busy devices.
+    /// 3. For any other task: all busy devices, but only near the end of the work.
     pub(super) fn skip_slow_devices(
         &self,
         task: TaskId,
@@ -114,23 +119,30 @@ impl DeviceChooser<'_> {
         let traits = traits_of(self.env, entry);
         self.skip_late_devices(entry, class, offers);
 
-        // A single task that has just come takes any free core: somebody may be waiting for it.
+        // A single task takes any free core: somebody may be waiting for it. It counts as single if it is in no batch, until
+        // it has waited for `ASK_PATIENCE` and no less urgent task is queued (`may_go_last` checks both).
         let is_single = spec.batch.is_none() && !queue.may_go_last(task, ASK_PATIENCE, now);
         let fetches_matter = offers.iter().any(|offer| fetches.time(offer.candidate.record.device) >= FETCH_MIN)
             && traits.is_job_command;
+
+        // Pass 1.
         self.skip_busy_devices(entry, fetches, offers, |device| self.coordinator.transfers.go_to(device));
-        // Even a single task is kept from slow devices if transfers or speeds make a difference, and no less urgent task
-        // waits.
-        if is_single
-            && !((fetches_matter || runs.speeds().matter_for(spec)) && queue.may_go_last(task, TimeSpan::ZERO, now))
-        {
-            return;
+
+        if is_single {
+            // Even a single task is kept from slow devices if transfers or speeds make a difference. It need not have
+            // waited for that, but no less urgent task may be queued.
+            let devices_differ = fetches_matter || runs.speeds().matter_for(spec);
+            let may_be_held_back = devices_differ && queue.may_go_last(task, TimeSpan::ZERO, now);
+            if !may_be_held_back {
+                return;
+            }
         }
 
         let takes_any_core = is_single && !traits.is_job_command;
         // The task's place in a job that its client submits bit by bit, as `map` does.
         let place = traits.awaited;
         if spec.batch.is_some() || place.is_some() {
+            // Pass 2.
             self.skip_busy_devices(entry, fetches, offers, |_| true);
         }
         let Some(usual) = self.coordinator.usual_time(entry, now) else { return };
@@ -150,8 +162,8 @@ impl DeviceChooser<'_> {
             return;
         }
 
-        // For a task outside a batch or a `map`, busy devices are skipped only now that few tasks are left. Until then they
-        // stay candidates, because one of them may have run this type of task lately, which placement prefers.
+        // Pass 3: few tasks are left. Until now, busy devices stayed candidates for a task outside a batch or a `map`,
+        // because one of them may have run this type of task lately, which placement prefers.
         self.skip_busy_devices(entry, fetches, offers, |_| true);
         // Examining all running attempts is costly, and among equally fast devices a free one finishes first anyway.
         if !fetches_matter
@@ -163,10 +175,12 @@ impl DeviceChooser<'_> {
         let forecast = self.forecast(spec, fetches, offers, &paces, usual);
         let Some(late) = forecast.first_late_end(&left) else { return };
         let held = queue.held_since(class).map_or(TimeSpan::ZERO, |since| now.since(since));
+        // A task is not held back for longer than it would take on the slow device: the estimate was wrong then.
+        let may_hold_longer = |takes_there: TimeSpan| held < takes_there.min(HELD_MAX);
         for (offer, end) in offers.iter_mut().zip(forecast.ends) {
             let is_exempt = takes_any_core && offer.candidate.active_tasks() < cores_of(offer.candidate.record);
-            // A task is not held back for longer than it would take on the slow device: the estimate was wrong then.
-            if !is_exempt && end.is_some_and(|end| end >= late && held.0 < HELD_MAX.0.min(end)) {
+            let is_too_slow = end.is_some_and(|end| end >= late && may_hold_longer(TimeSpan(end)));
+            if is_too_slow && !is_exempt {
                 offer.room = LeaseRoom::No;
             }
         }
@@ -209,8 +223,10 @@ impl DeviceChooser<'_> {
         // The duration of a task with this input size, in units of which `own` has `PARTS`.
         let parts = |size| runs.usual_for(task_type, size, now).unwrap_or(own).0.saturating_mul(PARTS) / own.0.max(1);
 
-        let mut left =
-            WorkLeft { alike: queue.worth(runs.usual(task_type, now).unwrap_or(own), runs, now), shorter: 0 };
+        // The queue is measured in the usual time of this type, so each queued task of the type counts as one, whatever its
+        // input. Those with smaller inputs are then moved from `alike` to `shorter`, each with its share of `own`.
+        let usual_of_type = runs.usual(task_type, now).unwrap_or(own);
+        let mut left = WorkLeft { alike: queue.worth(usual_of_type, runs, now), shorter: 0 };
         for (size, count) in queue.smaller_lines(class) {
             left.alike = left.alike.saturating_sub(count);
             left.shorter += count * parts(size).min(PARTS);
@@ -223,8 +239,10 @@ impl DeviceChooser<'_> {
             if smaller_by == 0 || each >= PARTS {
                 left.alike = left.alike.max(following.saturating_add(1));
             } else {
-                let queued = left.alike.saturating_sub(1).saturating_mul(PARTS);
-                left.shorter = left.shorter.max(following.saturating_mul(each).saturating_sub(queued));
+                // The other tasks in `alike` may be among those that follow, and must not count again as shorter ones.
+                let announced = following.saturating_mul(each);
+                let counted_as_alike = left.alike.saturating_sub(1).saturating_mul(PARTS);
+                left.shorter = left.shorter.max(announced.saturating_sub(counted_as_alike));
             }
         }
         left
@@ -245,7 +263,10 @@ impl DeviceChooser<'_> {
 
     /// Whether the data of a task should leave now, to be there when a slot becomes free (rule 28f).
     fn is_fetch_due(&self, entry: &RecordEntry, offer: &DeviceOffer<'_>, fetch: TimeSpan) -> bool {
-        let lead = (fetch.0 + ASK_AGAIN.0).min(self.env.config().overrun.0 / 3);
+        // The data leaves ahead by the time of its transfer, plus the interval at which a full device is asked again. The
+        // limit stays below half of `overrun`, after which a holder returns a lease that still waits.
+        let lead_max = self.env.config().overrun.0 / 3;
+        let lead = (fetch.0 + ASK_AGAIN.0).min(lead_max);
         fetch >= FETCH_MIN
             && self.coordinator.transfers.backlog(self.env.now()) <= fetch
             && traits_of(self.env, entry).is_job_command
@@ -305,7 +326,10 @@ impl DeviceChooser<'_> {
             all.push(SlotGroup { count: idle, wait: 0, takes });
         }
 
-        if counted > EXAMINED_LEASES_MAX || (counted > slots && !self.coordinator.transfers.go_to(device)) {
+        // With more leases than slots, some have not started. Only a transfer records which ones; without any, `slot_waits`
+        // would take them all for running.
+        let are_starts_unknown = counted > slots && !self.coordinator.transfers.go_to(device);
+        if counted > EXAMINED_LEASES_MAX || are_starts_unknown {
             let busy = counted.min(slots);
             all.push(SlotGroup { count: busy, wait: self.coordinator.work_at(device) / u64::from(busy.max(1)), takes });
             return;

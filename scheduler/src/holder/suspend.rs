@@ -128,7 +128,10 @@ impl Scheduler {
     /// Suspends attempts that other coordinators granted, because this device is isolated.
     pub(crate) fn suspend_isolated(&mut self) {
         let me = self.env.me();
-        self.suspend_where(StopReason::Isolated, |entry, run| run.by != me && must_not_overlap(entry, me));
+        // Only tasks that may run twice at once get copies (rules 28c, 28e), so a copy need not be suspended.
+        self.suspend_where(StopReason::Isolated, |entry, run| {
+            !run.is_copy && run.by != me && must_not_overlap(entry, me)
+        });
     }
 
     /// Suspends attempts at the start of a new incarnation: others may have taken over while this device was away.
@@ -136,18 +139,15 @@ impl Scheduler {
     pub(crate) fn suspend_after_wake(&mut self) {
         let me = self.env.me();
         self.suspend_where(StopReason::Woke, |entry, run| {
-            run.phase == LeasePhase::Waiting || must_not_overlap(entry, me)
+            let is_void = run.phase == LeasePhase::Waiting;
+            // A copy that has started goes on, as in `suspend_isolated`.
+            is_void || (!run.is_copy && must_not_overlap(entry, me))
         });
     }
 
     /// Suspends the running attempts that `which` selects, and releases the selected leases that still wait.
     fn suspend_where(&mut self, why: StopReason, which: impl Fn(Option<&RecordEntry>, &HeldLease) -> bool) {
-        let runs = self.holder.runs.iter().filter(|(task, run)| {
-            // Only tasks that may run twice at once get copies (rules 28c, 28e), so a copy is never suspended here. One
-            // that still waits is released after a wake, like any other lease of the earlier incarnation.
-            let is_void = run.phase == LeasePhase::Waiting && why == StopReason::Woke;
-            (!run.is_copy || is_void) && which(self.store.get(*task), run)
-        });
+        let runs = self.holder.runs.iter().filter(|(task, run)| which(self.store.get(*task), run));
         let runs: Vec<_> = runs.map(|(task, run)| (task, run.phase)).collect();
 
         for (task, phase) in runs {
@@ -178,8 +178,10 @@ impl Scheduler {
     }
 
     /// For a device that hears nobody: if it has come to coordinate a suspended task, it leases the task to itself, so
-    /// that the attempt continues instead of starting anew. Returns whether the attempt runs under such a lease. That
-    /// is so only in a later call, when the lease is on disk and `hold` has moved the attempt to it.
+    /// that the attempt continues instead of starting anew. Returns whether the takeover is complete.
+    ///
+    /// That takes at least two calls. The first grants the lease and returns `false`. Once the lease is on disk and `hold`
+    /// has moved the attempt to it, the next call returns `true`.
     fn try_to_take_over(&mut self, task: TaskId) -> bool {
         let Some(entry) = self.store.get(task) else { return false };
         let state = entry.record().resolve();

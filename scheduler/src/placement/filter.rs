@@ -144,8 +144,8 @@ fn check(spec: &TaskSpec, candidate: &PlacementCandidate<'_>, sink: &mut impl Un
     let has = &candidate.record.capacity;
 
     check_state(spec, candidate, sink)?;
-    // The device would refuse a replica of a service that must not join one that it has (rule 33b). If it has refused
-    // the task already, `check_state` has reported that.
+    // Some replicas of a service must not share a device (rule 33b). A device that runs such a rival would refuse this
+    // task. If it has refused the task already, `check_state` has reported that.
     if !candidate.refused && has_rival(spec, has) {
         sink.add(|| UnmetRequirement::Refused)?;
     }
@@ -251,13 +251,13 @@ fn check_minimums(spec: &TaskSpec, has: &Capacity, sink: &mut impl UnmetSink) ->
         sink.add(|| UnmetRequirement::MinCpuCores { needed_milli, actual_milli: has.cpu_cores_milli })?;
     }
 
-    // The budget is the memory that was free before the attempts there reserved theirs (rule 26b). It is read only for
-    // a task that asks for memory.
-    let free = if needs.min_memory_bytes.is_some() { memory_budget(has) } else { None };
-    if let Some(needed_bytes) = below(needs.min_memory_bytes, free) {
+    // The task's minimum is compared with the device's budget: the memory that would be free if no task had reserved any
+    // (rule 26b).
+    let budget = if needs.min_memory_bytes.is_some() { memory_budget(has) } else { None };
+    if let Some(needed_bytes) = below(needs.min_memory_bytes, budget) {
         sink.add(|| UnmetRequirement::MinMemory {
             needed_bytes,
-            actual_bytes: free,
+            actual_bytes: budget,
             total_bytes: has.memory_total_bytes,
         })?;
     } else if is_crowded_out(spec, has) {

@@ -70,7 +70,7 @@ impl<'a> DeviceChooser<'a> {
     fn is_spare(&self, record: &DeviceRecord) -> bool {
         let slots = record.capacity.max_concurrent_tasks;
         let candidate = PlacementCandidate::new(record);
-        // The record's count of running tasks lags behind; a credit shows that a slot has become free since.
+        // The record's count of running tasks lags behind, so this coordinator's own count of leases is used instead.
         self.coordinator.slots_used(record) < slots
             && record.queued_tasks < slots
             && !self.coordinator.queue.heads().any(|task| self.task_fits(task, &candidate))
@@ -86,13 +86,20 @@ impl<'a> DeviceChooser<'a> {
         let idle = cores_of(own).saturating_sub(self.coordinator.slots_used(own)).min(self.idle_slots(me));
         let recall_takes = self.env.now().since(work.since).percent(200).min(RECALL_TIME);
 
+        let awaits_input_elsewhere = work.stage == WorkStage::AwaitsInput && work.holder != me;
+        if !awaits_input_elsewhere || entry.coordinated().open_leases() != 1 {
+            return false;
+        }
+        let is_input_delayed = is_stalled || self.coordinator.transfers.get(work.holder, work.task).is_some();
+        if !is_input_delayed {
+            return false;
+        }
+
         // A lease is recalled for an idle core. If its input has stalled, it is also recalled ahead of time, when this
         // device will have run out of work by the time that the lease is back.
-        work.stage == WorkStage::AwaitsInput
-            && work.holder != me
-            && entry.coordinated().open_leases() == 1
-            && (is_stalled || self.coordinator.transfers.get(work.holder, work.task).is_some())
-            && (recalled < idle || is_stalled && self.is_idle_within(work, recall_takes))
+        let has_idle_core = recalled < idle;
+        let has_room = has_idle_core || is_stalled && self.is_idle_within(work, recall_takes);
+        has_room
             && fits(entry.spec(), &PlacementCandidate::new(own))
             && self.coordinator.objections(self.env, self.peers, self.devices, entry).against(own) == 0
     }
@@ -137,7 +144,8 @@ impl<'a> DeviceChooser<'a> {
         if outlook == WorkOutlook::Stalled {
             // Stalled work is known to be late, so its backup has no time limit and is not charged to the job's budget.
         } else if let Some(waste) = self.overtaking_waste(work, entry, best) {
-            // The target is simply faster. With `OnTime`, the holder is not avoided if it loses.
+            // The target is simply faster, so the holder is not at fault. If a backup beats work that was not `OnTime`,
+            // `end_backup` makes the job avoid the holder; this prevents that.
             backup.outlook = WorkOutlook::OnTime;
             backup.waste = waste;
         } else {
@@ -151,11 +159,20 @@ impl<'a> DeviceChooser<'a> {
 
     /// Whether a busy device is so much faster than the best idle one that the backup should wait for it.
     fn is_worth_waiting_for(&self, work: &ExpectedArrival, busy: &BackupTarget<'_>, idle: &BackupTarget<'_>) -> bool {
+        let is_much_faster = busy.takes < idle.takes.percent(50);
+        if !is_much_faster {
+            return false;
+        }
+
         let device = busy.offer.candidate.record.device;
         let mut its_work = self.coordinator.leased_to(device).filter_map(|task| self.expected_arrival(task));
-        // Stalled work waits only if the busy device can finish one of its own commands, and then the backup, sooner.
-        busy.takes < idle.takes.percent(50)
-            && its_work.any(|own| work.outlook != WorkOutlook::Stalled || own.left + busy.takes < idle.takes)
+        if work.outlook == WorkOutlook::Stalled {
+            // Stalled work waits only if the busy device can finish one of its own commands, and then the backup, sooner.
+            its_work.any(|own| own.left + busy.takes < idle.takes)
+        } else {
+            // Other work waits if any command is expected to end there.
+            its_work.next().is_some()
+        }
     }
 
     /// The devices that may run a backup of this work, whether they are idle or not.
@@ -179,11 +196,13 @@ impl<'a> DeviceChooser<'a> {
 
         // A command that has outlasted the estimate on a healthy holder is a long one. Its usual length is scaled up by the
         // same factor for the other devices.
-        let whole = match (work.stage, work.outlook) {
+        let first_estimate = work.takes;
+        let present_estimate = match (work.stage, work.outlook) {
             (WorkStage::Runs, WorkOutlook::OnTime) => now.since(work.since) + work.left,
-            _ => work.takes,
+            _ => first_estimate,
         };
-        let length = work.length.usual.percent(whole.0.saturating_mul(100) / work.takes.0.max(1));
+        let growth_percent = present_estimate.0.saturating_mul(100) / first_estimate.0.max(1);
+        let length = work.length.usual.percent(growth_percent);
 
         let targets = offers.into_iter().map(|offer| {
             let record = offer.candidate.record;
@@ -229,16 +248,26 @@ impl<'a> DeviceChooser<'a> {
         let holder_class = runs.speeds().class_of(work.holder);
 
         let waste = if work.stage == WorkStage::Delivers {
-            (to.takes + TRIAL_START <= work.left.percent(50)).then_some(work.length.usual)?
+            let is_twice_as_fast = to.takes + TRIAL_START <= work.left.percent(50);
+            if !is_twice_as_fast {
+                return None;
+            }
+            work.length.usual
         } else {
-            // Only an attempt that has started can be overtaken.
-            running_since(self.env, self.holder, work.task, entry, entry.record().resolve().lease?)?;
+            let has_started =
+                running_since(self.env, self.holder, work.task, entry, entry.record().resolve().lease?).is_some();
+            if !has_started {
+                return None;
+            }
+
             let is_faster = match work.outlook {
                 WorkOutlook::OnTime => target_class > holder_class && to.takes <= (time + work.left).percent(50),
                 _ => target_class >= 2 * holder_class,
             };
-            let is_overtaken = is_faster && !entry.coordinated().wants_warm_process();
-            is_overtaken.then(|| runs.advertised_pace(work.holder).usual(time + to.takes))?
+            if !is_faster || entry.coordinated().wants_warm_process() {
+                return None;
+            }
+            runs.advertised_pace(work.holder).usual(time + to.takes)
         };
 
         let percent = if target_class >= 3 * holder_class { SLOW_WASTE_PERCENT } else { WASTE_PERCENT };
@@ -253,8 +282,11 @@ impl<'a> DeviceChooser<'a> {
             return None;
         }
 
-        let [least, most] = [work.length.usual, work.length.longest]
-            .map(|length| (length.percent(TRIAL_PERCENT) + TRIAL_START).percent(100 << earlier));
+        // The first trial gets a little more than the command's length. Each earlier trial doubles that.
+        let first_trial = |length: TimeSpan| length.percent(TRIAL_PERCENT) + TRIAL_START;
+        let doubling_percent: u64 = 100 << earlier;
+        let least = first_trial(work.length.usual).percent(doubling_percent);
+        let most = first_trial(work.length.longest).percent(doubling_percent);
         let budget = self.budget(work, WASTE_PERCENT);
 
         // A job of few commands has hardly any budget. So its first trial is free, unless the holder has completed a later
