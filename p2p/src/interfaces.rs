@@ -198,13 +198,23 @@ pub fn ticket_addresses(listening: &[Multiaddr]) -> Vec<Multiaddr> {
     order_for_ticket(listening, &list(&[]))
 }
 
+/// Where an address stands in a ticket. The fields are compared in this order, and the smallest goes first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct TicketRank {
+    is_container: bool,
+    /// The number of better addresses on the same interface.
+    better_on_interface: usize,
+    /// The number of better addresses on all interfaces.
+    better_overall: usize,
+}
+
 fn order_for_ticket(listening: &[Multiaddr], all: &[LocalAddress]) -> Vec<Multiaddr> {
     let mut chosen: Vec<_> = listening.iter().filter(|address| !addresses::is_loopback(address)).cloned().collect();
     if chosen.is_empty() {
         return listening.to_vec();
     }
 
-    // The entries of `all` for the chosen addresses: link-local ones last, and otherwise IPv4 before IPv6.
+    // The entries of `all` for the chosen addresses, best first: link-local ones last, and otherwise IPv4 before IPv6.
     let mut local: Vec<_> =
         all.iter().filter(|own| chosen.iter().any(|address| addresses::ip(address) == Some(own.ip))).collect();
     local.sort_by_key(|own| (is_link_local(own.ip), own.ip.is_ipv6()));
@@ -213,8 +223,12 @@ fn order_for_ticket(listening: &[Multiaddr], all: &[LocalAddress]) -> Vec<Multia
     chosen.sort_by_key(|address| {
         let position = local.iter().position(|own| addresses::ip(address) == Some(own.ip))?;
         let own = local[position];
-        let rank_on_interface = local[..position].iter().filter(|earlier| earlier.index == own.index).count();
-        Some((own.kind == InterfaceKind::Container, rank_on_interface, position))
+        let better = &local[..position];
+        Some(TicketRank {
+            is_container: own.kind == InterfaceKind::Container,
+            better_on_interface: better.iter().filter(|other| other.index == own.index).count(),
+            better_overall: better.len(),
+        })
     });
     chosen
 }

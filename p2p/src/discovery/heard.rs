@@ -12,8 +12,8 @@ const ADDRESSES_MAX: usize = 32;
 /// The state of multicast DNS on this node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MulticastStatus {
-    /// Whether multicast DNS runs: the caller has enabled it, and other members of a large cluster do not answer in
-    /// place of this node.
+    /// Whether multicast DNS runs. It is off if the caller has disabled it. In a large cluster, it is also off while other
+    /// members answer in place of this node.
     pub is_on: bool,
     /// The system's error, if it does not work.
     pub problem: Option<String>,

@@ -84,8 +84,9 @@ pub(crate) fn better_paths(
             let is_silent_interface = link.is_silent && used.is_some_and(|used| used.index == own.index);
             let rank = PathRank::new(own, ip, routed);
             if reaches_peer && !is_silent_interface && Some(rank) > current_rank {
-                let zone = Protocol::Ip6zone(own.interface.as_str().into());
-                let address: Multiaddr = [zone].into_iter().chain(&addresses::from_socket(*to)).collect();
+                // `Ip6zone` only carries the name of the interface, also for an IPv4 address.
+                let interface = Protocol::Ip6zone(own.interface.as_str().into());
+                let address: Multiaddr = [interface].into_iter().chain(&addresses::from_socket(*to)).collect();
                 found.push((Reverse(rank), address));
             }
         }
