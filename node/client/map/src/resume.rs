@@ -65,9 +65,9 @@ pub struct GroupPlan {
     pub skipped: Vec<JobOutcome>,
     /// The files for which the command cannot run.
     pub failed: Vec<(OsString, JobOutcome)>,
-    /// The files that the command gets, and their length.
+    /// The files that the command gets.
     pub names: Vec<OsString>,
-    /// See `names`.
+    /// The total size of the input that `names` stands for.
     pub bytes: u64,
     /// The meaning of `names`.
     pub subject: CommandSubject,
@@ -131,14 +131,17 @@ pub async fn plan_sent(work: &MapContext, client: &mut ApiClient, sent: &SentCom
     group
 }
 
-/// Checks a command of an earlier process before it runs again. `sent` has the stamps with which its files were sent. If
-/// another run has changed some of the files in place since, the command must not run, and its outcome is returned.
+/// Checks a command of an earlier process before it runs again. If another run has changed some of its files in place since
+/// they were sent, the command must not run, and its outcome is returned.
+///
+/// `sent_stamps` has the stamps with which the files were sent. `None` is the stamp of anything but a regular file, so if
+/// the set has it, all directories and missing files count as unchanged.
 pub(crate) fn done_since(
     work: &MapContext,
     names: &[OsString],
-    sent: &HashSet<Option<ShortHash>>,
+    sent_stamps: &HashSet<Option<ShortHash>>,
 ) -> Option<JobOutcome> {
-    let changed = names.iter().map(Path::new).filter(|path| !sent.contains(&ShortHash::stamp_at(path)));
+    let changed = names.iter().map(Path::new).filter(|path| !sent_stamps.contains(&ShortHash::stamp_at(path)));
     let notices: Vec<_> =
         changed.filter_map(|path| Some((NoticeKind::Resumed, why_done_elsewhere(work, path)?))).collect();
     match notices.len() {
@@ -157,6 +160,8 @@ pub async fn plan(
     resumes: bool,
 ) -> GroupPlan {
     let values = &work.command.values;
+    // `sort` classifies the names as files or values. For the first group, it also replaces the rule `ByFirst` with its
+    // decision, so the rule is read before.
     let was_undecided = values.rule.get() == ValueRule::ByFirst;
     let subject = match block {
         Some(block) => CommandSubject::Block(block),
@@ -265,34 +270,36 @@ fn plan_file(
     let record = if resumes { find_record(work, number, typed, metadata.as_ref()) } else { None };
 
     let mut plan = record.as_ref().map_or(FilePlan::Run, |record| plan_known(notices, &name, &record.known));
-    if resumes
-        && record.is_none()
-        && metadata.is_some()
-        && let Some(text) = why_done_elsewhere(work, typed)
-    {
+    let may_have_moved = resumes && record.is_none() && metadata.is_some();
+    let moved_notice = if may_have_moved { why_done_elsewhere(work, typed) } else { None };
+    let is_moved = moved_notice.is_some();
+    if let Some(text) = moved_notice {
         notices.push((NoticeKind::Resumed, text));
         plan = FilePlan::Skip;
     }
-    // Without a record, only `why_done_elsewhere` can have caused a skip so far.
-    let is_moved = record.is_none() && matches!(plan, FilePlan::Skip);
 
     let journal = work.journal.borrow();
+    let would_run = matches!(plan, FilePlan::Run);
     let mut bytes = 0;
     match metadata {
-        Some(Ok(metadata))
-            if resumes && matches!(plan, FilePlan::Run) && journal.was_done_by_older(&name, &metadata) =>
-        {
-            plan = FilePlan::Skip;
+        Some(Ok(metadata)) => {
+            // An older version of rc-node has recorded its files under other keys, which `find_record` does not see.
+            if resumes && would_run && journal.was_done_by_older(&name, &metadata) {
+                plan = FilePlan::Skip;
+            } else {
+                bytes = metadata.len();
+            }
         }
-        Some(Ok(metadata)) => bytes = metadata.len(),
-        // The file is skipped or refused anyway, so it does not matter that it cannot be read.
-        _ if !matches!(plan, FilePlan::Run) => {}
-        Some(Err(_)) if typed.is_dir() => {
-            let walked = LocalTree::walk(typed, &SendOptions::default().walk(&work.place.data_dir));
-            bytes = walked.map_or(0, |tree| tree.file_bytes());
+        Some(Err(why)) if would_run => {
+            if typed.is_dir() {
+                let walked = LocalTree::walk(typed, &SendOptions::default().walk(&work.place.data_dir));
+                bytes = walked.map_or(0, |tree| tree.file_bytes());
+            } else {
+                plan = FilePlan::Fail(why.to_string());
+            }
         }
-        Some(Err(why)) => plan = FilePlan::Fail(why.to_string()),
-        None => {}
+        // There is no file, or it is skipped or refused anyway, so it does not matter that it cannot be read.
+        Some(Err(_)) | None => {}
     }
 
     PlannedFile { name, record, is_moved, plan, bytes }
@@ -336,13 +343,18 @@ fn plan_known(notices: &mut Vec<PendingNotice>, name: &OsStr, known: &KnownFile)
             FilePlan::Skip
         }
         JournalVerdict::Outdated { why, .. } if known.is_changed => refusal(&format!(", and {why}")),
-        _ if known.is_changed => refusal(" and failed"),
         JournalVerdict::Outdated { why, added_to } => {
             let twice = added_to.as_ref().map(|path| format!(", and adds to {path} a second time")).unwrap_or_default();
             tell(format!("{why}, so the command runs again{twice}"));
             FilePlan::Run
         }
-        _ => FilePlan::Run,
+        JournalVerdict::Failed | JournalVerdict::Unfinished | JournalVerdict::Found => {
+            if known.is_changed {
+                refusal(" and failed")
+            } else {
+                FilePlan::Run
+            }
+        }
     }
 }
 

@@ -162,9 +162,13 @@ impl CommandSpec {
             return self.in_folder(folder, naming.may_climb).nest();
         }
 
+        // `place` names the inputs of its first argument, and looks for the command's scripts in the second. It may return
+        // more inputs than it got: one input under two names, or a database with its log.
         let local: Vec<_> = self.data.iter().filter_map(DataSpec::local).cloned().collect();
-        let mut placed = naming.place(&local, &self.ins).into_iter();
-        self.ins = naming.place(&self.ins, &self.ins);
+        let with_scripts = &self.ins;
+        let mut placed = naming.place(&local, with_scripts).into_iter();
+        self.ins = naming.place(&self.ins, with_scripts);
+
         // A request with an idempotency key must keep the order of its data. So the placed inputs fill the positions of
         // the local inputs between the URLs, and any further ones are appended.
         for data in self.data.iter_mut().filter(|data| data.local().is_some()) {
@@ -232,7 +236,10 @@ impl CommandSpec {
             // a pattern.
             let rest = out.trim_start_matches("../");
             self.saves_above |= rest != out;
-            let dir = BytePath(glob_escaped(below(&out[..out.len() - rest.len()]).as_bytes()));
+            let leading_parents = &out[..out.len() - rest.len()];
+            let resolved_dir = below(leading_parents);
+            let dir = BytePath(glob_escaped(resolved_dir.as_bytes()));
+            // `dir` is empty for the work directory itself, and the pattern must not begin with a slash then.
             *out = format!("{dir}/{rest}").trim_start_matches('/').to_owned();
         }
         for entry in self.secrets.iter_mut().chain(&mut self.caches).chain(&mut self.volume).chain(&mut self.snapshot) {
@@ -280,8 +287,8 @@ impl CommandSpec {
     /// The key of one of `ins`. Its selection leaves out the paths at which the device provides something else.
     pub(crate) fn key_of(&self, input: &NamedInput) -> InputKey {
         let common_data = self.data.iter().map(DataSpec::name).filter(|name| !self.own_data.contains(name));
-        // Other inputs replace the files of an ordinary folder on the device, but not those of a folder that is kept in
-        // a volume. So a kept folder must not bring files to the paths of secrets.
+        // The device provides a secret `NAME:PATH` as a file at that path. It replaces a file of an ordinary folder, but not
+        // one of a folder that is kept in a volume. So a kept folder is sent without the files at those paths.
         let secrets = if !self.secrets.is_empty() && self.keeps_folder() { &self.secrets[..] } else { &[] };
         let secret_paths = secrets.iter().filter_map(|entry| entry.split_once(':')).map(|(_, path)| path);
         let provided = common_data.map(String::as_str).chain(secret_paths).map(PathBuf::from).chain(self.kept_dirs());
@@ -346,7 +353,7 @@ impl CommandSpec {
             None => {}
         }
 
-        // The caller decides whether results come back inline, too.
+        // Only the inputs are inlined here. A caller that wants inline results sets `inline_out` afterwards.
         let inlines_results = false;
         for key in self.keys() {
             stager.staged(&key).inline.apply(payload, inlines_results);
@@ -381,13 +388,16 @@ impl CommandSpec {
             origin.left_out.retain(|dir| !self.outs.iter().any(|out| Path::new(out).starts_with(self.here.join(dir))));
             payload.here.set(origin);
         }
-        if !self.outs.is_empty() {
-            list_files(payload, &sent, named_directories(payload, &single, &self.here), is_keyed);
-        } else if !sent.is_empty() {
-            list_files(payload, &sent, Vec::new(), is_keyed);
+
+        // The directories that the command writes into are listed only if it is asked for results.
+        let has_results = !self.outs.is_empty();
+        if has_results || !sent.is_empty() {
+            let directories = if has_results { named_directories(payload, &single, &self.here) } else { Vec::new() };
+            list_files(payload, &sent, directories, is_keyed);
         }
 
-        // `nest` has moved the command into a subdirectory of the work directory.
+        // `nest` has moved the command into a subdirectory of the work directory. That has to exist even without results,
+        // and `named_directories` includes it.
         if self.here != Path::new("") {
             payload.set_project_base(&BytePath(path_bytes(&self.here)).to_string());
             let directories = named_directories(payload, &single, &self.here);
@@ -462,9 +472,12 @@ impl CommandSpec {
             (&mut payload.cache, &self.caches),
             (&mut payload.connect, &self.services),
         ] {
-            if !more.is_empty()
-                && let Some(given) = field.clone().read().or(field.is_unset().then(Vec::new))
-            {
+            if more.is_empty() {
+                continue;
+            }
+            if field.is_unset() {
+                field.set(more.clone());
+            } else if let Some(given) = field.clone().read() {
                 field.set([given, more.clone()].concat());
             }
         }

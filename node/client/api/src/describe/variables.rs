@@ -33,7 +33,8 @@ pub(super) fn unsent_variables<'a, T>(line: &'a ShellLine<T>, sent: &[&str]) -> 
 
 /// The notice for an unsent variable, if it is exported here.
 pub(super) fn notice_if_exported(name: &str) -> Option<String> {
-    // The device sets these itself.
+    // The device sets these, too. `DEVICE_VARIABLES` cannot list them: `RC_` is only a prefix, and `HOME` has to count as
+    // unsent, because `map` has a notice of its own for it.
     if name == "HOME" || name.starts_with("RC_") {
         return None;
     }

@@ -8,6 +8,9 @@ use rc_node_client::deliver::{OutputFiles, OverwriteBasis, backup_notice, device
 use std::collections::HashSet;
 use std::path::Path;
 
+/// Makes [`backup_notice`] leave out "which the command has not seen". Any basis but `Unseen` does that.
+const PLAIN_WORDING: OverwriteBasis<'static> = OverwriteBasis::Truncated;
+
 impl ResultCommit<'_> {
     /// Makes the links. Call it after the files are written. After a conflict it makes none, because the command has to run
     /// again, and must then find the local files as this run did.
@@ -20,8 +23,12 @@ impl ResultCommit<'_> {
         let files: HashSet<_> = self.written().collect();
         let command = &self.work.command;
         let top = command.mirror.as_ref().map_or(layout.base(), |mirror| &mirror.to);
-        let written_path =
-            |name: &Path| Some(command.target(layout, &layout.back(name)?)).filter(|path| files.contains(path));
+        // The local path of a name on the device, if a result was written there. This is only a lookup, so it needs none of
+        // the checks that `self.target` adds for a path that is to be written.
+        let written_path = |name: &Path| {
+            let path = command.target(layout, &layout.back(name)?);
+            files.contains(&path).then_some(path)
+        };
 
         for link in returned.links() {
             let name = device_path(&link.path)?;
@@ -35,8 +42,7 @@ impl ResultCommit<'_> {
             match write_link(&self.work.writer, link, &path, top, written_path) {
                 Err(error) => self.fail_as_incomplete(&error.to_string()),
                 Ok(Some(backup)) => {
-                    // `Truncated` only selects the wording that does not call the old file unseen.
-                    let text = backup_notice(&layout.shown(&path), &layout.shown(&backup), OverwriteBasis::Truncated);
+                    let text = backup_notice(&layout.shown(&path), &layout.shown(&backup), PLAIN_WORDING);
                     self.tell(NoticeKind::BackedUp, &text);
                 }
                 Ok(None) => {}

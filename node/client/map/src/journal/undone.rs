@@ -64,10 +64,10 @@ impl UndoneResults {
             return false;
         }
 
-        let paths =
+        let is_undone = |path: &Path| self.0.contains(&RunResult { run, path: ShortHash::of_path(path) });
+        let mut paths =
             entry.wrote.iter().map(|file| &file.path).chain(&entry.removed).map(|path| here.join(path.to_path()));
-        // The result may have been written through a link.
-        let mut paths = paths.flat_map(|path| path.canonicalize().into_iter().chain([path]));
-        paths.any(|path| self.0.contains(&RunResult { run, path: ShortHash::of_path(&path) }))
+        // The result may have been written through a link, so its real path counts, too.
+        paths.any(|path| path.canonicalize().is_ok_and(|real| is_undone(&real)) || is_undone(&path))
     }
 }

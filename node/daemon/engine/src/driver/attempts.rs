@@ -113,9 +113,10 @@ pub(super) fn only_usage(body: &[u8]) -> Vec<u8> {
 /// Adds the fields of an object to the beginning of a body.
 pub(super) fn with_fields(object: &impl Serialize, body: &[u8]) -> Bytes {
     let mut text = serde_json::to_vec(object).unwrap_or_default();
-    match (text.len(), body) {
-        // Joins two JSON objects into one, unless the first is `{}`.
-        (3.., [b'{', rest @ ..]) => {
+    let has_fields = text.len() > "{}".len();
+    match body {
+        // Joins the two JSON objects into one.
+        [b'{', rest @ ..] if has_fields => {
             text.pop();
             text.push(b',');
             text.extend_from_slice(rest);

@@ -14,15 +14,17 @@ const USED_PREFIX: &str = "used ";
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ListenPorts {
     configured: Vec<Multiaddr>,
-    /// The content of the cell: the port for each configured address, and the keys that begin with [`USED_PREFIX`].
-    chosen: BTreeMap<String, u16>,
+    /// The content of the cell, which stores two tables in one JSON object:
+    /// - A configured address is the key of the port that was chosen for it.
+    /// - A key that begins with [`USED_PREFIX`] records a former address of this device. Its value is never read.
+    saved: BTreeMap<String, u16>,
 }
 
 impl ListenPorts {
     /// `cell` holds the saved ports, if there are any.
     pub(crate) fn new(configured: Vec<Multiaddr>, cell: Option<Vec<u8>>) -> Self {
-        let chosen = cell.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
-        Self { configured, chosen }
+        let saved = cell.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+        Self { configured, saved }
     }
 
     /// The configured addresses, using the saved ports where any free port is allowed.
@@ -31,7 +33,7 @@ impl ListenPorts {
     }
 
     fn with_saved_port(&self, address: &Multiaddr) -> Multiaddr {
-        match self.chosen.get(&address.to_string()) {
+        match self.saved.get(&address.to_string()) {
             Some(port) if wants_free_port(address) => address
                 .iter()
                 .map(|part| if matches!(part, Protocol::Tcp(0)) { Protocol::Tcp(*port) } else { part })
@@ -42,37 +44,37 @@ impl ListenPorts {
 
     /// The addresses that [`Self::met_member`] has recorded.
     pub(crate) fn used(&self) -> Vec<Multiaddr> {
-        self.chosen.keys().filter_map(|key| key.strip_prefix(USED_PREFIX)?.parse().ok()).collect()
+        self.saved.keys().filter_map(|key| key.strip_prefix(USED_PREFIX)?.parse().ok()).collect()
     }
 
     /// Records this device's own IPv4 addresses when it meets a member. DHCP may later give one of them to a member,
     /// which can then be found there. Returns the cell to save if it has changed.
     pub(crate) fn met_member(&mut self, listening: &[Multiaddr]) -> Option<Vec<u8>> {
-        let before = self.chosen.clone();
-        self.chosen.retain(|key, _| !key.starts_with(USED_PREFIX));
+        let before = self.saved.clone();
+        self.saved.retain(|key, _| !key.starts_with(USED_PREFIX));
         for address in listening {
             if let Some((ip, port)) = ip_and_port(address)
                 && ip.is_ipv4()
                 && !ip.is_loopback()
             {
-                self.chosen.insert(format!("{USED_PREFIX}{address}"), port);
+                self.saved.insert(format!("{USED_PREFIX}{address}"), port);
             }
         }
 
-        if self.chosen == before {
+        if self.saved == before {
             return None;
         }
-        serde_json::to_vec(&self.chosen).ok()
+        serde_json::to_vec(&self.saved).ok()
     }
 
     /// Records where the node listens. Returns the cell to save if it has changed.
     pub(crate) fn learn(&mut self, listening: &Multiaddr) -> Option<Vec<u8>> {
         let (ip, port) = ip_and_port(listening)?;
         let key = self.configured.iter().find(|address| wants_free_port(address) && covers(address, ip))?.to_string();
-        if self.chosen.insert(key, port) == Some(port) {
+        if self.saved.insert(key, port) == Some(port) {
             return None;
         }
-        serde_json::to_vec(&self.chosen).ok()
+        serde_json::to_vec(&self.saved).ok()
     }
 }
 

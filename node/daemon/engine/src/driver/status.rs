@@ -67,9 +67,10 @@ fn status(driver: &Driver, name: String) -> NodeStatus {
 fn metrics(driver: &Driver, name: String) -> MetricsReport {
     let view = driver.core.view();
     let mut peers = BTreeMap::new();
-    // A device that has left and is offline is not counted, even if it waits for approval to join again.
-    let awaits_approval = |_: DeviceId| false;
-    for peer in report::peers(view, clock::now().mono, driver.links.peers(), awaits_approval) {
+    // `report::peers` omits a device that has left and is offline, unless it waits for approval to join again. The metrics
+    // make no such exception.
+    let no_exception = |_: DeviceId| false;
+    for peer in report::peers(view, clock::now().mono, driver.links.peers(), no_exception) {
         *peers.entry(peer.state).or_default() += 1;
     }
 

@@ -18,13 +18,14 @@ use rc_scheduler::volume::VOLUME_PREFIX;
 use rc_scheduler::{DeviceId, NewTask, TaskId};
 
 impl<N: NodeApi> ClusterOperations<N> {
-    /// Whether a guest submitted the task `stored_as`, which stores a schedule, a service or a large batch. Without a
-    /// task, whether this device is a guest.
+    /// Whether the author of a request is a guest. See [`Self::guest_of`].
     pub(crate) async fn is_of_guest(&self, stored_as: Option<TaskId>) -> Result<bool, ApiProblem> {
         Ok(self.guest_of(stored_as).await?.is_some())
     }
 
-    /// Returns the guest that submitted the task `stored_as`. Without a task, returns this device if it is a guest.
+    /// Returns the author of a request if it is a guest. The author is:
+    /// - for `Some`, the device that accepted the task `stored_as`, which stores a schedule, a service or a large batch;
+    /// - for `None`, this device.
     pub(crate) async fn guest_of(&self, stored_as: Option<TaskId>) -> Result<Option<DeviceId>, ApiProblem> {
         let Some(node) = self.node().driver_handle() else { return Ok(None) };
         let is_certified = !node.registrar().roles().is_empty();
@@ -33,6 +34,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         }
 
         let author = match stored_as {
+            // An unknown acceptor becomes the default id. That has no role, so it counts as a guest and is not trusted.
             Some(task) => node.task(task).await?.acceptor.unwrap_or_default(),
             None => node.software().me(),
         };

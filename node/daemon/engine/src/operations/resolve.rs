@@ -99,8 +99,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             return self.task_matches(text).await?.best().only(text, "tasks")?.ok_or_else(|| no_task(text));
         }
 
-        // For `last`, this search returns the last task that this device has accepted, if there is one.
-        if let Some(id) = self.tasks_by_id_prefix(LAST).await?.pop() {
+        if let Some(id) = self.last_accepted_here().await? {
             return Ok(id);
         }
         let (newest, _) = self.node().list(NEWEST_SEARCHED, Vec::new()).await?;
@@ -120,7 +119,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             return self.task_matches(text).await?.only(text, "tasks")?.ok_or_else(|| no_task(text));
         }
 
-        self.tasks_by_id_prefix(LAST).await?.pop().ok_or_else(|| {
+        self.last_accepted_here().await?.ok_or_else(|| {
             ApiProblem::new(ErrorCode::NotFound, "no task was submitted on this device")
                 .hint("`rc-node ps` lists the cluster's tasks")
         })
@@ -237,8 +236,12 @@ impl<N: NodeApi> ClusterOperations<N> {
         Ok(best_tasks(matches))
     }
 
-    /// Finds tasks by the first characters of their ids, and leaves out system tasks. The text `last` is no prefix: it
-    /// finds the last task that this device has accepted.
+    /// The last task that this device has accepted. The node's search by id prefix takes the word `last` as a query for it.
+    async fn last_accepted_here(&self) -> Result<Option<TaskId>, ApiProblem> {
+        Ok(self.tasks_by_id_prefix(LAST).await?.pop())
+    }
+
+    /// Finds tasks by the first characters of their ids. Leaves out system tasks, which only store something.
     async fn tasks_by_id_prefix(&self, text: &str) -> Result<Vec<TaskId>, ApiProblem> {
         if !(1..ID_CHARS).contains(&text.len()) || !text.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
             return Ok(Vec::new());
@@ -247,15 +250,23 @@ impl<N: NodeApi> ClusterOperations<N> {
         let all = self.node().find(text.to_ascii_lowercase()).await?;
         let mut found = Vec::new();
         for task in &all {
-            // A task that cannot be read now may be the one that is meant.
-            if !self.node().task(*task).await.is_ok_and(|report| only_stores(&report)) {
+            let is_system_task = match self.node().task(*task).await {
+                Ok(report) => only_stores(&report),
+                // A task that cannot be read now may be the one that is meant.
+                Err(_) => false,
+            };
+            if !is_system_task {
                 found.push(*task);
             }
         }
 
-        // A search that has reached its limit may have missed matches. If at most one task is left, the caller would take
-        // that for the whole truth, so it gets the unfiltered list and reports the text as ambiguous.
         let may_have_missed = all.len() >= FOUND_MAX;
-        Ok(if may_have_missed && found.len() < 2 { all } else { found })
+        let looks_unambiguous = found.len() < 2;
+        if may_have_missed && looks_unambiguous {
+            // The search has stopped at its limit, so further tasks may match. The caller reports a text as ambiguous only
+            // if it gets several tasks, so the system tasks stay in the list.
+            return Ok(all);
+        }
+        Ok(found)
     }
 }

@@ -14,7 +14,8 @@ pub enum LocalContent {
     /// The command had these bytes, but may have moved them into a commit or a stash. Its copy of the repository does not
     /// come back, so the local file may be the only copy.
     Stashed,
-    /// The file was not sent with the command, or does not exist.
+    /// The command did not have these bytes: the file was not sent, or another version was and no later edit is known.
+    /// `map` also uses this for a missing file, which a comparison of hashes reports as `Sent`.
     Unsent,
     /// It is the result of another command, and differs.
     OtherResult,
@@ -24,8 +25,8 @@ pub enum LocalContent {
     Stale,
     /// The user or another program has changed it meanwhile.
     Edited,
-    /// One of the four cases above, for a file in a cache, where any version will do. Also stands for other cases in
-    /// which the file stays and the result is dropped without a backup.
+    /// The local file stays, and the result is dropped without a backup. The name comes from the main case: a conflict
+    /// over a file in a cache, where any version will do.
     Cached,
     /// `.rcignore` has kept it from the command, which has made a file of its own instead, such as a default `.env`.
     LeftOut,
@@ -45,9 +46,10 @@ impl LocalContent {
     pub(super) fn of_versions(sent: Option<&str>, here: Option<&str>, result: &str, is_edited: bool) -> Self {
         match sent {
             _ if here.is_none() || here == sent || here == Some(result) => Self::Sent,
-            // The command has not changed the file, so the local change stays. This has nothing to do with a cache.
+            // The command has not changed the file, so its result can be dropped, which is what `Cached` asks for.
             Some(sent) if sent == result => Self::Cached,
             Some(_) if is_edited => Self::Edited,
+            // The local bytes were not sent, whether or not another version of the file was.
             _ => Self::Unsent,
         }
     }

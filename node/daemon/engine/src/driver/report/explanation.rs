@@ -29,27 +29,28 @@ pub(crate) fn explain(
 
     let state = record.resolve();
     let not_before = not_before(task, &state, &spec);
-    // Without a clock it is unknown whether the pause after a failed attempt is over. So `by_facts` is told of no pause,
-    // and if it finds that the task only waits for room, the reason is replaced by the time at which the pause ends.
-    let no_pause = || None;
-    let mut status_now =
-        status_now::by_facts(view, task, record, live.as_ref(), Some(&spec), no_pause, |_| explained.rows.clone());
-    if not_before.is_some() && status_now.reason == Some(Reason::Resources) {
-        status_now.reason = Some(Reason::BackoffUntil);
-        status_now.detail = None;
-        status_now.cause = Some(ReasonKind::WaitsForRetry.into());
+    // Without a clock it is unknown whether the pause after a failed attempt is over. So first find the status that the
+    // task has once it is over.
+    let after_pause = || None;
+    let mut current =
+        status_now::by_facts(view, task, record, live.as_ref(), Some(&spec), after_pause, |_| explained.rows.clone());
+    // If the task would then only wait for room, the end of the pause is the more useful reason.
+    if not_before.is_some() && current.reason == Some(Reason::Resources) {
+        current.reason = Some(Reason::BackoffUntil);
+        current.detail = None;
+        current.cause = Some(ReasonKind::WaitsForRetry.into());
     }
 
-    let has_started = status_now.status == Status::Running;
+    let has_started = current.status == Status::Running;
     Some(TaskExplanation {
         task: Some(task),
         task_type: spec.task_type.clone(),
         submitter: spec.submitter.clone(),
         accepted_by: state.submitted.map(|submitted| submitted.by),
-        status: status_now.status,
-        reason: status_now.reason,
-        detail: status_now.detail,
-        cause: status_now.cause,
+        status: current.status,
+        reason: current.reason,
+        detail: current.detail,
+        cause: current.cause,
         not_before_wall_ms: not_before,
         error: if state.is_reportable() { error(&state) } else { None },
         placed: placed(record, &state),
@@ -65,17 +66,17 @@ pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEn
     let mut explained = view.plan(spec);
     explained.rows = with_notes(view, explained.rows);
 
-    let incomplete = spec.after.iter().filter(|task| ended.get(*task) != Some(&Some(Status::Completed)));
-    // A stand-in for the task, of which only the list of incomplete dependencies is read.
-    let waiting = TaskSpec { after: incomplete.copied().collect(), ..TaskSpec::idempotent() };
-    let error = waiting.after.iter().find_map(|task| dependency_error(*task, ended));
+    let incomplete: Vec<_> =
+        spec.after.iter().filter(|task| ended.get(*task) != Some(&Some(Status::Completed))).collect();
+    let error = incomplete.iter().find_map(|task| dependency_error(**task, ended));
 
     let status_now = if error.is_some() {
         // The task would not be placed on any device.
         explained.rows.clear();
         StatusNow::plain(Status::Failed)
-    } else if let Some(status_now) = status_now::waiting_for_dependencies(&FactRecord::default(), Some(&waiting)) {
-        status_now
+    } else if !incomplete.is_empty() {
+        let tasks = incomplete.iter().map(|task| task.to_string()).collect();
+        StatusNow::waits(Status::Pending, Reason::WaitingDependency, ReasonKind::WaitsForTasks { tasks })
     } else if !task.after_new.is_empty() {
         StatusNow::waits(Status::Pending, Reason::WaitingDependency, ReasonKind::WaitsForRequest)
     } else {
@@ -111,7 +112,7 @@ fn dependency_error(task: TaskId, ended: &DependencyEnds) -> Option<(ErrorClass,
 /// The end of the pause after the failed attempt.
 fn not_before(task: TaskId, state: &ResolvedState<'_>, spec: &TaskSpec) -> Option<u64> {
     let (_, outcome) = state.failure()?;
-    // The status is another one while a copy of the failed attempt is still running, and no new attempt follows then.
+    // A task with a failed attempt is not always `Retrying`: a copy of the attempt may still run. Then there is no pause.
     if state.status() != Status::Retrying {
         return None;
     }
