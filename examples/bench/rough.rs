@@ -63,21 +63,23 @@ pub(crate) fn run(args: BenchArgs) -> BenchResult<()> {
         words = ["map", "throttled"].map(String::from).into();
     }
 
-    // If the arguments name no client, all clients are chosen; the same goes for the events.
-    let is_named = |name: &&str| words.iter().any(|word| word == name);
-    let is_chosen = |name, among: &[&str]| among.contains(&name) && (is_named(&name) || !among.iter().any(is_named));
-
     let runs = if quick.is_empty() { 3 } else { 1 };
-    for way in WAYS.iter().filter(|way| is_chosen(way.name, &CLIENTS)) {
+    for way in WAYS.iter().filter(|way| is_chosen(way.name, &CLIENTS, &words)) {
         let absent = median(runs, || measure(way, None))?;
         figure(&format!("{}_absent_s", way.name), absent);
-        for (name, event) in EVENTS.into_iter().filter(|(name, _)| is_chosen(name, &events)) {
+        for (name, event) in EVENTS.into_iter().filter(|(name, _)| is_chosen(name, &events, &words)) {
             let seconds = median(runs, || measure(way, Some(event)))?;
             figure(&format!("{}_{name}_s", way.name), seconds);
             figure(&format!("{}_{name}_times_absent", way.name), seconds / absent);
         }
     }
     Ok(())
+}
+
+/// Whether the arguments (`words`) choose `name` from `choices`. If they name none of the choices, all are chosen.
+fn is_chosen(name: &str, choices: &[&str], words: &[String]) -> bool {
+    let named: Vec<&str> = words.iter().map(String::as_str).filter(|word| choices.contains(word)).collect();
+    if named.is_empty() { choices.contains(&name) } else { named.contains(&name) }
 }
 
 fn median(runs: usize, measure: impl Fn() -> BenchResult<f64>) -> BenchResult<f64> {

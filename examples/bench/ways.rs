@@ -88,7 +88,9 @@ fn flow_task(number: u32) -> Value {
 /// Gives the laptop the scripts of all ways, and the Python package.
 pub(super) fn install(laptop: &Host, files: u32) -> BenchResult<()> {
     laptop.run("mkdir jobs");
-    laptop.write("flow.json", json!({ "tasks": Vec::from_iter((1001..=1000 + files).map(flow_task)) }).to_string());
+    // `new_files` in `speedup.rs` makes the files, and numbers them from 1001.
+    let tasks = Vec::from_iter((1001..=1000 + files).map(flow_task));
+    laptop.write("flow.json", json!({ "tasks": tasks }).to_string());
     laptop.write("jobs/calls.py", CALLS);
     laptop.write("Snakefile", SNAKEFILE);
 
@@ -97,10 +99,9 @@ pub(super) fn install(laptop: &Host, files: u32) -> BenchResult<()> {
     // Copies the packages into the user's `site-packages`. A host without Python prints no such path, and gets none.
     if let Some(site) = site.trim().strip_prefix(&home) {
         let sources = concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/python");
-        output_of(&format!(
-            "cp -a '{sources}'/*rc_node ${{RC_BENCH_PACKAGES:+\"$RC_BENCH_PACKAGES\"/*}} '{}'",
-            laptop.path(site).display()
-        ))?;
+        // The shell expands this to all entries of that directory, or to nothing if the variable is unset or empty.
+        let extra_packages = r#"${RC_BENCH_PACKAGES:+"$RC_BENCH_PACKAGES"/*}"#;
+        output_of(&format!("cp -a '{sources}'/*rc_node {extra_packages} '{}'", laptop.path(site).display()))?;
         laptop.run_as_root(&format!("python3 -m compileall -q {home}{site}/*rc_node"));
     }
     Ok(())
