@@ -21,7 +21,7 @@ pub(super) struct CountedLease {
 pub(crate) struct CoordinatedTask {
     /// The task's lease and the lease of its copy, in this order, while they count among this device's open leases.
     pub(super) counted: [Option<CountedLease>; 2],
-    /// What the task expects to find on a device, such as a program or files. The node reads this from the payload, whereas
+    /// The things that the task needs on a device, such as a program or files. The node reads them from the payload, whereas
     /// the submitter states the task's requirements.
     pub(super) needs: KnownNeeds,
     /// The task's traits, if it is a command and has waited here.

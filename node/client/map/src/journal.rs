@@ -132,7 +132,7 @@ pub struct MapJournal {
     inputs: HashMap<String, Option<String>>,
     /// The files that an older version has done, by [`ShortHash::old_key`].
     old: HashSet<ShortHash>,
-    /// What commands have added to shared results, such as a log, before their run was interrupted.
+    /// The additions that commands have made to shared results, such as a log, before their run was interrupted.
     additions: Vec<SharedResultAddition>,
     /// The new files of such commands: the content hash by the path hash.
     unfinished: HashMap<ShortHash, ShortHash>,

@@ -42,7 +42,7 @@ pub(crate) enum WriteMethod {
 pub(crate) struct DraftPlacement {
     /// The file that changes.
     pub(crate) target: PathBuf,
-    /// What happens to the old file, which also decides how the draft gets there: `Unlinks` renames the draft, `Overwrites`
+    /// The effect on the old file, which also decides how the draft gets there: `Unlinks` renames the draft, `Overwrites`
     /// copies it into the file, and `Preserves` appends it. `None` for a device or a pipe.
     pub(crate) effect: Option<ChangeMethod>,
     existing: Option<Metadata>,

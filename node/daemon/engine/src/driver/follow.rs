@@ -383,7 +383,7 @@ impl LogFollower {
         self.emit_attempt_start(attempt).await?;
 
         if self.reported.at == 0 && at > 0 {
-            // Of the bytes before this piece, `offset` belong to its own stream, and the rest to the other one.
+            // This piece follows `offset` bytes of its own stream. The other bytes before it belong to the other stream.
             let mut before = [at.saturating_sub(offset); 2];
             before[stream as usize] = offset;
             self.emit_stored_beginning(attempt.epoch, before).await?;
