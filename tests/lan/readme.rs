@@ -22,10 +22,10 @@ fn start_plain_nodes(users: &Newcomers, line: &str) {
     }
 
     let words = users.shown_after(0, "  rc-node join ");
-    for screen in &users.screens[1..] {
-        screen.shows("this device is alone in its cluster");
-        screen.enter(&words);
-        screen.shows("this device is in a cluster with");
+    for host in 1..users.screens.len() {
+        users.shown_after(host, "this device is alone in its cluster");
+        users.screens[host].enter(&words);
+        users.shown_after(host, "this device is in a cluster with");
     }
     users.lan.all_see_all();
 }
@@ -45,7 +45,7 @@ fn type_readme(users: &Newcomers, lines: &[String]) {
     assert!(["499500", "barn", "cellar"].iter().all(|word| shown.contains(word)), "{shown}");
 
     for (host, screen) in users.screens.iter().enumerate() {
-        screen.tmux(&["send-keys", "C-c"]);
+        screen.press("C-c");
         screen.shows("the node has ended: 0");
         users.type_line(host, &lines[setup], &[]);
     }
