@@ -65,6 +65,13 @@ pub(crate) struct GrantedHandlers {
     pub(crate) environments: Option<LocalEnvironments>,
 }
 
+/// The handler of commands, with the permissions and grants that it was made for.
+struct GrantedCommands {
+    allow: BTreeSet<String>,
+    grants: CommandGrants,
+    handler: CommandHandler,
+}
+
 /// Builds handlers.
 pub(crate) struct HandlerFactory {
     parts: HandlerParts,
@@ -78,6 +85,7 @@ pub(crate) struct HandlerFactory {
     pub(super) pool: Arc<WarmPool>,
     /// The sandbox, and a handler without grants whose clones share their unpacked data.
     commands: Option<(Arc<Sandbox>, CommandHandler)>,
+    granted: Option<GrantedCommands>,
     environments: Option<LocalEnvironments>,
     pub(super) sandbox: Arc<OnceLock<SandboxReport>>,
 }
@@ -98,6 +106,7 @@ impl HandlerFactory {
             workers: WorkerHandlers::default(),
             pool,
             commands: None,
+            granted: None,
             environments: None,
             sandbox: Arc::default(),
         }
@@ -140,7 +149,7 @@ impl HandlerFactory {
             scripts.extend(self.workers.build(&config, &sandbox, &hardware, &self.pool));
             environments = self.environments(&mut config, sandbox).await;
 
-            let granted = ungranted.with_grants(command::grants(&config)).with_hardware(hardware);
+            let granted = self.with_owners_grants(ungranted, &config).with_hardware(hardware);
             handler = Some(environments.iter().cloned().fold(granted, CommandHandler::with_environments));
         }
 
@@ -159,6 +168,22 @@ impl HandlerFactory {
             ..offer
         };
         Ok(GrantedHandlers { config, registry: types.registry, offer, download_permit, environments })
+    }
+
+    /// Setting the grants ends all idle warm processes. So the handler is reused while the permissions stay the same, as
+    /// they do when a worker starts or stops.
+    fn with_owners_grants(&mut self, ungranted: CommandHandler, config: &NodeConfig) -> CommandHandler {
+        let grants = command::grants(config);
+        if let Some(earlier) = &self.granted
+            && earlier.allow == config.allow
+            && earlier.grants == grants
+        {
+            return earlier.handler.clone();
+        }
+
+        let handler = ungranted.with_grants(grants.clone());
+        self.granted = Some(GrantedCommands { allow: config.allow.clone(), grants, handler: handler.clone() });
+        handler
     }
 
     fn command_handler(&self, config: &NodeConfig, sandbox: Arc<Sandbox>) -> CommandHandler {
