@@ -21,9 +21,10 @@ pub(super) struct DiskWatch {
     files: u64,
     room: Option<FreeRoom>,
     is_in_doubt: bool,
-    /// The next count without a reason, and the command's CPU time at the last one.
+    /// The next count without a reason.
     next_count: Instant,
-    cpu_micros: u64,
+    /// The command's CPU time at the last count. `None` before the first count, and if that time is unknown.
+    cpu_micros: Option<u64>,
 }
 
 /// The result of counting a command's files.
@@ -31,7 +32,7 @@ pub(super) struct DiskCount {
     bytes: u64,
     files: u64,
     room: Option<FreeRoom>,
-    cpu_micros: u64,
+    cpu_micros: Option<u64>,
     excess: Option<ExceededLimit>,
 }
 
@@ -52,7 +53,7 @@ impl DiskWatch {
             room: FreeRoom::at(&bounds.work),
             is_in_doubt: false,
             next_count: next_count(bounds.files_given),
-            cpu_micros: 0,
+            cpu_micros: None,
         }
     }
 
@@ -76,9 +77,11 @@ impl DiskWatch {
         self.is_in_doubt
     }
 
-    /// A command that has used no CPU time has written nothing. `None` if that time is unknown.
+    /// A command that has used no CPU time since the last count has written next to nothing. The first count is never
+    /// skipped: the system counts that time in ticks, and a short command writes megabytes within one.
     pub(super) fn is_walk_due(&self, cpu_micros: Option<u64>) -> bool {
-        self.is_in_doubt || cpu_micros != Some(self.cpu_micros) && Instant::now() >= self.next_count
+        let may_have_written = cpu_micros.is_none() || cpu_micros != self.cpu_micros;
+        self.is_in_doubt || (may_have_written && Instant::now() >= self.next_count)
     }
 
     /// Goes on from a count, and returns the limit that this has found exceeded.
@@ -94,7 +97,7 @@ impl DiskCount {
     pub(super) fn take(bounds: &UsageLimits, cpu_micros: Option<u64>) -> Self {
         // Before the walk, which may miss what is written meanwhile.
         let room = FreeRoom::at(&bounds.work);
-        let mut count = Self { bytes: 0, files: 0, room, cpu_micros: cpu_micros.unwrap_or(0), excess: None };
+        let mut count = Self { bytes: 0, files: 0, room, cpu_micros, excess: None };
         count.excess = count.add_up(&bounds.work, bounds).or_else(|| count.lack_of_room(bounds));
         count
     }
