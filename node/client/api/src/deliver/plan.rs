@@ -344,8 +344,11 @@ fn examine(content: LocalContent, command: CommandFacts, disk: &impl DiskFacts) 
 
 /// Classifies an existing file that `.rcignore` has kept from the command, and that no earlier command has written.
 fn examine_ignored(disk: &impl DiskFacts) -> LocalContent {
-    if disk.here().is_none_or(|here| here == disk.result()) {
-        // The file cannot be read, or equals the result. It is in no cache, but gets the same plan: the result is dropped.
+    // A file that cannot be read may differ from the result, so both are kept.
+    let Some(here) = disk.here() else { return LocalContent::LeftOut };
+
+    if here == disk.result() {
+        // The file is in no cache, but gets the same plan: the result is dropped.
         LocalContent::Cached
     } else if (disk.has(DiskFact::InIgnoredDirectory) && !disk.has(DiskFact::Database))
         || disk.has(DiskFact::MachineCode)

@@ -110,7 +110,7 @@ impl DiskFacts for Row<'_> {
 
     fn here(&self) -> Option<&str> {
         self.was_hashed.set(true);
-        self.value("here")
+        self.value("here").filter(|version| *version != "unreadable")
     }
 }
 
