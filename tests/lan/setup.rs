@@ -189,6 +189,7 @@ fn setup_asks_once_and_sees_a_cluster_a_namesake_and_a_missing_sandbox() {
     let words = users.shown_after(0, "  rc-node setup ");
     let shown = users.type_line(1, "rc-node setup --no-boot", &[&words]);
     assert!(shown.contains("a cluster is nearby") && shown.contains("in a cluster with attic"), "{shown}");
+    assert!(shown.contains("barn is ready: a test task has run on it"), "{shown}");
 
     barn.run("rc-node stop && rm -r .local/share/rc-node");
     let wrapper =
