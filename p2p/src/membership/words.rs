@@ -185,16 +185,25 @@ impl LocalMembership {
         }
     }
 
-    /// Counts a wrong guess against the invitation that it was made for.
-    fn count_wrong_guess(&self, requests: &mpsc::Sender<JoinRequest>) {
+    /// Whether a guess is right, and the invitation that it was made for is still open. Counts a wrong guess.
+    ///
+    /// The invitation may have ended during the handshake. Without this check, many handshakes that begin at once would
+    /// get more than [`TRIES_MAX`] guesses.
+    fn accept_guess(&self, requests: &mpsc::Sender<JoinRequest>, is_right: bool) -> bool {
         let mut open = self.invitation();
-        if let Some(invitation) = open.as_mut().filter(|invitation| invitation.requests.same_channel(requests)) {
-            invitation.tries += 1;
-            if invitation.tries >= TRIES_MAX {
-                tracing::warn!("the invitation has ended: too many devices tried wrong words");
-                *open = None;
-            }
+        let Some(invitation) = open.as_mut().filter(|invitation| invitation.requests.same_channel(requests)) else {
+            return false;
+        };
+        if is_right {
+            return true;
         }
+
+        invitation.tries += 1;
+        if invitation.tries >= TRIES_MAX {
+            tracing::warn!("the invitation has ended: too many devices tried wrong words");
+            *open = None;
+        }
+        false
     }
 }
 
@@ -228,11 +237,9 @@ where
     let key = state.finish(&peer_message).ok();
     let confirmed_key =
         key.filter(|key| peer_confirmation == confirmation(key, HandshakeRole::Initiator, &peer_message, &own_message));
-    let (Some(key), Some(requests)) = (confirmed_key, &requests) else {
+    let requests = requests.filter(|requests| membership.accept_guess(requests, confirmed_key.is_some()));
+    let (Some(key), Some(requests)) = (confirmed_key, requests) else {
         // The words are wrong, or no invitation is open. The peer gets random bytes in both cases.
-        if let Some(requests) = requests {
-            membership.count_wrong_guess(&requests);
-        }
         send(stream, &random()?).await?;
         stream.close().await?;
         return Ok(());
@@ -369,6 +376,23 @@ mod tests {
         }
         assert!(requests.next().await.is_none(), "it is closed");
         assert!(attempt(&inviter, "canal ozone lizard").await.is_none());
+    }
+
+    #[tokio::test]
+    async fn a_handshake_that_began_before_the_end_of_the_invitation_is_refused() {
+        let inviter = inviter();
+        let mut requests = inviter.invite("canal ozone lizard".to_owned());
+        // After one turn, the inviter has answered with the invitation's words, and waits for the confirmation.
+        let mut slow_attempt = std::pin::pin!(attempt(&inviter, "canal ozone lizard"));
+        assert!(futures::poll!(&mut slow_attempt).is_pending());
+
+        for _ in 0..TRIES_MAX {
+            assert!(attempt(&inviter, "wagon wagon wagon").await.is_none());
+        }
+
+        let (credentials, is_asked) = tokio::join!(slow_attempt, async { requests.next().await.is_some() });
+        assert_eq!(credentials, None);
+        assert!(!is_asked, "the device has reached an invitation that had ended");
     }
 
     #[test]
