@@ -154,7 +154,8 @@ fn raise_open_files() {
 
     let mut limit = getrlimit(Resource::Nofile);
     let wanted = limit.maximum.unwrap_or(OPEN_FILES).min(OPEN_FILES);
-    limit.current = limit.current.max(Some(wanted));
+    // `None` means no limit.
+    limit.current = limit.current.map(|current| current.max(wanted));
     // If this fails, the node serves fewer clients.
     let _ = setrlimit(Resource::Nofile, limit);
 }
