@@ -165,7 +165,7 @@ fn a_full_blob_store_refuses_data_with_a_reason_and_other_tasks_run() {
     --- stderr
     error: this node has no room for the data
       why: the blob store is full: 0 B of 768.0 KiB are kept for open tasks, results and new uploads, and 896.1 KiB more are needed
-      try: `rc-node blob ls` says what is kept and why; `rc-node rm TASK` removes the files of a task, and `rc-node blob prune` cached ones; or raise --blobs-max-bytes
+      try: `rc-node blob ls` says what is kept and why; `rc-node rm TASK` removes the files of a task, and `rc-node blob prune` cached ones; `rc-node config set blobs_max_bytes SIZE` makes more room
     ");
     let said = node.say(&["submit", "echo", "--payload", &payload(9 * MIB / 8)]);
     assert_snapshot!(said, @"
@@ -180,7 +180,7 @@ fn a_full_blob_store_refuses_data_with_a_reason_and_other_tasks_run() {
     exit code 2
     --- stderr
     error: the request is too large
-      why: the data is longer than 768.0 KiB, the room for files on this device; raise --blobs-max-bytes
+      why: the data is longer than 768.0 KiB, the room for files on this device (blobs_max_bytes)
     ");
     assert_eq!(blobs(&node), (0, 0));
 

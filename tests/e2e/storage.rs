@@ -125,7 +125,7 @@ fn the_inputs_of_open_tasks_and_results_stay_and_the_error_says_so() {
     --- stderr
     error: this node has no room for the data
       why: the blob store is full: 2.0 MiB of 2.4 MiB are kept for open tasks, results and new uploads, and 1.0 MiB more are needed; the store keeps 1.0 MiB (input of an open task), 1.0 MiB (result)
-      try: `rc-node blob ls` says what is kept and why; `rc-node rm TASK` removes the files of a task, and `rc-node blob prune` cached ones; or raise --blobs-max-bytes
+      try: `rc-node blob ls` says what is kept and why; `rc-node rm TASK` removes the files of a task, and `rc-node blob prune` cached ones; `rc-node config set blobs_max_bytes SIZE` makes more room
     ");
     user.run(&node, &format!("rc-node blob get {hash} | cmp - first; rc-node cancel {open}"));
     node.result(open, PATIENCE);

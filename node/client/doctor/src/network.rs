@@ -32,7 +32,8 @@ fn sockets(facts: &DoctorInputs) -> impl Iterator<Item = SocketAddr> {
 fn listens(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let mut all = sockets(facts).peekable();
     if all.peek().is_none() {
-        let advice = "connect it to the network; if it is connected, see the node's log, and check --listen";
+        let advice =
+            "connect it to the network; if it is connected, see the node's log and `rc-node config get listen`";
         return Some(DoctorFinding::problem(
             "listening",
             "this device has no address at which others could reach it",

@@ -36,7 +36,7 @@ pub enum BlobError {
         asked: u64,
     },
     /// Longer than announced or allowed.
-    #[error("the data is longer than {}, the room for files on this device; raise --blobs-max-bytes", show_size(*.limit))]
+    #[error("the data is longer than {}, the room for files on this device (blobs_max_bytes)", show_size(*.limit))]
     TooLong {
         /// The limit, bytes.
         limit: u64,

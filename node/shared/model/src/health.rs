@@ -108,7 +108,7 @@ pub fn of_store(store: &StoreView) -> Option<TroubleView> {
 
     if store.is_full() {
         let cause = format!("its limit is {}, and it keeps {}", show_size(store.max_bytes), kept_words(store));
-        let advice = format!("{FREE_RESULTS}; or raise --blobs-max-bytes on {name}");
+        let advice = format!("{FREE_RESULTS}; or run `rc-node config set blobs_max_bytes SIZE` on {name}");
         Some(about(TroubleKind::StoreFull).saying(format!("the blob store of {name} is full"), &cause, advice))
     } else if store.is_disk_full() {
         let free = show_size(store.disk_free_bytes?);

@@ -15,7 +15,7 @@ pub const MANY_HINT: &str = "submit several smaller requests, or store large dat
 /// Suggestion for a task that is too large.
 pub const LARGE_HINT: &str = "store large data as a blob (`rc-node blob put`) and list it in the task's `blobs`";
 const FULL_HINT: &str = "`rc-node blob ls` says what is kept and why; `rc-node rm TASK` removes the files of a task, and \
-                         `rc-node blob prune` cached ones; or raise --blobs-max-bytes";
+                         `rc-node blob prune` cached ones; `rc-node config set blobs_max_bytes SIZE` makes more room";
 const MISSING_HINT: &str = "store it again, or try again when the devices that have it are online";
 
 macro_rules! codes {

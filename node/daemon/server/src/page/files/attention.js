@@ -103,7 +103,7 @@ function words(trouble) {
     ],
     store_full: [
       t("The store of {0} is full", name),
-      t("Remove results that you no longer need, or raise `--blobs-max-bytes`."),
+      t("Remove results that you no longer need, or raise `blobs_max_bytes`."),
     ],
     disk_full: [
       t("The disk of {0} is full", name),

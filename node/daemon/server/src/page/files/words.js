@@ -155,8 +155,8 @@ const ZH = {
   "The store of {0} is full": "{0} 的存储已满",
   "The disk of {0} is full": "{0} 的磁盘已满",
   "{0} of {1}": "{0} / {1}",
-  "Remove results that you no longer need, or raise `--blobs-max-bytes`.":
-    "请删除不再需要的结果，或调高 `--blobs-max-bytes`。",
+  "Remove results that you no longer need, or raise `blobs_max_bytes`.":
+    "请删除不再需要的结果，或调高 `blobs_max_bytes`。",
   "Remove results that you no longer need, or other files on that disk.": "请删除不再需要的结果或该磁盘上的其他文件。",
   "Notifications do not reach {0}": "通知无法送达 {0}",
   "Check its address with `rc-node notify test`.": "请用 `rc-node notify test` 检查其地址。",
