@@ -128,6 +128,16 @@ fn the_habits_of_windows_are_named() {
 }
 
 #[test]
+fn a_notice_does_not_hide_why_a_program_cannot_start() {
+    in_folder(|place| {
+        place.ok(r"printf '#!/bin/sh\r\necho\r\n' > a.sh; chmod +x a.sh");
+        for words in ["CRLF", "cannot start `./a.sh`"] {
+            place.fails("rc-node exec --here -- ./a.sh", words);
+        }
+    });
+}
+
+#[test]
 #[ignore = "needs root, mkfs.exfat, mount.exfat-fuse, FUSE and loop devices"]
 fn names_are_compared_as_the_disk_does() {
     rc_rig::needs!(

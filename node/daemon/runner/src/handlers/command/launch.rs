@@ -148,15 +148,18 @@ impl CommandHandler {
         let is_replica = replica::key_of(ctx).is_some();
         let mounts = inputs.data_mounts.clone();
         let writes_proc = self.gpu(ctx).is_some_and(|gpu| gpu.maker == "nvidia");
-        let system = match environment.system() {
-            #[cfg(unix)]
-            Some(root) if inputs.image.is_some() => {
-                let owner = if joins.is_some() { permitted } else { ctx };
-                let root = super::image::with_changes(owner, inputs, root);
-                Some(root.map_err(|error| not_started(LaunchError::Hold(error.to_string()), &payload.software, ""))?)
-            }
-            other => other,
-        };
+        let system =
+            match environment.system() {
+                #[cfg(unix)]
+                Some(root) if inputs.image.is_some() => {
+                    let owner = if joins.is_some() { permitted } else { ctx };
+                    let root = super::image::with_changes(owner, inputs, root);
+                    Some(root.map_err(|error| {
+                        not_started(ctx, LaunchError::Hold(error.to_string()), &payload.software, "")
+                    })?)
+                }
+                other => other,
+            };
         let channels = ProgramChannels {
             terminal: terminal.map(TerminalSession::size),
             sockets,
@@ -188,7 +191,7 @@ impl CommandHandler {
             ctx.set_device_fault(None);
         }
         let mut process =
-            process.map_err(|error| not_started(error, &payload.software, &self.software_remark(ctx, payload)))?;
+            process.map_err(|error| not_started(ctx, error, &payload.software, &self.software_remark(ctx, payload)))?;
         #[cfg(unix)]
         if let Some(image) = inputs.image.as_ref()
             && is_replica

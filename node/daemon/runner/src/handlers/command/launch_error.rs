@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 
 use super::missing;
 use rc_node_base::text::strip_os_error_code;
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::command_result::CommandResult;
 use rc_node_model::software_request::SoftwareRequest;
 use rc_node_model::task_error::{ErrorClass, TaskError};
@@ -14,7 +15,12 @@ pub(super) fn group_failed(error: std::io::Error) -> TaskError {
 }
 
 /// A missing program will be missing next time too; a device that lacks room for one more process may have it later.
-pub(super) fn not_started(error: LaunchError, software: &SoftwareRequest, remark: &str) -> TaskError {
+pub(super) fn not_started(
+    ctx: &TaskContext,
+    error: LaunchError,
+    software: &SoftwareRequest,
+    remark: &str,
+) -> TaskError {
     let (program, source) = match &error {
         LaunchError::Spawn { program, source } => (program, source),
         LaunchError::Directory(why) => {
@@ -32,7 +38,14 @@ pub(super) fn not_started(error: LaunchError, software: &SoftwareRequest, remark
             why.push_str(&format!(" ({})", missing::hint(program, software, remark)));
         }
         // A shell reports this on stderr, and `exec` prints only the output.
-        let result = CommandResult::new(code, String::new(), format!("rc-node: {why}\n"));
+        let line = format!("rc-node: {why}\n");
+        // Readers take the line from the result only if the attempt has printed nothing, not even a notice.
+        let (_, notices) = ctx.captured();
+        if !notices.bytes.is_empty() {
+            ctx.output(OutputStream::Stderr, line.as_bytes());
+        }
+
+        let result = CommandResult::new(code, String::new(), line);
         TaskError::task(why).with_result(result.to_value())
     };
 
