@@ -85,8 +85,8 @@ fn refused(refusal: WorkDirRefusal, device: &str, path: &str) -> ApiProblem {
     match refusal {
         WorkDirRefusal::NotKept => {
             let why = format!(
-                "{device} does not have it: the command left nothing in it, it was too large or too old, it gave way \
-                 to other data, or it was removed; that of a command with secrets or a terminal is never kept"
+                "{device} does not have it: the command left nothing in it but its results, it was too large or too \
+                 old, it gave way to other data, or it was removed; that of a command with secrets or a terminal is never kept"
             );
             ApiProblem::work_dir_not_found(NOT_KEPT, why).hint("to run the command again: `rc-node retry ID`")
         }
