@@ -352,12 +352,15 @@ fn a_database_travels_with_its_log_and_is_not_replaced_while_it_is_open() {
 fn a_result_is_synced_before_its_name_and_its_name_before_the_original_goes() {
     rc_rig::needs!(Program("strace"));
     on_node(|place| {
-        let calls = place.ok("echo 1 > a; strace -fy -o ../calls -e fsync,/rename,/unlink,write rc-node map --delete 'gzip {}' a; cat ../calls");
+        let calls = place.ok("echo 1 > a; strace -fy -o ../calls -e fsync,syncfs,/rename,/unlink,write rc-node map --delete 'gzip {}' a; cat ../calls");
         let mut calls = calls.lines();
         for [call, path] in
             [["fsync", ".part>"], ["rename", "a.gz\""], ["fsync", "/here>"], ["unlink", "/a\""], ["write", "/map/"]]
         {
-            assert!(calls.any(|line| line.contains(call) && line.contains(path)), "no {call} of {path} in its turn");
+            // If the machine has little unwritten data, one sync of the file system replaces those of several paths.
+            let syncs_all = |line: &str| call == "fsync" && line.contains("syncfs(");
+            let is_wanted = |line: &str| (line.contains(call) && line.contains(path)) || syncs_all(line);
+            assert!(calls.any(is_wanted), "no {call} of {path} in its turn");
         }
     });
 }
@@ -428,8 +431,8 @@ fn a_kill_during_any_sync_neither_repeats_nor_loses_an_addition() {
             let map = format!("rc-node map --resume --delete 'cat {{}} >> all; {then}' a");
             let mut cut_short = 0;
             // The result is closed right after it has grown.
-            let calls = [("-e inject=fsync", 10), ("-P $PWD/all -e inject=close", 3)];
-            for (at, nth) in (0..2).flat_map(|at| (1..=calls[at].1).map(move |nth| (at, nth))) {
+            let calls = [("-e inject=fsync", 10), ("-e inject=syncfs", 3), ("-P $PWD/all -e inject=close", 3)];
+            for (at, nth) in (0..calls.len()).flat_map(|at| (1..=calls[at].1).map(move |nth| (at, nth))) {
                 let cd = format!("mkdir -p {name}{at}-{nth}; cd {name}{at}-{nth}");
                 let kill = format!("strace -f -o /dev/null {}:signal=KILL:when={nth}", calls[at].0);
                 let state =
@@ -450,8 +453,8 @@ fn a_map_that_is_killed_between_a_result_and_the_removal_of_its_input_is_resumed
     on_node(|place| {
         let map = "rc-node map --resume --delete 'gzip {} && zcat {}.gz >> all' a";
         let mut cut_short = 0;
-        for (call, nth) in ["rename", "fsync", "unlink"].into_iter().flat_map(|call| (1..7).map(move |nth| (call, nth)))
-        {
+        let calls = ["rename", "fsync", "syncfs", "unlink"];
+        for (call, nth) in calls.into_iter().flat_map(|call| (1..7).map(move |nth| (call, nth))) {
             let cd = format!("mkdir -p {call}{nth}; cd {call}{nth}");
             let kill = format!("strace -f -o /dev/null -e inject=/^{call}:signal=KILL:when={nth}");
             cut_short +=
@@ -487,12 +490,16 @@ fn resuming_with_another_group_drops_no_addition() {
     rc_rig::needs!(Program("strace"));
     on_node(|place| {
         let map = "rc-node map --resume --delete 'cat {} >> all; rm {}'";
-        let kill = "strace -f -o /dev/null -e inject=fsync:signal=KILL:when=3";
-        let state = place.ok(&format!("echo 0 > all; echo 1 > a; echo 2 > b; {kill} {map} -N2 a || cat all a"));
-        assert_eq!(state, "0\n1\n1\n");
+        // The result is closed right after it has grown. Before that, it is closed after each reading.
+        let is_cut_short = |nth: &u32| {
+            let kill = format!("strace -f -o /dev/null -P $PWD/all -e inject=close:signal=KILL:when={nth}");
+            let files = format!("mkdir {nth}; cd {nth}; echo 0 > all; echo 1 > a; echo 2 > b");
+            place.ok(&format!("{files}; {kill} {map} -N2 a || cat all a")) == "0\n1\n1\n"
+        };
+        let dir = (1..=6).find(is_cut_short).expect("a kill between the two changes");
 
-        place.fails(&format!("{map} -N2 a b"), "resume with -N 1");
-        assert_eq!(place.ok(&format!("{map} -N1 a b; cat all; ls")), "0\n1\n2\nall\n");
+        place.fails(&format!("cd {dir}; {map} -N2 a b"), "resume with -N 1");
+        assert_eq!(place.ok(&format!("cd {dir}; {map} -N1 a b; cat all; ls")), "0\n1\n2\nall\n");
     });
 }
 
