@@ -117,8 +117,9 @@ async fn logs_and_locks_that_stay_open_are_copied() {
     at_each_level(line, AttemptEnding::CrashAfter(2), "head -qn 1 state/results state/train.log", "a\nb\n").await;
 }
 
+/// On a busy machine, each copy takes seconds, and the pause before the next one is twenty times as long.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Python and sandbox level 2"]
+#[ignore = "needs Python, sandbox level 2 and an idle machine"]
 async fn a_busy_database_is_copied_whole() {
     rc_rig::needs!(Python);
     let with_journal = async |journal: &str| {
