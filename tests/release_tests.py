@@ -11,8 +11,12 @@ from collections.abc import Iterator
 SINCE_0_2 = {
     "test_the_node_accepts_each_bound": "it reads `replicas_max` from today's schema, and sends it with 0 replicas",
 }
+OLD_MENU = {
+    "test_the_manual_and_the_routes": "it expects other headings in the menu of the manual",
+}
 SINCE_0_3 = {
     **SINCE_0_2,
+    **OLD_MENU,
     "SharedTables.test_results": "it tests a private module",
     "SharedTables.test_names": "the same",
     "test_a_changed_input_is_kept_if": "it expects a backup of an input; today's test restores that with `undo`",
@@ -47,7 +51,6 @@ LEFT_OUT: dict[str, dict[str, str]] = {
         "test_software_is_listed_with_its_devices": "it expects MB, and the page has the command line's MiB",
         "test_a_map_is_one_job_with_the_command": "it expects a single link to a failed file",
         "test_a_device_is_paused_and_resumed": "it presses a button that a read-only browser cannot use",
-        "test_the_manual_and_the_routes": "it expects other headings in the menu of the manual",
         "test_troubles_come_first": "it expects an alarm of its own for an effect of an offline device",
         "test_wheel": "it builds the release",
     },
@@ -57,6 +60,7 @@ LEFT_OUT: dict[str, dict[str, str]] = {
         "test_wheel": "it builds the release",
     },
     "fa048e7d": {
+        **OLD_MENU,
         "test_a_restart_repeats_no_request": "it expects that a call is refused for a mere `import ctypes`",
         "test_wheel": "it builds the release",
     },
