@@ -28,6 +28,7 @@ impl Signal {
     pub const ABORT: Self = Self(6);
     pub const KILL: Self = Self(9);
     pub const SEGV: Self = Self(11);
+    pub const ALARM: Self = Self(14);
     pub const TERM: Self = Self(15);
     pub const CONT: Self = Self(18);
     pub const STOP: Self = Self(19);

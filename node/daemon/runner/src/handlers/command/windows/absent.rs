@@ -108,6 +108,9 @@ impl WarmPool {
     pub fn new(_: WarmState) -> Arc<Self> {
         Arc::new(Self)
     }
+
+    /// Does nothing, because no process is idle.
+    pub const fn end_idle_of(&self, _: &str) {}
 }
 
 #[doc(hidden)]
