@@ -173,6 +173,11 @@ impl Capacity {
         ["network", "filesystem"].iter().all(|limit| self.enforces.contains(*limit))
     }
 
+    /// Whether the device starts a command only while CPU is free (rule 26c).
+    pub(crate) fn watches_cpu(&self) -> bool {
+        self.notes.contains_key(CPU_WATCH_NOTE)
+    }
+
     /// Whether a device that accepted no work for this reason before it went offline will accept none when it returns.
     /// True for its owner's orders; everything else was measured and may have changed.
     pub(crate) fn stays_blocked(&self, by: Blocked) -> bool {

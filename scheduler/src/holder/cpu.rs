@@ -3,7 +3,7 @@
 use super::LeaseHolder;
 use crate::coordinator::traits_of;
 use crate::core::Scheduler;
-use crate::device::{CPU_WATCH_NOTE, Capacity};
+use crate::device::Capacity;
 use crate::id::TaskId;
 use crate::service::is_replica;
 use crate::task::{Priority, TaskSpec};
@@ -49,7 +49,7 @@ struct CommandDemand {
 
 /// The cores of a device, in thousandths, if it follows rule 26c.
 fn watched_cores_milli(capacity: &Capacity) -> Option<u32> {
-    if capacity.notes.contains_key(CPU_WATCH_NOTE) { capacity.cpu_cores_milli } else { None }
+    if capacity.watches_cpu() { capacity.cpu_cores_milli } else { None }
 }
 
 fn is_watched(spec: &TaskSpec, capacity: &Capacity) -> bool {

@@ -16,6 +16,7 @@ pub mod a_free_slot_goes_to_the_urgent_task;
 pub mod a_held_batch_is_not_purged;
 pub mod a_hungry_job_learns;
 pub mod a_lease_is_started_once;
+pub mod a_lease_that_waits_for_cpu_is_not_late;
 pub mod a_lender_runs_between_two_loans;
 pub mod a_list_is_never_ahead_of_its_holder;
 pub mod a_missing_program_fails_no_task_that_another_device_can_run;

@@ -158,6 +158,7 @@ fn live(world: &mut SimWorld) {
     require(world, "one_device_spoils_no_job", invariants::one_device_spoils_no_job::check);
     require(world, "no_guess_repeats_an_effect", invariants::no_guess_repeats_an_effect::check);
     require(world, "without_trouble_backups_waste_little", invariants::without_trouble_backups_waste_little::check);
+    require(world, "a_lease_that_waits_for_cpu_is_not_late", invariants::a_lease_that_waits_for_cpu_is_not_late::check);
     require(world, "a_hungry_job_learns", invariants::a_hungry_job_learns::check);
     require(world, "waiting_for_data_costs_nothing", invariants::waiting_for_data_costs_nothing::check);
     require(world, "without_faults_every_task_starts_once", invariants::without_faults_every_task_starts_once::check);

@@ -6,6 +6,7 @@ use super::{may_redo, may_run_twice_on};
 use crate::coordinator::chooser::DeviceChooser;
 use crate::coordinator::faults::traits_of;
 use crate::coordinator::is_job_with_data;
+use crate::coordinator::slow_devices::cores_of;
 use crate::coordinator::straggler::running_since;
 use crate::coordinator::suspension_of;
 use crate::id::{DeviceId, TaskId};
@@ -159,9 +160,11 @@ impl DeviceChooser<'_> {
             Some(reported) => (WorkStage::Runs, leased.max(reported - REPORT_LAG)),
             None if is_prompt => {
                 let transfer = self.coordinator.transfers.get(lease.to, task);
-                // A lease that waits for a slot cannot be overdue, so its input is due only after it could have got one.
+                // A lease that waits for a slot or a core cannot be overdue, so its input is due only after it could have
+                // got both.
                 let due = transfer.map(|it| it.command_starts().unwrap_or(self.env.now() + it.takes));
-                (WorkStage::AwaitsInput, due.unwrap_or_else(|| leased.max(self.last_full(lease.to, results))))
+                let due = due.unwrap_or_else(|| leased.max(self.last_full(lease.to, results)));
+                (WorkStage::AwaitsInput, due.max(self.last_without_cpu(lease.to, results)))
             }
             None => (WorkStage::Runs, leased),
         }
@@ -170,14 +173,35 @@ impl DeviceChooser<'_> {
     /// The last time at which commands may have filled all slots of a device.
     fn last_full(&self, device: DeviceId, results: &RecentResults) -> MonoTime {
         let slots = self.devices.get(device).map_or(0, |record| record.capacity.max_concurrent_tasks);
+        if self.started_on(device) >= slots {
+            return self.env.now();
+        }
+        last_arrival(device, results)
+    }
+
+    /// The last time at which commands may have left no CPU free on a device that then starts no others (rule 26c).
+    fn last_without_cpu(&self, device: DeviceId, results: &RecentResults) -> MonoTime {
+        let Some(record) = self.devices.get(device).filter(|record| record.capacity.watches_cpu()) else {
+            return MonoTime(0);
+        };
+
+        // One command may fill several cores. Only the record shows that, and it arrives later than the report of a start.
+        let started = self.started_on(device);
+        if started >= cores_of(record) || (started > 0 && record.queued_tasks > 0) {
+            return self.env.now();
+        }
+
+        // A command frees its CPU when its results begin to travel.
+        self.coordinator.takeovers.deliveries_since(device).fold(last_arrival(device, results), MonoTime::max)
+    }
+
+    /// The number of this coordinator's commands that are known to run on a device.
+    fn started_on(&self, device: DeviceId) -> u32 {
         let started = self.coordinator.leased_to(device).filter_map(|task| {
             let entry = self.store.get(task)?;
             running_since(self.env, self.holder, task, entry, entry.record().resolve().lease_to(device)?)
         });
-        if started.count() >= slots as usize {
-            return self.env.now();
-        }
-        results.of(device).next().map_or(MonoTime(0), |result| result.arrived)
+        started.count() as u32
     }
 
     fn expect_input(&self, work: &ExpectedArrival) -> StageEstimate {
@@ -253,6 +277,11 @@ impl DeviceChooser<'_> {
         };
         Some(WorkDelay { device: work.holder, cause, time: self.env.now().since(since) })
     }
+}
+
+/// When the latest result of a device arrived.
+fn last_arrival(device: DeviceId, results: &RecentResults) -> MonoTime {
+    results.of(device).next().map_or(MonoTime(0), |result| result.arrived)
 }
 
 /// When the holder last proved its health, with a command that began after this one and took an ordinary time.

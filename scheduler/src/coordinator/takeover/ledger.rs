@@ -112,8 +112,13 @@ impl TakeoverLedger {
         self.delivering.get(&(device, task)).copied()
     }
 
+    /// For each lease on a device whose results travel, since when they do.
+    pub(super) fn deliveries_since(&self, device: DeviceId) -> impl Iterator<Item = MonoTime> {
+        self.delivering.range((device, TaskId([0; 16]))..=(device, TaskId([0xff; 16]))).map(|(_, since)| *since)
+    }
+
     pub(crate) fn deliveries_from(&self, device: DeviceId) -> u32 {
-        self.delivering.range((device, TaskId([0; 16]))..=(device, TaskId([0xff; 16]))).count() as u32
+        self.deliveries_since(device).count() as u32
     }
 
     pub(super) fn job(&self, job: u64) -> Option<&JobProgress> {

@@ -51,6 +51,10 @@ mutations! {
         "coordinator/takeover/arrival.rs": "let is_stalled = delay" => "let is_stalled = !MUTANT && delay";
     }
 
+    "a lease that waits for CPU counts as stalled" breaks "28e" in Scene("few-cores-with-files") => {
+        "coordinator/takeover/arrival.rs": "|record| record.capacity.watches_cpu()" => "|record| !MUTANT && record.capacity.watches_cpu()";
+    }
+
     "overdue results count as on time" breaks "28e" in Scene("late-results") => {
         "coordinator/takeover/arrival.rs": "if work.holder == me {" => "if MUTANT || work.holder == me {";
     }

@@ -254,6 +254,27 @@ pub(super) fn few_cores(seed: u64) -> Scenario {
     scenario
 }
 
+/// A `map` computes on four slow devices with one core each. Most leases wait for that core long after their files have
+/// arrived. Without any pause, the job takes up to 37.5 s.
+pub(super) fn few_cores_with_files(seed: u64) -> Scenario {
+    let (mut scenario, _) = job(seed, 4, 5, 48);
+    for device in &mut scenario.devices {
+        device.watches_cpu = true;
+        device.speed_permille = Some(160);
+    }
+
+    for (number, script) in &mut scenario.scripts {
+        script.spec.extra = OF_MAP.into();
+        script.length = 500 * MS;
+        script.cpu_milli = Some(1_000);
+        script.large_blob = Some(PHOTO + *number as u8);
+        script.data_on = Some(0);
+        script.transfer = Some(100 * MS);
+    }
+    scenario.told_by = Some(BEGIN + 45 * SECOND);
+    scenario
+}
+
 /// A short command arrives while a long one computes on the only core. It waits for seconds, not for the other's end.
 pub(super) fn behind_a_long_command(seed: u64) -> Scenario {
     let (mut scenario, _) = job(seed, 1, 5, 2);
