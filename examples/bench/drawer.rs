@@ -115,6 +115,15 @@ pub(super) struct SshConnections {
     processes: Vec<Pid>,
 }
 
+impl SshConnections {
+    /// Puts the process whose id is in the text `printed` under a quota, and ends it with the connections.
+    fn adopt(&mut self, printed: &str, quota: &CpuQuota) -> BenchResult<()> {
+        let pid = printed.trim_matches(|c: char| !c.is_ascii_digit());
+        self.processes.extend(Pid::from_raw(pid.parse()?));
+        Ok(quota.add(pid)?)
+    }
+}
+
 impl Drop for SshConnections {
     fn drop(&mut self) {
         for pid in &self.processes {
@@ -141,13 +150,15 @@ pub(super) fn start_ssh(lan: &Lan, quotas: &[CpuQuota]) -> BenchResult<SshConnec
             let pid = fs::read_to_string(host.path("pid")).ok().filter(|pid| !pid.is_empty());
             pid.ok_or_else(|| "no process id".to_owned())
         });
-        let master = laptop.run(&format!("ssh {address} true >/dev/null 2>&1 && ssh -O check {address} 2>&1"));
+        // This comes before the connection, whose process inherits the quota and starts all commands.
+        ssh.adopt(&server, &quotas[number])?;
 
-        // Both texts contain a process id. The server counts against its host's quota, and the client against the laptop's.
-        for (quota, printed) in [(&quotas[number], server), (&quotas[0], master)] {
-            let pid = printed.trim_matches(|c: char| !c.is_ascii_digit());
-            ssh.processes.extend(Pid::from_raw(pid.parse()?));
-            quota.add(pid)?;
+        let master = laptop.run(&format!("ssh {address} true >/dev/null 2>&1 && ssh -O check {address} 2>&1"));
+        ssh.adopt(&master, &quotas[0])?;
+
+        let groups = laptop.run(&format!("ssh {address} cat /proc/self/cgroup"));
+        if !groups.contains(&lan.net.host(number)) {
+            return Err(format!("commands over SSH escape the quota of their host: {groups}").into());
         }
         ssh.addresses.push(address);
     }
