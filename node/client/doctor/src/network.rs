@@ -32,8 +32,7 @@ fn sockets(facts: &DoctorInputs) -> impl Iterator<Item = SocketAddr> {
 fn listens(facts: &DoctorInputs) -> Option<DoctorFinding> {
     let mut all = sockets(facts).peekable();
     if all.peek().is_none() {
-        let advice =
-            "connect it to the network; if it is connected, see the node's log and `rc-node config get listen`";
+        let advice = "connect it to the network; if it is connected, see the node's log and its setting `listen`";
         return Some(DoctorFinding::problem(
             "listening",
             "this device has no address at which others could reach it",

@@ -42,7 +42,7 @@ const TRACING: &str = "the sandbox lets no debugger trace a process, and no flag
 /// PHP loads its extensions as `/etc/php` says.
 const PHP_WORDS: [&str; 3] = ["Call to undefined function", "Uncaught Error: Class", "could not find driver"];
 const PHP: &str = "the sandbox may be the cause: it hides PHP's settings, which may hold passwords, \
-    unless you run `rc-node config set software /etc/php` on the device";
+    unless the list `software` in the device's settings has /etc/php (see `rc-node config set --help`)";
 
 const LEVEL_1_WORDS: [&str; 10] = [
     "Permission denied",
