@@ -6,7 +6,7 @@ use super::{may_redo, may_run_twice_on};
 use crate::coordinator::chooser::DeviceChooser;
 use crate::coordinator::faults::traits_of;
 use crate::coordinator::is_job_with_data;
-use crate::coordinator::slow_devices::cores_of;
+use crate::coordinator::jobs::job_of;
 use crate::coordinator::straggler::running_since;
 use crate::coordinator::suspension_of;
 use crate::id::{DeviceId, TaskId};
@@ -164,7 +164,7 @@ impl DeviceChooser<'_> {
                 // got both.
                 let due = transfer.map(|it| it.command_starts().unwrap_or(self.env.now() + it.takes));
                 let due = due.unwrap_or_else(|| leased.max(self.last_full(lease.to, results)));
-                (WorkStage::AwaitsInput, due.max(self.last_without_cpu(lease.to, results)))
+                (WorkStage::AwaitsInput, due.max(self.awaits_cpu_until(entry, lease.to, results)))
             }
             None => (WorkStage::Runs, leased),
         }
@@ -173,35 +173,42 @@ impl DeviceChooser<'_> {
     /// The last time at which commands may have filled all slots of a device.
     fn last_full(&self, device: DeviceId, results: &RecentResults) -> MonoTime {
         let slots = self.devices.get(device).map_or(0, |record| record.capacity.max_concurrent_tasks);
-        if self.started_on(device) >= slots {
+        if self.started_on(device).count() >= slots as usize {
             return self.env.now();
         }
         last_arrival(device, results)
     }
 
-    /// The last time at which commands may have left no CPU free on a device that then starts no others (rule 26c).
-    fn last_without_cpu(&self, device: DeviceId, results: &RecentResults) -> MonoTime {
+    /// The time until which a lease may wait for CPU that other commands of its job take (rule 26c).
+    fn awaits_cpu_until(&self, entry: &RecordEntry, device: DeviceId, results: &RecentResults) -> MonoTime {
         let Some(record) = self.devices.get(device).filter(|record| record.capacity.watches_cpu()) else {
             return MonoTime(0);
         };
-
-        // One command may fill several cores. Only the record shows that, and it arrives later than the report of a start.
-        let started = self.started_on(device);
-        if started >= cores_of(record) || (started > 0 && record.queued_tasks > 0) {
-            return self.env.now();
-        }
+        let job = job_of(self.env, entry);
+        let is_of_job = |task: &TaskId| self.store.get(*task).is_some_and(|other| job_of(self.env, other) == job);
 
         // A command frees its CPU when its results begin to travel.
-        self.coordinator.takeovers.deliveries_since(device).fold(last_arrival(device, results), MonoTime::max)
+        let deliveries = self.coordinator.takeovers.deliveries(device).filter(|(task, _)| is_of_job(task));
+        let last_freed = deliveries.map(|(_, since)| since).fold(last_arrival(device, results), MonoTime::max);
+
+        if !self.started_on(device).any(|task| is_of_job(&task)) {
+            last_freed
+        } else if record.queued_tasks > 0 {
+            self.env.now()
+        } else {
+            // The record that shows the lease as waiting may still be on its way.
+            last_freed.max(self.env.now().min(entry.seen().lease() + REPORT_LAG))
+        }
     }
 
-    /// The number of this coordinator's commands that are known to run on a device.
-    fn started_on(&self, device: DeviceId) -> u32 {
-        let started = self.coordinator.leased_to(device).filter_map(|task| {
-            let entry = self.store.get(task)?;
-            running_since(self.env, self.holder, task, entry, entry.record().resolve().lease_to(device)?)
-        });
-        started.count() as u32
+    /// This coordinator's tasks that are known to run on a device.
+    fn started_on(&self, device: DeviceId) -> impl Iterator<Item = TaskId> {
+        self.coordinator.leased_to(device).filter(move |task| self.started_since(*task, device).is_some())
+    }
+
+    fn started_since(&self, task: TaskId, device: DeviceId) -> Option<MonoTime> {
+        let entry = self.store.get(task)?;
+        running_since(self.env, self.holder, task, entry, entry.record().resolve().lease_to(device)?)
     }
 
     fn expect_input(&self, work: &ExpectedArrival) -> StageEstimate {

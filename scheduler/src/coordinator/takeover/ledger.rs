@@ -112,13 +112,14 @@ impl TakeoverLedger {
         self.delivering.get(&(device, task)).copied()
     }
 
-    /// For each lease on a device whose results travel, since when they do.
-    pub(super) fn deliveries_since(&self, device: DeviceId) -> impl Iterator<Item = MonoTime> {
-        self.delivering.range((device, TaskId([0; 16]))..=(device, TaskId([0xff; 16]))).map(|(_, since)| *since)
+    /// The tasks whose results travel from a device, and since when.
+    pub(super) fn deliveries(&self, device: DeviceId) -> impl Iterator<Item = (TaskId, MonoTime)> {
+        let of_device = self.delivering.range((device, TaskId([0; 16]))..=(device, TaskId([0xff; 16])));
+        of_device.map(|((_, task), since)| (*task, *since))
     }
 
     pub(crate) fn deliveries_from(&self, device: DeviceId) -> u32 {
-        self.deliveries_since(device).count() as u32
+        self.deliveries(device).count() as u32
     }
 
     pub(super) fn job(&self, job: u64) -> Option<&JobProgress> {

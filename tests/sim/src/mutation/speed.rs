@@ -55,6 +55,10 @@ mutations! {
         "coordinator/takeover/arrival.rs": "|record| record.capacity.watches_cpu()" => "|record| !MUTANT && record.capacity.watches_cpu()";
     }
 
+    "a command of another job excuses a late input" breaks "28e" in Scene("late-inputs-beside-a-sleeper") => {
+        "coordinator/takeover/arrival.rs": ".any(|task| is_of_job(&task))" => ".any(|task| MUTANT || is_of_job(&task))";
+    }
+
     "overdue results count as on time" breaks "28e" in Scene("late-results") => {
         "coordinator/takeover/arrival.rs": "if work.holder == me {" => "if MUTANT || work.holder == me {";
     }

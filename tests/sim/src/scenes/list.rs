@@ -141,6 +141,11 @@ pub const ALL: &[Scene] = &[
     },
     Scene { name: "a-throttled-device", about: "one device of a job becomes very slow", draw: rough::throttled },
     Scene { name: "late-inputs", about: "the inputs of a job no longer reach one device", draw: rough::late_inputs },
+    Scene {
+        name: "late-inputs-beside-a-sleeper",
+        about: "inputs no longer reach a device that watches its CPU and runs another job",
+        draw: rough::late_inputs_beside_a_sleeper,
+    },
     Scene { name: "late-results", about: "the results of one device do not get home", draw: rough::late_results },
     Scene { name: "a-silent-worker", about: "one device of a job vanishes, or comes and goes", draw: rough::silent },
     Scene { name: "late-effects", about: "late commands may not be repeated", draw: rough::with_effects },

@@ -6,8 +6,8 @@ use crate::class::FaultClass;
 use crate::clock::{MS, SECOND, TrueMicros};
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::{DeviceTrouble, OF_MAP, PHOTO};
-use rc_scheduler::OutsideGrant;
+use crate::workload::{COMMAND, DeviceTrouble, OF_MAP, PHOTO, TaskScript};
+use rc_scheduler::{OutsideGrant, TaskSpec};
 
 const COMMANDS: u64 = 60;
 
@@ -53,6 +53,23 @@ pub(super) fn late_inputs(seed: u64) -> Scenario {
     for script in scenario.scripts.values_mut() {
         (script.large_blob, script.spec.requirements.exclude_devices) = (Some(PHOTO), [first].into());
     }
+    scenario
+}
+
+/// The last device watches its CPU, and runs a long command of another job that needs none.
+pub(super) fn late_inputs_beside_a_sleeper(seed: u64) -> Scenario {
+    let mut scenario = late_inputs(seed);
+    scenario.scripts.values_mut().for_each(|script| script.transfer = Some(10 * MS));
+
+    let last = &mut scenario.devices[3];
+    last.watches_cpu = true;
+    last.slots = 3;
+
+    let mut spec = TaskSpec { task_type: COMMAND.to_owned(), ..TaskSpec::idempotent() };
+    spec.requirements.only_devices = [last.id.0].into();
+    let sleeper =
+        TaskScript { at: BEGIN - SECOND, spec, length: 100 * SECOND, cpu_milli: Some(0), ..TaskScript::default() };
+    scenario.scripts.insert(COMMANDS as usize, sleeper);
     scenario
 }
 
