@@ -55,8 +55,9 @@ mutations! {
         "coordinator/takeover/arrival.rs": "|record| record.capacity.watches_cpu()" => "|record| !MUTANT && record.capacity.watches_cpu()";
     }
 
-    "a command of another job excuses a late input" breaks "28e" in Scene("late-inputs-beside-a-sleeper") => {
+    "any running command excuses a late input" breaks "28e" in Scene("late-inputs-beside-a-sleeper") => {
         "coordinator/takeover/arrival.rs": ".any(|task| is_of_job(&task))" => ".any(|task| MUTANT || is_of_job(&task))";
+        "coordinator/takeover/arrival.rs": "if record.queued_tasks > 0" => "if MUTANT || record.queued_tasks > 0";
     }
 
     "overdue results count as on time" breaks "28e" in Scene("late-results") => {
