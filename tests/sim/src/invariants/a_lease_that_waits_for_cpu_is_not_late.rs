@@ -9,8 +9,8 @@ use rc_scheduler::{CPU_WATCH_NOTE, Fact, LeaseEnd, TaskId};
 /// Checks after everything has settled. The scenes in which commands with files wait for CPU have fast links.
 pub fn check(world: &SimWorld) -> CheckResult {
     let all_watch_cpu = world.devices.iter().all(|device| device.capacity.notes.contains_key(CPU_WATCH_NOTE));
-    let all_have_files = world.scripts.iter().all(|script| script.data_on.is_some());
-    if world.plan.class != FaultClass::None || !all_watch_cpu || !all_have_files {
+    let has_files = world.scripts.iter().any(|script| script.data_on.is_some());
+    if world.plan.class != FaultClass::None || !all_watch_cpu || !has_files {
         return Ok(());
     }
 

@@ -6,15 +6,10 @@ use super::CheckResult;
 use crate::oracle::ObservedStart;
 use crate::workload::{large_blob, warm_process};
 use crate::world::SimWorld;
-use rc_scheduler::{CPU_WATCH_NOTE, PreferredDevices, StartAttempt, TaskId};
+use rc_scheduler::{PreferredDevices, StartAttempt, TaskId};
 
 /// Checks a start. Only scenes without faults have such tasks; one device accepts them, one at a time.
 pub fn check(world: &SimWorld, start: &StartAttempt, started: ObservedStart) -> CheckResult {
-    // A lease may have waited there for CPU since before the other device became idle (rule 26c).
-    if world.devices[started.device].capacity.notes.contains_key(CPU_WATCH_NOTE) {
-        return Ok(());
-    }
-
     let is_warm = warm_process(&start.spec, &start.payload).is_some();
     let reads = |script: &usize| match (&start.spec.blobs[..], &world.scripts[*script]) {
         ([blob], script) => script.large_blob.map(large_blob) == Some(*blob),

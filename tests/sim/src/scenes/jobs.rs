@@ -260,19 +260,31 @@ pub(super) fn few_cores_with_files(seed: u64) -> Scenario {
     let (mut scenario, _) = job(seed, 4, 5, 48);
     for device in &mut scenario.devices {
         device.watches_cpu = true;
-        device.speed_permille = Some(160);
+        device.speed_permille = Some(400);
     }
 
     for (number, script) in &mut scenario.scripts {
         script.spec.extra = OF_MAP.into();
-        script.length = 500 * MS;
+        script.length = 1_250 * MS;
         script.cpu_milli = Some(1_000);
         script.large_blob = Some(PHOTO + *number as u8);
         script.data_on = Some(0);
         script.transfer = Some(100 * MS);
     }
+    // The device with the files is never idle, so every command may start where its lease has waited.
+    add_sleeper(&mut scenario, 0);
     scenario.told_by = Some(BEGIN + 45 * SECOND);
     scenario
+}
+
+/// Gives a device a command of another job, which needs no CPU and outlasts all others.
+pub(super) fn add_sleeper(scenario: &mut Scenario, device: usize) {
+    let mut spec = TaskSpec { task_type: COMMAND.to_owned(), ..TaskSpec::idempotent() };
+    spec.requirements.only_devices = [scenario.devices[device].id.0].into();
+
+    let length = 60 * SECOND;
+    let sleeper = TaskScript { at: BEGIN - SECOND, spec, length, cpu_milli: Some(0), ..TaskScript::default() };
+    scenario.scripts.insert(scenario.scripts.len(), sleeper);
 }
 
 /// A short command arrives while a long one computes on the only core. It waits for seconds, not for the other's end.

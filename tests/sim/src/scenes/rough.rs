@@ -1,13 +1,13 @@
 //! Draws jobs on four equal devices, of which the last one becomes unreliable (rule 28e).
 
-use super::jobs::{BEGIN, job};
+use super::jobs::{BEGIN, add_sleeper, job};
 use super::losses::cut_off;
 use crate::class::FaultClass;
 use crate::clock::{MS, SECOND, TrueMicros};
 use crate::rng::SimRng;
 use crate::scenario::Scenario;
-use crate::workload::{COMMAND, DeviceTrouble, OF_MAP, PHOTO, TaskScript};
-use rc_scheduler::{OutsideGrant, TaskSpec};
+use crate::workload::{DeviceTrouble, OF_MAP, PHOTO};
+use rc_scheduler::OutsideGrant;
 
 const COMMANDS: u64 = 60;
 
@@ -64,12 +64,7 @@ pub(super) fn late_inputs_beside_a_sleeper(seed: u64) -> Scenario {
     let last = &mut scenario.devices[3];
     last.watches_cpu = true;
     last.slots = 3;
-
-    let mut spec = TaskSpec { task_type: COMMAND.to_owned(), ..TaskSpec::idempotent() };
-    spec.requirements.only_devices = [last.id.0].into();
-    let sleeper =
-        TaskScript { at: BEGIN - SECOND, spec, length: 100 * SECOND, cpu_milli: Some(0), ..TaskScript::default() };
-    scenario.scripts.insert(COMMANDS as usize, sleeper);
+    add_sleeper(&mut scenario, 3);
     scenario
 }
 
