@@ -50,22 +50,34 @@ fn every_waiting_verb_prints_its_output_once() {
 
 #[test]
 fn output_that_was_printed_while_the_node_was_away_arrives_whole() {
-    let mut trio = Trio::start(&["--allow", "command"]);
-    let job = "echo 0; sleep 3; seq 200000; sleep 12; echo 200001";
-    let exec = trio.nodes[0].command(&["exec", "--name", "rows", "--only-device", "barn", "--", "sh", "-c", job]);
-    let waiting = std::thread::spawn(|| finish(exec, b""));
-    let printed = |trio: &Trio, row: &str| {
-        Workplace::new(&trio.nodes[1]).ok(&format!("until rc-node logs rows | grep -qx {row}; do sleep 0.2; done"));
+    let mut trio = Trio::start(&["--allow", "command", "--max-concurrent-tasks", "2"]);
+    // The second command has printed nothing when the node dies.
+    let jobs = [("early", "echo 0; sleep 4"), ("late", "sleep 4; echo 0")];
+    let waiting = jobs.map(|(name, beginning)| {
+        let job = format!("{beginning}; seq 200000; sleep 12; echo 200001");
+        let exec = trio.nodes[0].command(&["exec", "--name", name, "--only-device", "barn", "--", "sh", "-c", &job]);
+        std::thread::spawn(|| finish(exec, b""))
+    });
+    let printed = |trio: &Trio, name: &str, row: &str| {
+        Workplace::new(&trio.nodes[1]).ok(&format!("until rc-node logs {name} | grep -qx {row}; do sleep 0.2; done"));
     };
 
-    printed(&trio, "0");
+    printed(&trio, "early", "0");
+    until("the second command runs", PATIENCE, || match trio.nodes[1].show("late")? {
+        task if task["status"] == "running" => Ok(()),
+        task => Err(task.to_string()),
+    });
     trio.nodes[0].kill();
-    printed(&trio, "200000");
+    for (name, _) in jobs {
+        printed(&trio, name, "200000");
+    }
     trio.nodes[0].start();
 
-    let said = waiting.join().expect("it has not panicked");
-    assert_eq!(said.code, 0, "{}", said.err);
-    assert!(said.out.lines().eq((0..=200_001).map(|row| row.to_string())), "{}", said.err);
+    for thread in waiting {
+        let said = thread.join().expect("it has not panicked");
+        assert_eq!(said.code, 0, "{}", said.err);
+        assert!(said.out.lines().eq((0..=200_001).map(|row| row.to_string())), "{}", said.err);
+    }
 }
 
 #[test]

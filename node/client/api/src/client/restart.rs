@@ -24,6 +24,8 @@ static USER: OnceLock<&'static (dyn UserDialog + Sync)> = OnceLock::new();
 static AWAY_SINCE: Mutex<Option<Instant>> = Mutex::new(None);
 /// This process has been connected to a node, so a missing one has stopped.
 static WAS_CONNECTED: AtomicBool = AtomicBool::new(false);
+/// A client of this process has waited for the node.
+static WAS_AWAY: AtomicBool = AtomicBool::new(false);
 
 /// The returns of the node that one client has seen.
 #[derive(Debug, Default)]
@@ -48,6 +50,7 @@ pub(super) fn note_answer() {
 
 /// Returns the end of the wait.
 fn note_absence() -> Instant {
+    WAS_AWAY.store(true, Ordering::Relaxed);
     let mut since = locked(&AWAY_SINCE);
     if since.is_none()
         && let Some(user) = USER.get()
@@ -93,6 +96,11 @@ impl ApiClient {
             }
         };
         tokio::time::timeout_at(note_absence(), is_back).await.is_ok()
+    }
+
+    /// Whether any client of this process has waited for the node.
+    pub(crate) fn was_node_away() -> bool {
+        WAS_AWAY.load(Ordering::Relaxed)
     }
 
     /// Connects before a request that must not be sent twice; waits if the node is being restarted.

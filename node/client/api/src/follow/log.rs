@@ -44,6 +44,7 @@ enum ReadStage {
 struct LogCursor {
     attempt: Option<ReadAttempt>,
     stage: ReadStage,
+    /// The output pauses at a gap in this answer of the node.
     fills_gaps: bool,
     /// The lines about ends and copies of attempts that were passed on.
     remarks: HashSet<Vec<u8>>,
@@ -129,7 +130,7 @@ impl LogCursor {
             self.has_harmless_gap = true;
             return None;
         }
-        if self.fills_gaps && self.stage == ReadStage::SameAttempt {
+        if self.fills_gaps {
             self.stage = ReadStage::AfterGap;
             return None;
         }
@@ -168,8 +169,12 @@ pub async fn read_log(
     mut show: impl FnMut(&LogView) -> bool,
 ) -> Result<(), ClientError> {
     let uri = LOGS.of(task).query(&query).uri;
-    let mut cursor = LogCursor { fills_gaps: gaps == OutputGaps::Filled, ..LogCursor::default() };
+    let mut cursor = LogCursor::default();
+    let mut may_fill = gaps == OutputGaps::Filled;
     loop {
+        // The node may have stopped before the first line of an attempt, or before the first request.
+        cursor.fills_gaps = may_fill && ApiClient::was_node_away();
+
         let mut end = AnswerEnd::Cut;
         let read = client
             .get_lines(&uri, |line| {
@@ -180,7 +185,7 @@ pub async fn read_log(
 
         match end {
             AnswerEnd::Invalid(error) => return Err(ClientError::Nonsense(error.to_string())),
-            AnswerEnd::TaskEnded if cursor.stage == ReadStage::AfterGap => cursor.fills_gaps = false,
+            AnswerEnd::TaskEnded if cursor.stage == ReadStage::AfterGap => may_fill = false,
             AnswerEnd::TaskEnded | AnswerEnd::Unwanted => return Ok(()),
             AnswerEnd::Cut | AnswerEnd::Broken(_) => {
                 let is_refused = read.as_ref().is_err_and(|error| !error.is_node_away());
