@@ -91,7 +91,9 @@ fn a_task_that_has_ended_leaves_cancel_and_retry_to_the_newer_job() {
     in_folder(|place| {
         place.ok("for name in slow bad all; do rc-node exec --name $name -- true; done");
         place.ok("rc-node batch submit --name slow --array 1-2 -- sleep 600; rc-node cancel slow");
-        assert!(place.ok("rc-node batch show slow").contains("2 cancelled"));
+        // A task that has started is `cancelling` until its device has stopped it.
+        let ended = place.run("rc-node batch show slow --wait=60s");
+        assert!(ended.out.contains("2 cancelled"), "{ended:?}");
 
         place.run("rc-node batch submit --name bad --array 1-2 --wait -- false");
         assert_eq!(place.ok("rc-node retry bad -o json | grep -o '\"tasks\": *2' | wc -l"), "1\n");
