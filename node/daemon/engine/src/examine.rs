@@ -130,7 +130,7 @@ impl<N: NodeApi> ClusterOperations<N> {
             peers.iter().partition(|peer| peer.me || DeviceState::answers(peer.state));
 
         let devices = Vec::from_iter(online.iter().map(|peer| peer.id));
-        let mut findings = node.commands().programs.survey(&devices, search.names).await;
+        let mut findings = node.commands().programs.survey(&devices, search.names, search.trusts_old_answers).await;
         findings.other_devices = online.iter().filter(|peer| !peer.me).count();
         findings.has_offline_device = !offline.is_empty();
         findings.installs_here = online.iter().any(|peer| peer.me && allows_software(peer));

@@ -239,15 +239,28 @@ impl ProgramSurvey {
     }
 
     /// Finds the names that all of these devices lack, and those that only this device has; none without devices.
-    pub async fn survey(self: &Arc<Self>, devices: &[DeviceId], mut names: Vec<String>) -> ProgramFindings {
+    /// With `trusts_old_answers`, a name that another device has had before counts as present.
+    pub async fn survey(
+        self: &Arc<Self>,
+        devices: &[DeviceId],
+        mut names: Vec<String>,
+        trusts_old_answers: bool,
+    ) -> ProgramFindings {
         let (own, others): (Vec<DeviceId>, Vec<DeviceId>) =
             devices.iter().partition(|device| self.device() == Some(**device));
         names.truncate(if devices.is_empty() { 0 } else { NAMES_MAX - 1 });
         let asked_here = if own.is_empty() { Vec::new() } else { names.clone() };
         let Ok(here) = self.found_here(asked_here).await else { return ProgramFindings::default() };
 
-        // Most commands name only common programs, and must not wait for the network. An old answer costs only a notice.
-        names.retain(|name| !here.contains(name) || !(others.is_empty() || self.was_found_on_any(&others, name)));
+        // Most commands name only common programs, and must not wait for the network. For a name that is here, an old
+        // answer costs only a notice.
+        names.retain(|name| {
+            let is_settled = match here.contains(name) {
+                true => others.is_empty() || self.was_found_on_any(&others, name),
+                false => trusts_old_answers && self.was_found_on_any(&others, name),
+            };
+            !is_settled
+        });
         let patience =
             if names.iter().all(|name| here.contains(name)) { FURTHER_ANSWERS_TIME } else { RECHECK_TIME_MAX };
 

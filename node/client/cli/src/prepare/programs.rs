@@ -93,6 +93,11 @@ fn is_in_system(name: &str) -> bool {
     files.any(|file| is_system_path(&file) && file.canonicalize().is_ok_and(|real| is_system_path(&real)))
 }
 
+/// The names that this shell has from outside the system's directories.
+fn outside_system(wanted: &WantedNames) -> impl Iterator<Item = &String> {
+    wanted.iter().filter(|(name, program)| program.is_some() && !is_in_system(name)).map(|(name, _)| name)
+}
+
 /// The flag that gives a device a name that it lacks.
 fn advice(name: &str, wanted: &WantedNames) -> String {
     match wanted.get(name) {
@@ -159,7 +164,7 @@ impl<'a> ProgramSupply<'a> {
         }
 
         let wanted = WantedNames::from([(name.to_owned(), Some(name.to_owned()))]);
-        let Some((findings, session)) = self.survey(&wanted).await else { return false };
+        let Some((findings, session)) = self.survey(&wanted, false).await else { return false };
         // Debian's system hides the programs of the device.
         let is_lacking = !findings.missing.is_empty() || flags.with.iter().any(|entry| entry.starts_with(APT));
         let would_help = is_lacking && (findings.installs_here || findings.installs_elsewhere);
@@ -208,7 +213,11 @@ impl<'a> ProgramSupply<'a> {
         if wanted.is_empty() && flags.with.is_empty() {
             return;
         }
-        let Some((findings, session)) = self.survey(&wanted).await else { return };
+        // A device seldom loses a program of the system. If it has, the command fails while its user waits, and
+        // `for_failure` asks again.
+        let is_attended = !self.policy.runs_later && !self.is_dry_run;
+        let trusts_old_answers = is_attended && outside_system(&wanted).next().is_none();
+        let Some((findings, session)) = self.survey(&wanted, trusts_old_answers).await else { return };
 
         let own = BTreeSet::from_iter(findings.missing.iter().filter_map(|name| wanted.get(name)?.as_ref()));
         let with = Vec::from_iter(own.into_iter().map(|program| [LOCAL, program].concat()));
@@ -233,14 +242,17 @@ impl<'a> ProgramSupply<'a> {
     }
 
     /// Asks the node. `None` if there is nothing to learn; the verb reports a node that does not start.
-    async fn survey(&self, wanted: &WantedNames) -> Option<(ProgramFindings, Option<NodeSession>)> {
+    async fn survey(
+        &self,
+        wanted: &WantedNames,
+        trusts_old_answers: bool,
+    ) -> Option<(ProgramFindings, Option<NodeSession>)> {
         let session = match NodeSession::if_running(self.paths).await.ok()? {
             Some(session) => session,
             None => {
                 // A temporary node has the system's programs, and is not worth starting for them.
-                let own = wanted.iter().filter(|(name, program)| program.is_some() && !is_in_system(name));
                 let mut guess = ProgramFindings::default();
-                guess.missing = own.map(|(name, _)| name.clone()).collect();
+                guess.missing = outside_system(wanted).cloned().collect();
                 guess.installs_here = true;
 
                 if guess.missing.is_empty() {
@@ -251,11 +263,12 @@ impl<'a> ProgramSupply<'a> {
                 NodeSession::daemon_or_embedded(self.paths, CommandPermission::Needed).await.ok()?
             }
         };
-        Some((self.ask(session.client.another(), wanted).await, Some(session)))
+        Some((self.ask(session.client.another(), wanted, trusts_old_answers).await, Some(session)))
     }
 
-    async fn ask(&self, mut client: ApiClient, wanted: &WantedNames) -> ProgramFindings {
+    async fn ask(&self, mut client: ApiClient, wanted: &WantedNames, trusts_old_answers: bool) -> ProgramFindings {
         let mut search = ProgramSearch::default();
+        search.trusts_old_answers = trusts_old_answers;
         search.names.extend(wanted.keys().cloned());
         search.only_devices.clone_from(&self.only_devices);
         search.exclude_devices.clone_from(&self.exclude_devices);
@@ -265,6 +278,7 @@ impl<'a> ProgramSupply<'a> {
 
         // A node of 0.5.0 knows only missing programs, and an older one nothing.
         search.names.retain(|name| !name.starts_with(MODULE_PREFIX));
+        search.trusts_old_answers = false;
         let mut findings = ProgramFindings::default();
         findings.missing = client.call(MISSING_PROGRAMS.call().body(to_json(&search))).await.unwrap_or_default();
         findings

@@ -45,6 +45,9 @@ pub struct ProgramSearch {
     pub only_devices: Vec<String>,
     /// As in the requirements of a task.
     pub exclude_devices: Vec<String>,
+    /// A device that has had a name before is not asked for it again, which saves two round trips.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub trusts_old_answers: bool,
 }
 
 /// Begins a name in a [`ProgramSearch`] that stands for a module of `python3`.
