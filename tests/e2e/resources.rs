@@ -88,6 +88,35 @@ fn a_task_without_room_beside_a_service_holds_up_nothing() {
 }
 
 #[test]
+fn work_waits_for_the_room_of_a_service_that_is_slow_to_stop() {
+    let (_dir, node) = node();
+    let most = memory(&node, 0.7);
+    // It takes longer to stop than any client waits for a task that no device can run.
+    let serve = |name, version| {
+        let script = "trap 'sleep 7; exit' TERM; sleep 600 & wait";
+        node.say(&["serve", "add", name, "--memory", &most, "--", "sh", "-c", script, version])
+    };
+    let exec = || node.say(&["exec", "--memory", &most, "--", "echo", "ran"]);
+    assert_eq!(serve("chatbot", "1").code, 0);
+
+    let updated = serve("chatbot", "2");
+    assert_eq!(updated.code, 0, "{updated:?}");
+
+    node.say(&["serve", "rm", "chatbot"]);
+    let replaced = serve("speech", "1");
+    assert_eq!(replaced.code, 0, "{replaced:?}");
+
+    let refused = exec();
+    assert!(refused.code == 125 && refused.err.contains("beside its services (speech)"), "{refused:?}");
+
+    node.say(&["serve", "rm", "speech"]);
+    let planned = node.say(&["plan", "echo", "--memory", &most]);
+    assert!(planned.code == 0 && planned.out.contains("until the service speech has stopped on attic"), "{planned:?}");
+    let ran = exec();
+    assert_eq!(ran.out, "ran\n", "{ran:?}");
+}
+
+#[test]
 fn a_command_without_memory_is_repeated_until_it_was_alone() {
     let (_dir, node) = node();
     let neighbour = sleeper(&node, &[]);

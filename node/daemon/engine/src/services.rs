@@ -6,12 +6,14 @@ mod keeper;
 mod ports;
 mod publish;
 mod replica_failures;
+mod stopping;
 mod template;
 mod view;
 
 pub(crate) use connect::connect_commands;
 pub(crate) use keeper::{keep_services, publish_replicas};
 pub(crate) use ports::keep_port;
+pub(crate) use stopping::stop_wait;
 
 use crate::catalog::take_entry;
 use crate::driver::NodeHandle;

@@ -6,7 +6,7 @@ use crate::driver::NodeHandle;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{DeviceNames, ReplicaView, ServiceStatus, ServiceView};
-use rc_node_model::reasons::{AttemptEnd, optional_words};
+use rc_node_model::reasons::{AttemptEnd, ReasonKind, optional_words};
 use rc_node_model::serve::{FAILED_STATE, OWN_NETWORK, ReplicaPhase, ServeOptions, ServiceSpec, published_host};
 use rc_node_model::software_notes::SoftwareNote;
 use rc_scheduler::service::{ReplicaStage, is_lack_of_room};
@@ -68,6 +68,10 @@ async fn why_waiting<N: NodeApi>(
     }
 
     let words = optional_words(explained.cause.as_ref(), explained.detail.as_ref()).unwrap_or_default().to_owned();
+    if explained.cause.is_some_and(|cause| matches!(cause.kind(), ReasonKind::WaitsForStop { .. })) {
+        return Some((ReplicaWait::Passing, words));
+    }
+
     let is_passing = |unmet: &UnmetRequirement| unmet.reason() == Reason::Resources;
     let near: Vec<_> = explained.rows.iter().filter(|row| row.unmet.iter().all(is_passing)).collect();
     let lacks_only_volume =

@@ -61,6 +61,8 @@ reasons! {
         format!("{device}: waits for {resource}; {reserved} of {total} are reserved by {task_count} task")
             + plural(*task_count as usize),
     WaitsToBeAlone "waits_to_be_alone" { device: String } => format!("waits for the other tasks on {device} to end"),
+    WaitsForStop "waits_for_stop" { device: String, service: String } =>
+        format!("waits until the service {} has stopped on {}", escaped(service), escaped(device)),
     WaitsForRetry "waits_for_retry" => "waits before the next attempt",
     RetryIn "retry_in" { attempt: u32, error: Option<String>, seconds: u64 } =>
         format!("{}; the next one begins in {seconds} s", failed_attempt(*attempt, error.as_deref())),

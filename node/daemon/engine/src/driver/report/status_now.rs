@@ -3,6 +3,7 @@
 
 use super::interruptions::suspension;
 use crate::driver::restart_drain::fits_after_restart;
+use crate::services::stop_wait;
 use crate::software::driver::{record_of, with_notes};
 use rc_node_base::units::show_size;
 use rc_node_model::reasons::{CodedReason, DelayedStep, ReasonKind};
@@ -167,8 +168,8 @@ fn unplaced_status(
     }
 
     match offline_holder {
-        Some(device) => went_offline(device, rows),
-        None => waiting_for_device(status, rows),
+        Some(device) => went_offline(view, device, rows),
+        None => waiting_for_device(view, status, rows),
     }
 }
 
@@ -285,7 +286,7 @@ fn waiting_for_data(view: SchedulerView<'_>, state: &ResolvedState<'_>) -> Optio
 }
 
 /// The status of a task that waits for a device: queued if a suitable one exists, otherwise pending.
-pub(super) fn waiting_for_device(status: Status, rows: &[ExplanationRow]) -> StatusNow {
+pub(super) fn waiting_for_device(view: SchedulerView<'_>, status: Status, rows: &[ExplanationRow]) -> StatusNow {
     let unless_retrying = |other| if status == Status::Retrying { status } else { other };
     if let Some(cause) = volume_wait(rows) {
         return StatusNow::waits(unless_retrying(Status::Queued), Reason::Resources, cause);
@@ -300,6 +301,10 @@ pub(super) fn waiting_for_device(status: Status, rows: &[ExplanationRow]) -> Sta
         let detail = Some(why_it_waits(fit, free).to_owned());
         let cause = Some(DeviceWait::of(fit, free).into());
         return StatusNow { status: unless_retrying(Status::Queued), reason: Some(Reason::Resources), detail, cause };
+    }
+
+    if let Some(cause) = stop_wait(view, rows) {
+        return StatusNow::waits(unless_retrying(Status::Queued), Reason::Resources, cause);
     }
 
     match software_wait(rows) {
@@ -350,7 +355,7 @@ fn all_devices_left(view: SchedulerView<'_>, spec: &TaskSpec, rows: &[Explanatio
 }
 
 /// The status of a task whose device went offline before it reported an end.
-fn went_offline(device: DeviceId, rows: &[ExplanationRow]) -> StatusNow {
+fn went_offline(view: SchedulerView<'_>, device: DeviceId, rows: &[ExplanationRow]) -> StatusNow {
     let named_row = rows.iter().find(|row| row.device == device && !row.name.is_empty());
     let name = named_row.map_or_else(|| device.to_string(), |row| row.name.clone());
 
@@ -358,7 +363,7 @@ fn went_offline(device: DeviceId, rows: &[ExplanationRow]) -> StatusNow {
         return StatusNow::waits(Status::Queued, Reason::Resources, ReasonKind::Reassigning { device: name });
     }
     if software_wait(rows).is_some() {
-        return waiting_for_device(Status::Pending, rows);
+        return waiting_for_device(view, Status::Pending, rows);
     }
     StatusNow::waits(Status::Pending, Reason::NoEligibleDevice, ReasonKind::Stranded { device: name })
 }
