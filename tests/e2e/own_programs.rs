@@ -186,6 +186,37 @@ fn stored_work_keeps_its_line_while_a_device_that_may_have_its_program_is_offlin
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn a_device_that_has_lost_a_program_of_the_system_is_asked_again() {
+    const ADDED: &str = "--with local:tac is added";
+    let programs = tempfile::tempdir().expect("a temporary directory");
+    let bin = programs.path().display().to_string();
+    // The commands of root run as another user.
+    assert!(rc_rig::succeeds(&format!("chmod 755 '{bin}'; ln -s /bin/sh '{bin}'")));
+    let trio = Trio::start_with(&["--allow", "command,software"], |node| {
+        if node.name == "barn" {
+            node.prefix = vec!["env".to_owned(), format!("PATH={bin}")];
+            node.flags.push(format!("--software={bin}"));
+        }
+    });
+    let place = &Workplace::new(&trio.nodes[0]);
+    let lose_it = || {
+        let used = "echo used | rc-node exec --only-device barn -i -- tac";
+        assert_eq!(says(place, &format!("ln -s /usr/bin/tac '{bin}'; {used}; rm '{bin}/tac'"), ""), "used\n");
+    };
+
+    lose_it();
+    says(place, "rc-node exec --only-device barn -- tac /dev/null || true", ADDED);
+
+    // This command does not start again, but a later one knows better.
+    lose_it();
+    until("the program is added", PATIENCE, || {
+        let said = says(place, "rc-node exec --only-device barn --max-retries 0 -- tac /dev/null || true", "");
+        if said.contains(ADDED) { Ok(()) } else { Err(said) }
+    });
+}
+
+#[test]
 fn each_verb_says_that_only_this_device_has_a_program() {
     const ADVICE: &str = "only this device has `sitegen`; to let the others help, add --with local:sitegen\n";
     let programs = tempfile::tempdir().expect("a temporary directory");

@@ -239,7 +239,7 @@ impl ProgramSurvey {
     }
 
     /// Finds the names that all of these devices lack, and those that only this device has; none without devices.
-    /// With `trusts_old_answers`, a name that another device has had before counts as present.
+    /// With `trusts_old_answers`, a name that another device has had before counts as present this time.
     pub async fn survey(
         self: &Arc<Self>,
         devices: &[DeviceId],
@@ -254,13 +254,11 @@ impl ProgramSurvey {
 
         // Most commands name only common programs, and must not wait for the network. For a name that is here, an old
         // answer costs only a notice.
-        names.retain(|name| {
-            let is_settled = match here.contains(name) {
-                true => others.is_empty() || self.was_found_on_any(&others, name),
-                false => trusts_old_answers && self.was_found_on_any(&others, name),
-            };
-            !is_settled
-        });
+        names.retain(|name| !here.contains(name) || !(others.is_empty() || self.was_found_on_any(&others, name)));
+        if trusts_old_answers {
+            let trusted = names.extract_if(.., |name| self.was_found_on_any(&others, name)).collect();
+            self.ask_again_unawaited(&others, trusted);
+        }
         let patience =
             if names.iter().all(|name| here.contains(name)) { FURTHER_ANSWERS_TIME } else { RECHECK_TIME_MAX };
 
@@ -268,6 +266,13 @@ impl ProgramSurvey {
         let mut findings = ProgramFindings::default();
         (findings.only_here, findings.missing) = lacking.into_iter().partition(|name| here.contains(name));
         findings
+    }
+
+    /// Renews old answers, so that a device that has lost a program misleads only one command.
+    fn ask_again_unawaited(self: &Arc<Self>, others: &[DeviceId], names: Vec<String>) {
+        let survey = Arc::clone(self);
+        let others = others.to_vec();
+        rc_node_base::boxed::spawn(async move { drop(survey.missing_on(&others, names, PROTOCOL.time_max).await) });
     }
 
     fn was_found_on_any(&self, devices: &[DeviceId], name: &str) -> bool {

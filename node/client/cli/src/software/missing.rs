@@ -41,8 +41,14 @@ pub(crate) fn hint(view: &ResultView, args: &ExecArgs, stager: &InputStager) -> 
 pub(crate) fn missed_program(view: &ResultView, output: &[u8]) -> Option<String> {
     match missing(view) {
         Some(MissingSoftware::Program(name)) => Some(name),
-        _ => unfound_program(&String::from_utf8_lossy(output)).map(str::to_owned),
+        _ => unstarted_program(view).or_else(|| unfound_program(&String::from_utf8_lossy(output)).map(str::to_owned)),
     }
+}
+
+/// The first word of a command that its device could not start.
+fn unstarted_program(view: &ResultView) -> Option<String> {
+    let (name, _) = view.error.as_ref()?.message.strip_prefix("cannot start `")?.split_once('`')?;
+    Some(name.to_owned())
 }
 
 fn missing(view: &ResultView) -> Option<MissingSoftware> {

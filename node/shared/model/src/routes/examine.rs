@@ -45,7 +45,7 @@ pub struct ProgramSearch {
     pub only_devices: Vec<String>,
     /// As in the requirements of a task.
     pub exclude_devices: Vec<String>,
-    /// A device that has had a name before is not asked for it again, which saves two round trips.
+    /// The answer of a device that has had a name before is not awaited, which saves two round trips.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub trusts_old_answers: bool,
 }
