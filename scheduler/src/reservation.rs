@@ -4,7 +4,7 @@ use crate::device::Capacity;
 use crate::service::{ReplicaId, is_replica, listed_replicas, sleeping_replicas};
 use crate::task::TaskSpec;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use core::iter::Sum;
 use core::ops::Add;
 
@@ -159,6 +159,21 @@ pub(crate) fn is_crowded_out(spec: &TaskSpec, has: &Capacity) -> bool {
     listed_replicas(has).count() > if may_borrow { sleeping_replicas(has).count() } else { 0 }
         && listed_replicas(has).all(|(replica, _)| Some(replica) != ReplicaId::of(spec))
         && (is_exclusive || ReservationNote::of(has).is_some_and(is_short))
+}
+
+/// Whether the replicas of a device leave room for a task, once these ones have ended with their reservations.
+#[must_use]
+pub fn has_room_without(spec: &TaskSpec, has: &Capacity, ended: &[(ReplicaId<'_>, Reservation)]) -> bool {
+    let mut afterwards = has.clone();
+    for (replica, _) in ended {
+        afterwards.notes.remove(&replica.to_string());
+    }
+    if let Some(mut note) = ReservationNote::of(has) {
+        let freed = ended.iter().map(|(_, held)| *held).sum();
+        note.replicas = note.replicas.combine(freed, u64::saturating_sub);
+        afterwards.notes.insert(RESERVED_NOTE.into(), note.encode());
+    }
+    !is_crowded_out(spec, &afterwards)
 }
 
 /// The decimal number with which a text begins; 0 without one.

@@ -91,28 +91,31 @@ fn a_task_without_room_beside_a_service_holds_up_nothing() {
 fn work_waits_for_the_room_of_a_service_that_is_slow_to_stop() {
     let (_dir, node) = node();
     let most = memory(&node, 0.7);
+    let little = memory(&node, 0.05);
     // It takes longer to stop than any client waits for a task that no device can run.
-    let serve = |name, version| {
+    let serve = |name, memory, version| {
         let script = "trap 'sleep 7; exit' TERM; sleep 600 & wait";
-        node.say(&["serve", "add", name, "--memory", &most, "--", "sh", "-c", script, version])
+        let added = node.say(&["serve", "add", name, "--memory", memory, "--", "sh", "-c", script, version]);
+        assert_eq!(added.code, 0, "{added:?}");
     };
-    let exec = || node.say(&["exec", "--memory", &most, "--", "echo", "ran"]);
-    assert_eq!(serve("chatbot", "1").code, 0);
+    let plan = || node.say(&["plan", "echo", "--memory", &most]);
 
-    let updated = serve("chatbot", "2");
-    assert_eq!(updated.code, 0, "{updated:?}");
-
+    serve("chatbot", &most, "1");
+    serve("chatbot", &most, "2");
     node.say(&["serve", "rm", "chatbot"]);
-    let replaced = serve("speech", "1");
-    assert_eq!(replaced.code, 0, "{replaced:?}");
+    serve("speech", &most, "1");
 
-    let refused = exec();
-    assert!(refused.code == 125 && refused.err.contains("beside its services (speech)"), "{refused:?}");
+    // This stop frees too little.
+    serve("notes", &little, "1");
+    serve("wiki", &little, "1");
+    node.say(&["serve", "rm", "notes"]);
+    let refused = plan();
+    assert!(refused.code == 7 && refused.out.contains("beside its services (notes, speech, wiki)"), "{refused:?}");
 
     node.say(&["serve", "rm", "speech"]);
-    let planned = node.say(&["plan", "echo", "--memory", &most]);
+    let planned = plan();
     assert!(planned.code == 0 && planned.out.contains("until the service speech has stopped on attic"), "{planned:?}");
-    let ran = exec();
+    let ran = node.say(&["exec", "--memory", &most, "--", "echo", "ran"]);
     assert_eq!(ran.out, "ran\n", "{ran:?}");
 }
 

@@ -80,7 +80,7 @@ pub(crate) fn plan(view: SchedulerView<'_>, task: &NewTask, ended: &DependencyEn
     } else if !task.after_new.is_empty() {
         StatusNow::waits(Status::Pending, Reason::WaitingDependency, ReasonKind::WaitsForRequest)
     } else {
-        status_now::waiting_for_device(view, Status::Pending, &explained.rows)
+        status_now::waiting_for_device(view, spec, Status::Pending, &explained.rows)
     };
 
     TaskExplanation {

@@ -168,8 +168,8 @@ fn unplaced_status(
     }
 
     match offline_holder {
-        Some(device) => went_offline(view, device, rows),
-        None => waiting_for_device(view, status, rows),
+        Some(device) => went_offline(view, spec, device, rows),
+        None => waiting_for_device(view, spec, status, rows),
     }
 }
 
@@ -286,7 +286,12 @@ fn waiting_for_data(view: SchedulerView<'_>, state: &ResolvedState<'_>) -> Optio
 }
 
 /// The status of a task that waits for a device: queued if a suitable one exists, otherwise pending.
-pub(super) fn waiting_for_device(view: SchedulerView<'_>, status: Status, rows: &[ExplanationRow]) -> StatusNow {
+pub(super) fn waiting_for_device(
+    view: SchedulerView<'_>,
+    spec: &TaskSpec,
+    status: Status,
+    rows: &[ExplanationRow],
+) -> StatusNow {
     let unless_retrying = |other| if status == Status::Retrying { status } else { other };
     if let Some(cause) = volume_wait(rows) {
         return StatusNow::waits(unless_retrying(Status::Queued), Reason::Resources, cause);
@@ -303,7 +308,7 @@ pub(super) fn waiting_for_device(view: SchedulerView<'_>, status: Status, rows: 
         return StatusNow { status: unless_retrying(Status::Queued), reason: Some(Reason::Resources), detail, cause };
     }
 
-    if let Some(cause) = stop_wait(view, rows) {
+    if let Some(cause) = stop_wait(view, spec, rows) {
         return StatusNow::waits(unless_retrying(Status::Queued), Reason::Resources, cause);
     }
 
@@ -355,7 +360,7 @@ fn all_devices_left(view: SchedulerView<'_>, spec: &TaskSpec, rows: &[Explanatio
 }
 
 /// The status of a task whose device went offline before it reported an end.
-fn went_offline(view: SchedulerView<'_>, device: DeviceId, rows: &[ExplanationRow]) -> StatusNow {
+fn went_offline(view: SchedulerView<'_>, spec: &TaskSpec, device: DeviceId, rows: &[ExplanationRow]) -> StatusNow {
     let named_row = rows.iter().find(|row| row.device == device && !row.name.is_empty());
     let name = named_row.map_or_else(|| device.to_string(), |row| row.name.clone());
 
@@ -363,7 +368,7 @@ fn went_offline(view: SchedulerView<'_>, device: DeviceId, rows: &[ExplanationRo
         return StatusNow::waits(Status::Queued, Reason::Resources, ReasonKind::Reassigning { device: name });
     }
     if software_wait(rows).is_some() {
-        return waiting_for_device(view, Status::Pending, rows);
+        return waiting_for_device(view, spec, Status::Pending, rows);
     }
     StatusNow::waits(Status::Pending, Reason::NoEligibleDevice, ReasonKind::Stranded { device: name })
 }
