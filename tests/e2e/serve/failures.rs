@@ -114,6 +114,26 @@ fn two_revisions_never_write_the_same_files_at_once_and_a_failing_one_is_withdra
 }
 
 #[test]
+fn the_revision_that_has_made_room_for_a_failing_one_returns_also_on_trial() {
+    let trio = Trio::start(&SERVING);
+    let attic = &trio.nodes[0];
+    let add = |script| {
+        let only_one_fits = ["--exclusive", "--only-devices=barn"];
+        attic.say(&[&["serve", "add", "web"][..], &only_one_fits, &["--", "sh", "-c", script]].concat())
+    };
+
+    assert_eq!(add("sleep 600").code, 0);
+    for working in ["sleep 601", "sleep 602"] {
+        assert_eq!(add(working).code, 0);
+        let revision = attic.json(&["serve", "show", "web"])["revision"].clone();
+        assert_eq!(add("exit 3").code, 1);
+
+        let is_back = |view: &Value| view["status"] == "ready" && view["withdrawn"].is_string();
+        assert_eq!(web_until(attic, "an earlier revision is ready", is_back)["revision"], revision, "{working}");
+    }
+}
+
+#[test]
 fn a_wrong_request_names_its_field() {
     let (node, _dir) = alone(&SERVING);
     let cases = [

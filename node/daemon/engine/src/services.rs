@@ -209,9 +209,11 @@ impl<N: NodeApi> ClusterOperations<N> {
 
         let blobs: Vec<_> = template.spec().iter().flat_map(|it| &it.blobs).map(|blob| blob.hash.to_string()).collect();
         let entry = NewEntry::<ServiceKind> { name, metadata: &spec, payload: template, blobs: &blobs };
-        let stored = self.catalog().add(&entry, Some(stamps)).await?;
-        let older: Vec<_> = before.iter().flat_map(ServiceEntry::versions).collect();
+        // Once the new revision is stored, a keeper may at once stop a replica to make room for it.
         let mut fallbacks = view::ready_revisions(name, &self.serving_node()?.seen_replicas().await?);
+        let stored = self.catalog().add(&entry, Some(stamps)).await?;
+
+        let older: Vec<_> = before.iter().flat_map(ServiceEntry::versions).collect();
         fallbacks.extend(older.first().map(|it| it.metadata.revision));
         fallbacks.remove(&spec.revision);
 
