@@ -47,6 +47,33 @@ fn the_changes_of_every_verb_are_undone_and_redone() {
 }
 
 #[test]
+fn an_undo_of_several_runs_is_taken_back_as_one() {
+    in_folder(|place| {
+        place.ok("echo ok > a.txt; echo bad > b.txt; echo old > log");
+        let before = place.ok("cat log *.out 2>/dev/null || true");
+        place.ok("rc-node map --name j 'grep ok {} > {.}.out && echo {} >> log' *.txt || true
+            echo ok > b.txt; rc-node retry --fresh j");
+        let state_after = |undo| place.ok(&format!("{undo} >&2; cat log *.out 2>/dev/null || true"));
+        let after = state_after("true");
+        assert_eq!(after, "old\na.txt\nb.txt\nok\nok\n");
+
+        for (undo, expected) in [
+            ("rc-node undo j", &before),
+            ("rc-node undo", &after),
+            ("rc-node undo", &before),
+            ("rc-node undo --redo", &after),
+        ] {
+            assert_eq!(state_after(undo), *expected, "{undo}");
+        }
+
+        // A second `undo` first finishes what an edit has kept from being taken back.
+        place.ok("cp -p b.out ../b.out; echo mine > b.out; ! rc-node undo j; cp -p ../b.out b.out");
+        assert_eq!(state_after("rc-node undo"), before);
+        assert_eq!(state_after("rc-node undo"), after);
+    });
+}
+
+#[test]
 fn a_job_is_undone_without_a_node_and_later_edits_stay() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut node = device(&dir, "attic", &["--allow", "command"]);

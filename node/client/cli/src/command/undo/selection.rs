@@ -121,6 +121,26 @@ fn partly_undone<'a>(runs: &'a [StoredRun], latest: &StoredRun) -> Option<&'a St
     own.clone().find(|run| begun.contains(&run.id))
 }
 
+/// The runs that one call of `undo` has made together with `latest`. Any other run comes alone.
+fn with_same_call(runs: &[&StoredRun], latest: StoredRun, here: &Path) -> Vec<StoredRun> {
+    if latest.header.undo_call.is_none() {
+        return vec![latest];
+    }
+    let together = runs.iter().filter(|run| run.header.undo_call == latest.header.undo_call);
+    together
+        .map(|run| if run.id == latest.id { latest.clone() } else { located(run, StoredRun::follow, here) })
+        .collect()
+}
+
+/// The runs that these undos have left unfinished, or else the undos themselves.
+fn unfinished_first(runs: &[StoredRun], undos: Vec<StoredRun>, here: &Path) -> Vec<StoredRun> {
+    let ids: HashSet<_> = undos.iter().filter_map(|undo| partly_undone(runs, undo)).map(|run| &run.id).collect();
+    if ids.is_empty() {
+        return undos;
+    }
+    runs.iter().filter(|run| ids.contains(&run.id)).map(|run| located(run, StoredRun::follow, here)).collect()
+}
+
 /// The runs of a job, or else the last run in `here`, the latest first. Fails if there is none.
 pub(super) async fn select(
     paths: &NodePaths,
@@ -146,9 +166,10 @@ pub(super) async fn select(
                 let hint = "name a job; or copy the results out: rc-node undo --redo --to DIR";
                 return Err(CliError::new(ExitKind::NotFound, "the last run is undone already", "", hint));
             }
-            (RunKind::Undos, _) | (_, None) => vec![latest],
-            (RunKind::All, Some(unfinished)) => vec![latest, unfinished],
-            (_, Some(unfinished)) => vec![unfinished],
+            (RunKind::WithOriginals, Some(unfinished)) => vec![unfinished],
+            (RunKind::All, unfinished) => [latest].into_iter().chain(unfinished).collect(),
+            (RunKind::Undos, _) => with_same_call(&fitting, latest, here),
+            (RunKind::Undoable, _) => unfinished_first(&runs, with_same_call(&fitting, latest, here), here),
         });
     };
 

@@ -9,6 +9,7 @@ use rc_node_client::deliver::remove_stale_drafts;
 use rc_node_sandbox::work_roots::as_writer_of;
 use rc_node_tree::{EntryKind, LocalTree, WalkOptions};
 use rc_node_undo::{ReplacedResults, StoredRun, UndoPlan, UndoStep};
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -61,7 +62,7 @@ pub(super) fn take_back(call: &UndoCall<'_>, runs: &[StoredRun], results: Replac
 
     let mut summary = UndoSummary::default();
     let mut hint = String::new();
-    for run in runs {
+    for run in &as_one_call(runs) {
         call.notice(&format!("{} {}", call.verb("undo", "undoing"), described(run)));
         if let Some(dir) = run.moved_to() {
             call.notice(&format!("{} is now {}", run.recorded_path(dir).display(), dir.display()));
@@ -94,6 +95,21 @@ pub(super) fn take_back(call: &UndoCall<'_>, runs: &[StoredRun], results: Replac
         return Ok(());
     }
     Err(CliError::new(ExitKind::Failed, "the run cannot be undone whole", summary.spared.join("\n"), hint))
+}
+
+/// The runs in the order in which they are taken back. Each gets the marks of this call, which its undo inherits.
+fn as_one_call(runs: &[StoredRun]) -> Vec<StoredRun> {
+    let mut runs = runs.to_vec();
+    for made_together in runs.chunk_by_mut(|one, next| one.header.undo_call == next.header.undo_call) {
+        made_together.sort_by_key(|run| Reverse(run.header.undo_step));
+    }
+
+    let call = runs.first().filter(|_| runs.len() > 1).map(|first| first.id.clone());
+    for (step, run) in runs.iter_mut().enumerate() {
+        run.header.undo_call.clone_from(&call);
+        run.header.undo_step = call.is_some().then_some(step);
+    }
+    runs
 }
 
 fn folder_not_found(run: &StoredRun) -> CliError {
