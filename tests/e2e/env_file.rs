@@ -49,6 +49,10 @@ fn an_exported_variable_that_does_not_travel_is_named() {
         "rc-node exec -- sh -c 'echo $QUALITY'",
         "rc-node exec --detach -- bash -ec 'echo \"${QUALITY}\"'",
         "rc-node exec --dry-run -- sh -c 'echo $QUALITY'",
+        "rc-node exec -- bash -e -o pipefail -c 'echo $QUALITY'",
+        "rc-node exec -- timeout 9 bash --norc -eo pipefail -c 'echo $QUALITY'",
+        "rc-node exec -- sh -c 'QUALITY=${QUALITY:-50}; echo $QUALITY'",
+        "rc-node map 'QUALITY=${QUALITY:-50}; echo $QUALITY {}' ::: 1",
         "rc-node map 'echo $QUALITY {}' ::: 1",
     ] {
         let said = run(line);
@@ -58,6 +62,8 @@ fn an_exported_variable_that_does_not_travel_is_named() {
     for (line, printed) in [
         ("rc-node exec --env QUALITY -- sh -c 'echo $QUALITY'", "80\n"),
         ("rc-node exec -- sh -c 'QUALITY=9; echo $QUALITY'", "9\n"),
+        ("rc-node exec -- env QUALITY=9 sh -c 'echo $QUALITY'", "9\n"),
+        ("rc-node exec -- sh -c 'for QUALITY in 9; do echo $QUALITY; done'", "9\n"),
         ("rc-node exec -- sh -c 'test -d $HOME && echo $NOT_EXPORTED'", "\n"),
         ("rc-node exec -- echo '$QUALITY'", "$QUALITY\n"),
     ] {

@@ -8,7 +8,7 @@ pub mod programs;
 mod reader;
 pub mod values;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// Programs that run the text after `-c` as a line.
@@ -112,6 +112,8 @@ pub struct ShellLine<T = ()> {
     pub needs_bash: bool,
     /// For each simple command, by its number. The first command follows itself.
     links: Vec<CommandLink>,
+    /// For each variable, the number of words that end before it is first read.
+    first_reads: BTreeMap<String, usize>,
 }
 
 impl ShellLine {
@@ -125,6 +127,11 @@ impl<T: Copy> ShellLine<T> {
     /// Reads a line. `find` returns the placeholder that begins at a byte of the line, and its length.
     pub fn read(line: &str, find: impl FnMut(usize, ShellQuoting) -> Option<(T, usize)>) -> Self {
         reader::read(line, find)
+    }
+
+    /// The words that end before the line first reads a variable.
+    pub fn words_before(&self, variable: &str) -> &[ShellWord<T>] {
+        &self.words[..self.first_reads.get(variable).copied().unwrap_or(self.words.len())]
     }
 
     /// The programs that the line names literally.

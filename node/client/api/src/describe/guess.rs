@@ -7,7 +7,6 @@ mod names;
 mod payload;
 
 pub use names::InputNaming;
-pub(super) use payload::shell_line;
 pub use payload::{appended_files, named_directories, named_files};
 
 /// Programs that put files into a directory if their last argument is one, and otherwise create a file of that name.

@@ -1,7 +1,7 @@
 //! Finds the variables that a shell line reads, and that do not travel with it.
 
 use super::CommandSpec;
-use super::guess::shell_line;
+use rc_node_base::shell::values::{WordUse, uses};
 use rc_node_base::shell::{ShellLine, WordPiece};
 use rc_node_model::command_payload::CommandPayload;
 
@@ -14,16 +14,16 @@ pub fn variable_of(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(name, _)| name)
 }
 
-/// Whether a line seems to set a variable itself: a word is the variable's name, or begins with `NAME=`.
-fn sets_variable<T>(line: &ShellLine<T>, name: &str) -> bool {
-    line.words.iter().any(|word| {
+/// Whether a line seems to set a variable before it reads it: a word is the variable's name, or begins with `NAME=`.
+fn sets_variable<T: Copy>(line: &ShellLine<T>, name: &str) -> bool {
+    line.words_before(name).iter().any(|word| {
         let WordPiece::Text(text) = &word.pieces[0] else { return false };
         variable_of(text) == name
     })
 }
 
 /// The variables that a line reads, although neither the line, nor the device, nor `sent` sets them.
-pub(super) fn unsent_variables<'a, T>(line: &'a ShellLine<T>, sent: &[&str]) -> Vec<&'a str> {
+pub(super) fn unsent_variables<'a, T: Copy>(line: &'a ShellLine<T>, sent: &[&str]) -> Vec<&'a str> {
     line.variables
         .iter()
         .map(String::as_str)
@@ -45,11 +45,17 @@ pub(super) fn notice_if_exported(name: &str) -> Option<String> {
 impl CommandSpec {
     /// Notices about the exported variables that the shell line of a payload reads, and that do not go along.
     pub fn variable_notices(&self, payload: &CommandPayload<'_>) -> Vec<String> {
-        let Some(line) = shell_line(payload) else { return Vec::new() };
+        let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
+        let line_at = uses(&argv).iter().position(|used| *used == WordUse::Script);
+        let line = payload.command.clone().read().or_else(|| Some(argv[line_at?].clone()));
+        let Some(line) = line.as_deref().map(ShellLine::plain) else { return Vec::new() };
 
         let payload_env = payload.env.clone().read().unwrap_or_default();
         let payload_secrets = payload.secrets.clone().read().unwrap_or_default();
+        // As in `env NAME=VALUE sh -c LINE`.
+        let assignments = argv[..line_at.unwrap_or(0)].iter().filter(|word| word.contains('='));
         let entries = self.env.keys().chain(payload_env.keys()).chain(&self.secrets).chain(&payload_secrets);
+        let entries = entries.chain(assignments);
         let sent: Vec<_> = entries.map(|entry| variable_of(entry)).collect();
 
         unsent_variables(&line, &sent).into_iter().filter_map(notice_if_exported).collect()

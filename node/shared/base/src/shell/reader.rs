@@ -1,7 +1,7 @@
 //! Splits a line for the shell into words, in one pass.
 
 use super::{CommandLink, ShellLine, ShellPlaceholder, ShellQuoting, ShellWord, WordPiece, WordRole};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A longer operator stands before those that it begins with.
 const OPERATORS: [&str; 20] = [
@@ -92,11 +92,15 @@ pub(super) fn read<T: Copy>(
     text: &str,
     mut find: impl FnMut(usize, ShellQuoting) -> Option<(T, usize)>,
 ) -> ShellLine<T> {
-    let variables = BTreeSet::new();
-    let operators = BTreeSet::new();
-    let links = vec![CommandLink { from: 0, operator: Some(";") }];
-    let line =
-        ShellLine { words: Vec::new(), placeholders: Vec::new(), variables, operators, needs_bash: false, links };
+    let line = ShellLine {
+        words: Vec::new(),
+        placeholders: Vec::new(),
+        variables: BTreeSet::new(),
+        operators: BTreeSet::new(),
+        needs_bash: false,
+        links: vec![CommandLink { from: 0, operator: Some(";") }],
+        first_reads: BTreeMap::new(),
+    };
     let frame = NestingFrame::new(ShellNesting::Line, 0);
     let mut reader = ShellParser { line, frame, outer: Vec::new(), delimiters: Vec::new() };
 
@@ -258,8 +262,8 @@ impl<T: Copy> ShellParser<T> {
         }
         self.frame.pieces.push(WordPiece::Computed);
         self.line.needs_bash |= BASH_VARIABLES.contains(&name) || name.starts_with("BASH_");
-        if !name.is_empty() {
-            self.line.variables.insert(name.to_owned());
+        if !name.is_empty() && self.line.variables.insert(name.to_owned()) {
+            self.line.first_reads.insert(name.to_owned(), self.line.words.len());
         }
     }
 

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 const BEFORE_DIRECTORY: [&str; 4] = ["cd", "-C", "--outdir", "-path"];
 
 /// A payload's line for a shell: its field `command`, or the `LINE` of an `argv` such as `sh -c LINE`.
-pub(in crate::describe) fn shell_line(payload: &CommandPayload<'_>) -> Option<ShellLine> {
+fn shell_line(payload: &CommandPayload<'_>) -> Option<ShellLine> {
     let argv: Vec<String> = payload.argv.clone().read().unwrap_or_default();
     let line = payload.command.clone().read().or_else(|| line_of(&argv).map(str::to_owned));
     line.map(|line| ShellLine::plain(&line))
