@@ -199,7 +199,12 @@ impl CliError {
 
 /// The system's message as a part of a sentence.
 fn system_reason(error: &std::io::Error) -> String {
-    strip_os_error_code(error).to_lowercase()
+    let mut words = strip_os_error_code(error);
+    // Names and units keep their capitals.
+    if let Some(first) = words.get_mut(..1) {
+        first.make_ascii_lowercase();
+    }
+    words
 }
 
 impl From<MapError> for CliError {
@@ -331,6 +336,12 @@ impl From<ClientError> for CliError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_first_letter_of_a_reason_becomes_small() {
+        let error = std::io::Error::other("Line 2 of Photos.txt has more than 32 KiB");
+        assert_eq!(CliError::file("read", "list", &error).why, "line 2 of Photos.txt has more than 32 KiB");
+    }
 
     #[test]
     fn a_lost_connection_while_waiting_says_that_the_task_continues() {
