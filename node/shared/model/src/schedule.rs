@@ -25,7 +25,7 @@ const NAMES: [&str; 7] = ["@hourly", "@daily", "@midnight", "@weekly", "@monthly
 /// The cause of a range that the parser refuses although no number is too high.
 const BACKWARDS: &str = "a range must rise from the first value of its field or a later one (fri-mon is fri-sun,mon)";
 /// Forms of a schedule, for error messages.
-const FORMS: &str = "write '0 2 * * *', '@hourly', 'every 15m' or 'at 2026-12-24 18:00'";
+const FORMS: &str = "write '0 2 * * *', '@hourly', 'every 15m' or 'at 2030-12-24 18:00'";
 
 /// The due times of a schedule, all of them whole seconds.
 #[derive(Debug)]
@@ -177,7 +177,7 @@ fn at(text: &str, zone: &TimeZone) -> Result<u64, InvalidRequest> {
     let at = text.parse::<Timestamp>().or_else(|_| own()).ok();
     let seconds = at.and_then(|at| u64::try_from(at.as_second()).ok());
     seconds
-        .ok_or_else(|| InvalidRequest::new("when", format!("{text:?} is not a date; write e.g. 'at 2026-12-24 18:00'")))
+        .ok_or_else(|| InvalidRequest::new("when", format!("{text:?} is not a date; write e.g. 'at 2030-12-24 18:00'")))
 }
 
 fn cron(text: &str) -> Result<Cron, InvalidRequest> {

@@ -31,7 +31,7 @@ Examples:
   rc-node schedule add small @daily -- rc-node map -r nas:/srv/photos --to nas:/srv/small 'cwebp {} -o {.}.webp'
   rc-node schedule add update '30 3 * * sun' --all --in update.sh --dry-run -- sh update.sh
 WHEN is a cron expression (minute, hour, day, month, weekday), @hourly, @daily, @weekly, @monthly, \
-@yearly, 'every 15m' or 'at 2026-12-24 18:00'.")]
+@yearly, 'every 15m' or 'at 2030-12-24 18:00'.")]
     Add(Box<ScheduleAddArgs>),
     /// List the schedules, with the next and the last run of each, and any trouble
     #[command(after_help = "Example:\n  rc-node schedule ls")]
@@ -90,7 +90,7 @@ pub(crate) struct ScheduleAddArgs {
     /// The schedule's name
     #[arg(value_name = "SCHEDULE")]
     pub(crate) schedule: String,
-    /// When it runs, as one quoted argument: '0 2 * * *', @hourly, 'every 15m', 'every sat,sun at 8:00' or 'at 2026-12-24 18:00'
+    /// When it runs, as one quoted argument: '0 2 * * *', @hourly, 'every 15m', 'every sat,sun at 8:00' or 'at 2030-12-24 18:00'
     #[arg(value_name = "WHEN")]
     pub(crate) when: String,
     /// The command, if it is `rc-node map`.

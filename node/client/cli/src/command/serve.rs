@@ -46,7 +46,7 @@ const HIDDEN_FLAGS: [&str; 14] = [
 #[derive(Args, Debug)]
 #[command(after_help = "\
 Examples:
-  rc-node serve add web --port 8000 --in site/ -- python3 -m http.server '{port}'
+  rc-node serve add web --port 8000 --in site/ --cwd site -- python3 -m http.server '{port}'
   rc-node serve ls
   rc-node forward web
 Replicas run on devices whose owners allow it: `rc-node allow command,serve`. `rc-node help services` says more.")]
@@ -61,7 +61,7 @@ enum ServeVerb {
     #[command(after_help = "\
 Examples:
   rc-node serve add bot --here --allow-network -- python3 bot.py
-  rc-node serve add web --port 8000 --in site/ -- python3 -m http.server '{port}'
+  rc-node serve add web --port 8000 --in site/ --cwd site -- python3 -m http.server '{port}'
   rc-node serve add notes --port 8000 --volume notes:data --in app.py -- python3 app.py
   rc-node serve add git --here --port 3000 --connect db --publish -- gitea web
 The program gets its port in place of {port}, and in the variable PORT. Files that it writes last only with --here or in a \

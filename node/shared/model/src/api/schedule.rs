@@ -15,7 +15,7 @@ pub struct NewSchedule {
     /// Its name; a schedule of the same name is replaced.
     #[cfg_attr(test, schemars(length(min = 1, max = rc_node_base::names::NAME_CHARS_MAX)))]
     pub name: String,
-    /// The due times, e.g. `0 2 * * *`, `@hourly`, `every 15m` or `at 2026-12-24 18:00`.
+    /// The due times, e.g. `0 2 * * *`, `@hourly`, `every 15m` or `at 2030-12-24 18:00`.
     pub when: String,
     /// The time zone, e.g. `Europe/Berlin`; without one, that of the device that is asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -46,7 +46,7 @@ pub struct NewSchedule {
 pub struct ScheduleRequest {
     /// Its name; a schedule of the same name is replaced.
     pub name: String,
-    /// The due times, e.g. `0 2 * * *`, `@hourly`, `every 15m` or `at 2026-12-24 18:00`.
+    /// The due times, e.g. `0 2 * * *`, `@hourly`, `every 15m` or `at 2030-12-24 18:00`.
     pub when: String,
     /// The time zone, e.g. `Europe/Berlin`; without one, that of the device that is asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -150,7 +150,7 @@ fn an_error_says_what_is_wrong_and_what_to_write() {
         ("@dayly", "is not a schedule; did you mean \"@daily\"?"),
         ("every 5s", "the shortest interval is 10s"),
         ("every night", "\"night\" is not a duration"),
-        ("at noon", "\"noon\" is not a date; write e.g. 'at 2026-12-24 18:00'"),
+        ("at noon", "\"noon\" is not a date; write e.g. 'at 2030-12-24 18:00'"),
     ] {
         let error = read(when, "UTC").expect_err(when);
         assert!(error.contains(why), "{when}: {error}");

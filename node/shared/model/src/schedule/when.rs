@@ -104,7 +104,7 @@ fn padded(text: &str) -> Result<String, String> {
     let parts: Vec<_> = date.trim_end_matches(',').split(['-', '/', '.']).collect();
     let date = match parts[..] {
         [year, month, day] if year.len() == 4 => format!("{year}-{month:0>2}-{day:0>2}"),
-        _ => return Err(format!("{text:?} is not a date; write e.g. 'at 2026-12-24 18:00'")),
+        _ => return Err(format!("{text:?} is not a date; write e.g. 'at 2030-12-24 18:00'")),
     };
     if date.parse::<DateTime>().is_err() {
         return Err(format!("the calendar has no day {date}; write year, month and day in this order"));
