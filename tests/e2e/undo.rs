@@ -70,6 +70,19 @@ fn an_undo_of_several_runs_is_taken_back_as_one() {
         place.ok("cp -p b.out ../b.out; echo mine > b.out; ! rc-node undo j; cp -p ../b.out b.out");
         assert_eq!(state_after("rc-node undo"), before);
         assert_eq!(state_after("rc-node undo"), after);
+
+        place.ok("rc-node undo j; rc-node undo --forget");
+        assert!(!place.ok("rc-node undo --list").contains("the undo of"));
+    });
+}
+
+#[test]
+fn a_second_undo_finishes_a_run_that_the_first_has_not_touched() {
+    in_folder(|place| {
+        place.ok("echo ok > a.txt; echo bad > b.txt; rc-node map --name j 'grep ok {} > {.}.out' *.txt || true
+            echo ok > b.txt; rc-node retry --fresh j");
+        place.ok("cp -p b.out ../b.out; echo mine > b.out; ! rc-node undo j; cp -p ../b.out b.out");
+        assert_eq!(place.ok("rc-node undo >&2; ls"), "a.txt\nb.txt\n");
     });
 }
 

@@ -34,12 +34,9 @@ pub struct RunHeader {
     pub(crate) folder_id: Option<FolderId>,
     /// The id of the run that `undo` has taken back with this one. That run stays until all of it is taken back.
     pub takes_back: Option<String>,
-    /// Shared by the runs that one call of `undo` has made, if it has taken back several.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub undo_call: Option<String>,
-    /// Its number among those runs. Their dates do not give the order, because one of them may be finished later.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub undo_step: Option<usize>,
+    /// The ids of all runs that the same call of `undo` was to take back, in that order. Empty if it had only one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub undo_call: Vec<String>,
 }
 
 /// Identifies a directory through renames and mounts. The number of its disk would not last.

@@ -121,24 +121,26 @@ fn partly_undone<'a>(runs: &'a [StoredRun], latest: &StoredRun) -> Option<&'a St
     own.clone().find(|run| begun.contains(&run.id))
 }
 
-/// The runs that one call of `undo` has made together with `latest`. Any other run comes alone.
-fn with_same_call(runs: &[&StoredRun], latest: StoredRun, here: &Path) -> Vec<StoredRun> {
-    if latest.header.undo_call.is_none() {
-        return vec![latest];
-    }
-    let together = runs.iter().filter(|run| run.header.undo_call == latest.header.undo_call);
-    together
-        .map(|run| if run.id == latest.id { latest.clone() } else { located(run, StoredRun::follow, here) })
-        .collect()
+/// Those of these runs that are in the folder of `latest` now.
+fn in_folder_of<'a>(latest: &StoredRun, runs: impl Iterator<Item = &'a StoredRun>, here: &Path) -> Vec<StoredRun> {
+    runs.map(|run| located(run, StoredRun::follow, here)).filter(|run| run.folder() == latest.folder()).collect()
 }
 
-/// The runs that these undos have left unfinished, or else the undos themselves.
-fn unfinished_first(runs: &[StoredRun], undos: Vec<StoredRun>, here: &Path) -> Vec<StoredRun> {
-    let ids: HashSet<_> = undos.iter().filter_map(|undo| partly_undone(runs, undo)).map(|run| &run.id).collect();
-    if ids.is_empty() {
-        return undos;
+/// `latest`, and the other runs that the same call of `undo` has made in its folder.
+fn with_same_call(runs: &[&StoredRun], latest: &StoredRun, here: &Path) -> Vec<StoredRun> {
+    let call = &latest.header.undo_call;
+    let others = runs.iter().filter(|run| !call.is_empty() && run.header.undo_call == *call && run.id != latest.id);
+    [vec![latest.clone()], in_folder_of(latest, others.copied(), here)].concat()
+}
+
+/// The runs that the call of `undo` which has made `latest` has not taken back whole.
+fn left_unfinished(runs: &[StoredRun], latest: &StoredRun, here: &Path) -> Vec<StoredRun> {
+    let of_call = runs.iter().filter(|run| !run.is_undone && latest.header.undo_call.contains(&run.id));
+    let of_call = in_folder_of(latest, of_call, here);
+    if !of_call.is_empty() {
+        return of_call;
     }
-    runs.iter().filter(|run| ids.contains(&run.id)).map(|run| located(run, StoredRun::follow, here)).collect()
+    Vec::from_iter(partly_undone(runs, latest).map(|run| located(run, StoredRun::follow, here)))
 }
 
 /// The runs of a job, or else the last run in `here`, the latest first. Fails if there is none.
@@ -159,17 +161,18 @@ pub(super) async fn select(
             return Err(nothing(&format!("no recent run in this folder {done}")));
         };
 
-        let unfinished = partly_undone(&runs, &latest).map(|run| located(run, StoredRun::follow, here));
-        return Ok(match (kind, unfinished) {
-            (RunKind::WithOriginals, _) if !latest.header.is_undo => vec![latest],
-            (RunKind::WithOriginals, None) => {
+        let unfinished = left_unfinished(&runs, &latest, here);
+        let together = with_same_call(&fitting, &latest, here);
+        return Ok(match kind {
+            RunKind::WithOriginals if !latest.header.is_undo => vec![latest],
+            RunKind::WithOriginals if unfinished.is_empty() => {
                 let hint = "name a job; or copy the results out: rc-node undo --redo --to DIR";
                 return Err(CliError::new(ExitKind::NotFound, "the last run is undone already", "", hint));
             }
-            (RunKind::WithOriginals, Some(unfinished)) => vec![unfinished],
-            (RunKind::All, unfinished) => [latest].into_iter().chain(unfinished).collect(),
-            (RunKind::Undos, _) => with_same_call(&fitting, latest, here),
-            (RunKind::Undoable, _) => unfinished_first(&runs, with_same_call(&fitting, latest, here), here),
+            RunKind::Undos => together,
+            RunKind::All => [together, unfinished].concat(),
+            RunKind::Undoable if unfinished.is_empty() => together,
+            RunKind::Undoable | RunKind::WithOriginals => unfinished,
         });
     };
 

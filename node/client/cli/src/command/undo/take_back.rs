@@ -97,17 +97,19 @@ pub(super) fn take_back(call: &UndoCall<'_>, runs: &[StoredRun], results: Replac
     Err(CliError::new(ExitKind::Failed, "the run cannot be undone whole", summary.spared.join("\n"), hint))
 }
 
-/// The runs in the order in which they are taken back. Each gets the marks of this call, which its undo inherits.
+/// The runs in the order in which they are taken back. Each gets the list of this call, which its undo inherits.
 fn as_one_call(runs: &[StoredRun]) -> Vec<StoredRun> {
     let mut runs = runs.to_vec();
+    // The dates do not give the order of an earlier call, because one of its undos may have been finished later.
     for made_together in runs.chunk_by_mut(|one, next| one.header.undo_call == next.header.undo_call) {
-        made_together.sort_by_key(|run| Reverse(run.header.undo_step));
+        made_together.sort_by_key(|run| {
+            Reverse(run.header.undo_call.iter().position(|id| Some(id) == run.header.takes_back.as_ref()))
+        });
     }
 
-    let call = runs.first().filter(|_| runs.len() > 1).map(|first| first.id.clone());
-    for (step, run) in runs.iter_mut().enumerate() {
-        run.header.undo_call.clone_from(&call);
-        run.header.undo_step = call.is_some().then_some(step);
+    let ids = if runs.len() > 1 { runs.iter().map(|run| run.id.clone()).collect() } else { Vec::new() };
+    for run in &mut runs {
+        run.header.undo_call.clone_from(&ids);
     }
     runs
 }
