@@ -64,6 +64,8 @@ fn an_exported_variable_that_does_not_travel_is_named() {
         ("rc-node exec -- sh -c 'QUALITY=9; echo $QUALITY'", "9\n"),
         ("rc-node exec -- env QUALITY=9 sh -c 'echo $QUALITY'", "9\n"),
         ("rc-node exec -- sh -c 'for QUALITY in 9; do echo $QUALITY; done'", "9\n"),
+        ("rc-node exec -- sh -c 'f() { echo $QUALITY; }; QUALITY=9; f'", "9\n"),
+        ("rc-node exec -- env -u QUALITY sh -c 'echo $QUALITY'", "\n"),
         ("rc-node exec -- sh -c 'test -d $HOME && echo $NOT_EXPORTED'", "\n"),
         ("rc-node exec -- echo '$QUALITY'", "$QUALITY\n"),
     ] {

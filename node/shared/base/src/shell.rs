@@ -129,9 +129,9 @@ impl<T: Copy> ShellLine<T> {
         reader::read(line, find)
     }
 
-    /// The words that end before the line first reads a variable.
-    pub fn words_before(&self, variable: &str) -> &[ShellWord<T>] {
-        &self.words[..self.first_reads.get(variable).copied().unwrap_or(self.words.len())]
+    /// The index of the word in which the line first reads a variable.
+    pub fn first_reader(&self, variable: &str) -> Option<usize> {
+        self.first_reads.get(variable).copied()
     }
 
     /// The programs that the line names literally.

@@ -14,12 +14,14 @@ pub fn variable_of(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(name, _)| name)
 }
 
-/// Whether a line seems to set a variable before it reads it: a word is the variable's name, or begins with `NAME=`.
+/// Whether a line seems to set a variable itself: a word is the variable's name, or begins with `NAME=`. A default such
+/// as `NAME=${NAME:-1}` does not count.
 fn sets_variable<T: Copy>(line: &ShellLine<T>, name: &str) -> bool {
-    line.words_before(name).iter().any(|word| {
+    let first_setter = line.words.iter().position(|word| {
         let WordPiece::Text(text) = &word.pieces[0] else { return false };
         variable_of(text) == name
-    })
+    });
+    first_setter.is_some() && first_setter != line.first_reader(name)
 }
 
 /// The variables that a line reads, although neither the line, nor the device, nor `sent` sets them.
@@ -52,10 +54,10 @@ impl CommandSpec {
 
         let payload_env = payload.env.clone().read().unwrap_or_default();
         let payload_secrets = payload.secrets.clone().read().unwrap_or_default();
-        // As in `env NAME=VALUE sh -c LINE`.
-        let assignments = argv[..line_at.unwrap_or(0)].iter().filter(|word| word.contains('='));
+        // As in `env NAME=VALUE sh -c LINE`, or `env -u NAME`.
+        let before_line = &argv[..line_at.unwrap_or(0)];
         let entries = self.env.keys().chain(payload_env.keys()).chain(&self.secrets).chain(&payload_secrets);
-        let entries = entries.chain(assignments);
+        let entries = entries.chain(before_line);
         let sent: Vec<_> = entries.map(|entry| variable_of(entry)).collect();
 
         unsent_variables(&line, &sent).into_iter().filter_map(notice_if_exported).collect()
