@@ -121,7 +121,7 @@ fn partly_undone<'a>(runs: &'a [StoredRun], latest: &StoredRun) -> Option<&'a St
     own.clone().find(|run| begun.contains(&run.id))
 }
 
-/// Those of these runs that are in the folder of `latest` now.
+/// The runs among these that are in the folder of `latest` now.
 fn in_folder_of<'a>(latest: &StoredRun, runs: impl Iterator<Item = &'a StoredRun>, here: &Path) -> Vec<StoredRun> {
     runs.map(|run| located(run, StoredRun::follow, here)).filter(|run| run.folder() == latest.folder()).collect()
 }
