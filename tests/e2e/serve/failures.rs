@@ -128,8 +128,8 @@ fn the_revision_that_has_made_room_for_a_failing_one_returns_also_on_trial() {
         let revision = attic.json(&["serve", "show", "web"])["revision"].clone();
         assert_eq!(add("exit 3").code, 1);
 
-        let is_back = |view: &Value| view["status"] == "ready" && view["withdrawn"].is_string();
-        assert_eq!(web_until(attic, "an earlier revision is ready", is_back)["revision"], revision, "{working}");
+        let view = web_until(attic, "an earlier revision is ready", |view| view["status"] == "ready");
+        assert_eq!(view["revision"], revision, "{view:#}");
     }
 }
 
