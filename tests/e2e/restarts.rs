@@ -1,10 +1,13 @@
 //! Clients that wait for work on another device outlast a restart of their own node.
 
 use crate::trio::{PATIENCE, Trio, device};
-use rc_rig::device::finish;
+use rc_rig::device::{Device, finish};
 use rc_rig::receiver::WebhookReceiver;
 use rc_rig::shell::Workplace;
 use rc_rig::wait::until;
+use std::fs::read_to_string;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Each line waits for `$JOB` on `barn`, and prints its output.
 const WAITING_LINES: [&str; 10] = [
@@ -20,22 +23,29 @@ const WAITING_LINES: [&str; 10] = [
     r#"rc-node logs -f $(rc-node batch submit $ON -o id --array 1-1 -- sh -c "$JOB")"#,
 ];
 
-#[test]
-#[ignore = "needs curl"]
-fn every_waiting_verb_prints_its_output_once() {
-    rc_rig::needs!(Program("curl"));
-    let trio = Trio::start(&["--allow", "command,network_access", "--max-concurrent-tasks", "12"]);
-    let attic = &trio.nodes[0];
+/// How often a client has said that it misses its node, in the file with its messages.
+fn notices_in(messages: &Path) -> usize {
+    read_to_string(messages).expect("a text").matches("waiting for it to start again").count()
+}
+
+/// Runs the waiting lines on `attic`, and calls `restart` with that node and the files of their messages while all wait.
+/// Each line must print its output once. Returns the number of notices of each.
+fn wait_through(restart: impl FnOnce(&mut Device, &[PathBuf])) -> Vec<usize> {
+    let mut trio = Trio::start(&["--allow", "command,network_access", "--max-concurrent-tasks", "12"]);
+    let dir = trio.nodes[0].dir.parent().expect("the directory of all nodes").to_owned();
+    // The same device, which the clients can borrow while its node is stopped and started.
+    let attic = &Device::new(&dir, "attic", &[]);
     let starts = WebhookReceiver::start();
     let job = format!("echo begun; curl -so /dev/null -d 1 {}; sleep 15; echo ended", starts.url());
+    let messages: Vec<_> = (0..WAITING_LINES.len()).map(|index| dir.join(format!("messages-{index}"))).collect();
 
     std::thread::scope(|threads| {
-        for line in WAITING_LINES {
-            let script = format!("AT='--only-device barn'; ON=\"$AT --allow-network\"; JOB='{job}'; {line}");
+        for (line, file) in WAITING_LINES.iter().zip(&messages) {
+            let variables = format!("AT='--only-device barn'; ON=\"$AT --allow-network\"; JOB='{job}'");
             threads.spawn(move || {
-                let said = Workplace::new(attic).run(&script);
-                let notices = said.err.matches("waiting for it to start again").count();
-                assert_eq!((said.code, &*said.out, notices), (0, "begun\nended\n", 1), "{line}\n{}", said.err);
+                let said = Workplace::new(attic).run(&format!("exec 2>'{}'; {variables}; {line}", file.display()));
+                let err = read_to_string(file).expect("a text");
+                assert_eq!((said.code, &*said.out), (0, "begun\nended\n"), "{line}\n{err}");
             });
         }
 
@@ -43,9 +53,39 @@ fn every_waiting_verb_prints_its_output_once() {
             count if count == WAITING_LINES.len() => Ok(()),
             count => Err(count.to_string()),
         });
-        Workplace::new(attic).ok("sleep 2; rc-node restart --now");
+        // Some lines start the waiting client after the job.
+        std::thread::sleep(Duration::from_secs(2));
+        restart(&mut trio.nodes[0], &messages);
     });
+
     assert_eq!(starts.messages().len(), WAITING_LINES.len());
+    messages.iter().map(|file| notices_in(file)).collect()
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn every_waiting_verb_prints_its_output_once() {
+    rc_rig::needs!(Program("curl"));
+    let notices = wait_through(|attic, _| drop(Workplace::new(attic).ok("rc-node restart --now")));
+
+    // A restart can lie between two requests of a client, which then has nothing to wait for.
+    assert!(notices.iter().all(|count| *count <= 1), "{notices:?}");
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn every_waiting_verb_says_once_that_its_node_stays_away() {
+    rc_rig::needs!(Program("curl"));
+    let notices = wait_through(|attic, messages| {
+        attic.signal("TERM");
+        until("the node ends", PATIENCE, || if attic.is_alive() { Err(attic.log()) } else { Ok(()) });
+        for (line, file) in WAITING_LINES.iter().zip(messages) {
+            until(line, PATIENCE, || if notices_in(file) > 0 { Ok(()) } else { Err("no notice".to_owned()) });
+        }
+        attic.start();
+    });
+
+    assert_eq!(notices, [1; WAITING_LINES.len()]);
 }
 
 #[test]

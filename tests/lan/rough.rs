@@ -109,11 +109,15 @@ fn the_wait_for_a_batch_outlasts_restarts_before_and_after_its_id() {
             });
             attic.signal(signal);
             until("the node ends", PATIENCE, || if attic.is_alive() { Err(String::new()) } else { Ok(()) });
+            until("the client misses it", PATIENCE, || match laptop.run("cat said") {
+                said if said.contains("waiting for it to start again") => Ok(()),
+                said => Err(said),
+            });
             laptop.run_as_root("rm /usr/local/hold");
             lan.net.shape(1, Link::default());
             attic.start();
         });
-        assert!(laptop.run("cat said; head -c 20M /dev/urandom > w/10.in").contains("waiting for it to start again"));
+        laptop.run("head -c 20M /dev/urandom > w/10.in");
         lan.all_see_all();
     }
     assert_eq!(lan.hosts[0].run("rc-node batch ls -o id").lines().count(), 3, "none was submitted twice");
