@@ -169,8 +169,11 @@ pub fn has_room_without(spec: &TaskSpec, has: &Capacity, ended: &[(ReplicaId<'_>
         afterwards.notes.remove(&replica.to_string());
     }
     if let Some(mut note) = ReservationNote::of(has) {
-        let freed = ended.iter().map(|(_, held)| *held).sum();
-        note.replicas = note.replicas.combine(freed, u64::saturating_sub);
+        for (replica, held) in ended {
+            let is_asleep = sleeping_replicas(has).any(|other| other == *replica);
+            let sum = if is_asleep { &mut note.lent } else { &mut note.replicas };
+            *sum = sum.combine(*held, u64::saturating_sub);
+        }
         afterwards.notes.insert(RESERVED_NOTE.into(), note.encode());
     }
     !is_crowded_out(spec, &afterwards)

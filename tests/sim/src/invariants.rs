@@ -36,6 +36,7 @@ pub mod a_shared_record_arrives_with_its_end;
 pub mod a_short_silence_costs_no_work;
 pub mod a_slow_crowd_loses_nobody;
 pub mod a_starting_crowd_loses_nobody;
+pub mod a_stop_frees_the_room_that_was_foreseen;
 pub mod a_suspension_counts_toward_no_timeout;
 pub mod a_task_fails_when_its_devices_have_left;
 pub mod a_task_goes_to_its_data;
@@ -281,6 +282,7 @@ pub(crate) fn service_kept(world: &mut SimWorld) {
     require!(world, a_command_beside_a_replica_waits_for_no_slot);
     require!(world, replicas_follow_the_load_without_swinging);
     require!(world, a_service_is_never_short_of_replicas_for_long);
+    require!(world, a_stop_frees_the_room_that_was_foreseen);
 }
 
 /// Checks after the program of a sleeping replica has started again.

@@ -17,6 +17,14 @@ mutations! {
         "placement/filter.rs": "else if is_crowded_out(" => "else if !MUTANT && is_crowded_out(";
     }
 
+    "a replica keeps its memory after its stop" breaks "26b" in Scene("service-sharing-memory") => {
+        "reservation.rs": "*sum = sum.combine(*held," => "*sum = sum.combine(if MUTANT { Reservation::default() } else { *held },";
+    }
+
+    "a sleeping replica frees the memory of the others" breaks "26b" in Scene("service-sharing-memory") => {
+        "reservation.rs": "let sum = if is_asleep {" => "let sum = if !MUTANT && is_asleep {";
+    }
+
     "the work of an old release reserves memory" breaks "26b" in Scene("an-old-service") => {
         "holder/reserved.rs": "held.memory_bytes = 0;" => "held.memory_bytes *= u64::from(MUTANT);";
     }

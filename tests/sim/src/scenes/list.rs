@@ -426,6 +426,7 @@ pub const ALL: &[Scene] = &[
     },
     Scene { name: "service-dying-update", about: "a new revision dies on trial", draw: services::dying_update },
     Scene { name: "service-asleep", about: "a task takes the room of a sleeping replica", draw: services::sleeping },
+    Scene { name: "service-sharing-memory", about: "two revisions reserve memory", draw: services::sharing_memory },
     Scene { name: "beside-a-replica", about: "a command runs on a full device", draw: services::beside },
     Scene { name: "service-load", about: "replicas follow a changing demand", draw: services::load },
     Scene { name: "an-old-service", about: "a service only requires its memory", draw: services::of_an_old_release },

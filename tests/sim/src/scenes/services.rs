@@ -273,6 +273,20 @@ pub(super) fn sleeping(seed: u64) -> Scenario {
     scenario
 }
 
+/// Two revisions share the memory of the only device during an update. For every second seed, the earlier one sleeps.
+pub(super) fn sharing_memory(seed: u64) -> Scenario {
+    let (mut scenario, mut rng) = service(seed, FaultClass::None, 1, 1, 3);
+    scenario.devices[0].free_bytes = Some(2_000 << 20);
+    for script in scenario.scripts.values_mut().filter(|script| script.in_service == Some(ServiceRole::Replica)) {
+        script.spec.requirements.min_memory_bytes = Some(rng.between(200, 1_000) << 20);
+        if seed.is_multiple_of(2) && ReplicaId::of(&script.spec).is_some_and(|id| id.revision == 1) {
+            script.in_service = Some(ServiceRole::SleepingReplica(step(1) - 5 * SECOND, FOR_EVER));
+        }
+    }
+    define(&mut scenario, step(1), 0, 2, 1);
+    scenario
+}
+
 /// The only device has a service of an old release that requires most of its memory. A task needs as much.
 pub(super) fn of_an_old_release(seed: u64) -> Scenario {
     const MOST: Option<u64> = Some(1_200 << 20);
