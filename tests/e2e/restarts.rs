@@ -35,8 +35,11 @@ fn wait_through(restart: impl FnOnce(&mut Device, &[PathBuf])) -> Vec<usize> {
     let dir = trio.nodes[0].dir.parent().expect("the directory of all nodes").to_owned();
     // The same device, which the clients can borrow while its node is stopped and started.
     let attic = &Device::new(&dir, "attic", &[]);
-    let starts = WebhookReceiver::start();
-    let job = format!("echo begun; curl -so /dev/null -d 1 {}; sleep 15; echo ended", starts.url());
+    let (starts, ends) = (WebhookReceiver::start(), WebhookReceiver::start());
+    // No job ends before the restart, however late the last one begins.
+    ends.answer_with(503);
+    let call = "curl -fs --retry 240 --retry-delay 1 -d 1";
+    let job = format!("echo begun; {call} {} >/dev/null; {call} {} >/dev/null; echo ended", starts.url(), ends.url());
     let messages: Vec<_> = (0..WAITING_LINES.len()).map(|index| dir.join(format!("messages-{index}"))).collect();
 
     std::thread::scope(|threads| {
@@ -54,8 +57,11 @@ fn wait_through(restart: impl FnOnce(&mut Device, &[PathBuf])) -> Vec<usize> {
             count => Err(count.to_string()),
         });
         // Some lines start the waiting client after the job.
-        std::thread::sleep(Duration::from_secs(2));
+        std::thread::sleep(Duration::from_secs(5));
         restart(&mut trio.nodes[0], &messages);
+        // Clients come back to a job that still runs.
+        std::thread::sleep(Duration::from_secs(2));
+        ends.answer_with(200);
     });
 
     assert_eq!(starts.messages().len(), WAITING_LINES.len());
@@ -68,8 +74,11 @@ fn every_waiting_verb_prints_its_output_once() {
     rc_rig::needs!(Program("curl"));
     let notices = wait_through(|attic, _| drop(Workplace::new(attic).ok("rc-node restart --now")));
 
-    // A restart can lie between two requests of a client, which then has nothing to wait for.
-    assert!(notices.iter().all(|count| *count <= 1), "{notices:?}");
+    for (line, count) in WAITING_LINES.iter().zip(notices) {
+        // The wait for a batch polls. A restart between two of its requests gives it nothing to wait for.
+        let polls = line.starts_with("rc-node batch submit");
+        assert!(count == 1 || polls && count == 0, "{count} notices: {line}");
+    }
 }
 
 #[test]
