@@ -1,4 +1,5 @@
-//! A device's record tells exactly which work has room there once some of its replicas have stopped.
+//! A device's record tells how much memory work can get there after the stop of a replica, and whether exclusive work can
+//! start.
 
 use super::CheckResult;
 use crate::scenes::replica;
