@@ -208,7 +208,9 @@ const NAMED_PROGRAM: Case = Case {
 
 const HIDDEN_PROGRAM: Case = Case {
     line: "$(cat name) 2>&- | wc -l",
-    script: "own_program; echo $JOB >name; run >&2; rc-node show last | grep -om1 'no available device has' || true",
+    // The job has the note, but not each task: one that starts late is not repeated. Some clients give their task no name.
+    script: "own_program; echo $JOB >name; run >&2
+        { rc-node show $JOB || rc-node show last; } | grep -om1 'no available device has' || true",
     prints: "no available device has\n",
     exceptions: &[Exception {
         clients: &["mcp"],
