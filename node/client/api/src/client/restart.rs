@@ -18,14 +18,31 @@ const RESTART_TIME_MAX: Duration = Duration::from_secs(60);
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
 /// A request that breaks so often in a row, right after the node has answered, breaks for another reason.
 const RELAPSES_MAX: u32 = 5;
+/// A node that is missed again within this time gets no further notice, although it has answered in between. A stopping
+/// node still answers on some connections, and a client may learn of a failure after the return.
+const SAME_ABSENCE_TIME: Duration = Duration::from_secs(2);
 
 static USER: OnceLock<&'static (dyn UserDialog + Sync)> = OnceLock::new();
-/// The time at which the node was first missed, until it answers again.
-static AWAY_SINCE: Mutex<Option<Instant>> = Mutex::new(None);
+static ABSENCE: Mutex<NodeAbsence> = Mutex::new(NodeAbsence { since: None, last_missed_at: None });
 /// This process has been connected to a node, so a missing one has stopped.
 static WAS_CONNECTED: AtomicBool = AtomicBool::new(false);
-/// A client of this process has waited for the node.
-static WAS_AWAY: AtomicBool = AtomicBool::new(false);
+
+/// What the clients of this process have seen of the node's absence.
+struct NodeAbsence {
+    /// The time at which the node was first missed, until it answers again.
+    since: Option<Instant>,
+    last_missed_at: Option<Instant>,
+}
+
+impl NodeAbsence {
+    /// Notes that a client misses the node. Returns whether this is news for the user.
+    fn miss(&mut self, now: Instant) -> bool {
+        let was_just_missed = self.last_missed_at.replace(now).is_some_and(|at| now < at + SAME_ABSENCE_TIME);
+        let is_news = self.since.is_none() && !was_just_missed;
+        self.since.get_or_insert(now);
+        is_news
+    }
+}
 
 /// The returns of the node that one client has seen.
 #[derive(Debug, Default)]
@@ -45,19 +62,19 @@ pub(super) fn note_connection() {
 }
 
 pub(super) fn note_answer() {
-    *locked(&AWAY_SINCE) = None;
+    locked(&ABSENCE).since = None;
 }
 
 /// Returns the end of the wait.
 fn note_absence() -> Instant {
-    WAS_AWAY.store(true, Ordering::Relaxed);
-    let mut since = locked(&AWAY_SINCE);
-    if since.is_none()
+    let now = Instant::now();
+    let mut absence = locked(&ABSENCE);
+    if absence.miss(now)
         && let Some(user) = USER.get()
     {
         user.notice(ApiClient::RESTART_NOTICE);
     }
-    *since.get_or_insert_with(Instant::now) + RESTART_TIME_MAX
+    absence.since.unwrap_or(now) + RESTART_TIME_MAX
 }
 
 impl ClientError {
@@ -93,6 +110,7 @@ impl ApiClient {
                     self.returns.last_at = Some(Instant::now());
                     return;
                 }
+                locked(&ABSENCE).last_missed_at = Some(Instant::now());
             }
         };
         tokio::time::timeout_at(note_absence(), is_back).await.is_ok()
@@ -100,7 +118,7 @@ impl ApiClient {
 
     /// Whether any client of this process has waited for the node.
     pub(crate) fn was_node_away() -> bool {
-        WAS_AWAY.load(Ordering::Relaxed)
+        locked(&ABSENCE).last_missed_at.is_some()
     }
 
     /// Connects before a request that must not be sent twice; waits if the node is being restarted.
@@ -124,5 +142,25 @@ impl ApiClient {
                 return answer?.json();
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_absence_is_news_once_although_the_stopping_node_answers() {
+        let begun = Instant::now();
+        let at = |ms| begun + Duration::from_millis(ms);
+        let mut absence = NodeAbsence { since: None, last_missed_at: None };
+        assert!(absence.miss(at(0)));
+
+        absence.since = None;
+        assert!(!absence.miss(at(400)), "the answer came from the stopping node");
+        assert!(!absence.miss(at(30_000)), "it is still away");
+
+        absence.since = None;
+        assert!(absence.miss(at(90_000)), "it has stopped again");
     }
 }
