@@ -27,10 +27,11 @@ static ABSENCE: Mutex<NodeAbsence> = Mutex::new(NodeAbsence { since: None, last_
 /// This process has been connected to a node, so a missing one has stopped.
 static WAS_CONNECTED: AtomicBool = AtomicBool::new(false);
 
-/// What the clients of this process have seen of the node's absence.
+/// The absence of the node, as the clients of this process see it.
 struct NodeAbsence {
     /// The time at which the node was first missed, until it answers again.
     since: Option<Instant>,
+    /// The time of the last request that has missed it.
     last_missed_at: Option<Instant>,
 }
 
@@ -51,7 +52,7 @@ pub(super) struct NodeReturns {
     relapses: u32,
 }
 
-/// Tells this user whenever a client begins to wait for the node.
+/// Tells this user once about each absence of the node.
 #[doc(hidden)]
 pub fn report_restarts_to(user: &'static (dyn UserDialog + Sync)) {
     USER.get_or_init(|| user);
