@@ -31,6 +31,7 @@ pub fn release() -> (PathBuf, String) {
         "1293ec7d" => "0.3.0".to_owned(),
         "715e4114" => "0.4.0".to_owned(),
         "fa048e7d" => "0.5.0".to_owned(),
+        "3e9177f3" => "0.6.0".to_owned(),
         _ => panic!("{commit} is not a release"),
     };
     (PathBuf::from(&program), version)

@@ -67,6 +67,8 @@ pub enum NodeRelease {
     V0_5,
     /// 0.6.0.
     V0_6,
+    /// 0.7.0.
+    V0_7,
 }
 
 impl NodeRelease {
@@ -80,6 +82,7 @@ impl NodeRelease {
             Self::V0_4 => " (needs 0.4.0)",
             Self::V0_5 => " (needs 0.5.0)",
             Self::V0_6 => " (needs 0.6.0)",
+            Self::V0_7 => " (needs 0.7.0)",
         }
     }
 }
