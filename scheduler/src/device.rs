@@ -134,6 +134,10 @@ pub struct Capacity {
 /// The note of a device whose driver measures the CPU that each command wants (rule 26c).
 #[doc(hidden)]
 pub const CPU_WATCH_NOTE: &str = "watches-cpu";
+/// The note of a device whose owner has set no number of tasks. Its replicas need no slots, and its long commands share
+/// theirs (rule 27f). The text is that of 0.6.0, where only services depended on it.
+#[doc(hidden)]
+pub const DEFAULT_SLOTS_NOTE: &str = "services-by-memory";
 
 impl Capacity {
     /// The entry of `permissions` by which a device says that its version knows directories and read-only data. It is
@@ -171,6 +175,13 @@ impl Capacity {
     #[must_use]
     pub fn confines(&self) -> bool {
         ["network", "filesystem"].iter().all(|limit| self.enforces.contains(*limit))
+    }
+
+    /// Whether the device's owner has set a number of tasks, which the device must never exceed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_task_limit(&self) -> bool {
+        !self.notes.contains_key(DEFAULT_SLOTS_NOTE)
     }
 
     /// Whether the device starts a command only while CPU is free (rule 26c).

@@ -61,6 +61,8 @@ pub(crate) struct LeaseHolder {
     beside: BTreeSet<TaskId>,
     /// Suspended attempts. They count as active, so that no new lease takes their place.
     suspended: BTreeMap<TaskId, Suspension>,
+    /// The long commands that share their slots, each with the task that runs beside it (rule 27f).
+    shared_slots: BTreeMap<TaskId, TaskId>,
     long_commands: LongCommands,
     /// Attempts whose commands have ended, and whose results are being transferred.
     delivering: BTreeSet<TaskId>,

@@ -49,12 +49,16 @@ pub(crate) fn may_rest(spec: &TaskSpec) -> bool {
     is_plain_command(spec) && !spec.required_permissions.contains(CHECKPOINT_CAPABILITY)
 }
 
+/// Whether another task may start beside this one, in the same slot.
+pub(crate) fn may_share_slot(spec: &TaskSpec) -> bool {
+    is_plain_command(spec) && !spec.requirements.exclusive
+}
+
 /// Whether a task may be suspended for another one. It must hold no connection, lock or GPU.
 pub(crate) fn may_lend(spec: &TaskSpec) -> bool {
-    is_plain_command(spec)
+    may_share_slot(spec)
         && TaskTraits::of(spec).grant.is_none()
         && !spec.requirements.requires_gpu
-        && !spec.requirements.exclusive
         && !spec.required_permissions.contains(CACHE_CAPABILITY)
 }
 

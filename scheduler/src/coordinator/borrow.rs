@@ -1,5 +1,5 @@
-//! Borrows slots for tasks that find no free one (rule 27f). A device *lends* a slot by suspending a long command, and
-//! its record says which commands it would suspend. The coordinator leases the task to such a device without a credit.
+//! Borrows slots for tasks that find no free one (rule 27f). A device *lends* the slot of a long command, and its
+//! record says which commands would lend theirs. The coordinator leases the task to such a device without a credit.
 //! The device decides about the loan; a lease that gets no slot waits or is returned like any other.
 
 use super::chooser::DeviceChooser;
@@ -84,7 +84,7 @@ impl Scheduler {
             return None;
         }
 
-        // The best loan suspends a command of lower priority rather than one of equal priority. Then the score decides.
+        // The best loan is from a command of lower priority rather than one of equal priority. Then the score decides.
         let request = self.request_counting_own_leases(entry);
         let adjustments = chooser.adjustments(spec, &fetches);
         let loans = offers.iter().filter_map(|offer| {

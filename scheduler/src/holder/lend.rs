@@ -1,7 +1,11 @@
 //! Lends the slot of a long command to a waiting task, and returns it afterwards (rule 27f).
 //!
-//! The long command, the *lender*, is suspended while the *borrower* runs. Afterwards it is owed run time, its *debt*,
-//! and does not lend again until it has had most of that. So a stream of borrowers slows it down, but cannot stop it.
+//! Usually the long command, the *lender*, goes on, and the *borrower* runs beside it: the two *share* the slot. A
+//! suspension would not stop the lender's clocks, so its `timeout 60 …` could expire for another user's task.
+//!
+//! If the device's owner has set a number of tasks, the lender is suspended while the borrower runs. Afterwards it is owed
+//! run time, its *debt*, and does not lend again until it has had most of that. So a stream of borrowers slows it down,
+//! but cannot stop it.
 
 use super::LeaseHolder;
 use super::long_commands::LONG_AFTER;
@@ -12,13 +16,13 @@ use crate::id::TaskId;
 use crate::reservation::Reservation;
 use crate::service::{is_available, sleeping_replicas};
 use crate::store::RecordEntry;
-use crate::suspension::{LoanRequest, SuspensionCause, may_lend};
+use crate::suspension::{LoanRequest, SuspensionCause, may_lend, may_share_slot};
 use crate::time::{MonoTime, TimeSpan};
 use crate::timers::TimerKind;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-/// A lease waits this long for a short attempt to end, before it suspends a long one.
+/// A lease waits this long for a short attempt to end, before it borrows the slot of a long one.
 const SHORT_WAIT: TimeSpan = TimeSpan::from_ms(250);
 /// After a loan, the lender is owed run time: as much as the loan has taken, or this share of it for a higher priority.
 const PRIORITY_DEBT_PERCENT: u64 = 25;
@@ -30,14 +34,29 @@ const DEBT_MAX: TimeSpan = TimeSpan::from_secs(4);
 const TURN: TimeSpan = TimeSpan::from_secs(600);
 
 impl LeaseHolder {
-    /// The attempts that have lent their slots.
+    /// The attempts that are suspended because they have lent their slots.
     pub(super) fn lenders(&self) -> impl Iterator<Item = TaskId> {
         self.suspended.iter().filter(|(_, it)| it.borrower.is_some()).map(|(task, _)| *task)
     }
 
     /// The number of slots in use, out of `slots`. A lender and its borrower share one.
     pub(super) fn occupied_slots(&self, slots: u32) -> u32 {
-        self.busy_slots(slots).saturating_sub(self.lenders().count() as u32)
+        let loans = self.lenders().count() + self.shared_slots.len();
+        self.busy_slots(slots).saturating_sub(loans as u32)
+    }
+
+    /// Ends the sharing of a slot when one of its two attempts has ended, or the borrower can have a slot of its own.
+    fn end_sharing(&mut self, slots: u32) {
+        let shared_before = self.shared_slots.len();
+        let runs = &self.runs;
+        self.shared_slots.retain(|lender, borrower| runs.get(*lender).is_some() && runs.get(*borrower).is_some());
+        while !self.shared_slots.is_empty() && self.occupied_slots(slots) < slots {
+            self.shared_slots.pop_first();
+        }
+
+        if self.shared_slots.len() < shared_before {
+            self.long_commands.review_now();
+        }
     }
 }
 
@@ -49,7 +68,9 @@ impl Scheduler {
         // that the driver offers for each sleeping replica does not count (rule 33h).
         let may_overlap = capacity.max_concurrent_tasks as usize > 1 + sleeping_replicas(capacity).count();
         let runs = self.holder.is_at_work(task) && !self.holder.suspended.contains_key(&task);
-        if !may_overlap || !runs || !may_lend(self.store.get(task)?.spec()) {
+        let spec = self.store.get(task)?.spec();
+        let is_able = if capacity.has_task_limit() { may_lend(spec) } else { may_share_slot(spec) };
+        if !may_overlap || !runs || !is_able || self.holder.shared_slots.contains_key(&task) {
             return None;
         }
 
@@ -59,7 +80,7 @@ impl Scheduler {
         Some(becomes_long.max(nearly_repaid))
     }
 
-    /// Whether this device has a slot to lend. An overloaded one has, too, because a loan adds no load.
+    /// Whether this device has a slot to lend. An overloaded one has, too, or its long commands would shut out all others.
     pub(super) fn offers_loans(&self) -> bool {
         self.holder.long_commands.listed.values().any(|note| note.lends)
             && is_available(&self.devices.own().capacity)
@@ -112,8 +133,13 @@ impl Scheduler {
         };
         let Some(start) = start_of(task, entry, lease) else { return };
 
+        let must_suspend = capacity.has_task_limit();
         for (lender, cause) in lenders {
-            self.lend(lender, cause, task);
+            if must_suspend {
+                self.lend(lender, cause, task);
+            } else {
+                self.holder.shared_slots.insert(lender, task);
+            }
         }
         self.begin_attempt(start, wanted, gpu);
         self.list_long_commands();
@@ -142,6 +168,8 @@ impl Scheduler {
 
     /// Resumes the lenders for which there is room again, the most urgent first, and then by the length of their wait.
     pub(crate) fn return_lent_slots(&mut self) {
+        self.holder.end_sharing(self.devices.own().capacity.max_concurrent_tasks);
+
         let mut lenders = Vec::from_iter(self.holder.lenders());
         lenders.sort_by_key(|task| {
             let priority = self.store.get(*task).map(|entry| entry.spec().priority);
@@ -187,6 +215,11 @@ impl Scheduler {
 
     fn has_room_to_resume(&self, lender: TaskId) -> bool {
         let capacity = &self.devices.own().capacity;
+        if !capacity.has_task_limit() {
+            // The owner has removed the limit meanwhile.
+            return true;
+        }
+
         let borrower = self.holder.suspended.get(&lender).and_then(|suspension| suspension.borrower);
         // A busy CPU keeps the lender waiting only as long as its borrower is still here.
         let is_busy = self.holder.is_overloaded() || self.holder.may_lack_cpu(capacity, self.env.now());

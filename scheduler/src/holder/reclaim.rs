@@ -58,7 +58,8 @@ impl Scheduler {
     /// Resumes the resting commands. If the owner has lowered the limit of tasks meanwhile, those with the least run
     /// time stay suspended until a slot is free, as if they had lent their slots to the one with the most (rule 27f).
     pub(crate) fn end_rest(&mut self) {
-        let slots = self.devices.own().capacity.max_concurrent_tasks;
+        let capacity = &self.devices.own().capacity;
+        let slots = if capacity.has_task_limit() { capacity.max_concurrent_tasks } else { u32::MAX };
         let mut resting = self.holder.suspended_by(SuspensionCause::Policy);
         resting.sort_by_key(|task| self.holder.run_time(*task, self.env.now()));
         let Some(&longest_running) = resting.last() else { return };

@@ -57,7 +57,7 @@ impl<'a> LoanRequest<'a> {
         self.has_slot
     }
 
-    /// The commands to suspend on a device, each with the cause; `None` if the task cannot start there. One command is
+    /// The commands that lend their slots on a device, each with the cause; `None` if the task cannot start there. One command is
     /// enough, unless the task reserves more cores than that frees.
     pub(crate) fn lenders_on(&self, has: &Capacity) -> Option<Vec<(TaskId, SuspensionCause)>> {
         if !is_available(has) || !may_borrow(self.spec) || !self.fits_in_memory(has) {

@@ -28,7 +28,7 @@ mod tests;
 
 pub use api::parse_limits;
 pub use controller::{EffectiveLimit, LimitSource, PolicyError, PolicyHandle, PolicyReport};
-pub use controller::{PendingPolicyCommand, PolicyController, SERVICES_BY_MEMORY_NOTE};
+pub use controller::{PendingPolicyCommand, PolicyController};
 pub use judge::{BlockReason, OwnerPolicy, PolicyVerdict};
 pub use moment::{PowerSource, SensorReadings};
 pub use order::{OwnerOrder, PauseOrder};

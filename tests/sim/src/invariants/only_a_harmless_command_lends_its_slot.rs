@@ -1,5 +1,6 @@
 //! A command that is suspended for another task holds nothing that others may wait for, and its device has the memory
-//! and the owner's leave for both. No task starts in the slot of a more urgent one (rule 27f).
+//! and the owner's leave for both. Only an owner's number of tasks calls for such a suspension. No task starts in the
+//! slot of a more urgent one (rule 27f).
 
 use super::CheckResult;
 use crate::class::FaultClass;
@@ -18,7 +19,9 @@ pub fn check(world: &SimWorld, device: usize, task: TaskId) -> CheckResult {
     }
     let Some(lender) = world.attempts().find(|it| it.device == device && it.task == task) else { return Ok(()) };
 
-    let why = if lender.spec.task_type != COMMAND || lender.ran < 2 * SECOND {
+    let why = if !holder.capacity.has_task_limit() {
+        "the owner has set no number of tasks"
+    } else if lender.spec.task_type != COMMAND || lender.ran < 2 * SECOND {
         "it is no long command"
     } else if lender.spec.required_permissions.iter().any(|permission| permission != "checkpoint") {
         "it has a grant, a cache, a terminal or pipes"

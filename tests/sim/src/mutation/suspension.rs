@@ -136,6 +136,22 @@ mutations! {
         "holder/lend.rs": "!may_overlap" => "!MUTANT && !may_overlap";
     }
 
+    "a lender is suspended although the owner has set no number of tasks" breaks "27f" in Scene("beside-a-map") => {
+        "holder/lend.rs": "if must_suspend {" => "if MUTANT || must_suspend {";
+    }
+
+    "a command with a grant does not share its slot" breaks "27f" in Scene("beside-a-map") => {
+        "holder/lend.rs": "if capacity.has_task_limit() { may_lend" => "if MUTANT || capacity.has_task_limit() { may_lend";
+    }
+
+    "any number of tasks share one slot" breaks "27f" in Scene("beside-a-map") => {
+        "holder/lend.rs": "self.holder.shared_slots.contains_key(&task)" => "!MUTANT && self.holder.shared_slots.contains_key(&task)";
+    }
+
+    "a slot stays shared after its borrower has ended" breaks "27f" in Scene("beside-a-map") => {
+        "holder/lend.rs": "self.holder.end_sharing(self.devices.own().capacity.max_concurrent_tasks);" => "if !MUTANT { self.holder.end_sharing(self.devices.own().capacity.max_concurrent_tasks); }";
+    }
+
     "an overloaded device lends no slot" breaks "27f" in Scene("behind-a-map") => {
         "holder/run.rs": "self.offers_loans() => None" => "!MUTANT && self.offers_loans() => None";
     }

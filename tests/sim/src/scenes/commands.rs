@@ -133,6 +133,8 @@ pub(super) fn of_all_kinds(seed: u64) -> Scenario {
         }
     }
 
+    scene.scenario.devices[1].has_default_slots = seed % 5 == 3;
+
     let device = rng.index(4);
     let start = rng.between(10, 80);
     let end = start + rng.between(1, 40);

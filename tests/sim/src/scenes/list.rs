@@ -459,6 +459,7 @@ pub const ALL: &[Scene] = &[
     Scene { name: "resting-after-sleep", about: "a device sleeps with its command", draw: rests::after_sleep },
     Scene { name: "resting-in-a-split", about: "a coordinator misses a suspension", draw: rests::in_a_split },
     Scene { name: "behind-a-map", about: "small tasks borrow the slots of a map", draw: loans::behind_a_map },
+    Scene { name: "beside-a-map", about: "small tasks share the slots of a map", draw: loans::beside_a_map },
     Scene { name: "behind-input-data", about: "a map has taken leases ahead", draw: loans::behind_input_data },
     Scene { name: "a-slow-borrower", about: "a borrower fetches its data for long", draw: loans::a_slow_borrower },
     Scene { name: "no-lender", about: "no command may lend its slot", draw: loans::no_lender },

@@ -40,6 +40,24 @@ pub(super) fn behind_a_map(seed: u64) -> Scenario {
     scene.ended_by(115)
 }
 
+/// A `map` with a grant fills two devices whose owners have set no number of tasks.
+pub(super) fn beside_a_map(seed: u64) -> Scenario {
+    let mut scene = CommandScene::new(seed, FaultClass::Owners, &[2, 2]);
+    scene.scenario.devices.iter_mut().for_each(|device| device.has_default_slots = true);
+    let grants = Vec::from_iter(scene.rng.chance(500_000).then(|| "network_access".to_owned()));
+    for _ in 0..4 {
+        scene.of_job(1, 1, 60).spec.required_permissions.extend(grants.clone());
+    }
+
+    // More tasks borrow a slot in turn than there are slots. Then more arrive at once than can have one.
+    add_small_tasks(&mut scene);
+    scene.exec(37, 1).waits_at_most = Some(STARTS_WITHIN);
+    for _ in 0..12 {
+        scene.exec(42, 1);
+    }
+    scene.ended_by(70)
+}
+
 /// The holders take leases ahead for a `map` with input data, whose source is busy. Only one of them has a slot to lend.
 pub(super) fn behind_input_data(seed: u64) -> Scenario {
     let mut scene = CommandScene::new(seed, FaultClass::Owners, &[1, 2, 1]);

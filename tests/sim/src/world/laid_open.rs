@@ -53,6 +53,9 @@ impl SimWorld {
                 let required = scenario.scripts.values().flat_map(|script| script.spec.required_permissions.clone());
                 device.capacity.permissions.extend(required);
             }
+            if machine.has_default_slots {
+                device.capacity.notes.insert(rc_scheduler::DEFAULT_SLOTS_NOTE.to_owned(), String::new());
+            }
             if machine.watches_cpu {
                 device.capacity.cpu_cores_milli = Some(1_000);
                 device.capacity.notes.insert(rc_scheduler::CPU_WATCH_NOTE.to_owned(), String::new());
@@ -100,6 +103,7 @@ impl SimWorld {
                 confines: !device.capacity.enforces.is_empty(),
                 suspends: device.suspends(),
                 gpus: device.capacity.gpus.clone(),
+                has_default_slots: !device.capacity.has_task_limit(),
                 watches_cpu: false,
                 free_bytes: None,
                 knows: device.disk.clone().boot().members.iter().filter_map(|m| index(&self, m.device)).collect(),

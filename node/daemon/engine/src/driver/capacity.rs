@@ -3,10 +3,9 @@
 
 use rc_node_base::locks::unpoisoned;
 use rc_node_device::capabilities::{DeviceCapabilities, NO_GPU};
-use rc_node_device::policy::SERVICES_BY_MEMORY_NOTE;
 use rc_scheduler::service::{listed_replicas, sleeping_replicas};
 use rc_scheduler::suspension::memory_floor_bytes;
-use rc_scheduler::{CPU_WATCH_NOTE, Capacity, Role, WhyNot};
+use rc_scheduler::{CPU_WATCH_NOTE, Capacity, DEFAULT_SLOTS_NOTE, Role, WhyNot};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, RwLock};
@@ -135,7 +134,7 @@ impl OwnerSettings {
     fn notes(&self) -> BTreeMap<String, String> {
         let mut notes = BTreeMap::new();
         if !self.has_task_limit {
-            notes.insert(SERVICES_BY_MEMORY_NOTE.to_owned(), String::new());
+            notes.insert(DEFAULT_SLOTS_NOTE.to_owned(), String::new());
             // With this note, commands start only while the device has free CPU (rule 26c). Other systems do not report
             // whether a process waits for a core.
             if cfg!(any(target_os = "linux", target_os = "android")) {
@@ -167,7 +166,7 @@ pub(super) fn slots_for_replicas(capacity: &Capacity) -> u32 {
     const BY_MEMORY_MAX: usize = 32;
 
     let has_memory = capacity.memory_available_bytes.is_some_and(|free| free >= memory_floor_bytes(capacity));
-    let extra_max = if has_memory && capacity.notes.contains_key(SERVICES_BY_MEMORY_NOTE) { BY_MEMORY_MAX } else { 0 };
+    let extra_max = if has_memory && !capacity.has_task_limit() { BY_MEMORY_MAX } else { 0 };
     let by_memory = listed_replicas(capacity).count().min(extra_max);
     let sleeping = sleeping_replicas(capacity).count();
     by_memory.max(sleeping) as u32

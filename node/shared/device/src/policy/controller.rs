@@ -17,10 +17,6 @@ use tokio::sync::{mpsc, oneshot};
 /// Longest explanation sent to other devices, which reject longer strings.
 const WHY_BYTES_MAX: usize = rc_scheduler::TEXT_BYTES_MAX;
 
-/// The note of a device whose owner has set no number of tasks, so that replicas need none of its slots.
-#[doc(hidden)]
-pub const SERVICES_BY_MEMORY_NOTE: &str = "services-by-memory";
-
 /// The effect of the policy on running tasks, from the weakest to the strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum TaskInterruption {
@@ -325,7 +321,7 @@ impl PolicyController {
         capacity.blocked_until_wall_ms = capacity.blocked.iter().filter_map(ends).collect();
         if let Some(tasks) = self.policy.rules().max_tasks() {
             capacity.max_concurrent_tasks = tasks;
-            capacity.notes.remove(SERVICES_BY_MEMORY_NOTE);
+            capacity.notes.remove(rc_scheduler::DEFAULT_SLOTS_NOTE);
             capacity.notes.remove(rc_scheduler::CPU_WATCH_NOTE);
         }
         capacity.upload_rate_max = self.policy.rules().upload_max;
