@@ -8,6 +8,7 @@ mod beside;
 mod cpu;
 mod credit;
 mod decide;
+mod disturbed;
 mod give_way;
 mod gpus;
 mod hand_back;
@@ -241,6 +242,8 @@ pub(crate) struct HeldLease {
     command_started: Option<MonoTime>,
     /// The length of its past suspensions.
     pub(crate) suspended_for: TimeSpan,
+    /// Whether it was suspended, so that a failure counts as a preemption (rule 27g).
+    is_disturbed: bool,
     /// When it will have made up for the time in which it lent its slot (rule 27f).
     repaid_at: MonoTime,
     /// Whether the attempt races its copy, or its original, on another device: both holders publish their run times,

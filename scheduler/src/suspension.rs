@@ -1,4 +1,4 @@
-//! Suspension keeps the work of a long command when its device or its slot is needed for a while (rules 27d to 27f).
+//! Suspension keeps the work of a long command when its device or its slot is needed for a while (rules 27d to 27g).
 //! This module has the parts that holders, coordinators and drivers share. Only the holder suspends and resumes.
 
 mod loan;
@@ -35,7 +35,7 @@ pub(crate) fn suspends_commands(has: &Capacity) -> bool {
 }
 
 /// Whether a task is a command on which no service, no other command and no connected user depends.
-fn is_plain_command(spec: &TaskSpec) -> bool {
+pub(crate) fn is_plain_command(spec: &TaskSpec) -> bool {
     spec.task_type == "command"
         && !is_replica(spec)
         && !is_beside(spec)

@@ -356,6 +356,20 @@ impl<'a> SchedulerView<'a> {
         self.0.holder.suspension_cause(task)
     }
 
+    /// Whether an attempt on this device is suspended because another device may be about to start its task (rule 27).
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_isolated(&self, task: TaskId) -> bool {
+        self.0.holder.is_isolated(task)
+    }
+
+    /// Whether a failure of an attempt on this device would count as a preemption (rule 27g).
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_disturbed(&self, task: TaskId) -> bool {
+        self.0.holder.is_disturbed(task)
+    }
+
     /// Whether this device holds a lease of the task.
     #[must_use]
     #[doc(hidden)]

@@ -329,6 +329,7 @@ impl Coordinator {
             None => self.siblings.evidence(env, entry)?.may_move().then_some(0),
             Some(RerunCause::PassedOn) => Some(0),
             Some(RerunCause::AwaitsProgram | RerunCause::Placeholder | RerunCause::Fallback) => Some(1),
+            Some(RerunCause::Suspension) => Some(1),
             Some(cause) if cause.is_kill() => Some(1),
             Some(_) => {
                 let objections = self.objections(env, peers, devices, entry);
@@ -376,7 +377,7 @@ pub(super) fn learn_needs(env: &LocalContext, entry: &mut RecordEntry) {
 
 /// Whether a cause speaks against the device. With the other causes, the device would run the task if no other could.
 pub(super) const fn is_fault(cause: RerunCause) -> bool {
-    !matches!(cause, RerunCause::PassedOn | RerunCause::AwaitsProgram | RerunCause::Fallback)
+    !matches!(cause, RerunCause::PassedOn | RerunCause::AwaitsProgram | RerunCause::Fallback | RerunCause::Suspension)
 }
 
 /// The faults of devices with a task, since it was submitted or retried.

@@ -148,7 +148,7 @@ impl DecisionInputs<'_> {
             Some(Cause::Kill | Cause::SuspectedKill | Cause::OutOfMemory | Cause::SuspectedMemory) => {
                 Some(if is_lost_too_often { fail() } else { self.after_kill().unwrap_or_else(fail) })
             }
-            Some(Cause::PassedOn | Cause::AwaitsProgram | Cause::Placeholder | Cause::Fallback) => {
+            Some(Cause::PassedOn | Cause::AwaitsProgram | Cause::Placeholder | Cause::Fallback | Cause::Suspension) => {
                 let pause = TimeSpan(LOSS_PAUSE.0 * u64::from(lease.losses.saturating_sub(LOSSES_FREE)));
                 Some(if is_lost_too_often { fail() } else { self.lease_from(ended + pause) })
             }

@@ -112,7 +112,8 @@ impl SiblingOutcomes {
         holder: DeviceId,
         outcome: &AttemptOutcome,
     ) -> bool {
-        if outcome.waits_for_data() || matches!(outcome.cause(), Some(RerunCause::PassedOn | RerunCause::Fallback)) {
+        use RerunCause::{Fallback, PassedOn, Suspension};
+        if outcome.waits_for_data() || matches!(outcome.cause(), Some(PassedOn | Fallback | Suspension)) {
             return false;
         }
 

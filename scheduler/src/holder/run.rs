@@ -1,5 +1,6 @@
 //! The life cycle of a lease on its holder: accepted or released, queued, started, stopped, closed (rules 26, 27).
 
+use super::disturbed::after_disturbance;
 use super::hand_back::{order_inputs, too_busy};
 use super::long_commands::LONG_AFTER;
 use super::suspend::goes_on;
@@ -277,6 +278,7 @@ impl Scheduler {
             started: self.env.now(),
             command_started: None,
             suspended_for: TimeSpan::ZERO,
+            is_disturbed: false,
             repaid_at: MonoTime(0),
             is_racing: false,
             percent: None,
@@ -485,6 +487,7 @@ impl Scheduler {
         let lacked_memory =
             outcome.is_out_of_memory() && self.store.get(task).is_some_and(|entry| !is_replica(entry.spec()));
         let outcome = if lacked_memory { self.with_memory_need(task, outcome) } else { outcome };
+        let outcome = if run.is_disturbed { after_disturbance(outcome) } else { outcome };
         let me = self.env.me();
         let ok = outcome.is_ok();
 

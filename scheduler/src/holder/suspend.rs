@@ -50,6 +50,11 @@ impl LeaseHolder {
         self.suspended.get(&task)?.causes.first().copied()
     }
 
+    /// Whether an attempt is suspended because another device may be about to start its task.
+    pub(crate) fn is_isolated(&self, task: TaskId) -> bool {
+        self.suspended.get(&task).is_some_and(|suspension| suspension.has(SuspensionCause::Isolation))
+    }
+
     /// The attempts that are suspended for this cause, and perhaps for others.
     pub(super) fn suspended_by(&self, cause: SuspensionCause) -> Vec<TaskId> {
         self.suspended.iter().filter(|(_, it)| it.has(cause)).map(|(task, _)| *task).collect()
@@ -88,6 +93,7 @@ impl Scheduler {
             self.agenda.emit(Effect::Suspend { task, epoch: run.started_as });
         }
         suspension.causes.insert(cause);
+        self.note_disturbance(task, cause);
         self.holder.long_commands.review_now();
     }
 

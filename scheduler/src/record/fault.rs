@@ -42,10 +42,10 @@ impl RerunCause {
     }
 
     /// The fault that older versions see, which do not know causes. They give a task to the same device again only
-    /// after a kill. A fallback has to run on the same device, so it is shown to them as a kill.
+    /// after a kill. A fallback has to run on the same device, and a suspended command may, so both are shown as a kill.
     #[must_use]
     pub const fn fault(self) -> DeviceFault {
-        if self.is_kill() || matches!(self, Self::Fallback) { DeviceFault::Killed } else { DeviceFault::Unable }
+        if self.is_kill() || matches!(self, Self::Fallback | Self::Suspension) { DeviceFault::Killed } else { DeviceFault::Unable }
     }
 }
 
@@ -299,6 +299,31 @@ impl AttemptOutcome {
         }
     }
 
+    /// The same outcome, with a further field before its mark. `field` includes the closing brace.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_field(self, field: &[u8]) -> Self {
+        let mark = self.mark();
+        let extended = self.without_mark().marked(field);
+        if mark.is_empty() { extended } else { extended.marked(&mark) }
+    }
+
+    /// The same outcome without its mark.
+    pub(crate) fn without_mark(self) -> Self {
+        let mark = self.mark();
+        let Some(fields) = self.body.strip_suffix(mark.as_slice()).filter(|_| !mark.is_empty()) else { return self };
+        let fields = fields.strip_suffix(b",").unwrap_or(fields);
+        Self { body: [fields, b"}"].concat().into(), ..self }
+    }
+
+    /// The fields of the mark, with the closing brace; empty if there is no mark.
+    fn mark(&self) -> Vec<u8> {
+        match self.without_body().body.as_slice() {
+            b"{}" => Vec::new(),
+            object => object[1..].to_vec(),
+        }
+    }
+
     /// Appends a last field to the body. `mark` includes the closing brace.
     fn marked(self, mark: &[u8]) -> Self {
         // The field is spliced in before the closing brace. A body without one counts as an empty object.
@@ -346,6 +371,11 @@ mod tests {
             assert_eq!(outcome.device_fault(), Some(cause.fault()), "older versions read only the fault");
             assert_eq!([outcome.rerun_mark(), outcome.without_body().rerun_mark()], [Some(mark.clone()), Some(mark)]);
             assert_eq!(outcome.without_body().memory_need(), (cause == RerunCause::SuspectedMemory).then_some(7));
+        }
+        for mark in [RerunCause::Kill, RerunCause::Placeholder].map(RerunMark::from) {
+            let marked = |body| failed(body).with_rerun_mark(&mark);
+            assert_eq!(marked("{\"a\":1}").with_field(b"\"b\":2}"), marked("{\"a\":1,\"b\":2}"));
+            assert_eq!(marked("{}").without_mark(), failed("{}"));
         }
         let unknown = failed("{\"rerun\":\"later\"}").with_device_fault(DeviceFault::Unable);
         assert_eq!(unknown.cause(), Some(RerunCause::NotStarted));

@@ -1,8 +1,8 @@
 //! Decides whether a task may run again (rule 24c). The coordinator, the runner and `map` all ask [`may_rerun`], and
 //! Python's `_rerun.py` is tested against the same cases.
 //!
-//! Only a lost device, an observed kill or the user's retry settings start a command again that may have had effects
-//! outside its directory.
+//! Only a lost device, a suspension, an observed kill or the user's retry settings start a command again that may have
+//! had effects outside its directory.
 
 use super::status::words;
 use super::traits::{OutsideGrant, TaskTraits};
@@ -55,6 +55,8 @@ words! {
         CallRestart = 20 "call_restart",
         /// The device has not started it, because it certainly starts a program that only other devices have.
         AwaitsProgram = 21 "awaits_program",
+        /// It failed after a suspension, during which its clocks went on and its connections may have closed (rule 27g).
+        Suspension = 22 "suspension",
     }
 }
 
@@ -107,7 +109,7 @@ pub fn may_rerun(traits: &TaskTraits, cause: RerunCause, sandboxes: RunSandboxes
 
     match cause {
         Cause::NotStarted | Cause::PassedOn | Cause::AwaitsProgram => Ok(()),
-        Cause::LostDevice | Cause::Kill | Cause::OutOfMemory | Cause::RetrySetting => Ok(()),
+        Cause::LostDevice | Cause::Suspension | Cause::Kill | Cause::OutOfMemory | Cause::RetrySetting => Ok(()),
         Cause::LostCall => has_retries,
         // Released command lines rely on reaching the device that has their program.
         Cause::MissingProgram => is_harmless.or(has_retries),

@@ -38,6 +38,7 @@ pub mod a_slow_crowd_loses_nobody;
 pub mod a_starting_crowd_loses_nobody;
 pub mod a_stop_frees_the_room_that_was_foreseen;
 pub mod a_suspension_counts_toward_no_timeout;
+pub mod a_suspension_fails_no_command;
 pub mod a_task_fails_when_its_devices_have_left;
 pub mod a_task_goes_to_its_data;
 pub mod a_task_goes_to_the_fastest_idle_device;
@@ -259,6 +260,7 @@ pub(crate) fn taken_down(world: &mut SimWorld, task: TaskId) {
 /// Checks after a device decided a task.
 pub(crate) fn settled(world: &mut SimWorld, device: usize, task: TaskId, settled: &SettledFact) {
     require!(world, only_real_crashes_fail_a_task, device, task, settled);
+    require!(world, a_suspension_fails_no_command, task, settled);
     require!(world, a_task_fails_when_its_devices_have_left, device, task, settled);
     if let Err(text) = a_task_starts_after_its_dependencies::check_end(world, task, settled) {
         world.fail("a_task_starts_after_its_dependencies", text);

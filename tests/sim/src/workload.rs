@@ -96,6 +96,9 @@ pub struct TaskScript {
     /// The time that another device needs to fetch this data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transfer: Option<TrueMicros>,
+    /// An attempt that was suspended fails at its end, like a command whose server has hung up.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub fails_after_suspension: bool,
     /// The longest wait for a slot: before its start, and each time that it has lent its slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waits_at_most: Option<TrueMicros>,

@@ -41,11 +41,6 @@ impl SuspensionState {
         self.wanted.borrow().since.is_some()
     }
 
-    /// The length of the suspensions that have ended.
-    pub fn total(&self) -> Duration {
-        self.wanted.borrow().earlier
-    }
-
     /// The time on a clock that stands still while the attempt is suspended. Until then, it is the usual time.
     pub fn now(&self) -> Instant {
         let times = *self.wanted.borrow();

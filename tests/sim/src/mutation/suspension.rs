@@ -183,4 +183,16 @@ mutations! {
     "a lender waits for the end of its borrower" breaks "27f" in Scene("long-borrowers") => {
         "holder/long_commands.rs": "self.take_turn();" => "if !MUTANT { self.take_turn(); }";
     }
+
+    "a failure after a suspension counts" breaks "27g" in Scene("hung-up-in-a-rest") => {
+        "holder/run.rs": "if run.is_disturbed {" => "if !MUTANT && run.is_disturbed {";
+    }
+
+    "isolation repeats the effects of a command that fails" breaks "27g" in Scene("hung-up-in-sleep") => {
+        "holder/disturbed.rs": "|| is_harmless)" => "|| MUTANT || is_harmless)";
+    }
+
+    "a harmless command fails after isolation" breaks "27g" in Scene("hung-up-in-sleep") => {
+        "holder/disturbed.rs": "let is_harmless = " => "let is_harmless = !MUTANT && ";
+    }
 }

@@ -450,6 +450,8 @@ pub const ALL: &[Scene] = &[
     },
     Scene { name: "a-year", about: "as a-month, and devices are replaced", draw: |seed| year::days(seed, 365) },
     Scene { name: "a-long-rest", about: "a phone rests for longer than the timeout", draw: rests::a_long_rest },
+    Scene { name: "hung-up-in-a-rest", about: "commands fail after each rest", draw: rests::lost_connections },
+    Scene { name: "hung-up-in-sleep", about: "commands fail after isolation", draw: rests::lost_connections_in_sleep },
     Scene { name: "resting-for-good", about: "a suspended command moves or gets a copy", draw: rests::for_good },
     Scene { name: "past-the-timeout", about: "a device is free late in a rest", draw: rests::past_the_timeout },
     Scene { name: "both-rest", about: "a command and its copy are suspended", draw: rests::both_rest },

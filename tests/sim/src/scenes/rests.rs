@@ -34,6 +34,39 @@ pub(super) fn a_long_rest(seed: u64) -> Scenario {
     scene.ended_by(126)
 }
 
+/// Commands without retries lose their connections in each of several rests.
+pub(super) fn lost_connections(seed: u64) -> Scenario {
+    let mut scene = phone_first(seed, FaultClass::Owners, [NEVER, NEVER]);
+    add_connected_commands(&mut scene);
+
+    let rests = scene.rng.between(1, 6);
+    for start in (0..rests).map(|round| 5 + round * 20) {
+        scene.rest(PHONE, start..start + 4);
+    }
+    scene.ended_by(140)
+}
+
+/// The only working device sleeps with such commands, and suspends them for a moment when it wakes.
+pub(super) fn lost_connections_in_sleep(seed: u64) -> Scenario {
+    let mut scene = CommandScene::new(seed, FaultClass::Suspend, &[2, 2]);
+    scene.acceptor = PHONE;
+    scene.rest(1, 0..NEVER);
+    add_connected_commands(&mut scene);
+
+    scene.sleep(PHONE, 5..40);
+    scene.ended_by(100)
+}
+
+/// Adds two commands that fail after a suspension, of which one has a grant.
+fn add_connected_commands(scene: &mut CommandScene) {
+    for grant in [None, Some("network_access".to_owned())] {
+        let script = scene.exec(1, 16);
+        script.fails_after_suspension = true;
+        script.spec.retry.max_retries = 0;
+        script.spec.required_permissions.extend(grant);
+    }
+}
+
 /// Another device begins to work after the timeout would have passed. Only the holder may end its commands then.
 pub(super) fn past_the_timeout(seed: u64) -> Scenario {
     let mut scene = phone_first(seed, FaultClass::Owners, [NEVER, 80]);

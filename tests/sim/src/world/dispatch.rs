@@ -252,6 +252,9 @@ impl SimWorld {
                 let mut outcome = run.outcome.clone();
                 outcome.finished_wall_ms = outcome.started_wall_ms + run.length / MS;
                 outcome.run = rc_scheduler::TimeSpan(run.length);
+                if self.scripts[run.script].fails_after_suspension && run.suspended_at.is_some() {
+                    outcome.error = Some((ErrorClass::Task, "the server has hung up".to_owned()));
+                }
                 self.note_work(device, task, epoch, None);
                 self.devices[device].executor.runs.remove(&(task, epoch));
                 AttemptEvent::Ended(outcome)

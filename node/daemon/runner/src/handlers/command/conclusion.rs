@@ -133,7 +133,6 @@ impl CommandHandler {
             scripts: &missing::reporting_scripts(&inputs, stderr),
             has_system_killed: kills_before.has_grown(code != 0 || !stderr.is_empty()),
             was_hit: ended.was_hit,
-            was_suspended: !ctx.suspension().total().is_zero(),
             peak_bytes: ctx.usage().memory_bytes_max.unwrap_or(0),
             has_memory_limit: ctx.limits().memory_bytes_max.is_some(),
             is_android: rc_node_base::android::is_android(),

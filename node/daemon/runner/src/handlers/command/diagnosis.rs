@@ -14,8 +14,6 @@ use super::{missing, surroundings};
 
 /// The exit code of a process that got `SIGKILL`, and of a shell whose last program did.
 const KILLED_CODE: i32 = 128 + 9;
-/// The exit code of `timeout` when its time is up.
-const TIMED_OUT_CODE: i32 = 124;
 
 /// The facts about the end of a command.
 #[derive(Clone, Copy)]
@@ -34,7 +32,6 @@ pub(super) struct ExitFacts<'a> {
     pub(super) has_system_killed: Option<bool>,
     /// The command's memory fell at the moment of such a kill.
     pub(super) was_hit: bool,
-    pub(super) was_suspended: bool,
     pub(super) peak_bytes: u64,
     pub(super) has_memory_limit: bool,
     pub(super) is_android: bool,
@@ -86,10 +83,6 @@ pub(super) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
     if facts.was_hit || is_large && is_victim {
         let cause = if has_system_killed.is_some() || kill == Kill { OutOfMemory } else { SuspectedMemory };
         return no_memory(cause, format!("the system killed it at {} MB", facts.peak_bytes / 1_000_000));
-    }
-    // The kernel's timers go on during a suspension.
-    if facts.was_suspended && [TIMED_OUT_CODE, 128 + Signal::ALARM.as_raw()].contains(&code) {
-        return failure(Some(SuspectedKill), format!("{}; its own time limit has counted a suspension", exited()));
     }
     // A program that fails ends itself by other signals.
     if let Some(signal) = facts.signal.filter(|signal| *signal != Signal::ILL.as_raw()) {
@@ -161,7 +154,6 @@ mod tests {
                     scripts: "",
                     has_system_killed,
                     was_hit: false,
-                    was_suspended: false,
                     peak_bytes: VICTIM_BYTES_MIN,
                     has_memory_limit: false,
                     is_android,
