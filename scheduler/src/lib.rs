@@ -102,7 +102,8 @@ pub use deprecated::*;
 #[doc(hidden)]
 pub use device::LISTED_BLOBS_MAX;
 pub use device::{
-    Blocked, CPU_WATCH_NOTE, Capacity, DEFAULT_SLOTS_NOTE, DeviceRecord, OVERLOAD_LOOKS, OVERLOAD_PPM, STOPPING, TEXT_BYTES_MAX, WhyNot,
+    Blocked, CPU_WATCH_NOTE, Capacity, DEFAULT_SLOTS_NOTE, DeviceRecord, OVERLOAD_LOOKS, OVERLOAD_PPM, STOPPING,
+    TEXT_BYTES_MAX, WhyNot,
 };
 pub use effect::{
     BatchFound, CONFLICTING_FACTS, CommandRefusal, CommandReply, DiskEntry, Effect, FoundTask, PollOutput,

@@ -45,7 +45,11 @@ impl RerunCause {
     /// after a kill. A fallback has to run on the same device, and a suspended command may, so both are shown as a kill.
     #[must_use]
     pub const fn fault(self) -> DeviceFault {
-        if self.is_kill() || matches!(self, Self::Fallback | Self::Suspension) { DeviceFault::Killed } else { DeviceFault::Unable }
+        if self.is_kill() || matches!(self, Self::Fallback | Self::Suspension) {
+            DeviceFault::Killed
+        } else {
+            DeviceFault::Unable
+        }
     }
 }
 

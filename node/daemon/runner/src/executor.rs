@@ -292,6 +292,14 @@ impl TaskExecutor {
         self.find_attempt(task, epoch).is_some_and(|run| run.suspend(suspended))
     }
 
+    /// Sets the conditions of an attempt's next or current suspension.
+    #[doc(hidden)]
+    pub fn set_suspension_terms(&self, task: &str, epoch: u64, terms: rc_node_handler::SuspensionTerms) {
+        if let Some(run) = self.find_attempt(task, epoch) {
+            run.set_suspension_terms(terms);
+        }
+    }
+
     fn find_attempt(&self, task: &str, epoch: u64) -> Option<Arc<RunningAttempt>> {
         self.inner.running().get(&AttemptKey { task: task.into(), epoch }).cloned()
     }

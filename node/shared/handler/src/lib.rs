@@ -12,7 +12,7 @@ pub use blobs::BlobAccess;
 pub use context::{CapturedOutput, TaskContext, TaskInfo, TaskSink};
 pub use rc_node_model::output::{OutputStream, STREAM_BYTES_MAX};
 pub use settings::{AttemptScope, AttemptSettings, CacheScope, CpuDemandReporter, OtherDevice, RerunOptions};
-pub use suspension::SuspensionState;
+pub use suspension::{SuspensionChanges, SuspensionState, SuspensionTerms};
 
 use async_trait::async_trait;
 use rc_node_model::payload_fields::PassedOn;

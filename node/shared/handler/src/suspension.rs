@@ -9,17 +9,28 @@ use tokio::time::Instant;
 
 /// The suspensions that the executor has asked for.
 #[derive(Clone, Copy, Debug, Default)]
-struct SuspensionTimes {
+struct SuspensionWish {
     /// The start of the current one.
     since: Option<Instant>,
     /// The length of all earlier ones.
     earlier: Duration,
+    terms: SuspensionTerms,
+}
+
+/// The scheduler's conditions for a suspension.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SuspensionTerms {
+    /// Another device may be about to start the task, so the attempt must stand still whatever it holds.
+    pub is_isolated: bool,
+    /// The task runs again if the attempt fails.
+    pub is_disturbed: bool,
 }
 
 /// The wish of the executor, and whether the handler can follow it.
 #[derive(Debug, Default)]
 pub struct SuspensionState {
-    wanted: watch::Sender<SuspensionTimes>,
+    wanted: watch::Sender<SuspensionWish>,
     able: AtomicBool,
 }
 
@@ -34,6 +45,16 @@ impl SuspensionState {
             }
         });
         self.able.load(Ordering::Acquire)
+    }
+
+    /// Sets the conditions of the next or the current suspension.
+    pub fn set_terms(&self, terms: SuspensionTerms) {
+        self.wanted.send_if_modified(|wish| std::mem::replace(&mut wish.terms, terms) != terms);
+    }
+
+    /// The conditions of the current or the latest suspension.
+    pub fn terms(&self) -> SuspensionTerms {
+        self.wanted.borrow().terms
     }
 
     /// Whether the attempt is to be suspended now.
@@ -59,28 +80,22 @@ impl SuspensionState {
         }
     }
 
-    /// Follows the wishes with `act`, which blocks for a moment. Returns only if it fails to suspend the attempt, which
-    /// must end then.
-    pub async fn follow(&self, act: impl Fn(bool) -> bool + Clone + Send + 'static) {
-        let mut wishes = self.wanted.subscribe();
+    /// Promises that the handler follows the executor's wishes from now on, also one that it has made already.
+    pub fn follow(&self) -> SuspensionChanges {
         self.able.store(true, Ordering::Release);
-        // A wish from before the start is followed, too.
-        let mut suspended = false;
-        loop {
-            let wanted = wishes.borrow_and_update().since.is_some();
-            if wanted != suspended {
-                let act = act.clone();
-                // An error means that the runtime is shutting down.
-                let done = tokio::task::spawn_blocking(move || act(wanted)).await.unwrap_or(true);
-                if wanted && !done {
-                    return;
-                }
-                suspended = wanted;
-            }
+        SuspensionChanges(self.wanted.subscribe())
+    }
+}
 
-            if wishes.changed().await.is_err() {
-                return std::future::pending().await;
-            }
+/// Tells a handler when to look at the [`SuspensionState`] again.
+#[derive(Debug)]
+pub struct SuspensionChanges(watch::Receiver<SuspensionWish>);
+
+impl SuspensionChanges {
+    /// Waits until the state has changed since the last call.
+    pub async fn next(&mut self) {
+        if self.0.changed().await.is_err() {
+            std::future::pending().await
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Holds all processes of a task still, tells which files they have open for writing, and asks them to end in a way
-//! that lets each of them finish. Does not know why.
+//! Holds all processes of a task still, tells which files they have locked or open for writing, and asks them to end in
+//! a way that lets each of them finish. Does not know why.
 
 use super::tree::{self, members};
 use super::{SandboxTier, survivors};
@@ -209,11 +209,21 @@ impl TaskProcesses {
 
     /// The files below a directory that the processes have open for writing; `None` if the system does not tell.
     pub fn written_files(&self, below: &Path) -> Option<Vec<WrittenFile>> {
+        self.search(|pid, files| written_by(pid, below, files))
+    }
+
+    /// The files in these directories on which the processes hold a lock; `None` if the system does not tell.
+    pub fn locked_files(&self, dirs: &[PathBuf]) -> Option<Vec<PathBuf>> {
+        self.search(|pid, files| locked_by(pid, dirs, files))
+    }
+
+    /// Collects what `look` finds about the files of each process.
+    fn search<T: Send>(&self, look: impl Fn(i32, &mut Vec<T>) -> io::Result<()> + Sync) -> Option<Vec<T>> {
         let pids = Self::are_visible().then(|| self.pids(&self.reasons()))?;
         let search = || {
-            let mut files = Vec::new();
-            let is_complete = pids.iter().all(|pid| written_by(*pid, below, &mut files).is_ok() || !is_alive(*pid));
-            is_complete.then_some(files)
+            let mut found = Vec::new();
+            let is_complete = pids.iter().all(|pid| look(*pid, &mut found).is_ok() || !is_alive(*pid));
+            is_complete.then_some(found)
         };
 
         // Without `CAP_SYS_PTRACE`, as in Docker, root sees the files of a process only as its user.
@@ -222,6 +232,17 @@ impl TaskProcesses {
             return search().or_else(|| super::user::with_task_users_rights(search).ok()?);
         }
         search()
+    }
+
+    /// Calls `on_expiry` if a timer of the suspended processes has expired, or when one expires later. The process may
+    /// then never get the timer's signal, so the caller must end the task.
+    pub fn watch_timers(&self, on_expiry: &(impl Fn() + Clone + Send + 'static)) {
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        for pid in self.pids(&self.reasons()) {
+            super::alarms::watch(pid, on_expiry.clone());
+        }
+        // Other systems show no timers.
+        let _ = on_expiry;
     }
 
     /// Whether a process listens on a TCP port of the device, and then whether on all addresses.
@@ -299,30 +320,56 @@ impl TaskProcesses {
 }
 
 /// The number after `name` in a file of `/proc`.
-fn field(text: &str, name: &str, radix: u32) -> Option<u64> {
+pub(super) fn field(text: &str, name: &str, radix: u32) -> Option<u64> {
     u64::from_str_radix(text.lines().find_map(|line| line.strip_prefix(name))?.trim(), radix).ok()
 }
 
-fn written_by(pid: i32, below: &Path, files: &mut Vec<WrittenFile>) -> io::Result<()> {
-    // A main thread that has ended before the others shows no files.
+/// The directory of a thread that shows the process's files. A main thread that has ended before the others shows none.
+fn live_thread(pid: i32) -> io::Result<Option<PathBuf>> {
     let mut threads = fs::read_dir(proc().join(format!("{pid}/task")))?.flatten().map(|thread| thread.path());
-    let Some(dir) = threads.find(|dir| state_of(dir).is_some_and(|(state, _)| !b"ZX".contains(&state))) else {
-        return Ok(());
-    };
+    Ok(threads.find(|dir| state_of(dir).is_some_and(|(state, _)| !b"ZX".contains(&state))))
+}
 
-    let status = String::from_utf8_lossy(&fs::read(dir.join("status"))?).into_owned();
-    let has_sigterm = |name| field(&status, name, 16).is_some_and(|mask| mask >> (libc::SIGTERM - 1) & 1 == 1);
-    let survives_sigterm = ["SigCgt:", "SigIgn:", "SigBlk:"].into_iter().any(has_sigterm);
-    for entry in fs::read_dir(dir.join("fd"))? {
+/// The open files of a thread that `is_wanted` selects by their paths, each with the text of its `fdinfo`.
+fn open_files(thread: &Path, is_wanted: impl Fn(&Path) -> bool) -> io::Result<Vec<(PathBuf, String)>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(thread.join("fd"))? {
         let name = entry?.file_name();
-        let path = match fs::read_link(dir.join("fd").join(&name)) {
+        let path = match fs::read_link(thread.join("fd").join(&name)) {
             // It was closed a moment ago.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             path => path?,
         };
 
-        let info = path.starts_with(below).then(|| fs::read_to_string(dir.join("fdinfo").join(&name)).ok()).flatten();
-        let Some(flags) = info.and_then(|info| i32::try_from(field(&info, "flags:", 8)?).ok()) else { continue };
+        if is_wanted(&path)
+            && let Ok(info) = fs::read_to_string(thread.join("fdinfo").join(&name))
+        {
+            files.push((path, info));
+        }
+    }
+    Ok(files)
+}
+
+/// Linux lists the locks of `flock` and `fcntl` in `fdinfo` since version 4.1.
+fn locked_by(pid: i32, dirs: &[PathBuf], files: &mut Vec<PathBuf>) -> io::Result<()> {
+    let Some(thread) = live_thread(pid)? else { return Ok(()) };
+
+    for (path, info) in open_files(&thread, |path| dirs.iter().any(|dir| path.starts_with(dir)))? {
+        if info.lines().any(|line| line.starts_with("lock:")) {
+            files.push(path);
+        }
+    }
+    Ok(())
+}
+
+fn written_by(pid: i32, below: &Path, files: &mut Vec<WrittenFile>) -> io::Result<()> {
+    let Some(dir) = live_thread(pid)? else { return Ok(()) };
+
+    let status = String::from_utf8_lossy(&fs::read(dir.join("status"))?).into_owned();
+    let has_sigterm = |name| field(&status, name, 16).is_some_and(|mask| mask >> (libc::SIGTERM - 1) & 1 == 1);
+    let survives_sigterm = ["SigCgt:", "SigIgn:", "SigBlk:"].into_iter().any(has_sigterm);
+    for (path, info) in open_files(&dir, |path| path.starts_with(below))? {
+        let Some(flags) = field(&info, "flags:", 8).and_then(|flags| i32::try_from(flags).ok()) else { continue };
         let access = match flags & (libc::O_WRONLY | libc::O_RDWR) {
             0 => continue,
             _ if flags & libc::O_APPEND != 0 => WriteAccess::Append,

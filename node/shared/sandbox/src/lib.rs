@@ -5,12 +5,14 @@
 //! environment and die with the node. A worker first calls [`restrict_worker`], after which it can only compute and use
 //! its pipes.
 //!
-//! Only this module uses `unsafe`: the steps between fork and exec, `wait4`, [`give_back_memory`] and a look at ignored
-//! signals have no safe form. Windows has types of the same names in `windows`, which use job objects.
+//! Only this module uses `unsafe`: the steps between fork and exec, `wait4`, `ptrace`, [`give_back_memory`] and a look at
+//! ignored signals have no safe form. Windows has types of the same names in `windows`, which use job objects.
 
 #![expect(unsafe_code, reason = "system calls that have no safe form; each use states why it is sound")]
 
 mod affinity;
+#[cfg(any(target_os = "linux", target_os = "android"))]
+mod alarms;
 pub mod directory;
 #[cfg(unix)]
 mod family;

@@ -17,7 +17,7 @@ use crate::software::SoftwareSignals;
 use foldhash::HashMap;
 use rc_node_base::clock;
 use rc_node_checkpoint::CheckpointRepository;
-use rc_node_handler::AttemptSettings;
+use rc_node_handler::{AttemptSettings, SuspensionTerms};
 use rc_node_model::capabilities::{BESIDE_CAPABILITY, required};
 use rc_node_model::conventions::{is_followed, keeps_files};
 use rc_node_model::privacy::is_private;
@@ -280,6 +280,7 @@ impl LocalAttempts {
             return;
         }
         self.suspensions.begin(task, epoch, why, clock::now());
+        self.tell_suspension_terms(task, epoch, view);
         let name = task.to_string();
         let is_suspended = self.executor.suspend(&name, epoch.0, SUSPEND);
         if is_suspended {
@@ -294,6 +295,22 @@ impl LocalAttempts {
             _ => return,
         };
         self.executor.stop(&name, epoch.0, reason, STOP_GRACE);
+    }
+
+    /// Keeps the conditions of the current suspensions up to date. The scheduler has no effect for a change of causes.
+    pub(super) fn review_suspensions(&self, view: SchedulerView<'_>) {
+        for (task, epoch) in self.suspensions.current() {
+            if view.suspension_cause(task).is_some() {
+                self.tell_suspension_terms(task, epoch, view);
+            }
+        }
+    }
+
+    fn tell_suspension_terms(&self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>) {
+        let mut terms = SuspensionTerms::default();
+        terms.is_isolated = view.is_isolated(task);
+        terms.is_disturbed = view.is_disturbed(task);
+        self.executor.set_suspension_terms(&task.to_string(), epoch.0, terms);
     }
 
     pub(super) fn resume(&mut self, task: TaskId, epoch: Epoch, view: SchedulerView<'_>, capacity: &Capacity) {

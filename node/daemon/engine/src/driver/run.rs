@@ -181,6 +181,7 @@ impl Driver {
     fn handle_time(&mut self, now: MonoTime) {
         self.disk.retry(now);
         self.catch_up(now);
+        self.attempts.review_suspensions(self.core.view());
 
         if self.capacity.is_sample_due(now) {
             // The device is "resting" while the owner's policy keeps its commands suspended.

@@ -52,6 +52,11 @@ impl SuspensionLog {
         }
     }
 
+    /// The attempts that are suspended now.
+    pub(super) fn current(&self) -> impl Iterator<Item = (TaskId, Epoch)> {
+        self.0.iter().filter(|(_, attempt)| attempt.current.is_some()).map(|(key, _)| *key)
+    }
+
     /// How long an attempt has been suspended in total.
     pub(super) fn total(&self, task: TaskId, epoch: Epoch, now: MonoTime) -> TimeSpan {
         let Some(attempt) = self.0.get(&(task, epoch)) else { return TimeSpan::ZERO };

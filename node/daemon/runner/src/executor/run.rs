@@ -18,7 +18,7 @@ use super::outcome::{AttemptStopReason, ExecutionOutcome};
 use super::{AttemptAssignment, AttemptKey, AttemptListener, ExecutorEvent, ExecutorInner, task_info};
 use crate::handlers::DeviceFault;
 use rc_node_base::usage::ResourceUsage;
-use rc_node_handler::{AttemptSettings, OutputStream, TaskContext, TaskHandler, TaskSink};
+use rc_node_handler::{AttemptSettings, OutputStream, SuspensionTerms, TaskContext, TaskHandler, TaskSink};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_limits::TaskLimits;
 
@@ -127,6 +127,10 @@ impl RunningAttempt {
 
     pub(super) fn suspend(&self, suspended: bool) -> bool {
         self.ctx.suspension().ask(suspended)
+    }
+
+    pub(super) fn set_suspension_terms(&self, terms: SuspensionTerms) {
+        self.ctx.suspension().set_terms(terms);
     }
 
     /// The time since its start, without its suspensions.

@@ -62,6 +62,7 @@ mod sole_writer;
 mod spare_dirs;
 mod supervise;
 mod surroundings;
+mod suspension;
 #[cfg_attr(windows, path = "command/windows/system.rs")]
 mod system;
 #[cfg(unix)]

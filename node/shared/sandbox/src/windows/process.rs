@@ -85,6 +85,14 @@ impl TaskProcesses {
         None
     }
 
+    /// Windows is not asked for the locks of processes.
+    pub const fn locked_files(&self, _dirs: &[std::path::PathBuf]) -> Option<Vec<std::path::PathBuf>> {
+        None
+    }
+
+    /// Windows shows no timers.
+    pub const fn watch_timers(&self, _on_expiry: &(impl Fn() + Clone + Send + 'static)) {}
+
     /// Suspends the processes or lets them go on. Returns whether that worked.
     pub fn suspend(&self, suspend: bool) -> bool {
         self.0.suspend(suspend)

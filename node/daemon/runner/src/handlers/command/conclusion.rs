@@ -74,7 +74,7 @@ impl CommandHandler {
         {
             ended.why = CommandEndCause::OverLimit(limit);
         }
-        if !matches!(ended.why, CommandEndCause::Stopped) {
+        if !matches!(ended.why, CommandEndCause::Stopped | CommandEndCause::HoldsLock) {
             // A stopped attempt must end soon: another device may wait for the task.
             ended.whole.store(&mut result.output).await;
         }
@@ -82,7 +82,8 @@ impl CommandHandler {
 
         let interruption = match ended.why {
             CommandEndCause::Exited => None,
-            CommandEndCause::Stopped => Some(TaskError::stopped()),
+            CommandEndCause::Stopped | CommandEndCause::HoldsLock => Some(TaskError::stopped()),
+            CommandEndCause::TimerExpired => Some(TaskError::task("the command's own timer expired")),
             CommandEndCause::OverLimit(what) => {
                 match cause_of_limit(ctx, &what) {
                     Some(RerunCause::SuspectedKill) => self.after_lack_of_room(ctx, &payload).await,

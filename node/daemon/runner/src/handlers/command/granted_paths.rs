@@ -1,13 +1,14 @@
 //! Decides which of the owner's paths a command gets.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rc_node_handler::TaskContext;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::places::split_granted;
-use rc_node_sandbox::SandboxTier;
 use rc_node_sandbox::own_paths::{PathGuard, PathUse, parts_without};
+use rc_node_sandbox::{PlacedPath, SandboxTier};
 
 use super::CommandHandler;
 
@@ -64,6 +65,13 @@ impl CommandHandler {
             }
         }
         Ok(all)
+    }
+
+    /// All paths at which a command finds its granted directories.
+    pub(super) fn granted_as_seen(&self, granted: &[PathBuf], places: &[PlacedPath]) -> Arc<[PathBuf]> {
+        let seen = Vec::from_iter(granted.iter().map(|path| self.shelter.read_seen(path)));
+        let placed = places.iter().filter(|place| seen.contains(&place.source)).map(|place| &place.path);
+        granted.iter().chain(&seen).chain(placed).cloned().collect()
     }
 
     /// Refuses a path through which a command would reach the node's own files.

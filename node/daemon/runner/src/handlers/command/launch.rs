@@ -88,6 +88,7 @@ impl CommandHandler {
         let mut chosen = self.granted_paths(permitted, payload)?;
         let mut hold = self.hold(permitted, dirs, chosen.clone())?;
         let places = self.places(permitted, &chosen, inputs, data).inspect_err(|_| ctx.set_device_fault(None))?;
+        let granted_dirs = self.granted_as_seen(&chosen, &places);
         let has_own_network = !hold.network && self.shelter.tier() == SandboxTier::Namespaces;
         let own_route = beside.and(own_service);
         let mut routes =
@@ -212,6 +213,7 @@ impl CommandHandler {
             bytes_given: inputs.bytes.saturating_add(inputs.data_usage.bytes),
             sandbox_processes: (self.shelter.tier() == SandboxTier::Namespaces).into(),
             work: dirs.top.clone(),
+            granted_dirs,
             volume: inputs.volume.clone(),
             kept: self.kept.clone(),
             may_rest: is_replica,

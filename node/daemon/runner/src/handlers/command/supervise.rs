@@ -6,6 +6,7 @@ use super::checkpoint::CommandCheckpoints;
 use super::output::{PipePumps, StdinFeed};
 use super::output_spill::OutputSpill;
 use super::placeholders::CommandPlaceholders;
+use super::suspension::SuspendableCommand;
 use super::watch::{ExceededLimit, PeakUsage, UsageLimits, UsageMeter, watch};
 use rc_node_base::usage::ResourceUsage;
 use rc_node_handler::TaskContext;
@@ -27,8 +28,24 @@ pub(super) struct CommandEnd {
 pub(super) enum CommandEndCause {
     Exited,
     Stopped,
+    /// It was stopped instead of being suspended.
+    HoldsLock,
+    /// A timer of its own has counted a suspension.
+    TimerExpired,
     TimedOut(Duration),
     OverLimit(ExceededLimit),
+}
+
+impl CommandEndCause {
+    /// Whether the processes get time to clean up. One that is over its limits could use even more meanwhile, and a
+    /// suspended one must not run.
+    pub(super) fn has_grace(&self, ctx: &TaskContext) -> bool {
+        match self {
+            Self::OverLimit(_) => false,
+            Self::HoldsLock => true,
+            _ => !ctx.suspension().is_wanted(),
+        }
+    }
 }
 
 /// Runs a process to its end: feeds its stdin, collects its output, stops it when needed and kills all its descendants.
@@ -44,8 +61,7 @@ pub(super) async fn supervise(
     let marks = marks(ctx);
     let mut peak = PeakUsage::default();
     let processes = process.processes();
-    let suspended = processes.clone();
-    let suspensions = ctx.suspension().follow(move |suspend| suspended.suspend(suspend));
+    let suspensions = SuspendableCommand::new(processes.clone(), bounds.granted_dirs.clone()).follow(ctx, || ());
 
     let is_replica = bounds.may_rest;
     let stop_time = bounds.stop_time;
@@ -85,7 +101,7 @@ pub(super) async fn supervise(
         () = stop => Ok(CommandEndCause::Stopped),
         () = time_up => Ok(CommandEndCause::TimedOut(timeout.unwrap_or_default())),
         what = watch(ctx, meter, &mut peak) => Ok(CommandEndCause::OverLimit(what)),
-        () = suspensions => Ok(CommandEndCause::Stopped),
+        why = suspensions => Ok(why),
         () = CommandPlaceholders::until_started(placeholders.as_ref()) => Ok(CommandEndCause::Stopped),
         () = copies => Ok(CommandEndCause::Stopped),
     };
@@ -120,16 +136,13 @@ pub(super) async fn supervise(
         }
         whole
     } else {
-        // A process over its limits gets no grace time in which it could use even more, and a suspended one could not
-        // use it.
-        let has_grace = !matches!(why, CommandEndCause::OverLimit(_));
-        if has_grace
+        if !matches!(why, CommandEndCause::OverLimit(_))
             && ctx.saves_on_stop()
             && let Some(checkpoints) = checkpoints
         {
             Box::pin(checkpoints.stop(&mut process, &processes)).await;
             process.kill_tree(marks).await;
-        } else if has_grace && !ctx.suspension().is_wanted() {
+        } else if why.has_grace(ctx) {
             process.stop(&processes, marks, ctx.stop_grace()).await;
         } else {
             process.kill_tree(marks).await;

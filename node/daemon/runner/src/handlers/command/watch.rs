@@ -49,6 +49,8 @@ pub(super) struct UsageLimits {
     /// The measured processes that are not the program's.
     pub(super) sandbox_processes: u32,
     pub(super) work: PathBuf,
+    /// The owner's directories, as the program sees them. It is not suspended while it holds a lock there.
+    pub(super) granted_dirs: Arc<[PathBuf]>,
     pub(super) volume: Option<Arc<super::volume::CommandVolume>>,
     /// These give way before the program lacks space.
     pub(super) kept: rc_node_workdirs::KeptDirs,

@@ -5,7 +5,7 @@
 //! task, and all that it has printed for it is in the pipes.
 
 use std::process::ExitStatus;
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rustix::io::ioctl_fionread;
@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::super::output::collect;
 use super::super::output_spill::OutputSpill;
 use super::super::supervise::{CommandEnd, CommandEndCause, wait_failed};
+use super::super::suspension::SuspendableCommand;
 use super::meter::ProcessMeter;
 use super::not_prepared;
 use super::process::WarmProcess;
@@ -61,15 +62,13 @@ pub(super) async fn call(
     timeout: Option<Duration>,
 ) -> Result<CallOutcome, TaskError> {
     warm.describe(ctx).map_err(not_prepared)?;
-    let WarmProcess { process, stdin, stdout, stderr, meter, mark, .. } = warm;
+    let WarmProcess { process, stdin, stdout, stderr, meter, mark, granted_dirs, .. } = warm;
     let whole = OutputSpill::default();
     let answered = CancellationToken::new();
     let done = CancellationToken::new();
-    // A suspension and the end of the task compete for this decision, so that no suspended process stays.
-    let is_suspended = Arc::new(OnceLock::new());
-    let suspend = process.suspender();
-    let decision = Arc::clone(&is_suspended);
-    let suspender = move |wanted| !*decision.get_or_init(|| true) || suspend(wanted);
+    // A process that was suspended does not stay, because it may have lost its connections.
+    let was_suspended = AtomicBool::new(false);
+    let suspendable = SuspendableCommand::new(process.processes(), granted_dirs.clone());
 
     let control = async {
         let _done = done.clone().drop_guard();
@@ -79,14 +78,14 @@ pub(super) async fn call(
             biased;
             _ = process.wait() => (CallEnd::Ended, CommandEndCause::Exited),
             () = ctx.cancelled() => (CallEnd::Ended, CommandEndCause::Stopped),
-            () = ctx.suspension().follow(suspender) => (CallEnd::Ended, CommandEndCause::Stopped),
+            why = suspendable.follow(ctx, || was_suspended.store(true, Ordering::Relaxed)) => (CallEnd::Ended, why),
             () = ctx.suspension().sleep(timeout.unwrap_or_default()), if timeout.is_some() => {
                 (CallEnd::Ended, CommandEndCause::TimedOut(timeout.unwrap_or_default()))
             }
             is_one_line = exchange(stdin, input, &mut written, &answered) => {
                 if is_one_line.map_err(not_prepared)? {
                     let exit = ProcessExit { status: ExitStatus::default(), usage: ResourceUsage::default() };
-                    return Ok((is_suspended.get_or_init(|| false).then_some(CallEnd::Ended), CommandEndCause::Exited, exit));
+                    return Ok((was_suspended.load(Ordering::Relaxed).then_some(CallEnd::Ended), CommandEndCause::Exited, exit));
                 }
                 (CallEnd::NotOneLine, CommandEndCause::Stopped)
             }
@@ -97,10 +96,7 @@ pub(super) async fn call(
             if ioctl_fionread(&*stdin) == Ok(written) && !answered.is_cancelled() {
                 end = CallEnd::Unread;
             }
-        } else if end == CallEnd::Ended
-            && !matches!(why, CommandEndCause::OverLimit(_))
-            && !ctx.suspension().is_wanted()
-        {
+        } else if end == CallEnd::Ended && why.has_grace(ctx) {
             process.stop(&process.processes(), vec![mark.clone()], ctx.stop_grace()).await;
         }
 

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
@@ -29,6 +30,7 @@ pub(super) struct WarmProcess {
     pub(super) stderr: ChildStderr,
     pub(super) meter: ProcessMeter,
     pub(super) memory_kills: MemoryKills,
+    pub(super) granted_dirs: Arc<[PathBuf]>,
     pub(super) inputs: Arc<WorkDirSnapshot>,
     /// The entry of its environment by which its children are found.
     pub(super) mark: String,
@@ -52,9 +54,23 @@ impl WarmProcess {
         let pipes = process.stdin.take().zip(process.stdout.take()).zip(process.stderr.take());
         let ((stdin, stdout), stderr) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
         let memory_kills = bounds.memory_kills.clone();
+        let granted_dirs = bounds.granted_dirs.clone();
         let inputs = Arc::new(inputs);
         let meter = ProcessMeter::new(&process, bounds);
-        Ok(Self { process, stdin, stdout, stderr, meter, memory_kills, inputs, mark, task_file, group, guards })
+        Ok(Self {
+            process,
+            stdin,
+            stdout,
+            stderr,
+            meter,
+            memory_kills,
+            granted_dirs,
+            inputs,
+            mark,
+            task_file,
+            group,
+            guards,
+        })
     }
 
     /// Writes the variables of an attempt into [`TASK_FILE`].
