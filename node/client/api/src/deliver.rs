@@ -40,7 +40,7 @@ pub use native::{ForeignBuilder, fuzz_native_header};
 pub(crate) use native::{NativePlatform, platform_of};
 pub use plan::{FilePlan, FileRecord, LeaveReason, LocalContent, RemovalRecord, RemovalRefusal};
 pub(crate) use receipt::JobReceipt;
-pub use remarks::{CommandRemark, SentInputs, failure_hint, remarks, repetitions};
+pub use remarks::{CommandRemark, SentInputs, failure_hint, interruptions, remarks};
 pub use removal::{RemovedPaths, is_database_part};
 pub use rights::move_rights;
 pub use save::{FileSaver, backup_notice, removal_notice, why_none};

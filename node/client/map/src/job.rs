@@ -30,7 +30,7 @@ use rc_node_base::text::strip_os_error_code;
 use rc_node_client::deliver::{FetchedFile, ForeignBuilder, OutputFiles, ResultTerms, device_path};
 use rc_node_client::describe::DevicePath;
 use rc_node_model::api::ResultView;
-use rc_node_model::reasons::Repetition;
+use rc_node_model::reasons::{PastSuspension, Repetition};
 use rc_node_outcome::command_output::{CommandOutput, command_output};
 use rc_node_outcome::task_end::{TaskRun, end_of, outlast_restart};
 use rc_scheduler::{RerunCause, Status};
@@ -159,6 +159,7 @@ struct MapJob<'a> {
     notices: Vec<PendingNotice>,
     /// The runs that were discarded and repeated.
     repeated: Vec<Repetition>,
+    suspensions: Vec<PastSuspension>,
     /// The device of the latest run.
     device: String,
     began: SystemTime,
@@ -218,6 +219,7 @@ impl MapContext {
             self.begun.note(names, CommandStep::Done);
         }
         outcome.repeated = job.repeated;
+        outcome.suspensions = job.suspensions;
         outcome.notices.splice(..0, job.notices);
         Ok(outcome)
     }
@@ -260,6 +262,7 @@ impl<'a> MapJob<'a> {
             inline_bytes: 0,
             notices: Vec::new(),
             repeated: Vec::new(),
+            suspensions: Vec::new(),
             device: String::new(),
             began: SystemTime::now(),
         }
@@ -438,6 +441,7 @@ impl<'a> MapJob<'a> {
     /// Handles a task that has ended: judges its output, and delivers its results unless the command has to run again.
     async fn finish(&mut self, view: &ResultView) -> Result<RunEnd, CliError> {
         self.repeated.extend_from_slice(Repetition::listed(view.cause.as_ref()));
+        self.suspensions.extend_from_slice(PastSuspension::listed(view.cause.as_ref()));
         self.device = view.device.clone().unwrap_or_default();
         if let Some(why) = self.lost_folder() {
             return Ok(RunEnd::finished(JobOutcome { task: view.task_id.clone(), ..JobOutcome::failed(why) }));

@@ -133,6 +133,10 @@ pub struct MapProgress {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(test, schemars(with = "Vec<BTreeMap<String, Value>>"))]
     pub repeated: Vec<crate::reasons::Repetition>,
+    /// The suspensions of its commands.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, schemars(with = "Vec<BTreeMap<String, Value>>"))]
+    pub suspensions: Vec<crate::reasons::PastSuspension>,
     /// The first commands that have failed, and those that run on without the process.
     pub commands: Vec<ListedCommand>,
     /// The commands that were left to the cluster as a batch.

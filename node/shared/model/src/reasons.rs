@@ -5,6 +5,7 @@ mod attempt_end;
 mod delay;
 mod job_remarks;
 mod kind;
+mod past_suspension;
 mod placement;
 mod repetition;
 #[cfg(test)]
@@ -14,6 +15,7 @@ pub use attempt_end::AttemptEnd;
 pub use delay::DelayedStep;
 pub use job_remarks::JobRemarks;
 pub use kind::{ReasonKind, failed_attempt};
+pub use past_suspension::PastSuspension;
 pub use repetition::Repetition;
 
 use serde::{Deserialize, Serialize};
@@ -51,10 +53,14 @@ impl CodedReason {
         Self { text: change(self.text), ..self }
     }
 
-    /// Adds a second reason.
+    /// Adds a second reason. If there is one already, that one gets the new reason as its own second.
     #[must_use]
     pub fn and_also(self, also: ReasonKind) -> Self {
-        Self { also: Some(Box::new(also.into())), ..self }
+        let also = match self.also {
+            Some(second) => second.and_also(also),
+            None => also.into(),
+        };
+        Self { also: Some(Box::new(also)), ..self }
     }
 
     /// Says where and why a task is suspended, if that is the reason.

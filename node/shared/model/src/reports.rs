@@ -88,7 +88,7 @@ pub struct AttemptReport {
 /// One line of a task's history, usually a fact.
 #[derive(Clone, Debug)]
 pub struct HistoryRow {
-    /// `submitted`, `leased`, …; or `lost` for an attempt without a recorded end.
+    /// `submitted`, `leased`, …; `lost` for an attempt without a recorded end, and `suspended` for a suspension.
     pub fact: &'static str,
     /// Time in milliseconds since 1970, by the writer's clock; missing for most facts. For a lease, the start of its
     /// attempt, known once that has ended.

@@ -1,11 +1,11 @@
 //! The remarks about a command that has ended, for every client: the attempts that have also run it but whose results are
-//! not used, and the likely cause of a failure.
+//! not used, its suspensions, and the likely cause of a failure.
 
 use super::GivenFlags;
 use super::stayed::ignored_hint;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_result::HINT_FIELD;
-use rc_node_model::reasons::Repetition;
+use rc_node_model::reasons::{PastSuspension, Repetition};
 use rc_scheduler::Status;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -16,6 +16,8 @@ use std::path::{Path, PathBuf};
 pub enum CommandRemark {
     /// It has also run in an attempt that does not count.
     Repeated(Repetition),
+    /// It was suspended.
+    Suspended(PastSuspension),
     /// The likely cause of its failure, with advice.
     Hint(String),
 }
@@ -24,6 +26,7 @@ impl fmt::Display for CommandRemark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Repeated(repetition) => write!(f, "rc-node: {}", repetition.words()),
+            Self::Suspended(suspension) => write!(f, "rc-node: the command {}", suspension.words()),
             Self::Hint(text) => write!(f, "rc-node: {text}"),
         }
     }
@@ -41,12 +44,13 @@ pub trait SentInputs {
 
 /// The remarks that need only a command's result.
 pub fn remarks(view: &ResultView) -> Vec<CommandRemark> {
-    repetitions(view).chain(device_hint(view).map(CommandRemark::Hint)).collect()
+    interruptions(view).chain(device_hint(view).map(CommandRemark::Hint)).collect()
 }
 
-/// The attempts of a command that do not count.
-pub fn repetitions(view: &ResultView) -> impl Iterator<Item = CommandRemark> {
-    Repetition::listed(view.cause.as_ref()).iter().cloned().map(CommandRemark::Repeated)
+/// The suspensions of a command, and its attempts that do not count.
+pub fn interruptions(view: &ResultView) -> impl Iterator<Item = CommandRemark> {
+    let suspensions = PastSuspension::listed(view.cause.as_ref()).iter().cloned().map(CommandRemark::Suspended);
+    suspensions.chain(Repetition::listed(view.cause.as_ref()).iter().cloned().map(CommandRemark::Repeated))
 }
 
 /// The best hint for a command that has failed with these outputs. Pass the most informative output first.

@@ -18,7 +18,7 @@ use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
 use crate::session::{NodePaths, NodeSession, next};
-use rc_node_client::deliver::{OutputFiles, SentInputs, failure_hint, repetitions};
+use rc_node_client::deliver::{OutputFiles, SentInputs, failure_hint, interruptions};
 use rc_node_client::prepare::folder_origin;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandPayload;
@@ -360,8 +360,8 @@ pub(crate) async fn finish(client: &ApiClient, view: &ResultView, seen: &Printed
     if let Some(missing) = &missing {
         missing.print();
     }
-    for repetition in repetitions(view) {
-        ProgressReporter::stderr().notice(&repetition.to_string());
+    for remark in interruptions(view) {
+        ProgressReporter::stderr().notice(&remark.to_string());
     }
 
     let failed_with = |class: ErrorClass| view.error.as_ref().is_some_and(|error| error.class() == Some(class));

@@ -119,8 +119,11 @@ pub(crate) async fn print<W: std::io::Write>(
         None => Default::default(),
     };
 
-    job.iter().for_each(|job| remarks.add(&job.progress.repeated, None));
-    job.iter().for_each(tell_of_results);
+    if let Some(job) = &job {
+        remarks.add(&job.progress.repeated, None);
+        remarks.add_suspensions(&job.progress.suspensions);
+        tell_of_results(job);
+    }
     let (device, devices) = job.map(|job| (job.device, job.devices)).unzip();
     output.one(&usage::BatchSummary { view, device: device.flatten(), devices, usage, remarks })?;
     if is_for_people && !view.tasks.is_empty() {

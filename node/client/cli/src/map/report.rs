@@ -196,6 +196,7 @@ impl MapReport {
             eta_seconds: self.time_left(total).filter(|_| is_final).map(|time| time.as_secs_f64().round()),
             devices: self.devices.clone(),
             repeated: self.remarks.repeated.clone(),
+            suspensions: self.remarks.suspensions.clone(),
             last_attached: self.last_attached,
             handed_over: self.in_batch.range(..self.last_attached).copied().collect(),
             label: self.label.clone(),
@@ -281,6 +282,7 @@ impl MapReport {
     ) -> Result<Vec<JournalEntry>, CliError> {
         let JobOutcome { task, output, failure, notices, when_printed: done, run, device, .. } = finished;
         let has_errors = output.as_ref().is_some_and(|output| !output.stderr().is_empty());
+        self.remarks.add_suspensions(&finished.suspensions);
         self.remarks.add(&finished.repeated, device.as_ref().filter(|_| failure.is_none()).map(|it| (it, has_errors)));
         if let Some(run) = run {
             self.helpers.add(&run, failure.is_none());

@@ -7,7 +7,9 @@ use rc_node_model::api::{
     AcceptedView, AttemptView, CancelledView, ClusterView, DeviceState, HistoryView, PeerView, QueueView, ResultView,
     SECONDS_MAX, TaskDetail, TaskView, UsageView,
 };
-use rc_node_model::reasons::{CodedReason, ReasonKind, Repetition, listed_words, optional_words, words_or};
+use rc_node_model::reasons::{
+    CodedReason, PastSuspension, ReasonKind, Repetition, listed_words, optional_words, words_or,
+};
 use rc_node_model::states::StateWord;
 use rc_scheduler::Priority;
 use std::collections::BTreeMap;
@@ -337,7 +339,9 @@ impl DetailCard for TaskDetail {
         let repeated =
             Repetition::listed(self.cause.as_ref().filter(|_| error.is_some())).iter().map(Repetition::words);
         let note = note(self.cause.as_ref(), self.detail.as_ref().or(self.reason.as_ref()), error);
-        let note = Vec::from_iter([note].into_iter().chain(repeated)).join("; ");
+        let suspensions = PastSuspension::listed(self.cause.as_ref()).iter().map(PastSuspension::words);
+        let suspensions = Vec::from_iter(suspensions.filter(|words| !note.contains(words)));
+        let note = Vec::from_iter([note].into_iter().chain(repeated).chain(suspensions)).join("; ");
         let extra = DisplayedExtra::of(self.extra.as_deref());
 
         let mut lines = vec![

@@ -51,6 +51,8 @@ pub struct JobOutcome {
     pub device: Option<String>,
     /// The runs that were discarded and repeated.
     pub repeated: Vec<rc_node_model::reasons::Repetition>,
+    /// The suspensions of all its runs.
+    pub suspensions: Vec<rc_node_model::reasons::PastSuspension>,
     /// The command was left to the cluster: with its task, or else with a `request` for the batch.
     pub is_detached: bool,
     /// The request for the batch, if the command was detached without a task.

@@ -13,7 +13,7 @@ use rc_node_model::api::{DeviceNames, JobOverview, JobView, TaskView};
 use rc_node_model::catalog::{MAP_JOB_KEPT_AS, only_stores};
 use rc_node_model::map_job::job_of_batch;
 use rc_node_model::problem::ApiProblem;
-use rc_node_model::reasons::{JobRemarks, Repetition};
+use rc_node_model::reasons::{JobRemarks, PastSuspension, Repetition};
 use rc_node_model::reports::TaskReport;
 use rc_node_model::routes::JobListQuery;
 use rc_node_notify::TaskJob;
@@ -235,6 +235,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         let mut remarks = JobRemarks::default();
         for (cause, success) in read.await.into_iter().flatten() {
             let success = success.map(|(device, has_errors)| (names.name(device), has_errors));
+            remarks.add_suspensions(PastSuspension::listed(cause.as_ref()));
             remarks.add(
                 Repetition::listed(cause.as_ref()),
                 success.as_ref().map(|(name, has_errors)| (name, *has_errors)),

@@ -1,6 +1,7 @@
 //! Records in the outcome of an attempt how long it waited for files, software and suspensions. The timeline of a job
 //! shows these phases.
 
+use rc_node_base::text::mentions;
 use rc_node_model::api::TimelineSuspension;
 use rc_scheduler::{AttemptOutcome, PAYLOAD_BYTES_MAX};
 use serde::{Deserialize, Serialize};
@@ -33,28 +34,25 @@ impl AttemptPhases {
         serde_json::from_slice::<PhasesField>(&outcome.body).unwrap_or_default().phases
     }
 
-    /// Appends the field `phases` to the JSON object in the outcome's body, unless the waits were short or there is no
+    /// The suspensions of an attempt. Few attempts have any, so the others are not parsed.
+    pub(crate) fn suspensions_of(outcome: &AttemptOutcome) -> Vec<TimelineSuspension> {
+        if mentions(&outcome.body, br#""suspensions":["#) { Self::of(outcome).suspensions } else { Vec::new() }
+    }
+
+    /// Adds the field `phases` to the JSON object in the outcome's body, unless the waits were short or there is no
     /// room. It cannot go first, because a body that names blobs is recognised by its first bytes.
-    pub(super) fn add_to(self, outcome: &mut AttemptOutcome) {
-        // These three kinds of failure are recognised, by all versions, from the last field of the body. Appending
-        // would hide that field, so such an outcome gets no phases.
-        let ends_with_mark =
-            outcome.device_fault().is_some() || outcome.is_over_own_limit() || outcome.waits_for_data();
+    pub(super) fn add_to(self, outcome: AttemptOutcome) -> AttemptOutcome {
         let has_waited = self.fetch_ms + self.store_ms >= RECORDED_MS_MIN
             || self.installed.is_some()
             || !self.suspensions.is_empty();
-        if ends_with_mark || !has_waited {
-            return;
+        if !has_waited || !outcome.has_started() {
+            return outcome;
         }
 
-        // Joins the texts of the two objects: `{"a":1}` and `{"phases":…}` become `{"a":1,"phases":…}`.
-        let field = serde_json::to_vec(&PhasesField { phases: self }).expect("it has only numbers and strings");
-        if let [unclosed @ .., b'}'] = outcome.body.as_slice()
-            && unclosed.len() > "{".len()
-            && unclosed.len() + field.len() <= PAYLOAD_BYTES_MAX
-        {
-            let field_without_opening_brace = &field[1..];
-            outcome.body = [unclosed, b",", field_without_opening_brace].concat().into();
-        }
+        let object = serde_json::to_vec(&PhasesField { phases: self }).expect("it has only numbers and strings");
+        let has_room = outcome.body.len() + object.len() <= PAYLOAD_BYTES_MAX;
+        let has_fields = outcome.body.ends_with(b"}") && outcome.body.len() > "{}".len();
+        let field_without_opening_brace = &object[1..];
+        if has_room && has_fields { outcome.with_field(field_without_opening_brace) } else { outcome }
     }
 }

@@ -465,7 +465,7 @@ impl LocalAttempts {
         &mut self,
         task: TaskId,
         epoch: Epoch,
-        mut outcome: AttemptOutcome,
+        outcome: AttemptOutcome,
         store_ms: u64,
         view: SchedulerView<'_>,
     ) -> SchedulerInput {
@@ -475,7 +475,7 @@ impl LocalAttempts {
             installed: view.spec(task).and_then(software_of).and_then(|id| self.software.installation(id)),
             suspensions: self.suspensions.take(task, epoch),
         };
-        phases.add_to(&mut outcome);
+        let outcome = phases.add_to(outcome);
 
         self.started_at.remove(&(task, epoch));
         SchedulerInput::Attempt { task, epoch, event: AttemptEvent::Ended(outcome) }

@@ -62,7 +62,8 @@ fn build(
         .and_note(spec.as_ref().and_then(|spec| interruptions::lost_work(view, record, spec)))
         .or_note(|| long_runs::note(spec.as_ref(), live.as_ref(), now.wall_ms.saturating_sub(suspended_ms)))
         .or_note(|| is_removed(record).then_some(ReasonKind::FilesRemoved))
-        .or_note(|| attempts::repetitions(view, record));
+        .or_note(|| attempts::repetitions(view, record))
+        .and_note(interruptions::past_suspensions(view, id, record));
 
     // An end is shown only once it is committed.
     let reportable = state.is_reportable();

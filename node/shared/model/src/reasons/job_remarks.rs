@@ -1,6 +1,6 @@
-//! The remarks at the end of a job: which commands ran again, and which device seems to differ from the others.
+//! The remarks at the end of a job: which commands ran again or were suspended, and which device seems to differ from the others.
 
-use super::Repetition;
+use super::{PastSuspension, Repetition};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -11,6 +11,9 @@ use std::collections::BTreeMap;
 pub struct JobRemarks {
     /// The attempts that do not count.
     pub repeated: Vec<Repetition>,
+    /// The suspensions of the commands.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suspensions: Vec<PastSuspension>,
     /// For each device, the number of its successful commands, and of those among them that printed errors.
     pub successes: BTreeMap<String, [u32; 2]>,
 }
@@ -26,6 +29,11 @@ impl JobRemarks {
         }
     }
 
+    /// Adds the suspensions of some commands.
+    pub fn add_suspensions(&mut self, suspensions: &[PastSuspension]) {
+        suspensions.iter().for_each(|it| it.clone().add_to(&mut self.suspensions));
+    }
+
     /// The remarks in plain words.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
@@ -37,7 +45,8 @@ impl JobRemarks {
             )),
             _ => None,
         };
-        self.repeated_by_message().iter().map(Repetition::words).chain(odd).collect()
+        let suspended = self.suspensions.iter().map(|it| format!("a command {}", it.words()));
+        self.repeated_by_message().iter().map(Repetition::words).chain(suspended).chain(odd).collect()
     }
 
     /// One entry for all devices on which attempts have ended alike.

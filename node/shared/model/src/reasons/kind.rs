@@ -1,7 +1,7 @@
 //! The table of reasons: for each one its code, its parts and its plain words. Codes and parts are promised to
 //! programs; the words are not. Parts may come from other devices, so the words escape control characters in names.
 
-use super::{AttemptEnd, CodedReason, DelayedStep, Repetition};
+use super::{AttemptEnd, CodedReason, DelayedStep, PastSuspension, Repetition};
 use crate::request::requirements::PROPERTY_WORDS;
 use serde::{Deserialize, Serialize};
 
@@ -79,6 +79,8 @@ reasons! {
     LackedMemory "lacked_memory" { attempts: Vec<Repetition> } =>
         attempts.iter().fold("it has run out of memory".to_owned(), |text, it| format!("{text}; {}", it.words())),
     RanAgain "ran_again" { attempts: Vec<Repetition> } => Vec::from_iter(attempts.iter().map(Repetition::words)).join("; "),
+    WasSuspended "was_suspended" { suspensions: Vec<PastSuspension> } =>
+        Vec::from_iter(suspensions.iter().map(PastSuspension::words)).join("; "),
 
     // A device accepts no work.
     Paused "paused" { detail: String } => detailed("paused", " ", detail),

@@ -28,7 +28,7 @@ pub(super) fn repetitions(view: SchedulerView<'_>, record: &FactRecord) -> Optio
     let all = attempt_leases(record);
     // The attempt that the decision names counts. If it names none, the last attempt does.
     let counted = settled.verdict.epoch().or(all.last().map(|lease| lease.epoch));
-    let was_suspended = state.outcome.is_some_and(|outcome| !AttemptPhases::of(outcome).suspensions.is_empty());
+    let was_suspended = state.outcome.is_some_and(|outcome| !AttemptPhases::suspensions_of(outcome).is_empty());
 
     let mut attempts = Vec::new();
     for (index, lease) in all.iter().enumerate().filter(|(_, lease)| Some(lease.epoch) != counted) {

@@ -4,6 +4,8 @@
 //! bits of the epochs of its leases.
 
 use super::attempts::{attempts, holder, is_late};
+use crate::driver::attempt_phases::AttemptPhases;
+use rc_node_base::units::show_duration;
 use rc_node_model::reasons::{AttemptEnd, CodedReason, ReasonKind};
 use rc_node_model::removal::removed_round;
 use rc_node_model::reports::{AttemptReport, HistoryRow};
@@ -12,6 +14,7 @@ use rc_scheduler::{
     AttemptOutcome, ClosedFact, CommittedFact, DeviceId, Epoch, Fact, FactRecord, LeaseEnd, LeasedFact, ReopenedFact,
     ResolvedState, SettledFact, TaskVerdict,
 };
+use std::time::Duration;
 
 /// All facts, in causal order as far as they show it.
 pub(crate) fn history(record: &FactRecord) -> Vec<HistoryRow> {
@@ -25,7 +28,12 @@ pub(crate) fn history(record: &FactRecord) -> Vec<HistoryRow> {
         _ => false,
     });
 
-    let mut rows: Vec<_> = facts.iter().map(|fact| (rounds.sort_key(fact), row(fact, record, &state))).collect();
+    let mut rows = Vec::new();
+    for fact in &facts {
+        let key = rounds.sort_key(fact);
+        rows.extend(suspension_rows(fact).into_iter().map(|row| (key, row)));
+        rows.push((key, row(fact, record, &state)));
+    }
     for attempt in attempts(record, &state, None) {
         if attempt.outcome == AttemptEnd::Lost.outcome() {
             rows.push((rounds.lease_end_key(attempt.epoch, None), loss(&attempt)));
@@ -54,6 +62,21 @@ fn overtakes(reopened: &ReopenedFact, record: &FactRecord) -> bool {
 fn loss(attempt: &AttemptReport) -> HistoryRow {
     let text = "its end was never reported".to_owned();
     HistoryRow { epoch: Some(attempt.epoch), ..plain_row(OpenAttempt::Lost.word(), Some(attempt.device), text) }
+}
+
+/// The rows for the suspensions that the end of an attempt lists.
+fn suspension_rows(fact: &Fact) -> Vec<HistoryRow> {
+    let Fact::Closed(ClosedFact { close: LeaseEnd::Finished(outcome), by, epoch, .. }) = fact else {
+        return Vec::new();
+    };
+
+    let mut rows = Vec::new();
+    for suspension in AttemptPhases::suspensions_of(outcome) {
+        let length = show_duration(Duration::from_millis(suspension.length_ms()));
+        let row = plain_row("suspended", Some(*by), format!("for {length}: {}", suspension.why));
+        rows.push(HistoryRow { at_wall_ms: Some(suspension.from_ms), epoch: Some(*epoch), ..row });
+    }
+    rows
 }
 
 /// The beginning and end of a task's rounds, as far as its facts show them.

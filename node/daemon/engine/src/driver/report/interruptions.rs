@@ -1,16 +1,18 @@
 //! Says why a command makes no progress although it has started: it is suspended, or it keeps losing its work.
+//! Also names its earlier suspensions.
 
 use super::attempts::{attempt_leases, close_of};
 use crate::checkpoints::has_checkpoints;
+use crate::driver::attempt_phases::AttemptPhases;
 use crate::driver::suspensions::why_suspended;
 use crate::software::driver::record_of;
 use rc_node_model::command_payload::CommandPayload;
-use rc_node_model::reasons::{AttemptEnd, ReasonKind};
+use rc_node_model::reasons::{AttemptEnd, PastSuspension, ReasonKind};
 use rc_scheduler::service::is_replica;
 use rc_scheduler::suspension::{AttemptNote, memory_floor_bytes};
 use rc_scheduler::{
-    Blocked, Capacity, DeviceFault, FactRecord, LeaseEnd, LeasedFact, ReleaseReason, ResolvedState, SchedulerView,
-    Status, TaskId, TaskSpec, TimeSpan,
+    Blocked, Capacity, DeviceFault, DeviceId, Fact, FactRecord, LeaseEnd, LeasedFact, ReleaseReason, ResolvedState,
+    SchedulerView, Status, TaskId, TaskSpec, TimeSpan,
 };
 
 /// Fewest losses that are reported while a command is open. A single loss is ordinary, and is reported at its end.
@@ -50,6 +52,31 @@ pub(super) fn suspended_for(view: SchedulerView<'_>, task: TaskId, state: &Resol
     let note =
         open_leases(state).find_map(|lease| AttemptNote::of(&record_of(view, lease.to)?.capacity, task, lease.epoch));
     note.map_or(TimeSpan::ZERO, |note| note.suspended_for)
+}
+
+/// The note for a task whose attempts have been suspended. For an attempt that still runs, only the total is known.
+pub(super) fn past_suspensions(view: SchedulerView<'_>, task: TaskId, record: &FactRecord) -> Option<ReasonKind> {
+    let state = record.resolve();
+    let name =
+        |device: DeviceId| record_of(view, device).map_or_else(|| device.to_string(), |it| it.capacity.name.clone());
+
+    let mut suspensions = Vec::new();
+    for fact in record.facts() {
+        if let Fact::Closed(closed) = fact
+            && let LeaseEnd::Finished(outcome) = &closed.close
+            && closed.epoch > state.floor
+        {
+            for past in AttemptPhases::suspensions_of(outcome) {
+                PastSuspension::new(&name(closed.by), &past.why, past.length_ms()).add_to(&mut suspensions);
+            }
+        }
+    }
+
+    let total = suspended_for(view, task, &state);
+    if let Some(lease) = open_leases(&state).next().filter(|_| total > TimeSpan::ZERO) {
+        PastSuspension::new(&name(lease.to), "", total.as_ms()).add_to(&mut suspensions);
+    }
+    (!suspensions.is_empty()).then_some(ReasonKind::WasSuspended { suspensions })
 }
 
 /// The reason for an open command that has had to start over more than once, through no fault of its own.
