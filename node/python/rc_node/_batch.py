@@ -193,7 +193,10 @@ class CallBatch:
         for rerun in (outcome.raw.get("cause") or {}).get("attempts") or ():
             _notes.warn("rerun", f"{rerun['device']}: {rerun['message']}")
         reports, self._held = [*self._held, *reports], []
-        reports.reverse()
+        if outcome.status == "failed" and reports and reports[-1][0] == "interrupted":
+            # The node has not run the task again, so the exception counts.
+            reports[-1] = ("error", *reports[-1][1:])
+        reports = [report for report in reversed(reports) if report[0] != "interrupted"]
         while reports:
             self._handle(reports.pop(), outcome)
         if outcome.status == "completed" and not outcome.raw.get("cause"):

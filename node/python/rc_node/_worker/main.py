@@ -5,12 +5,14 @@ A report is a kind, the number of a call and details:
 - ``value``, ``error``: the seconds, the pickle or the description of the exception, and the effects: the
   changed files, the amount of output, whether earlier calls may have made some of the changes, and whether the call
   may also have changed something outside its directory
+- ``interrupted``: an ``error`` after a suspension; the process then fails, so that its node may run the task again
 - ``unfit``: this device cannot run the call; why, and whether that holds for all calls of the function
 - ``wants``: the call has touched a path that was not sent, and was stopped
 - ``broken``: the initializer has failed
 - ``returns``: this call and all later ones will not begin here
 """
 
+import _signal  # type: ignore[import-not-found]
 import _thread
 import binascii
 import io
@@ -72,7 +74,10 @@ class CallRunner:
         self.state = ModuleState(self.files.prefix, self.channel.note)
         self._own_files = open_files()
         self.job: dict[str, Any] = {}
-        self.has_failed = self.is_initialized = False
+        self.has_failed = self.is_initialized = self._was_suspended = False
+        # The module `signal` takes milliseconds to import.
+        _signal.signal(_signal.SIGCONT, self._note_suspension)
+        _signal.siginterrupt(_signal.SIGCONT, False)
         self._lock = _thread.allocate_lock()
         #: The call that runs, since when, and the first one that must not begin.
         self._number, self._since, self._limit = 0, 0.0, 0
@@ -84,6 +89,9 @@ class CallRunner:
         self._first: dict[str, Any] = {}
         sys.modules["__main__"] = types.ModuleType("__main__")
         sys.dont_write_bytecode = True
+
+    def _note_suspension(self, *_: object) -> None:
+        self._was_suspended = True
 
     def _note(self, kind: str, subject: str) -> None:
         # The caller's variables replace what an import has found.
@@ -307,6 +315,9 @@ class CallRunner:
             self.files.guard.end_call(details[1] if kind == "value" else b"")
             if kind == "value" and PREFIX.encode() in details[1]:
                 self._note("prefix", "a result")
+        if kind == "error" and self._was_suspended and not self.job["is_task"]:
+            self.channel.report("interrupted", self._number, *details)
+            os._exit(1)
         self.channel.report(kind, self._number, *details)
         if kind == "broken" or (kind == "unfit" and details[0] == "import" and not self.is_initialized):
             self.exit()
