@@ -29,7 +29,9 @@ pub(super) async fn service(paths: &NodePaths, args: AutostartArgs) -> Result<u8
         AutostartVerb::Logs { whose, follow, lines } if runs_otherwise(whose) => {
             node_control::print_log(paths, follow, lines)
         }
-        AutostartVerb::Restart { whose } if runs_otherwise(whose) => node_control::restart(paths, true).await,
+        AutostartVerb::Restart { whose } if runs_otherwise(whose) => {
+            node_control::restart(paths, node_control::RestartTime::Now).await
+        }
         AutostartVerb::Logs { whose, follow, lines } => {
             node_control::print_unit_log(&installed(&host, whose)?, follow, lines)
         }

@@ -2,7 +2,7 @@
 
 use super::boot_unit::drop_options;
 use super::last_run::LastRun;
-use super::node_control;
+use super::node_control::{self, RestartTime};
 use super::stored_settings::{StoredSettings, change, invalid};
 use super::untried_changes::SettingChange;
 use super::unusable_settings;
@@ -12,8 +12,9 @@ use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use clap::{Args, Subcommand};
+use rc_node_config::DaemonConfig;
 use rc_node_config::edit::{ConfigFile, SettingKey};
-use rc_node_model::routes::{CLUSTER, PERMISSIONS, POLICY, SET_PERMISSIONS};
+use rc_node_model::routes::{CLUSTER, CONFIGURE_POLICY, PERMISSIONS, POLICY, SET_PERMISSIONS};
 use std::path::Path;
 
 #[derive(Args, Debug)]
@@ -23,8 +24,8 @@ Examples:
   rc-node config set policy.battery.min 30
   rc-node config get allow
   rc-node config unset tags
-Permissions apply at once. For other settings, the node takes no new tasks, finishes its running ones, and restarts. A value \
-that it cannot start with is taken back. `rc-node help configuration` lists the keys.")]
+Permissions and limits of the policy apply at once. For other settings, the node goes on working, and restarts when it has no \
+tasks. A value that it cannot start with is taken back. `rc-node help configuration` lists the keys.")]
 pub(crate) struct ConfigArgs {
     #[command(subcommand)]
     verb: ConfigVerb,
@@ -81,17 +82,20 @@ pub(super) async fn config(paths: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
 
     let last = LastRun::load(&paths.data_dir);
     let mut node = NodeSession::daemon(paths).await.ok();
+    let reads_other_file = last.as_ref().is_some_and(|last| last.config() != std::path::absolute(path).ok());
     if let Some(node) = &mut node {
-        if apply_permissions(paths, path, &key, &saved, node).await? {
-            progress.notice("the running node has applied it");
-            return Ok(ExitKind::Ok.code());
-        }
+        let is_applied = apply_permissions(paths, path, &key, &saved, node).await?
+            || (!reads_other_file && apply_limit(paths, path, &key, node).await);
         let limits = node.client.call(POLICY.call()).await.map(|policy| policy.limits).unwrap_or_default();
-        let is_meant = |name: &str| key.value_in(&format!("--policy={name}")).is_some();
+        let is_meant = |name: &str| key.limit().is_some_and(|limit| limit.word() == name);
         for limit in limits.iter().filter(|limit| limit.source == "policy set" && is_meant(&limit.name)) {
             let name = &limit.name;
             let value = &limit.value;
             progress.notice(&format!("{name}={value} overrides it until you run: rc-node policy set {name}=default"));
+        }
+        if is_applied {
+            progress.notice("the running node has applied it");
+            return Ok(ExitKind::Ok.code());
         }
     }
 
@@ -104,17 +108,15 @@ pub(super) async fn config(paths: &NodePaths, args: ConfigArgs) -> Result<u8, Cl
     let is_read_once = key.value_in("--log-format").is_some();
     progress.notice(match (&mut node, last) {
         (None, _) => "it applies when the node starts",
-        (_, Some(last)) if last.config() != std::path::absolute(path).ok() => {
-            "the running node reads another file; name that with --config"
-        }
+        _ if reads_other_file => "the running node reads another file; name that with --config",
         _ if is_unchanged => "the value is unchanged, so the node keeps running",
         _ if is_read_once => "to apply it, run: rc-node stop; rc-node start",
         (Some(node), Some(last)) if last.has_this_program() => {
-            if node_control::drain(node).await? {
-                return node_control::restart(paths, true).await;
+            if node_control::is_ready_to_restart(node, RestartTime::WhenIdle).await? {
+                return node_control::restart(paths, RestartTime::Now).await;
             }
             node_control::restart_later(paths)?;
-            "the node drains, and applies it when its running tasks have ended\n\
+            "the node goes on working, and applies it when its running tasks have ended\n\
              to interrupt them: rc-node restart --now"
         }
         _ => "to apply it, run: rc-node restart",
@@ -159,9 +161,7 @@ async fn apply_permissions(
     if !is_permission(key) {
         return Ok(false);
     }
-    let file = ConfigFile::open(path, false).map_err(invalid)?;
-    let saved = file.settings(&file.text).ok().and_then(|layer| layer.resolve(paths.data_dir.clone(), None).ok());
-    let Some(saved) = saved else { return Ok(false) };
+    let Some(saved) = saved_settings(paths, path) else { return Ok(false) };
     let Ok(mut running) = node.client.call(PERMISSIONS.call()).await else { return Ok(false) };
 
     if key.name() == "allow" {
@@ -177,6 +177,23 @@ async fn apply_permissions(
     }
     answer?;
     Ok(true)
+}
+
+/// Gives the running node the saved value of a limit of the policy. A restart could not do that for a resting device
+/// without ending its suspended commands. Returns `false` if the node is older, or the limit contradicts another one.
+async fn apply_limit(paths: &NodePaths, path: &Path, key: &SettingKey, node: &mut NodeSession) -> bool {
+    let Some(limit) = key.limit() else { return false };
+    let Some(saved) = saved_settings(paths, path) else { return false };
+
+    let value = saved.node.policy.and_then(|mut policy| policy.file.remove(&limit));
+    let body = serde_json::json!({ limit.word(): value });
+    node.client.call(CONFIGURE_POLICY.call().body(body.to_string().into_bytes())).await.is_ok()
+}
+
+/// The settings in the file, if they are valid.
+fn saved_settings(paths: &NodePaths, path: &Path) -> Option<DaemonConfig> {
+    let file = ConfigFile::open(path, false).ok()?;
+    file.settings(&file.text).ok()?.resolve(paths.data_dir.clone(), None).ok()
 }
 
 fn get(stored: &StoredSettings, name: Option<&str>) -> Result<u8, CliError> {

@@ -10,7 +10,7 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use rc_node_autostart::host::{AutostartHost, run};
 use rc_node_config::paths;
-use rc_node_model::routes::{CLUSTER, JOBS, RESTART, RESTART_DRAIN};
+use rc_node_model::routes::{CLUSTER, JOBS, RESTART, RESTART_DRAIN, RESTART_IDLE};
 use std::io;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -48,7 +48,7 @@ pub(super) async fn in_background(paths: &NodePaths, earlier: &LastRun) -> Resul
     let log = paths.data_dir.join(LOG_FILE);
     let spawned = paths::make_private_dir(&paths.data_dir).and_then(|()| {
         drop(std::fs::rename(&log, log.with_added_extension("old")));
-        spawn(paths, "run", earlier)
+        spawn(paths, &["run"], earlier)
     });
     let mut node = spawned.map_err(|error| CliError::file("start a node that writes to", log.display(), &error))?;
     while NodeSession::daemon(paths).await.is_err() {
@@ -71,7 +71,7 @@ pub(super) async fn in_background(paths: &NodePaths, earlier: &LastRun) -> Resul
     Ok(done(&format!("the node runs in the background{with}; `rc-node stop` stops it")))
 }
 
-fn spawn(paths: &NodePaths, verb: &str, earlier: &LastRun) -> io::Result<Child> {
+fn spawn(paths: &NodePaths, words: &[&str], earlier: &LastRun) -> io::Result<Child> {
     let program = rc_node_base::own_program::path()?;
     let mut command = Command::new(if cfg!(unix) { Path::new("nohup") } else { &program });
     #[cfg(unix)]
@@ -80,7 +80,7 @@ fn spawn(paths: &NodePaths, verb: &str, earlier: &LastRun) -> io::Result<Child> 
     #[cfg(windows)]
     std::os::windows::process::CommandExt::creation_flags(&mut command, 0x0800_0000);
 
-    command.args([verb, "--data-dir"]).arg(&paths.data_dir).args(&earlier.options);
+    command.args(words).arg("--data-dir").arg(&paths.data_dir).args(&earlier.options);
     command.envs(earlier.variables.iter().filter(|(name, _)| std::env::var_os(name).is_none()));
     if let Some(config) = paths.config().map(Path::to_owned).or_else(|| earlier.config().filter(|file| file.exists())) {
         command.arg("--config").arg(std::path::absolute(config)?);
@@ -114,33 +114,52 @@ pub(super) async fn stop(paths: &NodePaths) -> Result<u8, CliError> {
     }))
 }
 
-/// Keeps new tasks away for some seconds. Returns whether the node can restart without stopping a task. The replicas of
-/// services never end, so they do not count.
-pub(super) async fn drain(node: &mut NodeSession) -> Result<bool, CliError> {
-    if let Some(drain) = node.call_if_known(RESTART_DRAIN.call()).await? {
-        return Ok(drain.running == 0);
+/// The moment at which a restart takes place.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RestartTime {
+    Now,
+    /// The node takes no new tasks, and finishes its running ones. It does not wait for resting commands, which may take days.
+    AfterDrain,
+    /// The node goes on working until it has no tasks.
+    WhenIdle,
+}
+
+/// Whether the time for a restart has come. The node then takes no new tasks for some seconds. The replicas of services never
+/// end, so they do not count.
+pub(super) async fn is_ready_to_restart(node: &mut NodeSession, time: RestartTime) -> Result<bool, CliError> {
+    let work = match time {
+        RestartTime::Now => return Ok(true),
+        RestartTime::AfterDrain => node.call_if_known(RESTART_DRAIN.call()).await?,
+        RestartTime::WhenIdle => node.call_if_known(RESTART_IDLE.call()).await?,
+    };
+    if let Some(work) = work {
+        let is_ready = work.running == 0 && (work.resting == 0 || time == RestartTime::AfterDrain);
+        if is_ready && work.resting > 0 {
+            done("the suspended commands lose their work, and start again; `restart --when-idle` would wait for them");
+        }
+        return Ok(is_ready);
     }
 
-    // Nodes before 0.6.0 go on accepting tasks.
+    // An older node lacks the route, and goes on accepting tasks.
     let me = node.client.call(CLUSTER.call()).await?;
     // A node that is too old to list its jobs does not delay a restart.
     let jobs = node.client.call(JOBS.call()).await.unwrap_or_default();
     Ok(me.running == 0 || !jobs.iter().any(|job| job.devices.contains(&me.name)))
 }
 
-/// Leaves a `restart` behind, which waits for the running tasks.
+/// Leaves a `restart` behind, which waits until the node is idle.
 pub(super) fn restart_later(paths: &NodePaths) -> Result<(), CliError> {
-    spawn(paths, "restart", &LastRun::default())
+    spawn(paths, &["restart", "--when-idle"], &LastRun::default())
         .map(drop)
         .map_err(|error| CliError::file("start", "rc-node restart", &error))
 }
 
-/// Applies the present settings and program. Unless it is wanted `now`, that drains the node first.
-pub(super) async fn restart(paths: &NodePaths, now: bool) -> Result<u8, CliError> {
+/// Applies the present settings and program.
+pub(super) async fn restart(paths: &NodePaths, time: RestartTime) -> Result<u8, CliError> {
     let Some(mut node) = NodeSession::if_running(paths).await? else { return start(paths).await };
     let mut notice = Some("waiting for the tasks that run here; with --now, they start again instead");
     let started_at = paths::started_at(&paths.data_dir);
-    while !now && !drain(&mut node).await? {
+    while !is_ready_to_restart(&mut node, time).await? {
         notice.take().map(done);
         sleep(BUSY_PAUSE).await;
 

@@ -1,6 +1,6 @@
 //! `start`, `stop` and `restart`.
 
-use super::node_control;
+use super::node_control::{self, RestartTime};
 use crate::error::CliError;
 use crate::session::NodePaths;
 use clap::Subcommand;
@@ -19,6 +19,9 @@ pub(crate) enum StartStopVerb {
         /// Do not wait; the running tasks start again
         #[arg(long)]
         now: bool,
+        /// Go on taking new tasks, and restart when none is running or suspended
+        #[arg(long, conflicts_with = "now")]
+        when_idle: bool,
     },
 }
 
@@ -26,6 +29,8 @@ pub(super) async fn run(verb: StartStopVerb, paths: &NodePaths) -> Result<u8, Cl
     match verb {
         StartStopVerb::Start => node_control::start(paths).await,
         StartStopVerb::Stop => node_control::stop(paths).await,
-        StartStopVerb::Restart { now } => node_control::restart(paths, now).await,
+        StartStopVerb::Restart { now: true, .. } => node_control::restart(paths, RestartTime::Now).await,
+        StartStopVerb::Restart { when_idle: true, .. } => node_control::restart(paths, RestartTime::WhenIdle).await,
+        StartStopVerb::Restart { .. } => node_control::restart(paths, RestartTime::AfterDrain).await,
     }
 }

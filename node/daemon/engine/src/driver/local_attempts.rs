@@ -119,6 +119,11 @@ impl LocalAttempts {
         self.started_at.keys().map(|(task, _)| *task)
     }
 
+    /// The task and the start of each attempt.
+    pub(super) fn starts(&self) -> impl Iterator<Item = (TaskId, MonoTime)> + '_ {
+        self.started_at.iter().map(|((task, _), started_at)| (*task, *started_at))
+    }
+
     pub(super) fn contains(&self, task: TaskId, epoch: Epoch) -> bool {
         self.started_at.contains_key(&(task, epoch))
     }

@@ -16,6 +16,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::SHUTDOWN, shutdown::<N>);
     table.add(routes::RESTART, restart::<N>);
     table.add(routes::RESTART_DRAIN, drain::<N>);
+    table.add(routes::RESTART_IDLE, drain_if_idle::<N>);
     table.add(routes::PEERS, peers::<N>);
     table.add(routes::CLUSTER, status::<N>);
     table.add(routes::HEALTH, healthz::<N>);
@@ -48,8 +49,19 @@ async fn restart<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<Valu
 
 async fn drain<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<RestartDrainView>, ApiProblem> {
     app.restart().get().ok_or_else(cannot_restart)?;
-    let mut view = RestartDrainView::default();
-    view.running = app.real_node()?.drain_for_restart().await? + app.unrepeatable_requests();
+    let mut view = app.real_node()?.drain_for_restart().await?;
+    view.running += app.unrepeatable_requests();
+    Ok(Json(view))
+}
+
+async fn drain_if_idle<N: NodeApi>(State(app): State<AppState<N>>) -> Result<Json<RestartDrainView>, ApiProblem> {
+    app.restart().get().ok_or_else(cannot_restart)?;
+    let node = app.real_node()?;
+
+    // Piped input may arrive for hours.
+    let is_receiving = app.unrepeatable_requests() > 0;
+    let mut view = if is_receiving { RestartDrainView::default() } else { node.drain_if_idle().await? };
+    view.running += app.unrepeatable_requests().max(is_receiving.into());
     Ok(Json(view))
 }
 

@@ -20,6 +20,7 @@ pub(super) fn register<N: NodeApi>(table: &mut RouteTable<N>) {
     table.add(routes::ORDER, order::<N>);
     table.add(routes::POLICY, show::<N>);
     table.add(routes::SET_POLICY, set::<N>);
+    table.add(routes::CONFIGURE_POLICY, configure::<N>);
     table.add(routes::PAUSE, pause::<N>);
     table.add(routes::RESUME, resume::<N>);
 }
@@ -34,6 +35,11 @@ pub(super) async fn set<N: NodeApi>(
 ) -> Result<Json<PolicyView>, ApiProblem> {
     let limits = parse_limits(&read_short(from).await?)?;
     Ok(Json(app.policy()?.0.set(limits).await?.into()))
+}
+
+async fn configure<N: NodeApi>(State(app): State<AppState<N>>, from: Body) -> Result<Json<PolicyView>, ApiProblem> {
+    let limits = parse_limits(&read_short(from).await?)?;
+    Ok(Json(app.policy()?.0.configure(limits).await?.into()))
 }
 
 pub(super) async fn pause<N: NodeApi>(

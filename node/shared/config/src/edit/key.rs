@@ -67,6 +67,12 @@ impl SettingKey {
         self.path.join(".")
     }
 
+    /// The limit of the owner's policy that it sets, if any.
+    #[must_use]
+    pub fn limit(&self) -> Option<LimitKey> {
+        LimitKey::from_word(self.name().strip_prefix("policy.")?).ok()
+    }
+
     /// The value that an argument of `rc-node run` gives this setting, if any.
     #[must_use]
     pub fn value_in<'a>(&self, argument: &'a str) -> Option<&'a str> {

@@ -111,6 +111,8 @@ pub enum PolicyCommand {
     Show,
     /// Set limits; `None` removes a limit set before.
     Set(BTreeMap<LimitKey, Option<String>>),
+    /// Replace limits of the configuration file and the flags; `None` removes one.
+    Configure(BTreeMap<LimitKey, Option<String>>),
     /// Give running tasks back and accept none, for this long or until resumed.
     Pause(Option<TimeSpan>),
     /// End a pause.
@@ -154,6 +156,12 @@ impl PolicyHandle {
     /// See [`PolicyError`].
     pub async fn set(&self, limits: BTreeMap<LimitKey, Option<String>>) -> Result<PolicyReport, PolicyError> {
         self.ask(PolicyCommand::Set(limits)).await
+    }
+
+    /// Replaces limits of the configuration file and the flags until the node stops; `None` removes one.
+    #[doc(hidden)]
+    pub async fn configure(&self, limits: BTreeMap<LimitKey, Option<String>>) -> Result<PolicyReport, PolicyError> {
+        self.ask(PolicyCommand::Configure(limits)).await
     }
 
     /// Gives running tasks back and accepts none, for this long or until [`Self::resume`].
@@ -340,6 +348,7 @@ impl PolicyController {
         match ask {
             PolicyCommand::Show => {}
             PolicyCommand::Set(limits) => self.set(limits, now)?,
+            PolicyCommand::Configure(limits) => self.configure(limits)?,
             PolicyCommand::Pause(span) => {
                 let pause = PauseOrder::new(span, now);
                 self.keep(&self.set, OwnerOrder { pause: Some(pause), ..self.policy.order(now) })?;
@@ -400,6 +409,23 @@ impl PolicyController {
         self.keep(&set, self.policy.order(now))?;
         self.set = set;
         self.policy.set_rules(rules);
+        Ok(())
+    }
+
+    fn configure(&mut self, changes: BTreeMap<LimitKey, Option<String>>) -> Result<(), PolicyError> {
+        let mut file = self.file.clone();
+        let mut flags = self.flags.clone();
+        for (key, value) in changes {
+            flags.remove(&key);
+            match value {
+                Some(value) => file.insert(key, value),
+                None => file.remove(&key),
+            };
+        }
+
+        self.policy.set_rules(Self::rules_of(&self.base, &file, &self.set, &flags)?);
+        self.file = file;
+        self.flags = flags;
         Ok(())
     }
 

@@ -15,6 +15,8 @@ routes! {
     RESTART: Owner = POST "/v1/restart" () -> Value;
     /// Keeps new tasks away from this device for ten seconds. A client repeats it until it can restart the node.
     RESTART_DRAIN: Owner = POST "/v1/restart/drain" () -> RestartDrainView;
+    /// Keeps new tasks away from this device for ten seconds if it is idle, or becomes so within three seconds.
+    RESTART_IDLE: Owner = POST "/v1/restart/idle" () -> RestartDrainView;
     /// Whether this device is alone, and the nodes that it could join.
     NEARBY: Quick = GET "/v1/nearby" () -> NearbyView;
     /// All devices of the cluster.
@@ -25,6 +27,8 @@ routes! {
     POLICY: Quick = GET "/v1/policy" () -> PolicyView;
     /// Sets limits; `null` removes one.
     SET_POLICY: Quick = PATCH "/v1/policy" (; BTreeMap<String, Value>) -> PolicyView;
+    /// Replaces limits of the configuration file and of the options until the node stops; `null` removes one.
+    CONFIGURE_POLICY: Owner = PATCH "/v1/policy/configured" (; BTreeMap<String, Value>) -> PolicyView;
     /// Pauses this device.
     PAUSE: Quick = POST "/v1/policy/pause" (; PauseRequest) -> PolicyView;
     /// Ends the pause of this device.
@@ -53,6 +57,8 @@ routes! {
 pub struct RestartDrainView {
     /// The number of tasks that run on this device or are being submitted to it, without the replicas of services.
     pub running: usize,
+    /// The number of further commands that the owner's policy has suspended.
+    pub resting: usize,
 }
 
 /// How the other devices see this one.

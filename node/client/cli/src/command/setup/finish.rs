@@ -104,7 +104,7 @@ async fn add_profile(paths: &NodePaths, host: &AutostartHost) -> Result<(), CliE
 
     // A node tests its sandbox only once. The profile applies to the processes that it starts from now on.
     if NodeSession::if_running(paths).await?.is_some() {
-        node_control::restart(paths, false).await?;
+        node_control::restart(paths, node_control::RestartTime::AfterDrain).await?;
     }
     if InstallationState::find(paths).await?.is_below_level_2 {
         let hint = format!("{} status", paths.start());
