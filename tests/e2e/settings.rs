@@ -1,10 +1,11 @@
-//! `config set` drains and restarts the node, which takes back the values that it cannot start with.
+//! `config set` restarts the node when it is idle. The node takes back the values that it cannot start with.
 
 use rc_rig::device::{CliOutput, Device};
 use rc_rig::wait::{PATIENCE, until};
 use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
+use std::process::Stdio;
 
 /// A device with a configuration file, whose options turn HTTP off.
 fn device(dir: &Path) -> Device {
@@ -73,7 +74,45 @@ fn a_stopped_node_takes_unusable_values_back_when_it_starts() {
 }
 
 #[test]
-fn a_busy_node_takes_no_new_task_until_it_has_restarted() {
+fn a_busy_node_goes_on_working_until_it_can_apply_a_setting() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = device(dir.path());
+    node.start();
+    let long = node.submit(&["sleep", "-p", "duration=3000"]);
+    wait_for(&node, &["status"], "1 running here");
+
+    assert_says(&node.say(&["config", "set", "tags", "new"]), 0, "the node goes on working");
+    for _ in 0..3 {
+        assert_says(&node.say(&["submit", "sleep", "-p", "duration=1", "--wait=120s"]), 0, "");
+        assert_ne!(node.json(&["peers"])[0]["state"], "draining");
+    }
+    assert_eq!(node.json(&["show", &long])["attempts"].as_array().unwrap().len(), 1);
+
+    node.say(&["cancel", &long]);
+    wait_for(&node, &["peers", "--json"], "\"new\"");
+}
+
+#[test]
+fn a_setting_gets_between_short_tasks_and_interrupts_none() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = device(dir.path());
+    node.flags.push("--allow=command".to_owned());
+    node.start();
+    let script = "sleep 0.$(({} % 7 + 2))";
+    assert_says(&node.say(&["batch", "submit", "--array", "1-9000", "--", "sh", "-c", script]), 0, "");
+    until("the job runs", PATIENCE, || match node.say(&["status"]).out {
+        status if status.contains("; 0 running here") => Err(status),
+        _ => Ok(()),
+    });
+
+    assert_says(&node.say(&["config", "set", "tags", "new"]), 0, "");
+    wait_for(&node, &["peers", "--json"], "\"new\"");
+    let job = node.say(&["show", "last"]);
+    assert!(job.out.contains("9000") && !job.out.contains("repeated"), "{job:?}");
+}
+
+#[test]
+fn a_restart_lets_a_busy_node_take_no_new_task() {
     let dir = tempfile::tempdir().unwrap();
     let (_listener, busy) = busy_address();
     let mut node = device(dir.path());
@@ -82,8 +121,10 @@ fn a_busy_node_takes_no_new_task_until_it_has_restarted() {
     let first = node.submit(&["sleep", "-p", "duration=3000"]);
     wait_for(&node, &["status"], "1 running here");
 
-    assert_says(&node.say(&["config", "set", "tags", "new"]), 0, "the node drains");
+    assert_says(&node.say(&["config", "set", "tags", "new"]), 0, "when its running tasks have ended");
     assert_says(&node.say(&["config", "set", "http", &busy]), 0, "another program uses");
+    let mut restart = node.command(&["restart"]).stderr(Stdio::null()).spawn().unwrap();
+    wait_for(&node, &["peers", "--json"], "draining");
     let second = node.submit(&["sleep", "-p", "duration=3000"]);
     assert_eq!(node.json(&["show", &first])["attempts"].as_array().unwrap().len(), 1);
     assert_eq!(node.json(&["peers"])[0]["state"], "draining");
@@ -97,6 +138,7 @@ fn a_busy_node_takes_no_new_task_until_it_has_restarted() {
     wait_for(&node, &["show", &second, "--json"], "\"status\": \"running\"");
     assert_eq!(node.json(&["show", &second])["attempts"].as_array().unwrap().len(), 1);
     assert_eq!(get(&node, "http"), "off");
+    assert_eq!(restart.wait().unwrap().code(), Some(1), "the node has taken the address back");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Long commands are suspended for their device's owner and for other jobs, and keep their work. The kernel's list of
 //! processes is the oracle for whether a command runs.
 
+mod harm;
 mod lending;
 mod resting;
 
@@ -30,10 +31,15 @@ impl LonePhone {
 
     /// `prefix` are further words before the node's command line.
     fn start_behind(prefix: Vec<String>) -> Self {
+        Self::start_with(|node| node.prefix.extend(prefix))
+    }
+
+    fn start_with(change: impl FnOnce(&mut Device)) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let sensors = PhoneSensors::new(dir.path().join("sensors"));
         let mut node = device(&dir, NAMES[0], &PHONE);
-        node.prefix = [sensors.prefix(), prefix].concat();
+        node.prefix = sensors.prefix();
+        change(&mut node);
         node.start();
         Self { node, sensors, _dir: dir }
     }
@@ -117,6 +123,15 @@ impl LongCommands {
             rc_rig::signals::send("TERM", pid);
         }
     }
+}
+
+/// Lets a phone rest at once, without waiting for its next reading.
+fn rest(node: &Device) {
+    node.json(&["policy", "set", "battery.min=99"]);
+}
+
+fn end_rest(node: &Device) {
+    node.json(&["policy", "set", "battery.min=default"]);
 }
 
 /// Waits until a node gives a reason with this code for a task. Returns the task.

@@ -58,6 +58,29 @@ fn a_higher_priority_suspends_only_a_command_without_a_grant() {
 }
 
 #[test]
+fn without_an_owners_number_a_newcomer_starts_beside_the_long_commands() {
+    let phone = LonePhone::start_with(|node| {
+        node.flags.retain(|flag| !flag.starts_with("--max-concurrent-tasks"));
+        node.prefix.extend(["env".to_owned(), "-uRC_NODE_MAX_CONCURRENT_TASKS".to_owned()]);
+    });
+    let node = &phone.node;
+    let slots = node.json(&["peers"])[0]["max_concurrent_tasks"].as_u64().expect("a number") as usize;
+    let films = LongCommands::new();
+    Workplace::new(node).ok(&format!("rc-node map -d --allow-network '{} {{}}' ::: $(seq 0 {slots})", films.script()));
+    let processes = films.until(slots, 0);
+
+    for priority in ["normal", "urgent"] {
+        let newcomer = LongCommands::new();
+        let id = newcomer.submit(node, &["--priority", priority]);
+        newcomer.until(1, 0);
+        assert_eq!(films.processes(), Vec::from_iter(processes.iter().map(|pid| (pid.clone(), false))));
+
+        newcomer.finish();
+        assert_eq!(node.result(&id, PATIENCE)["status"], "completed");
+    }
+}
+
+#[test]
 fn no_slot_is_lent_with_a_limit_of_one_or_with_little_memory() {
     let phone = LonePhone::start();
     let node = &phone.node;

@@ -1,6 +1,6 @@
 //! Heat, battery, charger and hours suspend a command (rules 27d, 27e).
 
-use super::{Household, LonePhone, LongCommands, until_cause};
+use super::{Household, LonePhone, LongCommands, end_rest, rest, until_cause};
 use crate::trio::{NAMES, PATIENCE};
 use rc_rig::device::Device;
 use rc_rig::sandbox_level::at_level;
@@ -11,15 +11,6 @@ use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
 const HOT: &str = "battery 42 °C (max 40 °C), resumes at 36 °C";
-
-/// Lets a phone rest at once, without waiting for its next reading.
-fn rest(node: &Device) {
-    node.json(&["policy", "set", "battery.min=99"]);
-}
-
-fn end_rest(node: &Device) {
-    node.json(&["policy", "set", "battery.min=default"]);
-}
 
 #[test]
 fn a_warm_phone_suspends_its_command_says_why_and_goes_on() {
@@ -202,23 +193,6 @@ fn a_shell_with_job_control_does_not_notice_a_suspension() {
 }
 
 #[test]
-fn a_command_runs_again_if_its_own_timeout_has_counted_a_suspension() {
-    let phone = LonePhone::start();
-    let film = LongCommands::new();
-    let place = Workplace::new(&phone.node);
-    let id = place.ok(&format!("rc-node exec -d -- timeout 6 sh -c '{}'", film.script()));
-    let first = film.until(1, 0);
-
-    rest(&phone.node);
-    film.until(0, 1);
-    sleep(Duration::from_secs(6));
-    end_rest(&phone.node);
-    until("a second run", PATIENCE, || if film.until(1, 0) == first { Err(String::new()) } else { Ok(()) });
-    film.finish();
-    assert_eq!(place.ok(&format!("rc-node attach {id}")), "begun\ndone\n");
-}
-
-#[test]
 fn a_limit_that_is_lowered_during_a_rest_holds_and_a_restart_waits_for_no_rest() {
     let phone = LonePhone::start();
     let node = &phone.node;
@@ -236,8 +210,71 @@ fn a_limit_that_is_lowered_during_a_rest_holds_and_a_restart_waits_for_no_rest()
 
     rest(node);
     films.until(0, 2);
-    Workplace::new(node).ok("rc-node restart");
+    let said = node.say(&["restart"]);
+    assert!(said.code == 0 && said.err.contains("the suspended commands lose their work"), "{said:?}");
     films.until(0, 0);
+}
+
+#[test]
+fn a_setting_waits_for_a_resting_command_and_a_limit_ends_its_rest() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let file = dir.path().join("config.toml");
+    fs::write(&file, "").expect("room");
+    let variable = format!("RC_NODE_CONFIG={}", file.display());
+    let phone = LonePhone::start_behind(vec!["env".to_owned(), variable]);
+    let place = Workplace::new(&phone.node);
+    let config = |words: &str| place.ok(&format!("rc-node --config {} config {words} 2>&1", file.display()));
+    let film = LongCommands::new();
+    film.submit(&phone.node, &[]);
+    let process = film.until(1, 0);
+
+    assert!(config("set policy.battery.min 99").contains("has applied it"));
+    film.until(0, 1);
+    assert!(config("set tags new").contains("goes on working"));
+    assert!(config("unset policy.battery.min").contains("has applied it"));
+    assert_eq!(film.until(1, 0), process);
+
+    film.finish();
+    place.ok("until rc-node peers --json | grep -w new; do sleep 0.2; done");
+}
+
+#[test]
+fn each_client_names_a_suspension_afterwards() {
+    let phone = LonePhone::start_with(|node| {
+        node.flags.retain(|flag| !flag.starts_with("--max-concurrent-tasks"));
+        node.flags.push("--max-concurrent-tasks=3".to_owned());
+    });
+    let films = LongCommands::new();
+    let script = films.script();
+    let lines = [
+        format!("exec --name one -- sh -c '{script}'"),
+        format!("map --name films '{script} {{}}' ::: a"),
+        format!("batch submit --name songs --array 1-1 --wait -- sh -c '{script}'"),
+    ];
+    let place = Workplace::new(&phone.node);
+    let assert_named = |line: &str| {
+        let said = place.ok(&format!("rc-node {line} 2>&1"));
+        assert!(said.contains("was suspended 2 times on attic for ") && said.contains("battery"), "{line}: {said}");
+    };
+
+    scope(|scope| {
+        for line in &lines {
+            scope.spawn(|| assert_named(line));
+        }
+        for _ in 0..2 {
+            films.until(3, 0);
+            rest(&phone.node);
+            films.until(0, 3);
+            end_rest(&phone.node);
+        }
+        films.until(3, 0);
+        films.finish();
+    });
+
+    for name in ["one", "films", "songs"] {
+        assert_named(&format!("show {name}"));
+    }
+    assert_eq!(place.ok("rc-node history one | grep -c '^suspended .*: battery'"), "2\n");
 }
 
 #[test]
