@@ -103,11 +103,16 @@ fn connections_that_fill_a_link_lose_no_device() {
 
 /// Asks for `web.local` over IPv6, as Android does, and fails unless the answer has the given IPv4 address.
 const ANDROID: &str = r#"
-import sys
+import sys, time
 from socket import *
+def link_local():
+    return next(line.split() for line in open("/proc/net/if_inet6") if line.startswith("fe80"))
+# For up to two seconds, a new address is tentative, and cannot send.
+while int(link_local()[4], 16) & 0x40:
+    time.sleep(0.05)
 mdns = socket(AF_INET6, SOCK_DGRAM)
 mdns.settimeout(2)
-link = next(int(line.split()[1], 16) for line in open("/proc/net/if_inet6") if line.startswith("fe80"))
+link = int(link_local()[1], 16)
 mdns.sendto(bytes(5) + b"\1" + bytes(6) + b"\3web\5local\0\0\1\0\1", ("ff02::fb", 5353, 0, link))
 assert inet_aton(sys.argv[1]) in mdns.recv(9000)
 "#;

@@ -120,13 +120,15 @@ async fn an_installation_that_is_given_up_ends_and_the_next_one_waits_for_that()
     let mut home = DeviceHome::new(&dir.0, "data", SandboxTier::Namespaces);
     let device = home.start().await;
     let mut endless = Box::pin(device.install(&endless));
-    let mut next = Box::pin(device.install(&next));
     tokio::select! {
-        biased;
         done = &mut endless => panic!("{done:?}"),
-        done = &mut next => panic!("it did not wait: {done:?}"),
         () = eventually("the script runs", async || !alive_with(&word).is_empty()) => {}
     }
+
+    // Alone, this installation would take half a second.
+    let mut next = Box::pin(device.install(&next));
+    let early = tokio::time::timeout(std::time::Duration::from_secs(2), &mut next).await;
+    assert!(early.is_err(), "it did not wait: {early:?}");
     assert_eq!(device.entries(), 3, "the directories of one installation");
     drop(endless);
     eventually("it has ended", async || alive_with(&word).is_empty() && device.entries() == 0).await;
