@@ -24,7 +24,7 @@ offline=(env)
 clippy=(cargo clippy --target-dir "$CARGO_TARGET_DIR/lints")
 for_others=(env RC_CROSS_PROFILE=dev CARGO_TARGET_DIR="$CARGO_TARGET_DIR/cross")
 
-# step NAME COMMAND…: a failure is explained at the end of the run. It ends the part, except at full depth.
+# step NAME COMMAND…: a failure is explained at the end of the run. The part goes on.
 step() {
     local began=$SECONDS code=0
     printf '\n== %s: %s\n' "$part" "$1"
@@ -39,7 +39,6 @@ step() {
         tail -n 20 "$tmp/log"
         printf 'command: RC_TEST_PART=%s %.300s\nrepeat: .ci/run %s\n' "$RC_TEST_PART" "${*:2}" "$part"
     } | tee -a "$RC_CI_TMP/failures"
-    $is_full
 }
 
 # prints TEXT COMMAND…: fails unless the command succeeds and prints the text.

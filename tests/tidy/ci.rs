@@ -78,6 +78,17 @@ fn each_part_can_fail_the_run_which_names_the_slowest_tests() {
 
 #[test]
 #[ignore = "needs git, bash and flock"]
+fn a_failed_step_hides_neither_later_steps_nor_later_parts() {
+    check(
+        r#"touch fail-lints fail-tests
+        if .ci/run >$log; then exit 1; fi
+        for part in lints tests programs; do grep "== $part: time" $log; done
+        test $(sed -n '/the slowest steps/,$p' $log | grep -c '^== failed: check') = 2"#,
+    );
+}
+
+#[test]
+#[ignore = "needs git, bash and flock"]
 fn a_plain_run_has_fixed_parts_and_those_whose_tests_have_changed() {
     check(
         r#"fixed='lints tests quiet simulator python programs'
