@@ -64,6 +64,9 @@ LEFT_OUT: dict[str, dict[str, str]] = {
         "test_a_restart_repeats_no_request": "it expects that a call is refused for a mere `import ctypes`",
         "test_wheel": "it builds the release",
     },
+    "3e9177f3": {
+        "test_wheel": "it builds the release",
+    },
 }
 
 

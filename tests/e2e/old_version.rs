@@ -3,11 +3,13 @@
 
 mod before_0_2;
 mod before_0_4;
+mod before_0_6;
 mod only_0_2;
 mod since_0_2;
 mod since_0_3;
 mod since_0_4;
 mod since_0_5;
+mod since_0_6;
 mod topics;
 
 use crate::doctor::shows_version;

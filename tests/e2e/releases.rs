@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
-const VERSIONS: [&str; 5] = ["0.1.0+b447ad51", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
+const VERSIONS: [&str; 6] = ["0.1.0+b447ad51", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
 const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cases/releases");
 const GENERATED_CASES: usize = 60;
 /// Lists all but backups, with modes, checksums and the targets of links.

@@ -58,6 +58,13 @@ own_node() {
     until api /v1/peers >/dev/null; do kill -0 $node && sleep 0.2 || exit; done
 }
 
+# rest_for SECONDS: lets the device rest for so long, outside its owner's hours.
+rest_for() {
+    rc-node policy set "windows=$(date -d '3 hours' +%H:00)-$(date -d '4 hours' +%H:00)" >&2
+    sleep "$1"
+    rc-node policy set windows=default >&2
+}
+
 # Runs a Celery worker on the cluster until one task has ended. The task begins with $EFFECT, and then sleeps.
 celery_task() {
     cat >shop.py <<EOF
