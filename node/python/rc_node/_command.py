@@ -24,7 +24,7 @@ from ._naming import InputNaming
 from ._progress import SoftwareProgress
 from ._results import CompletedCommand, Json, LogLine, TaskOutcome
 from ._saver import FileSaver
-from ._undo import RunJournal
+from ._undo import RunJournal, report_lost_originals
 
 if TYPE_CHECKING:
     from ._aio import AsyncClient
@@ -287,6 +287,8 @@ async def run(
     except BaseException:
         await api._cancel_quietly(task_id)
         raise
+    finally:
+        report_lost_originals(api._wire.address.data)
     inline = result.value.pop("files_inline", {}) if isinstance(result.value, dict) else {}
     completed = gathered.completed(result)
     if sent.is_saved_by_program:

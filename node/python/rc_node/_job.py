@@ -23,7 +23,7 @@ from ._rerun import CallTraits, may_rerun
 from ._results import Json, TaskOutcome
 from ._shown import ShownStream
 from ._snapshot import Plan, Snapshot, SnapshotOutdated
-from ._undo import RunJournal
+from ._undo import RunJournal, report_lost_originals
 from ._uploads import ProjectUploads, input_fields
 from ._worker.main import RAW
 from ._worker.output import RESULTS
@@ -132,7 +132,8 @@ class JobPacker:
         self._can_ask = may_rerun("call_restart", options.traits._replace(has_grant=False))
         self.reset()
         self._uploads = ProjectUploads(client)
-        self._journal = RunJournal(client._wire.address.data, keeps_originals=options.backup)
+        self._data_dir = client._wire.address.data
+        self._journal = RunJournal(self._data_dir, keeps_originals=options.backup)
         self._wanted: set[str] = set()
         self._has_packed = self._has_written = False
 
@@ -144,6 +145,7 @@ class JobPacker:
     def close(self) -> None:
         """Lets go of the program's variables."""
         self._setting = None
+        report_lost_originals(self._data_dir)
 
     # Pickling, in the thread that submits.
 

@@ -1,15 +1,15 @@
 """Keeps the originals of the files that results change, for ``rc-node undo``. The crate ``rc-node-undo`` describes the
-format, and the node applies its limits."""
+format, and the node removes old runs."""
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import shutil
 import stat
 import sys
 import time
-import weakref
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -26,11 +26,13 @@ _IN_PLACE = ("overwrites", "preserves")
 
 BACKUP_DIR = ".rc-node-backup"
 _AGE_SECONDS_MAX = 7 * 86_400
-#: A copy leaves so much of the store's disk free if it can, because the node would soon take the room back.
+#: A copy leaves so much of the store's disk free if it can, because the node needs that room for its tasks.
 _STORE_SPARE_BYTES = 512 << 20
 #: A shorter file on another disk is copied into the store, so that its folder gets no further directory.
 _COPIED_BYTES_MAX = 1 << 20
 _PRUNE_EVERY_BYTES = 64 << 20
+#: The originals of a run are worth a warning from one part in this many of their disk.
+_NOTABLE_SHARE = 10
 
 
 def _name(path: _paths.AnyPath) -> str | list[int]:
@@ -81,6 +83,32 @@ def _copy(path: str, kept: Path, state: dict[str, int]) -> None:
         shutil.copystat(path, kept)
         os.utime(kept, ns=(state["modified_ns"],) * 2)
         kept.chmod(state["mode"] or 0o600)
+    _sync(kept)
+
+
+def _sync(path: Path) -> None:
+    """Waits until a file and its name are on the disk. Windows cannot do this for a directory or a read-only file."""
+    for each in (path, path.parent):
+        with suppress(PermissionError):
+            descriptor = os.open(each, os.O_RDONLY if os.name == "posix" else os.O_RDWR)
+            try:
+                os.fsync(descriptor)
+            except OSError as error:
+                # Some file systems cannot sync.
+                if error.errno not in (errno.EINVAL, errno.ENOTSUP):
+                    raise
+            finally:
+                os.close(descriptor)
+
+
+def report_lost_originals(data_dir: Path | None) -> None:
+    """Says how many originals the node has deleted to make room for a job."""
+    with suppress(OSError, NoNode, ValueError):
+        record = _paths.data_dir(data_dir) / "undo" / "evicted"
+        taken = record.rename(record.with_name(f"evicted-{os.getpid()}"))
+        files = sum(int(line.split()[0]) for line in taken.read_text().splitlines())
+        taken.unlink()
+        log.warning("the disk was full, so %d originals were deleted; their runs can no longer be undone whole", files)
 
 
 def _link(path: str, kept: Path) -> bool:
@@ -119,6 +147,7 @@ class RunJournal:
         self._first_names: dict[tuple[int, int], str] = {}
         self._kept_files = self._kept_bytes = 0
         self._is_whole = True
+        self._has_named_space = False
 
     @property
     def _store(self) -> Path:
@@ -167,22 +196,12 @@ class RunJournal:
             if os.name == "posix":
                 header["folder_id"] = {"inode": os.stat(".").st_ino}
             file.write(json.dumps(header).encode())
-            self._mark_as_running()
             self._expire()
 
         mark = self._store / "writing" / self._id
         mark.touch()
         turn.callback(mark.unlink, missing_ok=True)
         return file
-
-    def _mark_as_running(self) -> None:
-        if sys.platform != "win32":
-            import fcntl
-
-            directory = os.open(self._store / self._id, os.O_RDONLY)
-            weakref.finalize(self, os.close, directory)
-            with suppress(OSError):
-                fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
     def _expire(self) -> None:
         """Removes the old runs of Python programs, because a client with a URL may have no node that does.
@@ -243,8 +262,13 @@ class RunJournal:
             if self._keeps_originals:
                 with self._trying():
                     may_link = method == "unlinks" and state == now and found.st_nlink == 1
-                    original["kept"] = _name(self._keep(path, state["file"], may_link))
+                    kept = self._keep(path, state["file"], may_link)
+                    original["kept"] = _name(kept)
+                    self._warn_of_space(kept.parent)
         self._append(before={"path": _name(path), "original": original, "blob": blob})
+        # After a power cut, the first lines are enough to find the run, and with it all its files.
+        if self._kept_files == 1 and original and original.get("kept"):
+            _sync(self._store / self._id / "journal")
         return state if is_file and method == "preserves" else None
 
     def _keep(self, path: str, state: dict[str, int], may_link: bool) -> Path:
@@ -268,6 +292,14 @@ class RunJournal:
 
         _copy(path, in_store, state)
         return in_store
+
+    def _warn_of_space(self, directory: Path) -> None:
+        if self._has_named_space or self._kept_bytes < _COPIED_BYTES_MAX:
+            return
+        disk = shutil.disk_usage(directory)
+        if self._kept_bytes >= min(disk.free, disk.total // _NOTABLE_SHARE):
+            self._has_named_space = True
+            log.warning("the originals of this run take much of their disk; to delete them: rc-node undo --forget")
 
     def _directory_beside(self, path: str) -> Path:
         """Creates the directory for the run's originals on the disk of a file."""

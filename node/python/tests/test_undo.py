@@ -7,7 +7,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from rc_node._undo import RunJournal
+from rc_node._undo import RunJournal, report_lost_originals
 
 
 class Originals(unittest.TestCase):
@@ -26,7 +26,18 @@ class Originals(unittest.TestCase):
 
     def test_a_run_keeps_more_than_a_tenth_of_the_disk(self):
         size = shutil.disk_usage(self.top).total // 5
-        self.assertEqual(self.remove_in_a_run(size), {size})
+        with self.assertLogs("rc_node") as logs:
+            self.assertEqual(self.remove_in_a_run(size), {size})
+        self.assertIn("undo --forget", logs.output[0])
+
+    def test_originals_that_the_node_has_evicted_are_reported_once(self):
+        self.remove_in_a_run(1)
+        (self.top / "undo" / "evicted").write_text("2 900\n1 100\n")
+        with self.assertLogs("rc_node") as logs:
+            report_lost_originals(self.top)
+            report_lost_originals(self.top)
+        self.assertEqual(len(logs.output), 1)
+        self.assertIn("so 3 originals", logs.output[0])
 
     def test_a_jump_of_the_clock_expires_nothing(self):
         self.remove_in_a_run(1)
