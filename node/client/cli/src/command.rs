@@ -34,6 +34,7 @@ mod joining;
 mod last_run;
 mod leave;
 mod logs;
+mod lost_originals;
 mod manpages;
 mod map;
 #[cfg(feature = "mcp")]
@@ -87,7 +88,6 @@ mod wait;
 mod with_sudo;
 mod workdir;
 
-#[cfg(feature = "mcp")]
 use super::args::McpArgs;
 use super::args::{
     AttachArgs, AutostartArgs, BatchArgs, BlobArgs, CancelArgs, DemoArgs, DoctorArgs, EventsArgs, ExecArgs, FlowArgs,
@@ -100,6 +100,8 @@ use super::launcher::{NodeLauncher, no_runtime};
 use super::session::NodePaths;
 use clap::{Parser, Subcommand};
 use futures_util::FutureExt;
+#[cfg(feature = "mcp")]
+use lost_originals::LossReport;
 use rc_node_config::SettingsLayer;
 use rc_node_manual::ManualText;
 use std::future::Future;
@@ -377,6 +379,7 @@ pub(super) fn dispatch(
         block(name_lists::rejoin(paths, lists).map(|()| Ok(0)))?;
     }
 
+    let _losses = verb.as_ref().zip(paths.as_ref().ok()).and_then(|(verb, paths)| LossReport::after(verb, paths));
     match verb {
         None => run::run(&paths?, run),
         Some(CliVerb::Run(args)) => run::run(&paths?, args.over(run)),

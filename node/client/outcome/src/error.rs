@@ -121,7 +121,7 @@ impl CliError {
     /// Whether it is the error of a [file](Self::file) on a full disk. The released fields have no place for a kind.
     #[doc(hidden)]
     pub fn is_disk_full(&self) -> bool {
-        self.hint == FULL_DISK_HINT
+        [FULL_DISK_HINT, rc_node_client::deliver::NO_ROOM_HINT].contains(&self.hint.as_str())
     }
 
     /// Output that cannot be written. A closed pipe is not an error, e.g. in `rc-node ps | head`.

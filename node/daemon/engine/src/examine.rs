@@ -138,12 +138,11 @@ impl<N: NodeApi> ClusterOperations<N> {
         Ok(findings)
     }
 
-    /// Lets kept work directories give way to new data of so many bytes.
+    /// Makes room for so many bytes that a client of this node stores or fetches. Returns whether originals have gone.
     #[doc(hidden)]
-    pub async fn make_disk_room(&self, bytes: u64) {
-        if let Ok(node) = self.real_node() {
-            node.commands().kept.give_way(bytes).await;
-        }
+    pub async fn make_disk_room(&self, bytes: u64) -> bool {
+        let Ok(node) = self.real_node() else { return false };
+        node.commands().kept.give_way(rc_node_workdirs::RoomUser::OwnJob, bytes).await
     }
 
     /// Removes data that can be made again until the disk has so many bytes free.
@@ -152,7 +151,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         if let Ok(node) = self.real_node() {
             let kept = node.commands().kept.clone();
             // An error means that the node is stopping.
-            drop(tokio::task::spawn_blocking(move || kept.drop_caches(bytes)).await);
+            drop(tokio::task::spawn_blocking(move || kept.make_room(bytes)).await);
         }
     }
 

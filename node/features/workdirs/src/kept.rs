@@ -6,7 +6,7 @@ use rc_node_base::disk_space::{BLOB_SPARE_BYTES, file_system_space};
 #[cfg(unix)]
 use rc_node_base::file_system::directory_builder;
 use rc_node_base::locks::locked;
-use rc_node_undo::UndoStore;
+use rc_node_undo::{OriginalEvictor, UndoStore};
 use rc_scheduler::TaskId;
 use std::collections::VecDeque;
 use std::fs;
@@ -42,6 +42,16 @@ pub enum KeptReason {
     Failed,
     /// Its command has succeeded, and left files that were not fetched.
     LeftFiles,
+}
+
+/// Says for whom room is made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RoomUser {
+    /// A job that the user has started on this device. It may evict the user's originals.
+    OwnJob,
+    /// Any other task. Only data that can be made again gives way to it.
+    Other,
 }
 
 /// Ends the name of a directory that is kept for [`KeptReason::LeftFiles`].
@@ -92,7 +102,7 @@ struct KeptDirsInner {
 #[derive(Debug, Clone, Default)]
 pub struct KeptDirs(Arc<OnceLock<KeptDirsInner>>, Arc<KeptOriginals>);
 
-/// The originals for `rc-node undo`, which expire and give way with the directories.
+/// The originals for `rc-node undo`, which expire with the directories.
 #[derive(Debug, Default)]
 struct KeptOriginals {
     data_dirs: OnceLock<Vec<PathBuf>>,
@@ -245,15 +255,16 @@ impl KeptDirs {
         false
     }
 
-    /// Removes the oldest directories until the limits hold and the disk has `needed` bytes free. Originals go last,
-    /// because nothing can make them again.
-    pub fn make_room(&self, needed: u64) {
-        self.drop_caches(needed);
-        self.in_undo_stores(|store| store.give_way(None, needed));
+    /// Like [`Self::make_room`], but the originals go too if the rest is not enough for the user's own job. Returns whether
+    /// any has gone.
+    pub fn make_room_for(&self, user: RoomUser, needed: u64) -> bool {
+        self.make_room(needed);
+        let evict = |store: &UndoStore| OriginalEvictor::default().make_room(store, store.dir(), needed.into());
+        user == RoomUser::OwnJob && self.in_undo_stores(evict).contains(&true)
     }
 
-    /// The same without the originals.
-    pub fn drop_caches(&self, needed: u64) {
+    /// Removes the oldest directories and cached data until the limits hold and the disk has `needed` bytes free.
+    pub fn make_room(&self, needed: u64) {
         self.remove_oldest(needed);
         if let Some(BlobEvictor(evict)) = self.1.blob_cache.get()
             && self.are_originals_at_risk(needed)
@@ -291,17 +302,19 @@ impl KeptDirs {
         }
     }
 
-    /// The same on another thread, for new data of so many bytes.
-    pub async fn give_way(&self, bytes: u64) {
+    /// Calls [`Self::make_room_for`] on another thread, for new blobs of so many bytes.
+    pub async fn give_way(&self, user: RoomUser, bytes: u64) -> bool {
         let is_empty = self.entries().is_empty();
         #[cfg(unix)]
         let is_empty = is_empty && self.inner().caches.is_empty();
         let needed = bytes.saturating_add(BLOB_SPARE_BYTES);
-        if !is_empty || self.writer_dirs().any(|dir| UndoStore::new(dir).is_short_of(needed)) {
-            let dirs = self.clone();
-            // An error means that the runtime is shutting down.
-            let _ = tokio::task::spawn_blocking(move || dirs.make_room(needed)).await;
+        if is_empty && !self.writer_dirs().any(|dir| UndoStore::new(dir).is_short_of(needed)) {
+            return false;
         }
+
+        let dirs = self.clone();
+        // An error means that the runtime is shutting down.
+        tokio::task::spawn_blocking(move || dirs.make_room_for(user, needed)).await.unwrap_or(false)
     }
 
     /// Removes the directories of these tasks.

@@ -20,6 +20,6 @@ mod wire;
 
 #[cfg(unix)]
 pub use caches::{CacheDirs, CacheListing, CacheTurn};
-pub use kept::{CACHES_DIR, KEPT_DIR, KeptDirs, KeptLimits, KeptReason};
+pub use kept::{CACHES_DIR, KEPT_DIR, KeptDirs, KeptLimits, KeptReason, RoomUser};
 pub use unpack::unpack;
 pub use wire::{WorkDirContent, WorkDirPart, WorkDirRefusal, WorkDirRequest, ask, fuzz_decode, serve};

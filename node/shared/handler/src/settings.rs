@@ -56,6 +56,8 @@ pub struct AttemptScope {
     pub is_for_guest: bool,
     /// The guest that is known to have asked for it.
     pub guest: Option<DeviceId>,
+    /// The user has started it on this device, so the originals for `undo` may give way to it.
+    pub is_own_job: bool,
     /// The task is private, and its cluster may have guests.
     pub is_private: bool,
     /// It is a member's task that reads a volume which it does not have.

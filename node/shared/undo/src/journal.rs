@@ -1,6 +1,7 @@
 //! Records each change before it is made, and keeps the original. A result is written even if that fails: it matters more
 //! than the way back, and the caller tells the user. `undo` leaves such a file alone.
 
+use crate::eviction::{LostOriginals, NOTABLE_BYTES_MIN, OriginalEvictor};
 use crate::format::{FolderId, JournalLine, OriginalPath, PathState, RunHeader, linked_id};
 use crate::keeping::{COPIED_BYTES_MAX, KeepMethod, part_from_other_names, real_path};
 use crate::originals::is_named_after;
@@ -9,8 +10,8 @@ use crate::store::UndoStore;
 use rc_node_base::clock::system_ms;
 use rc_node_base::disk_names::folded;
 use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::durable;
 use rc_node_base::file_details::{BACKUP_DIR, BytePath};
-use rc_node_base::file_lock::FileLock;
 use rc_node_base::file_system::{FileId, directory_builder};
 use rc_node_base::text::strip_os_error_code;
 use std::collections::{HashMap, HashSet};
@@ -18,10 +19,11 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 /// A run copies at most so many bytes of short files, because the store's disk may be far smaller than theirs.
 const COPIED_TOTAL_BYTES_MAX: u64 = 64 << 20;
+/// The store's bytes are counted again after so many new ones.
+const RECOUNT_BYTES: u64 = 64 << 20;
 
 /// The effect of a change on the file that has its path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,20 +63,17 @@ pub struct RunJournal {
     id: String,
     keeps_originals: bool,
     lock: Option<File>,
-    /// Tells other processes that the run goes on.
-    running_lock: Option<File>,
     file: Option<File>,
     /// The state in which the run has left each path. For a file whose content it has preserved, also the first state.
     left: HashMap<PathBuf, (PathState, Option<PathState>)>,
     first_names: HashMap<FileId, PathBuf>,
     /// Numbers the originals.
     records: u64,
-    /// The originals so far, and the state of the store in which all of them were last seen.
+    /// The originals so far.
     kept: Vec<PathBuf>,
-    seen_after: Option<SystemTime>,
-    /// The bytes of its originals before and since it has last applied the limits.
+    /// The bytes of the originals and backups so far, and their number when the store's bytes were last counted.
+    kept_bytes: u64,
     counted_bytes: u64,
-    unpruned_bytes: u64,
     copied_bytes: u64,
     /// The folded names of the directories that the run has removed.
     removed_dirs: HashSet<String>,
@@ -95,15 +94,13 @@ impl RunJournal {
             id: new_run_id(),
             keeps_originals,
             lock: None,
-            running_lock: None,
             file: None,
             left: HashMap::new(),
             first_names: HashMap::new(),
             records: 0,
             kept: Vec::new(),
-            seen_after: None,
+            kept_bytes: 0,
             counted_bytes: 0,
-            unpruned_bytes: 0,
             copied_bytes: 0,
             removed_dirs: HashSet::new(),
             gap: None,
@@ -158,26 +155,32 @@ impl RunJournal {
     pub fn end(&mut self) -> Option<&str> {
         if self.file.take().is_some() {
             drop(fs::remove_file(self.store.writing().join(&self.id)));
-            let dir = self.kept.last().and_then(|kept| kept.parent()).unwrap_or(&self.store.dir);
-            // Applying the limits reads the whole journal, so a large run does that only when it has doubled.
-            let new_bytes = if self.unpruned_bytes >= self.counted_bytes { self.unpruned_bytes } else { 0 };
-            // The user may be about to undo earlier runs.
-            if !self.takes_back() && self.store.is_due(dir, new_bytes) {
-                self.store.prune(&self.header.folder.to_path());
-                self.counted_bytes += std::mem::take(&mut self.unpruned_bytes);
-                self.seen_after = None;
+            // Counting reads the whole journal, so a large run asks for that only when it has doubled.
+            if self.kept_bytes >= RECOUNT_BYTES.max(2 * self.counted_bytes) {
+                self.counted_bytes = self.kept_bytes;
+                self.store.forget_byte_count();
             }
-
-            let pruned_at = self.store.pruned_at();
-            if std::mem::replace(&mut self.seen_after, pruned_at) != pruned_at
-                && !self.kept.iter().all(|it| it.exists())
-            {
-                self.gap.get_or_insert_with(|| "the disk has no room for all of its originals".to_owned());
+            // The user may be about to undo earlier runs.
+            if !self.takes_back() && self.store.is_due() {
+                self.store.prune(&self.header.folder.to_path());
             }
         }
 
         self.lock = None;
         self.gap.as_deref()
+    }
+
+    /// Says so if the originals of the run take much of a disk.
+    pub fn space_notice(&self) -> Option<String> {
+        if self.kept_bytes < NOTABLE_BYTES_MIN {
+            return None;
+        }
+        self.store.read_run(self.id.clone())?.space_notice()
+    }
+
+    /// Evicts originals if the disk of `dir` lacks so many bytes. Call it between [`Self::begin`] and [`Self::end`].
+    pub fn make_room(&self, dir: &Path, bytes: u64) {
+        OriginalEvictor::default().make_room_with_lock(&self.store, dir, bytes.into());
     }
 
     /// Opens the journal for each command anew, because the run may have expired or been undone meanwhile.
@@ -194,7 +197,6 @@ impl RunJournal {
         if file.metadata()?.len() == 0 {
             self.left.clear();
             self.kept.clear();
-            self.running_lock = File::open(own_dir).ok().filter(|dir| FileLock::try_lock(dir).is_ok());
             self.header.folder_id = FolderId::of(&self.header.folder.to_path());
             file.write_all(&serde_json::to_vec(&self.header)?)?;
         }
@@ -284,6 +286,7 @@ impl RunJournal {
             original.kept = Some(BytePath::of(&place));
             self.append(&before(Some(original.clone())))?;
             if method == KeepMethod::Nothing {
+                self.kept_bytes += if self.keeps_originals { bytes } else { 0 };
                 return Ok(None);
             }
             if let Err(error) = method.keep(path, &place, &original) {
@@ -292,9 +295,13 @@ impl RunJournal {
             }
 
             self.kept.push(place);
-            self.unpruned_bytes += bytes;
+            self.kept_bytes += bytes;
             if method == KeepMethod::Copy {
                 self.copied_bytes += bytes;
+            }
+            // After a power cut, the first lines are enough to find the run, and with it all files that it has moved.
+            if self.kept.len() == 1 || method == KeepMethod::Copy {
+                durable::sync_names([self.path()])?;
             }
             return Ok(None);
         }
@@ -302,7 +309,11 @@ impl RunJournal {
         if self.takes_back() {
             return Err(failure);
         }
-        self.gap.get_or_insert_with(|| format!("the original of {} could not be kept", path.display()));
+        if failure.kind() == io::ErrorKind::StorageFull {
+            self.store.note_loss(LostOriginals { files: 1, bytes });
+        } else {
+            self.gap.get_or_insert_with(|| format!("the original of {} could not be kept", path.display()));
+        }
         original.kept = Some(BytePath::default());
         self.append(&before(Some(original))).map(|()| None)
     }
@@ -323,7 +334,7 @@ impl RunJournal {
 
         let name = Path::new(&self.id).join(self.records.to_string());
         let in_store = self.store.dir.join(&name);
-        // The node would soon take the room back.
+        // The node needs that room for its tasks.
         let has_room = !self.store.is_short_of(bytes + 2 * BLOB_SPARE_BYTES);
         let prefers_copy = has_room && bytes <= COPIED_BYTES_MAX && self.copied_bytes < COPIED_TOTAL_BYTES_MAX;
         let mut ways = Vec::new();

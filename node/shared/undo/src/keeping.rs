@@ -114,10 +114,8 @@ impl KeepMethod {
             Self::Copy if file_system_space(dir).is_some_and(|(_, free)| free / 2 < bytes) => {
                 Err(io::ErrorKind::StorageFull.into())
             }
-            Self::Copy if original.is_in_place => {
-                copy_as(path, place, &original.state).and_then(|()| durable::sync(place))
-            }
-            Self::Copy => copy_as(path, place, &original.state),
+            // The file may be replaced on its own disk long before another disk would write the copy.
+            Self::Copy => copy_as(path, place, &original.state).and_then(|()| durable::sync_names([place])),
             Self::Nothing => Ok(()),
         };
         if is_new && kept.is_err() {

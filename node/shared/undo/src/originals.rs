@@ -13,6 +13,8 @@ use std::path::{Path, PathBuf};
 
 /// The name of a backup has at least so many characters of its file's name.
 const BACKUP_STEM_CHARS: usize = 50;
+/// The directory for the copies of originals whose names are lost.
+const UNNAMED_DIR: &str = "unnamed";
 
 /// A file as it was before a run.
 #[derive(Debug)]
@@ -140,6 +142,11 @@ impl StoredRun {
                 all.push(OriginalFile { name, source, state: original.state });
             }
         }
+
+        for file in self.unrecorded_files() {
+            let name = Path::new(UNNAMED_DIR).join(file.file_name().unwrap_or_default());
+            all.push(OriginalFile { name, state: PathState::of(&file), source: Some(file) });
+        }
         Ok(all)
     }
 
@@ -176,8 +183,7 @@ impl StoredRun {
             remove_with_empty_dirs(&backup)?;
         }
 
-        // The node counts the remaining bytes again.
-        drop(fs::remove_file(self.store.dir.join("pruned")));
+        self.store.forget_byte_count();
         self.forget()
     }
 }

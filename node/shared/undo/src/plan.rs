@@ -199,7 +199,7 @@ impl UndoPlan {
             }
         }
 
-        if self.unrestored.is_empty() && run.forget().is_ok() {
+        if self.unrestored.is_empty() && run.unrecorded_files().is_empty() && run.forget().is_ok() {
             return Ok(());
         }
         fs::write(run.dir().join(UNDONE_MARK), "")

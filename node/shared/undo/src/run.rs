@@ -4,7 +4,6 @@ use crate::format::{JournalLine, OriginalPath, PathHistory, RunHeader, histories
 use crate::location::RunLocation;
 use crate::store::UndoStore;
 use rc_node_base::file_details::{BACKUP_DIR, BytePath};
-use rc_node_base::file_lock::{FileLock, TryLockError};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -76,11 +75,6 @@ impl StoredRun {
         self.store.dir.join(&self.id)
     }
 
-    /// Whether its process may still write results.
-    pub(crate) fn is_running(&self) -> bool {
-        File::open(self.dir()).is_ok_and(|dir| matches!(FileLock::try_lock(&dir), Err(TryLockError::WouldBlock)))
-    }
-
     /// The lines of its journal, with today's paths.
     pub(crate) fn lines(&self) -> io::Result<impl Iterator<Item = JournalLine>> {
         let journal = File::open(self.store.journal(&self.id))?;
@@ -148,6 +142,17 @@ impl StoredRun {
         self.own_paths().filter_map(|kept| kept.metadata().ok().map(|found| (kept, found.len()))).collect()
     }
 
+    /// Its originals whose lines a power cut has removed from the journal.
+    pub(crate) fn unrecorded_files(&self) -> Vec<PathBuf> {
+        let recorded: BTreeSet<_> = self.own_paths().collect();
+        let mut dirs = BTreeSet::from([self.dir(), self.folder().join(BACKUP_DIR).join(ORIGINALS_DIR).join(&self.id)]);
+        dirs.extend(recorded.iter().filter_map(|kept| kept.parent().map(Path::to_owned)));
+
+        let entries = dirs.iter().flat_map(|dir| dir.read_dir().into_iter().flatten().flatten());
+        let numbered = entries.filter(|entry| entry.file_name().to_str().is_some_and(|it| it.parse::<u64>().is_ok()));
+        numbered.map(|entry| entry.path()).filter(|file| !recorded.contains(file)).collect()
+    }
+
     /// The directories of originals that it has made in the user's folders, and that are not there now.
     pub fn unreachable_dirs(&self) -> BTreeSet<PathBuf> {
         let in_folders = self.own_paths().filter(|kept| is_in_folder(kept));
@@ -160,7 +165,7 @@ impl StoredRun {
     pub(crate) fn forget(&self) -> io::Result<()> {
         let has_folder = |dir: &PathBuf| dir.ancestors().nth(3).is_some_and(Path::exists);
         let away = self.unreachable_dirs().into_iter().find(|dir| self.is_lost() || !has_folder(dir));
-        for kept in self.own_paths() {
+        for kept in self.own_paths().chain(self.unrecorded_files()) {
             remove_with_empty_dirs(&kept)?;
         }
 

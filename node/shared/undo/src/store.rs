@@ -3,12 +3,12 @@
 //! | path | content |
 //! |---|---|
 //! | `RUN/journal`, `RUN/NUMBER` | a run's journal, and its originals |
-//! | `RUN` | is locked as long as the run goes on |
 //! | `RUN/undone` | exists if the run was taken back, and has originals left |
 //! | `writing/RUN` | exists while the run writes the results of a command |
 //! | `lock` | is locked meanwhile |
-//! | `pruned` | the bytes of originals on this disk when the limits were last applied |
+//! | `pruned` | the bytes of originals on this disk when old runs were last looked for |
 //! | `ages` | the ages of the runs at that time |
+//! | `evicted` | lines with the number and the bytes of originals that have gone for lack of room, until a job reports them |
 
 use crate::age::{AgeLedger, ClockSample};
 use crate::location::RunLocation;

@@ -138,26 +138,45 @@ fn an_original_that_a_later_one_hides_outlasts_the_undo() {
 }
 
 #[test]
-fn a_large_run_keeps_its_originals_until_it_has_ended_and_has_a_successor() {
+fn no_number_or_size_of_runs_deletes_an_original() {
     let dir = tempfile::tempdir().unwrap();
     let store = UndoStore::new(dir.path());
     let film = dir.path().join("film");
     let (disk_bytes, _) = rc_node_base::disk_space::file_system_space(dir.path()).unwrap();
     // The file is sparse.
-    File::create(&film).unwrap().set_len(disk_bytes / 5).unwrap();
-    let kept_bytes = || {
-        store.prune(dir.path());
-        store.runs().iter().map(crate::StoredRun::original_bytes).sum::<u64>()
-    };
+    File::create(&film).unwrap().set_len(disk_bytes / 2).unwrap();
 
     let mut large = run_in(&store, dir.path());
     large.remove(&film).unwrap();
+    assert!(large.space_notice().unwrap().ends_with(" --forget"));
     set_modified(&large.path(), SystemTime::now() - Duration::from_secs(5)).unwrap();
-    replace(&mut run_in(&store, dir.path()), &dir.path().join("note"), b"result").unwrap();
-    assert_eq!(kept_bytes(), disk_bytes / 5);
+    for number in 0..1_100 {
+        replace(&mut run_in(&store, dir.path()), &dir.path().join(number.to_string()), b"result").unwrap();
+    }
 
-    drop(large);
-    assert_eq!(kept_bytes(), 0);
+    store.prune(dir.path());
+    assert_eq!(store.runs().iter().map(crate::StoredRun::original_bytes).sum::<u64>(), disk_bytes / 2);
+    assert_eq!(store.take_loss_notice(), None);
+}
+
+#[test]
+fn an_original_outlasts_the_loss_of_its_line_and_an_undo() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = UndoStore::new(dir.path());
+    let mut journal = run_in(&store, dir.path());
+    let mut synced = Vec::new();
+    for name in ["first", "second"] {
+        synced = fs::read(journal.path()).unwrap_or_default();
+        fs::write(dir.path().join(name), name).unwrap();
+        replace(&mut journal, &dir.path().join(name), b"result").unwrap();
+    }
+    fs::write(journal.path(), synced).unwrap();
+
+    assert_eq!(undo(&store), [UndoStep::Restore]);
+    let run = store.runs().into_iter().find(|run| run.is_undone).unwrap();
+    let [original] = &run.originals().unwrap()[..] else { panic!("there is one original") };
+    assert_eq!(original.name, Path::new("unnamed/2"));
+    assert_eq!(fs::read(original.source.as_ref().unwrap()).unwrap(), b"second");
 }
 
 #[test]

@@ -3,14 +3,16 @@
 use super::database::{has_same_rows, open_database};
 use super::draft::{FileAttributes, TempDownload, WriteMethod, back_up, backup_path, directory_of, leads_into_system};
 use super::native::NativePlatform;
+use super::room::{DraftHolder, with_room_hint};
 use crate::describe::SentFile;
 use crate::error::FilesError;
 use crate::system;
 use crate::system::{database_log, hash_of};
 use rc_node_base::file_details::{BytePath, MODE_BITS};
-use rc_node_undo::{FileChange, RunJournal};
+use rc_node_undo::{ChangeMethod, FileChange, RunJournal};
 use std::io::{BufRead, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::{fs, io};
 
 /// Limit on one line of a file that a command has appended to, and on all appended lines together.
@@ -50,6 +52,8 @@ pub struct FetchedFile {
     pub is_unchanged: bool,
     /// It was sent with the command, and the command has put another file in its place.
     pub is_replaced: bool,
+    /// Makes the results of other commands wait for this one if they lack room.
+    pub(super) holder: Option<Arc<DraftHolder>>,
 }
 
 /// Says how much the command knew about the local file that its result replaces.
@@ -144,7 +148,8 @@ impl FetchedFile {
             moved.map_err(|error| FilesError::file("move", log.display(), &error))?;
         }
 
-        self.try_write(journal, basis, backs_up).map_err(|error| FilesError::file("write", path.display(), &error))
+        let written = self.try_write(journal, basis, backs_up);
+        written.map_err(|error| with_room_hint(FilesError::file("write", path.display(), &error)))
     }
 
     /// Chooses how the result takes its place; `None` if there is nothing to write.
@@ -179,8 +184,8 @@ impl FetchedFile {
             return attributes.apply_undoably(journal, &self.path).map(|()| None);
         };
 
-        let is_at_risk =
-            backs_up && method != WriteMethod::Append && existing.is_some_and(|existing| existing.len() > 0);
+        let old_bytes = existing.map_or(0, |existing| existing.len());
+        let is_at_risk = backs_up && method != WriteMethod::Append && old_bytes > 0;
         let mut backup = None;
         if is_at_risk {
             let old_hash = hash_of(&self.path)?;
@@ -190,6 +195,16 @@ impl FetchedFile {
         }
 
         let placement = draft.prepare(&self.path, method)?;
+        // A draft that is copied into the old file needs its room a second time.
+        let new_bytes = draft.bytes().unwrap_or(0);
+        match placement.effect {
+            Some(ChangeMethod::Preserves) => journal.make_room(directory_of(&placement.target), new_bytes),
+            Some(ChangeMethod::Overwrites) => {
+                journal.make_room(directory_of(&placement.target), new_bytes.saturating_sub(old_bytes));
+            }
+            _ => {}
+        }
+
         let place = || draft.place_as(&placement, attributes, backup.as_deref());
         // A device or a pipe has no effect to record for `undo`.
         let Some(mut change) = placement.effect.map(FileChange::from) else { return place().map(|()| None) };

@@ -3,14 +3,14 @@
 
 use super::arrival::{FetchedContent, FetchedFile};
 use super::draft::{DownloadWriter, FileAttributes, TempDownload};
+use super::room::{ResultRoom, is_lack_of_room, with_room_hint};
 use crate::LocalNode;
-use crate::client::{ApiClient, TransferError, download};
+use crate::client::{TransferError, download};
 use crate::describe::input::is_below;
 use crate::error::FilesError;
 use crate::notices::{NoticeKind, PendingNotice};
 use crate::system;
 use rc_node_base::archive::{self, ArchiveEntry};
-use rc_node_base::disk_space::BLOB_SPARE_BYTES;
 use rc_node_base::durable;
 use rc_node_base::file_details::{BytePath, FileDetails, MODE_BITS, from_nanoseconds};
 use rc_node_base::locks::locked;
@@ -19,22 +19,19 @@ use rc_node_base::windows_names::check_name;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandFile;
 use rc_node_model::command_result::{ResultArchive, ResultFiles};
-use rc_node_model::routes::{FREE_DISK, FreeDiskQuery};
 use rc_node_model::task_types::folder::repository_of;
-use rc_node_undo::{RunJournal, UndoStore};
+use rc_node_undo::RunJournal;
 use serde_json::value::RawValue;
 use std::collections::{BTreeSet, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 
 /// Size of the buffer between fetching an archive and unpacking it.
 const PIPE_BYTES: usize = 256 * 1024;
 /// Writing a file up to this length takes less time than waking another thread.
 const SHORT_BYTES_MAX: u64 = 64 * 1024;
-/// The room that a file may take beyond its length.
-const FILE_SLACK_BYTES: u64 = 32 * 1024;
 
 /// The files that a command left, as its result lists them.
 #[derive(Debug, Default)]
@@ -172,43 +169,6 @@ impl OutputFiles {
         of_single_files.chain(of_archive).fold(0, u64::saturating_add)
     }
 
-    /// The room that the files take in the user's folder.
-    fn room_in_folder(&self) -> u64 {
-        let files = self.single().len() + self.archive.as_ref().map_or(0, |archive| archive.files);
-        self.bytes().saturating_add((files as u64).saturating_mul(FILE_SLACK_BYTES))
-    }
-
-    /// The room that the node needs to pass the files on.
-    fn room_in_node(&self) -> u64 {
-        if self.stored_blobs().next().is_some() { self.bytes().saturating_add(BLOB_SPARE_BYTES) } else { 0 }
-    }
-
-    /// Asks the node to drop cached data if the results do not fit on its disk. Otherwise [`Self::make_room`] would have
-    /// to delete the old versions of the user's files (the originals) that `undo` keeps.
-    async fn drop_caches(&self, node: &LocalNode) {
-        let mut query = FreeDiskQuery::default();
-        query.bytes = self.room_in_node().saturating_add(self.room_in_folder());
-        if UndoStore::new(&node.data_dir).would_give_way(query.bytes) {
-            let call = FREE_DISK.call().query(&query);
-            // A node before 0.6.0 lacks the route.
-            drop(ApiClient::new(&node.socket).request(call.method, &call.uri, None).await);
-        }
-    }
-
-    /// Evicts originals that `undo` keeps if space is short: on the node's disk, which gets the files first, and on the
-    /// disk of `result`.
-    fn make_room(&self, node: &LocalNode, result: &Path) {
-        let store = UndoStore::new(&node.data_dir);
-        let dir = result.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
-        let both = self.room_in_node().saturating_add(self.room_in_folder());
-
-        if store.is_short_of(both) {
-            let needed_on_node_disk = if store.shares_disk_with(dir) { both } else { self.room_in_node() };
-            store.give_way(None, needed_on_node_disk);
-        }
-        store.give_way(Some(dir), self.room_in_folder());
-    }
-
     /// Asks `router` where a result goes. A name that this system does not allow goes nowhere, and is noted as refused.
     fn route(
         &self,
@@ -226,9 +186,11 @@ impl OutputFiles {
         node: &LocalNode,
         router: &mut DestinationChooser<'_>,
     ) -> Result<Vec<FetchedFile>, FilesError> {
-        self.drop_caches(node).await;
+        let mut room = ResultRoom::new(node, self.bytes());
+        let mut all = self.download(node, router, &mut room).await.map_err(with_room_hint)?;
+        let holder = room.into_holder().map(Arc::new);
+        all.iter_mut().for_each(|file| file.holder.clone_from(&holder));
 
-        let mut all = self.download(node, router).await?;
         all.retain(|file| !file.is_query_trace());
         // The device sends this list, even an empty one, only for a command with `--here`.
         let has_folder = self.withheld.is_some();
@@ -245,7 +207,7 @@ impl OutputFiles {
             synced
                 .map_err(io::Error::other)
                 .flatten()
-                .map_err(|error| FilesError::file("write", first.path.display(), &error))?;
+                .map_err(|error| with_room_hint(FilesError::file("write", first.path.display(), &error)))?;
         }
         Ok(all)
     }
@@ -279,29 +241,34 @@ impl OutputFiles {
         &self,
         node: &LocalNode,
         router: &mut DestinationChooser<'_>,
+        room: &mut ResultRoom<'_>,
     ) -> Result<Vec<FetchedFile>, FilesError> {
         let mut all = Vec::new();
         let mut uppercase_paths = HashSet::new();
-        let mut has_made_room = false;
-        // Wraps the caller's router. Room is made once, when the first destination shows which disk gets the results.
         let router = &mut |name: &Path, blob: Option<&str>| {
-            let destination = self.refuse_case_clash(router(name, blob)?, &mut uppercase_paths);
-            if let FileDestination::At(path) = &destination
-                && !has_made_room
-            {
-                has_made_room = true;
-                self.make_room(node, path);
-            }
-            Ok(destination)
+            Ok(self.refuse_case_clash(router(name, blob)?, &mut uppercase_paths))
         };
 
-        for (at, CommandFile { path: name, blob, executable, .. }) in self.single().iter().enumerate() {
+        for (at, CommandFile { path: name, blob, executable, bytes, .. }) in self.single().iter().enumerate() {
             let name = BytePath(name.clone().into_bytes());
-            let (path, draft) = match self.route(router, &name, Some(blob))? {
+            let bytes = bytes.unwrap_or(0);
+            let destination = self.route(router, &name, Some(blob))?;
+            if !matches!(destination, FileDestination::At(_)) {
+                room.skip(bytes);
+            }
+
+            let (path, draft) = match destination {
                 FileDestination::Nowhere => continue,
                 FileDestination::Known(path) => (path, None),
                 FileDestination::At(path) => {
-                    let draft = self.download_one(node, blob, &path).await?;
+                    let _claim = room.claim(&path, bytes).await;
+                    let draft = loop {
+                        match self.download_one(node, blob, &path).await {
+                            // Another process has taken the room meanwhile.
+                            Err(error) if is_lack_of_room(&error) && room.evict(&path, bytes).await => {}
+                            draft => break draft?,
+                        }
+                    };
                     (path, Some(draft))
                 }
             };
@@ -315,7 +282,7 @@ impl OutputFiles {
         let (mut sink, source) = tokio::io::duplex(PIPE_BYTES);
         // Each side drops its end when it is done, so that the other one notices.
         let fetch = async move { download(&node.socket, blob, &mut sink).await };
-        match tokio::join!(fetch, self.unpack(source, router, &mut all)) {
+        match tokio::join!(fetch, self.unpack(source, router, room, &mut all)) {
             // The node's error explains why the archive ended early.
             (Err(TransferError::Node(error)), _) => Err(error.into()),
             (_, unpacked) => unpacked.map(|()| all),
@@ -326,6 +293,7 @@ impl OutputFiles {
         &self,
         mut source: impl AsyncRead + Unpin,
         router: &mut DestinationChooser<'_>,
+        room: &mut ResultRoom<'_>,
         all: &mut Vec<FetchedFile>,
     ) -> Result<(), FilesError> {
         while let Some(ArchiveEntry { path: name, bytes, mode, modified_ns }) =
@@ -334,11 +302,13 @@ impl OutputFiles {
             let name = BytePath(name);
             let mut content = (&mut source).take(bytes);
             if let FileDestination::At(path) | FileDestination::Known(path) = self.route(router, &name, None)? {
+                let _claim = room.claim(&path, bytes).await;
                 let content = unpack_one(&mut content, &path).await?;
                 let details =
                     FileDetails { mode: Some(mode), modified_ns: Some(modified_ns), ..FileDetails::default() };
                 all.push(self.arrival(name, path, content, mode & 0o100 != 0, &details));
             } else {
+                room.skip(bytes);
                 tokio::io::copy(&mut content, &mut tokio::io::sink()).await.map_err(damaged)?;
             }
             archive::skip_padding(&mut source, bytes).await.map_err(damaged)?;
@@ -369,6 +339,7 @@ impl OutputFiles {
             is_unchanged: details.is_some_and(|details| details.unchanged.contains(&name)),
             is_replaced: details.is_some_and(|details| details.replaced.binary_search(&name).is_ok()),
             name,
+            holder: None,
         }
     }
 

@@ -129,6 +129,8 @@ impl Drop for WriterTurn<'_> {
 impl Drop for ResultWriter {
     fn drop(&mut self) {
         self.notices.get_mut().end(self.node.user);
+        self.tell_losses();
+        self.tell_space();
     }
 }
 
@@ -206,9 +208,26 @@ impl ResultWriter {
         self.journal.borrow_mut()
     }
 
-    /// Starts a new run for `undo` if the current run has lasted longer than `time`.
+    /// Says how many originals have gone for lack of room.
+    fn tell_losses(&self) {
+        if let Some(notice) = UndoStore::new(&self.node.data_dir).take_loss_notice() {
+            self.node.user.notice(&format!("rc-node: {notice}"));
+        }
+    }
+
+    /// Says so if the originals of the run take much of a disk.
+    fn tell_space(&self) {
+        if let Some(notice) = self.journal().space_notice() {
+            self.node.user.notice(&format!("rc-node: {notice}"));
+        }
+    }
+
+    /// For a job without an end: reports lost originals, and starts a new run for `undo` if the current run has lasted
+    /// longer than `time`.
     pub fn split_after(&self, time: Duration) {
+        self.tell_losses();
         if self.began.borrow().elapsed() > time {
+            self.tell_space();
             self.began.replace(Instant::now());
             self.undo_argument.take();
             self.journal.replace_with(|old| {

@@ -24,8 +24,7 @@ Examples:
 A second `undo` takes the first one back, or finishes it if it has failed.
 To go further back, name the jobs, the latest first.
 Files that were edited since the run stay, and the exit code is then 1.
-Originals are kept for 7 days, unless their disk gets full.
-The runs before each folder's latest share a tenth of the disk.")]
+Originals are kept for 7 days, unless a job of yours needs their room.")]
 pub(crate) struct UndoArgs {
     /// The job: its id or the start of it, or its name [default: the last run that has changed files from this folder]
     job: Option<String>,

@@ -45,6 +45,7 @@ pub(super) fn of(
     let scope = AttemptScope {
         is_for_guest: may_be_for_guest(start, view),
         guest: guest_of(start.task, view),
+        is_own_job: is_own_job(start, view),
         is_private: view.members().is_certified() && is_private(&start.spec),
         may_read_volumes: may_read_volumes(start, view),
         volume: granted_volume(start, view),
@@ -55,6 +56,13 @@ pub(super) fn of(
         has_old_layout,
     };
     AttemptSettings { scope, reruns: rerun_options(start, capacity, view), ..AttemptSettings::default() }
+}
+
+/// See [`AttemptScope::is_own_job`]. Any device submits the runs of schedules and the replicas of services.
+pub(super) fn is_own_job(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
+    let is_scheduled = start.spec.idempotency_key.as_ref().is_some_and(|key| key.starts_with(RUN_KEY_PREFIX));
+    let is_for_others = is_scheduled || is_replica(&start.spec) || guest_of(start.task, view).is_some();
+    acceptor(start, view) == Some(view.me()) && !is_for_others
 }
 
 /// See [`AttemptScope::has_transient_results`].

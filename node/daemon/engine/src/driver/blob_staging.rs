@@ -19,6 +19,7 @@ use rc_node_model::conventions::blobs_read;
 use rc_node_model::secrets::TaskApproval;
 use rc_node_store::blobs::{BlobError, BlobRepository, BodyBlobs, FetchError};
 use rc_node_workdirs::KeptDirs;
+use rc_node_workdirs::RoomUser;
 use rc_scheduler::{
     AttemptOutcome, BatchId, BlobHash, DeviceId, Epoch, ErrorClass, PAYLOAD_BYTES_MAX, RerunCause, SchedulerView,
     StartAttempt, StopReason, TaskId, TimeSpan,
@@ -238,6 +239,7 @@ impl BlobStaging {
         is_before_0_3: bool,
         job: Option<JobStart>,
         guest: Option<DeviceId>,
+        room_user: RoomUser,
     ) {
         let StartAttempt { task, epoch, .. } = start;
         let blobs = self.blobs.clone();
@@ -265,7 +267,7 @@ impl BlobStaging {
             };
             let fetch_all = async {
                 // Makes room on the disk for the data, by deleting kept directories if necessary.
-                kept.give_way(task_blobs::disk_needed(&blobs, &start)).await;
+                kept.give_way(room_user, task_blobs::disk_needed(&blobs, &start)).await;
                 let payload = fetch_payload(&blobs, &secrets, &start, is_before_0_3, guest, &progress.blob).await?;
                 let payload = urls.resolved(&start.spec, payload).await?;
                 if has_checkpoints(&start.spec) {

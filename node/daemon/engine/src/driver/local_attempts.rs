@@ -29,6 +29,7 @@ use rc_node_runner::live::{FOLLOWER_WAIT_MAX, LiveFeeds};
 use rc_node_runner::warm_state::WarmState;
 use rc_node_serve::CONNECTIONS_GRACE;
 use rc_node_store::blobs::{BlobRepository, BodyBlobs};
+use rc_node_workdirs::RoomUser;
 use rc_scheduler::service::{is_beside, is_replica};
 use rc_scheduler::suspension::SuspensionCause;
 use rc_scheduler::{
@@ -170,7 +171,9 @@ impl LocalAttempts {
             let is_first = view.record(start.task).is_none_or(|record| !record.facts().any(is_other_lease));
             let job = url_data::job_start(&start, view);
             let guest = attempt_settings::guest_of(start.task, view);
-            self.staging.fetch(start, is_first, is_before_0_3, job, guest);
+            let is_own_job = attempt_settings::is_own_job(&start, view);
+            let room_user = if is_own_job { RoomUser::OwnJob } else { RoomUser::Other };
+            self.staging.fetch(start, is_first, is_before_0_3, job, guest, room_user);
         } else {
             let payload = start.payload.to_vec();
             self.execute(StagedAttempt { start, payload, later: None, is_before_0_3 }, view, capacity);

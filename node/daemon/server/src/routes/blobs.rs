@@ -11,6 +11,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::TryStreamExt;
+use rc_node_base::blobs::BlobError;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{BlobList, BlobView, BlobsView, parse_json};
 use rc_node_model::inline_files::InlineRoom;
@@ -100,7 +101,13 @@ pub(super) async fn get<N: NodeApi>(
     headers: HeaderMap,
 ) -> Result<Response, ApiProblem> {
     let hash = read_hash(&hash)?;
-    let reader = of(&app)?.open_blob(hash, None).await?;
+    let reader = loop {
+        match of(&app)?.open_blob(hash, None).await {
+            // A blob of another device passes through this device's disk.
+            Err(BlobError::NoSpace { asked, .. }) if app.make_disk_room(asked).await => {}
+            opened => break opened?,
+        }
+    };
     let whole = reader.blob().bytes;
     let asked = headers.get(header::RANGE).and_then(|range| range.to_str().ok());
     let range = match asked.map(|text| part(text, whole)) {

@@ -12,6 +12,7 @@ use rc_node_sandbox::{
     SocketSource, TaskCgroup,
 };
 use rc_node_serve::ClientOrigin;
+use rc_node_workdirs::RoomUser;
 use tokio_util::sync::DropGuard;
 
 use super::connect::ServiceRoutes;
@@ -216,6 +217,7 @@ impl CommandHandler {
             granted_dirs,
             volume: inputs.volume.clone(),
             kept: self.kept.clone(),
+            room_user: if ctx.settings().scope.is_own_job { RoomUser::OwnJob } else { RoomUser::Other },
             may_rest: is_replica,
             stop_time: Duration::ZERO,
             memory_kills: group.as_ref().map(TaskCgroup::memory_kills).unwrap_or_default(),

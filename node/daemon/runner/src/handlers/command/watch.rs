@@ -54,6 +54,7 @@ pub(super) struct UsageLimits {
     pub(super) volume: Option<Arc<super::volume::CommandVolume>>,
     /// These give way before the program lacks space.
     pub(super) kept: rc_node_workdirs::KeptDirs,
+    pub(super) room_user: rc_node_workdirs::RoomUser,
     /// The program is that of a service, which mostly waits.
     pub(super) may_rest: bool,
     /// The time that the processes of a replica have to end.

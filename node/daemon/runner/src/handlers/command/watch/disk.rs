@@ -138,7 +138,12 @@ impl DiskCount {
             return None;
         }
 
-        bounds.kept.make_room(spare);
-        (FreeRoom::at(&bounds.work)?.bytes < spare && self.bytes > 0).then_some(ExceededLimit::FreeSpace(self.bytes))
+        if self.bytes == 0 {
+            bounds.kept.make_room(spare);
+            return None;
+        }
+
+        bounds.kept.make_room_for(bounds.room_user, spare);
+        (FreeRoom::at(&bounds.work)?.bytes < spare).then_some(ExceededLimit::FreeSpace(self.bytes))
     }
 }
