@@ -1,6 +1,7 @@
 //! `undo`, and the files that results must not replace. The differential tests undo their generated runs.
 
 mod originals;
+mod sequences;
 mod space;
 
 use crate::here::{in_folder, says};
