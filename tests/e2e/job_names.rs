@@ -78,9 +78,11 @@ fn a_task_does_not_hide_the_failure_of_a_job_with_its_name() {
         place.run("rc-node batch submit --name sweep --array 1-2 --wait -- test 1 = {}");
         place.run(&format!("echo '{flow}' | rc-node flow run --wait -"));
 
-        for line in ["result sweep", "wait sweep", "result build", "wait build"] {
+        // `result` is about the task alone if the job is its own.
+        for (line, code) in [("result sweep", 9), ("wait sweep", 9), ("result build", 0), ("wait build", 9)] {
             let said = place.run(&format!("rc-node {line}"));
-            assert_eq!((said.code, said.out.as_str()), (9, "fine\n"), "{line}: {said:?}");
+            assert_eq!((said.code, said.out.as_str()), (code, "fine\n"), "{line}: {said:?}");
+            assert!(said.err.contains("of that name, which has failed"), "{line}: {said:?}");
         }
         says(place, "rc-node exec --name sweep -- true; rc-node wait sweep", &["for the batch of that name"]);
     });

@@ -47,7 +47,7 @@ pub struct JobTarget {
     pub id: String,
     /// `None` for a task, and for a text that means nothing; the routes of tasks then say why.
     pub job: Option<BatchView>,
-    /// For a task: the job that has its name, if the task is a part of that job or older.
+    /// For a task: the job that has its name, if the task is older, or for other verbs than `result` a part of that job.
     pub namesake: Option<BatchView>,
 }
 
@@ -88,11 +88,13 @@ pub async fn resolve(
     }
 
     let is_change = matches!(intent, JobIntent::Cancel | JobIntent::Retry);
+    // `result` prints one task, so the other tasks of its job do not count.
+    let is_own_job = intent == JobIntent::Result && is_part_of_other_job(client, &view).await;
     let id = match view.job.as_ref().map(|job| job.batch_id.clone()).or(view.task_id) {
         Some(found) if !is_change || text.parse::<TaskId>().is_ok() => found,
         _ => text.to_owned(),
     };
-    let namesake = if view.is_other_job_newest { view.other_job } else { None };
+    let namesake = if view.is_other_job_newest && !is_own_job { view.other_job } else { None };
     Ok(JobTarget { id, job: view.job, namesake })
 }
 
@@ -110,6 +112,14 @@ async fn is_task_spent(client: &mut ApiClient, view: &TargetView, intent: JobInt
         _ => return false,
     };
     client.task(task).await.is_ok_and(|task| Status::from_word(&task.status).is_some_and(is_spent))
+}
+
+/// Whether the task that a name finds belongs to the job of that name.
+async fn is_part_of_other_job(client: &mut ApiClient, view: &TargetView) -> bool {
+    let Some((job, task)) = view.other_job.as_ref().zip(view.task_id.as_ref()) else {
+        return false;
+    };
+    client.task(task).await.is_ok_and(|task| task.batch.is_some_and(|place| place.batch_id == job.batch_id))
 }
 
 fn one_task_of(job: &BatchView) -> String {
