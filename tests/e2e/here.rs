@@ -195,3 +195,25 @@ fn a_directory_keeps_no_trace_of_a_removed_file() {
         }
     });
 }
+
+#[test]
+fn attach_writes_the_files_of_out_where_the_command_was_started() {
+    in_folder(|place| {
+        for (verb, code) in [("exec --detach", 0), ("exec --detach", 3), ("submit -o id", 0)] {
+            let script = format!("mkdir -p d; echo {code} | tee d/f >made; exit {code}");
+            let id = place.ok(&format!("rc-node {verb} --out made --out d/ -- sh -c '{script}'"));
+            let attach = format!("rc-node attach {}", id.trim());
+
+            let elsewhere =
+                says(place, &format!("mkdir -p ../other; cd ../other; {attach} || true; ls"), &["--out DIR"]);
+            assert_eq!(elsewhere, "", "{verb}");
+            assert_eq!(place.run(&attach).code, code, "{verb}");
+            assert_eq!(place.ok("cat made d/f"), format!("{code}\n{code}\n"), "{verb}");
+            assert_eq!(
+                place.ok(&format!("echo edited >made; {attach} || true; cat made; rm -r made d")),
+                "edited\n",
+                "{verb}"
+            );
+        }
+    });
+}

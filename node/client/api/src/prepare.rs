@@ -86,6 +86,13 @@ impl PreparedJob {
             WaitingResults::add(node, id, self.outline.has_folder);
         }
     }
+
+    /// Records that the user no longer waits for a task, so that its results are fetched later.
+    pub fn note_detachment(&self, node: &LocalNode, id: &str) {
+        if !self.leaves_results {
+            Self { leaves_results: true, ..*self }.note_submission(node, id);
+        }
+    }
 }
 
 /// Sends everything that the commands of a job need before they are submitted. `client` must be the client that will

@@ -214,7 +214,7 @@ it starts when a device becomes available.")]
     Submit(Box<SubmitArgs>),
     /// Run a command on the best device, with its output and exit code here
     Exec(Box<ExecArgs>),
-    /// Show a running command or job, and exit with its code; write the results of a detached map
+    /// Show a running command or job, and exit with its code; write the results of a detached one
     Attach(AttachArgs),
     /// Run a command for each of many files, spread over the devices
     Map(Box<MapArgs>),

@@ -48,6 +48,11 @@ impl WaitingResults {
         Some(Self { id: id.to_owned(), ..stored })
     }
 
+    /// Whether the job was submitted in the current directory.
+    pub fn is_from_here(&self) -> bool {
+        Path::new(".").canonicalize().is_ok_and(|here| here == self.folder.to_path())
+    }
+
     /// All entries.
     pub fn all(node: &LocalNode) -> Vec<Self> {
         let files = node.data_dir.join(DIR).read_dir().into_iter().flatten().flatten();

@@ -19,7 +19,7 @@ use rc_scheduler::Status;
 use std::io::Write;
 use std::path::Path;
 
-/// Makes the changes of commands with `--here` in the current directory.
+/// Writes the results of commands that were submitted in the current directory.
 pub(crate) async fn save_here(paths: &NodePaths, client: &ApiClient, ids: &[&str]) -> Result<(), CliError> {
     let saver = FileSaver::new(paths, ClientPolicy::QUEUED_COMMAND, true).with_implied_dir();
     for id in ids {

@@ -9,7 +9,6 @@ use rc_node_model::api::{JobView, ResultView};
 use rc_node_model::problem::ErrorCode;
 use rc_node_model::routes::{NOT_LIVE, RESULT, TASK};
 use rc_scheduler::{Status, shell_word};
-use std::path::Path;
 
 /// Most files that a notice names.
 const NAMED_MAX: usize = 5;
@@ -134,14 +133,13 @@ async fn state_of(client: &mut ApiClient, waiting: &WaitingResults) -> WaitingSt
 
 /// A row for each ended command, batch and flow of this device whose files are not fetched. Forgets those without files.
 pub(crate) async fn rows(paths: &NodePaths, client: &mut ApiClient) -> Vec<JobView> {
-    let here = Path::new(".").canonicalize().unwrap_or_default();
     let mut rows = Vec::new();
     for waiting in WaitingResults::all(paths) {
         match state_of(client, &waiting).await {
             WaitingState::Open => {}
             WaitingState::Gone => WaitingResults::remove(paths, &waiting.id),
             WaitingState::Waiting(mut row) => {
-                if waiting.folder.to_path() != here {
+                if !waiting.is_from_here() {
                     let folder = shell_word(&waiting.folder.to_string());
                     row.fetch_line = row.fetch_line.map(|line| format!("cd {folder} && {line}"));
                 }

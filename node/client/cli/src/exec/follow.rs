@@ -18,7 +18,7 @@ use crate::interrupt::InterruptListener;
 use crate::output::{FormatPrinter, OutputFormat};
 use crate::progress::{ProgressReporter, transfers};
 use crate::session::{NodePaths, NodeSession, next};
-use rc_node_client::deliver::{OutputFiles, SentInputs, failure_hint, interruptions};
+use rc_node_client::deliver::{OutputFiles, SentInputs, WaitingResults, failure_hint, interruptions};
 use rc_node_client::prepare::folder_origin;
 use rc_node_model::api::ResultView;
 use rc_node_model::command_payload::CommandPayload;
@@ -26,6 +26,7 @@ use rc_node_model::removal::files_removed;
 use rc_node_model::routes::{CANCEL, LogsQuery, NOT_LIVE, TASK};
 use rc_scheduler::{ErrorClass, Status};
 use std::ops::ControlFlow;
+use std::path::Path;
 
 /// A command that is watched.
 pub(crate) struct WatchedCommand<'a> {
@@ -106,6 +107,9 @@ pub(crate) async fn follow_to_end(
             Ok(interrupt.code())
         }
         ExecOutcome::Detached => {
+            if let Some(own) = watched.own.filter(|own| own.spec.top() == Path::new(".")) {
+                own.prepared.note_detachment(paths, id);
+            }
             progress.notice(&still_running(id));
             Ok(ExitKind::Ok.code())
         }
@@ -182,7 +186,7 @@ async fn conclude(
             }
         }
         saver.end().map_err(|error| unsaved(error.into(), id, view))?;
-    } else if files.withheld.is_some() && is_from_here(client, id).await {
+    } else if are_awaited_here(paths, view) || files.withheld.is_some() && is_from_here(client, id).await {
         save_here(paths, client, &[id]).await.map_err(|error| unsaved(error, id, view))?;
     } else {
         crate::deliver::aftermath::name_files(view);
@@ -195,6 +199,12 @@ async fn conclude(
 async fn is_map(client: &ApiClient, id: &str) -> bool {
     let payload = client.another().call(TASK.of(id).query(&NOT_LIVE)).await.ok().and_then(|task| task.payload);
     payload.is_some_and(|json| !CommandPayload::decode(json.get().as_bytes()).map.is_unset())
+}
+
+/// Whether a command with `--out` was submitted in the current directory, and its files are still to be fetched.
+fn are_awaited_here(paths: &NodePaths, view: &ResultView) -> bool {
+    let waiting = WaitingResults::of(paths, &view.task_id);
+    !view.are_files_removed() && waiting.is_some_and(|waiting| !waiting.has_folder && waiting.is_from_here())
 }
 
 /// Whether a command has run with `--here` in a copy of the current directory.
