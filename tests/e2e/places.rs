@@ -153,6 +153,24 @@ fn a_device_that_cannot_mount_an_overlay_installs_no_image() {
 }
 
 #[test]
+#[ignore = "needs sandbox level 2, skopeo, BusyBox and Debian's useradd"]
+fn a_service_that_creates_what_its_image_has_starts_in_an_empty_directory() {
+    rc_rig::needs!(Program("skopeo"), Program("/bin/busybox"), Program("/usr/sbin/useradd"), Program("dpkg"));
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = device(&dir, "attic", &["--allow", "command,software,serve"]);
+    node.start();
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
+    let place = Workplace::new(&node);
+    place.ok(&format!("mkdir -p root/app/site; {IMAGE}"));
+
+    for (name, made, start) in [("taken", "site", "/rc-node/task"), ("free", "logs", "/app")] {
+        let line = format!("busybox mkdir {made} && pwd >/started && exec busybox sleep 999");
+        place.ok(&format!("rc-node serve add {name} --with image:./app.tar -- sh -c '{line}'"));
+        assert_eq!(place.ok(&format!("rc-node serve exec {name} -- cat /started")).trim(), start);
+    }
+}
+
+#[test]
 #[ignore = "needs sandbox level 2"]
 fn following_a_hint_puts_a_file_where_the_command_has_missed_it() {
     let dir = tempfile::tempdir().unwrap();

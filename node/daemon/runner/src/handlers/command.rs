@@ -394,6 +394,7 @@ impl TaskHandler for CommandHandler {
             inputs.image = environment.image();
             inputs.image_dir = dirs.start;
             inputs.image_home = dirs.home;
+            inputs.are_image_dirs_optional = dirs.are_optional;
         }
         let lent = inputs.as_ref().ok().and_then(|inputs| inputs.lent_folder.clone());
         let command = payload.volume.as_ref().map_or(0, |_| command_hash(&ctx, &json));

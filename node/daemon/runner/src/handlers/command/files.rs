@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use rc_scheduler::BlobRef;
@@ -116,6 +117,10 @@ pub(super) struct WorkDirSnapshot {
     pub(super) image_dir: Option<PathBuf>,
     /// The home directory of that image's user, if the command gets it.
     pub(super) image_home: Option<PathBuf>,
+    /// The command has not asked for those two directories, and may have been written for the task's own.
+    pub(super) are_image_dirs_optional: bool,
+    /// Its next start is in the task's own directories.
+    pub(super) skips_image_dirs: AtomicBool,
     /// The folder of `--here`, its copy, and its absolute path.
     pub(super) folder: Option<CommandFolder>,
     pub(super) lent_folder: Option<std::sync::Arc<LentFolder>>,
@@ -284,6 +289,8 @@ impl WorkDirSnapshot {
             image: None,
             image_dir: None,
             image_home: None,
+            are_image_dirs_optional: false,
+            skips_image_dirs: AtomicBool::new(false),
             folder: None,
             lent_folder: None,
             alias: None,
@@ -295,6 +302,16 @@ impl WorkDirSnapshot {
             borrowed: BorrowedInputs::default(),
             bytes: 0,
         })
+    }
+
+    /// The directory of the image in which the command starts next, if any.
+    pub(super) fn start_in_image(&self) -> Option<PathBuf> {
+        self.image_dir.clone().filter(|_| !self.skips_image_dirs.load(Ordering::Relaxed))
+    }
+
+    /// The home directory in the image that the command gets next, if any.
+    pub(super) fn home_in_image(&self) -> Option<PathBuf> {
+        self.image_home.clone().filter(|_| !self.skips_image_dirs.load(Ordering::Relaxed))
     }
 
     /// Whether an entry is read-only data, and not a file that the command has put in place of the link to it.

@@ -21,6 +21,8 @@ use super::{replica, system};
 pub(super) struct ImageDirs {
     pub(super) start: Option<PathBuf>,
     pub(super) home: Option<PathBuf>,
+    /// The command is the user's own, and not the image's entrypoint.
+    pub(super) are_optional: bool,
 }
 
 /// Puts the entrypoint into a command that asks for it, and chooses the command's directories.
@@ -60,10 +62,10 @@ pub(super) fn apply(
     if replica::key_of(ctx).is_some() {
         warn_of_volumes(ctx, image, payload);
         if ServeOptions::of_variables(&payload.env).image_defaults && !uses_work_dir(payload) {
-            return default_dirs(image, payload);
+            return Ok(ImageDirs { are_optional: start.is_none(), ..default_dirs(image, payload)? });
         }
     }
-    Ok(ImageDirs { start, home: None })
+    Ok(ImageDirs { start, home: None, are_optional: false })
 }
 
 fn has_data_inside(payload: &CheckedCommand) -> bool {
@@ -92,7 +94,7 @@ fn default_dirs(image: &InstalledImage, payload: &CheckedCommand) -> Result<Imag
         TaskError::new(ErrorClass::ResourceExhausted, message)
     })?;
     let start = payload.cwd.is_none().then(|| image.settings.directory());
-    Ok(ImageDirs { start, home: Some(home) })
+    Ok(ImageDirs { start, home: Some(home), are_optional: false })
 }
 
 fn service_manager(image: &InstalledImage, program: &Path) -> Option<&'static str> {
@@ -130,7 +132,7 @@ pub(super) fn with_changes(
     system::directory_builder(0o700).recursive(true).create(all.join(ctx.task()))?;
     system::hand_over(&all.join(ctx.task()), inputs.user)?;
 
-    root.home.clone_from(&inputs.image_home);
+    root.home = inputs.home_in_image();
     Ok(root.with_overlay(ctx.task()))
 }
 

@@ -77,7 +77,7 @@ impl CommandHandler {
     ) -> Result<LaunchedCommand, TaskError> {
         let dirs = &inputs.dirs;
         let mut seen = self.dirs_seen(dirs);
-        seen.home = inputs.kept_home.clone().or_else(|| inputs.image_home.clone()).unwrap_or(seen.home);
+        seen.home = inputs.kept_home.clone().or_else(|| inputs.home_in_image()).unwrap_or(seen.home);
         let terminal = if let ProgramAccess::Terminal(it) = access
             && !payload.has_pipes
         {
@@ -111,7 +111,7 @@ impl CommandHandler {
         // Before the payload's variables, which override all others.
         let at = program.env.len() - payload.env.len();
         let alias = inputs.alias.as_ref().filter(|_| program.cwd.is_relative());
-        if let Some(cwd) = inputs.image_dir.clone().or_else(|| alias?.seen(&program.cwd)) {
+        if let Some(cwd) = inputs.start_in_image().or_else(|| alias?.seen(&program.cwd)) {
             program.env.insert(at, ("PWD".into(), cwd.clone().into()));
             program.cwd = cwd;
         }

@@ -2,6 +2,8 @@
 //! happens too often. `rc_node_serve` watches the program's port.
 
 use std::ffi::OsString;
+use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -24,6 +26,7 @@ use super::connect::fill_placeholder;
 use super::data::TaskData;
 use super::files::WorkDirSnapshot;
 use super::supervise::{CommandEnd, CommandEndCause, supervise};
+use super::surroundings::report_of_taken_path;
 use super::{CommandHandler, EnvironmentGuard, LaunchSite, LaunchedCommand, ProgramAccess, stdin_feed};
 
 /// The pause before the second start; it doubles.
@@ -34,6 +37,8 @@ const ENDS_MAX: u32 = 5;
 const STEADY_RUN: Duration = Duration::from_secs(60);
 /// The pause before the volume hears again that a client is connected.
 const USE_PAUSE: Duration = Duration::from_secs(2);
+const EMPTY_DIRS_NOTICE: &str = "rc-node: the program could not create a file in the image's directory or home; it starts \
+    again in empty ones, which no volume keeps\n";
 
 /// The key of the replica that an attempt runs, if it is one.
 pub(super) fn key_of(ctx: &TaskContext) -> Option<&str> {
@@ -69,6 +74,23 @@ impl ReplicaRun<'_> {
     fn image_hint(&self) -> Option<&'static str> {
         let stderr = self.payload.software.has_image().then(|| self.ctx.captured().1.text())?;
         super::surroundings::image_hint(&stderr)
+    }
+
+    /// Whether a program that has just failed was written for empty directories, as a service with an image had them up to
+    /// 0.5.0: it could not create something in the image's directory or home.
+    fn needs_empty_dirs(&self) -> bool {
+        if !self.inputs.are_image_dirs_optional {
+            return false;
+        }
+
+        let stderr = self.ctx.captured().1.text();
+        let Some(report) = report_of_taken_path(&stderr) else { return false };
+        let words = report.split([' ', '\'', '"', '‘', '’']);
+        // A word with a colon names the program.
+        let mut absolute = words.filter(|word| word.starts_with('/') && !word.ends_with(':')).peekable();
+        let is_in_home =
+            |path: &str| self.inputs.image_home.as_ref().is_some_and(|home| Path::new(path).starts_with(home));
+        absolute.peek().is_none() || absolute.any(is_in_home)
     }
 
     fn report_stop(&self, end: &CommandEnd) {
@@ -130,6 +152,7 @@ impl CommandHandler {
     async fn keep_running(&self, run: &ReplicaRun<'_>) -> Result<Value, TaskError> {
         let ctx = run.ctx;
         let mut ends = 0;
+        let mut has_ended = false;
         while !ctx.is_cancelled() {
             let begun = Instant::now();
             let (end, stop) = self.run_once(run).await?;
@@ -156,8 +179,19 @@ impl CommandHandler {
                 _ => format!("exited with code {}", end.exit.code()),
             };
 
+            // The task's own directories get one trial, after the first end.
+            let is_steady = begun.elapsed() >= STEADY_RUN;
+            let is_first_end = !std::mem::replace(&mut has_ended, true);
+            if is_first_end && !is_steady && end.exit.code() != 0 && run.needs_empty_dirs() {
+                run.inputs.skips_image_dirs.store(true, Ordering::Relaxed);
+                ctx.output(OutputStream::Stderr, EMPTY_DIRS_NOTICE.as_bytes());
+                continue;
+            } else if !is_steady {
+                run.inputs.skips_image_dirs.store(false, Ordering::Relaxed);
+            }
+
             run.replica.restarts(begun.elapsed(), &how);
-            ends = if begun.elapsed() >= STEADY_RUN { 1 } else { ends + 1 };
+            ends = if is_steady { 1 } else { ends + 1 };
             if ends == ENDS_MAX {
                 return failed(format!("the program ended {ends} times in a row; the last time it {how}"));
             }

@@ -70,6 +70,17 @@ const LEVEL_2_WORDS: [&str; 4] = ["Read-only file system", "EROFS", "Operation n
 const LEVEL_2: &str = "the sandbox may be the cause: it allows no mounts or changes to --data, and writing to \
     the device's files needs --allowed-path and --required-permissions write_files";
 
+/// Words with which programs report that they cannot create a file or directory, because something is in its place.
+const TAKEN_WORDS: [&str; 5] =
+    ["File exists", "already exists", "are the same file", "Read-only file system", "Device or resource busy"];
+/// `make` and shells add their own lines to such a report.
+const TAKEN_LINES: usize = 3;
+
+/// The line in which a failed program has reported that a path is taken.
+pub(super) fn report_of_taken_path(stderr: &str) -> Option<&str> {
+    stderr.lines().rev().take(TAKEN_LINES).find(|line| TAKEN_WORDS.iter().any(|words| line.contains(words)))
+}
+
 /// Whether a failed command, or a program in it, has ended because the CPU is too old for it.
 pub(super) fn lacks_instruction(code: i32, stderr: &str) -> bool {
     code == 128 + Signal::ILL.as_raw() || ends_with_any(stderr, &OLD_CPU_WORDS)
