@@ -16,6 +16,8 @@ mod alarms;
 pub mod directory;
 #[cfg(unix)]
 mod family;
+#[cfg(target_os = "linux")]
+pub mod file_calls;
 #[cfg(unix)]
 mod freeze;
 #[cfg(unix)]
@@ -345,6 +347,10 @@ pub struct ProgramChannels {
     pub hosts: Vec<(String, std::net::Ipv4Addr)>,
     /// Needs [`SandboxTier::Namespaces`], and that they [are possible](PortDetours::are_possible).
     pub detours: PortDetours,
+    /// Sees its changes to names before they happen. Needs [`SandboxTier::Namespaces`], and that
+    /// [calls can be watched](file_calls::can_watch).
+    #[cfg(target_os = "linux")]
+    pub watcher: Option<std::sync::Arc<dyn file_calls::FileCallWatcher>>,
     /// It runs in the namespaces of another program, and has that one's files and network.
     pub joins: Option<SandboxEntrance>,
     /// Its other processes outlive the first one, until `SandboxedProcess::stop` ends them. Not on Windows.
@@ -353,10 +359,12 @@ pub struct ProgramChannels {
     pub writes_proc: bool,
     /// Its directory is not the work directory itself, but holds the [`TASK_DIRS`].
     ///
-    /// This field and the next two count only for [`SandboxTier::Namespaces`].
+    /// This field and the next three count only for [`SandboxTier::Namespaces`].
     pub is_nested: bool,
     /// Readable paths that it also finds in its work directory, each with the existing path there that it covers.
     pub mounts: Vec<(PathBuf, PathBuf)>,
+    /// The mount points among those that are read-only, whatever their sources are.
+    pub read_only: Vec<PathBuf>,
     /// A path below its work directory, and an absolute one that [`can_alias`] at which it finds the same.
     pub alias: Option<(PathBuf, PathBuf)>,
     /// Symbolic links to make at further such paths, each with its target.
@@ -414,7 +422,7 @@ impl PortDetours {
     /// Whether this system can make them.
     pub fn are_possible() -> bool {
         #[cfg(unix)]
-        return platform::has_detours();
+        return platform::can_hold_calls();
         #[cfg(windows)]
         false
     }

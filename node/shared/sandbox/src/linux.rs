@@ -11,6 +11,7 @@ mod child;
 mod client;
 mod detours;
 mod disk_tmp;
+mod held_calls;
 mod joined;
 mod landlock;
 mod local_route;
@@ -34,7 +35,7 @@ mod worker;
 
 pub(super) use self::landlock::guards_signals;
 pub(super) use client::{SpawnedProgram, SpawnerClient};
-pub(crate) use detours::has_detours;
+pub(crate) use held_calls::{can_hold_calls, can_read_callers};
 pub(super) use refusals::survive;
 pub(crate) use remount::other_mounts;
 pub(super) use server::serve;

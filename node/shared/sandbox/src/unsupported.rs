@@ -88,6 +88,11 @@ pub(crate) fn other_mounts() -> impl Fn(&std::path::Path) -> Vec<std::path::Path
     |_| Vec::new()
 }
 
-pub(crate) const fn has_detours() -> bool {
+pub(crate) const fn can_hold_calls() -> bool {
+    false
+}
+
+#[cfg(target_os = "linux")]
+pub(crate) const fn can_read_callers(_of_other_user: bool) -> bool {
     false
 }

@@ -138,7 +138,7 @@ impl CallBroker {
         let done = match call {
             HeldCall::Open(path, flags) => return Some(self.open(thread, path, *flags)?.map(Some)),
             HeldCall::Schedule(id) if *id == 0 || self.family.has(format!("/proc/{id}").as_ref()) => return None,
-            HeldCall::Socket { .. } => return None,
+            HeldCall::Socket { .. } | HeldCall::Watched(_) => return None,
             HeldCall::Schedule(_) => Err(Errno::PERM),
             HeldCall::Link(from, to) => linkat(tmp?, self.shm_name(from)?, tmp?, self.shm_name(to)?, AtFlags::empty()),
             HeldCall::Unlink(path) => unlinkat(tmp?, self.shm_name(path)?, AtFlags::empty()),

@@ -21,7 +21,7 @@ use super::super::{WORK, WindowSize, mounted_at, pty};
 use super::landlock::{LandlockSupport, confine, forbids_moves};
 use super::privilege::{die_with_parent, no_new_privileges};
 use super::root::{open_granted, path_of};
-use super::seccomp::{SeccompProfile, hold_socket_calls, install, install_listener};
+use super::seccomp::{SeccompProfile, hold_calls, install, install_listener};
 use super::view::{self, SystemView};
 use super::wire::{LaunchLimits, LaunchMessage, LaunchStep, OsBytes, send};
 
@@ -63,7 +63,7 @@ pub(super) struct PreparedLaunch {
     stdin: Option<OwnedFd>,
     /// The node asks the cell for sockets here.
     pub(super) sockets: Option<OwnedFd>,
-    /// Leads to the broker of a program without namespaces, or to the node that makes its detours.
+    /// Leads to the broker of a program without namespaces, or to the node that answers its held calls.
     pub(super) broker: Option<UnixStream>,
     groups: Vec<OwnedFd>,
     /// Paths to try for the program, in this order.
@@ -83,7 +83,7 @@ impl PreparedLaunch {
         let work = Some(next()?);
         let stdin = (launch.stdin || launch.terminal.is_some()).then(&mut next).transpose()?;
         let sockets = launch.sockets.then(&mut next).transpose()?;
-        let broker = launch.has_detours.then(next).transpose()?.map(UnixStream::from);
+        let broker = launch.held.any().then(next).transpose()?.map(UnixStream::from);
         let argv = StringList::new(&launch.argv)?;
         let env = StringList::new(&launch.env)?;
         let program = launch.argv.first().ok_or_else(|| io::Error::other("no program"))?;
@@ -174,7 +174,7 @@ impl PreparedLaunch {
 
         let filter = if launch.namespaces {
             if let Some(node) = &self.broker {
-                let sent = hold_socket_calls().and_then(|it| send(&mut node.try_clone()?, &(), &[it.as_fd()]));
+                let sent = hold_calls(launch.held).and_then(|it| send(&mut node.try_clone()?, &(), &[it.as_fd()]));
                 sent.map_err(at(LaunchStep::Filter))?;
             }
             SeccompProfile::InCell { fakes_owners: launch.owns_system() }

@@ -23,6 +23,7 @@ use super::super::sys::is_transient;
 use super::super::{
     AccessPolicy, LaunchError, ProgramChannels, ProgramSpec, SPAWNER_KIND, SandboxEntrance, SandboxTier, SocketSource,
 };
+use super::held_calls::{self, HeldKinds};
 use super::pipes::ProgramPipes;
 use super::pool::{CellHandle, CellPool};
 use super::wire::{
@@ -119,6 +120,7 @@ impl SpawnerClient {
             writes_proc,
             is_nested,
             mounts,
+            read_only,
             alias,
             links,
             places,
@@ -127,6 +129,7 @@ impl SpawnerClient {
             system,
             joins,
             detours,
+            watcher,
             ..
         }: ProgramChannels,
     ) -> Result<SandboxedProcess, LaunchError> {
@@ -155,7 +158,8 @@ impl SpawnerClient {
             home: system.as_ref().and_then(|system| Some(system.home.as_ref()?.display().to_string())),
             is_installing: system.is_some_and(|system| system.is_installing),
             joins: joins.is_some(),
-            has_detours: detours != crate::PortDetours::default(),
+            held: HeldKinds::of(&detours, watcher.as_deref()),
+            read_only: read_only.iter().map(bytes).collect(),
             chosen: chosen.iter().map(bytes).collect(),
             guards: guards.iter().map(|(path, guard)| (bytes(path), *guard)).collect(),
             ..launch_message(id, program, hold, tier, processes_max, umask)
@@ -170,7 +174,7 @@ impl SpawnerClient {
 
             let (source, their_source) = sockets.then(UnixStream::pair).transpose().map_err(failed)?.unzip();
             theirs.extend(their_source.map(OwnedFd::from));
-            let (calls, their_calls) = launch.has_detours.then(UnixStream::pair).transpose().map_err(failed)?.unzip();
+            let (calls, their_calls) = launch.held.any().then(UnixStream::pair).transpose().map_err(failed)?.unzip();
             theirs.extend(their_calls.map(OwnedFd::from));
 
             let mut files: Vec<_> = theirs.iter().chain(&hold.groups).map(AsFd::as_fd).collect();
@@ -192,6 +196,9 @@ impl SpawnerClient {
             if is_spared || launch.joins {
                 // Its cell may still have processes after the end, so no other program gets it.
                 spawned.claimer()();
+            }
+            if let Some(calls) = calls {
+                held_calls::serve(calls, detours.clone(), watcher.clone()).map_err(failed)?;
             }
 
             match tokio::time::timeout(START_TIME_MAX, started(&mut exec_pipe)).await {
@@ -215,9 +222,6 @@ impl SpawnerClient {
 
             let pid =
                 spawned.pid().await.map_err(|error| if launch.joins { failed(error) } else { LaunchError::Gone })?;
-            if let Some(calls) = calls {
-                receive_file(calls).and_then(|listener| super::detours::serve(listener, detours)).map_err(failed)?;
-            }
 
             let master = master_socket.map(receive_file).transpose().map_err(failed)?;
             let mut process =
@@ -299,11 +303,12 @@ fn launch_message(
         listeners: Vec::new(),
         hosts: Vec::new(),
         joins: false,
-        has_detours: false,
+        held: HeldKinds::default(),
         is_spared: false,
         writes_proc: false,
         is_nested: false,
         mounts: Vec::new(),
+        read_only: Vec::new(),
         alias: None,
         links: Vec::new(),
         places: Vec::new(),

@@ -418,7 +418,11 @@ pub(super) fn attach_work(tree: &OwnedFd, launch: &LaunchMessage) -> io::Result<
 /// Shows granted paths in the work directory, too. The new mounts are writable only if their sources are.
 fn mount_in_work(launch: &LaunchMessage) -> io::Result<()> {
     for (source, target) in &launch.mounts {
-        bind(path_of(source).as_os_str(), &Path::new(WORK).join(path_of(target)), libc::MS_REC)?;
+        let point = Path::new(WORK).join(path_of(target));
+        bind(path_of(source).as_os_str(), &point, libc::MS_REC)?;
+        if launch.read_only.contains(target) {
+            set_attributes(&point.canonicalize()?, ATTR_RDONLY, 0, true)?;
+        }
     }
     if let Some((below, path)) = &launch.alias {
         let source = Path::new(WORK).join(path_of(below));

@@ -12,6 +12,8 @@ use std::os::fd::{FromRawFd, OwnedFd};
 use libc::{c_long, sock_filter};
 
 use super::super::sys::check;
+use super::held_calls::HeldKinds;
+use super::held_calls::layouts::{CallLayout, WATCHED};
 use super::wire::LaunchMessage;
 use calls::{
     ALWAYS_REFUSED, ALWAYS_REFUSED_ARCH, BY_KIND_AND_ID, BY_PID, FILES, FILES_ARCH, MOUNTS, NAMESPACES, OWNERS,
@@ -136,12 +138,26 @@ pub(super) fn install_listener(launch: &LaunchMessage) -> io::Result<OwnedFd> {
     load_filter(out.0, flags).map(|listener| unsafe { OwnedFd::from_raw_fd(listener as libc::c_int) })
 }
 
-/// Holds the calls of `connect` and `bind` for the returned listener.
-pub(super) fn hold_socket_calls() -> io::Result<OwnedFd> {
+/// Holds these kinds of calls for the returned listener.
+pub(super) fn hold_calls(kinds: HeldKinds) -> io::Result<OwnedFd> {
     let mut out = BpfProgram::default();
     out.load(NUMBER);
-    for call in [libc::SYS_connect, libc::SYS_bind] {
-        out.if_equal(call as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF));
+    if kinds.sockets {
+        for call in [libc::SYS_connect, libc::SYS_bind] {
+            out.if_equal(call as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF));
+        }
+    }
+    for (call, layout) in WATCHED {
+        match layout {
+            CallLayout::Open { flags, .. } if kinds.overwrites => out.if_equal(*call as u32, |out| {
+                out.load(argument(*flags));
+                out.if_any_bit((libc::O_TRUNC | libc::O_EXCL) as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF));
+                out.answer(libc::SECCOMP_RET_ALLOW);
+            }),
+            CallLayout::Open { .. } => {}
+            _ if kinds.names => out.if_equal(*call as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF)),
+            _ => {}
+        }
     }
     out.answer(libc::SECCOMP_RET_ALLOW);
 

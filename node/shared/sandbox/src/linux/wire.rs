@@ -61,6 +61,8 @@ pub(super) struct LaunchMessage {
     pub(super) is_nested: bool,
     /// Granted paths as the program sees them, each with a path to mount it on: below the work directory, or absolute.
     pub(super) mounts: Vec<(OsBytes, OsBytes)>,
+    /// The mount points among those that are read-only.
+    pub(super) read_only: Vec<OsBytes>,
     /// A path below the work directory, and an absolute one to mount it on.
     pub(super) alias: Option<(OsBytes, OsBytes)>,
     pub(super) links: Vec<(OsBytes, OsBytes)>,
@@ -80,8 +82,8 @@ pub(super) struct LaunchMessage {
     /// The cell sends a listening socket for each of these on that file, unasked.
     pub(super) listeners: Vec<std::net::SocketAddrV4>,
     pub(super) hosts: Vec<(String, std::net::Ipv4Addr)>,
-    /// The program sends the listener for its [detours](super::detours) on the next attached file.
-    pub(super) has_detours: bool,
+    /// If there are any, the program sends the listener for these calls on the next attached file.
+    pub(super) held: super::held_calls::HeldKinds,
     /// It is sent to the cell of a spared program, with a socket for reports.
     pub(super) joins: bool,
     /// Its end is reported without killing the other processes; the node ends them.
@@ -112,9 +114,10 @@ impl LaunchMessage {
         self.is_installing || self.overlay.is_some()
     }
 
-    /// The absolute mount points among [`Self::mounts`].
+    /// The mount points among [`Self::mounts`] that are outside of the program's own directories.
     pub(super) fn outer_mounts(&self) -> impl Iterator<Item = &std::path::Path> {
-        self.mounts.iter().map(|(_, path)| super::root::path_of(path)).filter(|path| path.is_absolute())
+        let points = self.mounts.iter().map(|(_, path)| super::root::path_of(path));
+        points.filter(|path| path.is_absolute() && !path.starts_with(crate::NESTED_WORK))
     }
 
     /// The mount point of [`Self::alias`].

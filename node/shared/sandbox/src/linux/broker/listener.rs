@@ -21,6 +21,8 @@ pub(in crate::linux) enum HeldCall {
     Open(String, OFlags),
     Link(String, String),
     Unlink(String),
+    /// A call for a [`FileCallWatcher`](crate::file_calls::FileCallWatcher).
+    Watched(crate::file_calls::FileCall),
     /// Changes the scheduling of the thread with this id; 0 is the caller.
     Schedule(u32),
     /// `bind` or `connect`, for the open file with this number.
@@ -46,6 +48,15 @@ impl CallListener {
 
     /// Answers the call that waits. `decide` gets the calling thread, and returns `None` to let the call go on.
     pub(in crate::linux) fn answer_next(&self, decide: impl FnOnce(u32, HeldCall) -> Option<CallReply>) {
+        self.answer_as(read_call, decide);
+    }
+
+    /// The same for a filter that holds other calls, which `read` copies from the caller.
+    pub(in crate::linux) fn answer_as(
+        &self,
+        read: impl FnOnce(&libc::seccomp_notif) -> Option<HeldCall>,
+        decide: impl FnOnce(u32, HeldCall) -> Option<CallReply>,
+    ) {
         // SAFETY: plain data, which the kernel wants zeroed and fills in.
         let held = unsafe {
             let mut held: libc::seccomp_notif = std::mem::zeroed();
@@ -59,7 +70,7 @@ impl CallListener {
         // SAFETY: the call reads one number. If the caller has died, the paths may be those of another process.
         let is_waiting =
             || unsafe { libc::ioctl(self.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_ID_VALID, &raw const held.id) == 0 };
-        let call = read_call(&held).filter(|_| is_waiting());
+        let call = read(&held).filter(|_| is_waiting());
         let flags = if let Some(HeldCall::Open(_, flags)) = call { flags } else { OFlags::empty() };
 
         let mut response = libc::seccomp_notif_resp { id: held.id, val: 0, error: 0, flags: 0 };
@@ -96,7 +107,7 @@ impl AsRawFd for CallListener {
     }
 }
 
-fn read_call(held: &libc::seccomp_notif) -> Option<HeldCall> {
+pub(in crate::linux) fn read_call(held: &libc::seccomp_notif) -> Option<HeldCall> {
     let value = |index: u32| held.data.args[index as usize];
     let text = |index: u32| read_path(held.pid, value(index));
     let number = libc::c_long::from(held.data.nr);
@@ -144,7 +155,7 @@ fn read_address(thread: u32, address: u64) -> Option<SocketAddr> {
     Some((ip, u16::from_be_bytes(*port)).into())
 }
 
-fn read_memory(thread: u32, address: u64, bytes: &mut [u8]) -> Option<&[u8]> {
+pub(in crate::linux) fn read_memory(thread: u32, address: u64, bytes: &mut [u8]) -> Option<&[u8]> {
     let local = libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() };
     let remote = libc::iovec { iov_base: std::ptr::without_provenance_mut(address as usize), iov_len: bytes.len() };
     // SAFETY: writes only to `bytes`. The kernel checks the other address, and stops at the end of its mapping.
