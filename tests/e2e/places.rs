@@ -66,6 +66,105 @@ fn a_folder_below_the_home_is_found_there() {
     }
 }
 
+/// Runs a script with `--here` in a new `~/top/app`. Returns its output, the files afterwards, and its messages.
+fn in_home_folder(place: &Workplace<'_>, script: &str) -> [String; 3] {
+    place.ok("rm -rf top; mkdir -p top/app/sub; cd top/app; echo 1 >a; echo 2 >b.tmp; echo 3 >sub/c; echo 4 >.env");
+    place.ok(&format!("cat >top/app/job.sh <<'END'\n{script}\nEND"));
+
+    let said = place.run("export HOME=$PWD; cd top/app; rc-node exec --here -- sh -e job.sh");
+    assert_eq!(said.code, 0, "{script}: {said:?}");
+    let files = "cd top/app; find . -name .rc-node-backup -prune -o ! -type d ! -name job.sh -printf '%P\\n'";
+    let files = place.ok(&format!("{files} | LC_ALL=C sort | xargs"));
+    [Vec::from_iter(said.out.split_whitespace()).join(" "), files.trim().to_owned(), said.err]
+}
+
+const FOLDER: &str = ".env a b.tmp sub/c";
+
+#[test]
+#[ignore = "needs sandbox level 2 and Python"]
+fn a_command_reads_and_changes_its_folder_through_the_home_as_in_a_shell() {
+    rc_rig::needs!(Program("python3"));
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+
+    for (script, output, files) in [
+        ("tar -C ~ -c top | tar -t | grep sub/c", "top/app/sub/c", FOLDER),
+        (r#"cat $(find "${1:-$HOME/top/app}" -name c)"#, "3", FOLDER),
+        ("mkdir -p ~/top/app; cat $(find ~ -name c)", "3", FOLDER),
+        ("[ -d ~/top/app ] || mkdir ~/top/app; cat ~/top/app/a", "1", FOLDER),
+        ("find ~/top/app -name '*.tmp' -delete; rm -rf ~/top/app/sub", "", ".env a"),
+        ("ls ~; rm b.tmp", "top", ".env a sub/c"),
+        ("gzip ~/top/app/a; mv b.tmp ~/top/app/sub; cp .env ~/top/app/d", "", ".env a.gz d sub/b.tmp sub/c"),
+        (r#"python3 -c 'import os; os.rename("a", os.environ["HOME"] + "/top/app/d")'"#, "", ".env b.tmp d sub/c"),
+    ] {
+        let [printed, left, said] = in_home_folder(&place, script);
+        assert_eq!([printed, left], [output, files], "{script}: {said}");
+        assert!(!said.contains("~/top"), "{script}: {said}");
+    }
+
+    place.ok("export HOME=$PWD; mkdir done; echo 5 >done/e; cd top/app; ln -s ../../done done
+        rc-node exec --here -- sh -c 'cp ~/top/app/done/e f; mv ~/top/app/d ~/top/app/done/'");
+    assert_eq!(place.ok("cat top/app/f done/d"), "5\n1\n");
+}
+
+#[test]
+#[ignore = "needs sandbox level 2, Python and git"]
+fn a_command_for_an_empty_home_gets_its_path_and_deletes_nothing() {
+    rc_rig::needs!(Program("python3"), Program("git"));
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+    let python = |code: &str| {
+        format!(r#"python3 -c 'import os, pathlib, shutil; h = pathlib.Path.home(); d = h / "top/app"; {code}'"#)
+    };
+
+    for (script, output) in [
+        ("mkdir -p ~/top; mkdir ~/top/app; cp a ~/top/app/d; ls ~/top/app", "d"),
+        ("mkdir -p ~/top/app; cp a ~/top/app/; ls ~/top/app", "a"),
+        ("mkdir -p ~/top; cp -r . ~/top/app; rm ~/top/app/a; ls ~/top/app", "b.tmp job.sh sub"),
+        (r#"mkdir -p ~/top; ln -s "$PWD" ~/top/app; cat ~/top/app/a"#, "1"),
+        ("git init -q --bare /tmp/r; git clone -q /tmp/r ~/top/app; ls -A ~/top/app", ".git"),
+        ("rm -rf ~/*; ls ~; cat a", "1"),
+        ("rm -f ~/top/app/*; cat a", "1"),
+        ("mkdir -p ~/top/app; (cd ~/top/app; rm -rf *); cat a", "1"),
+        ("find ~ -mindepth 1 -delete; ls ~; cat a", "1"),
+        (&python(r#"[path.unlink() for path in h.rglob("*.tmp")]"#), ""),
+        (&python("[shutil.rmtree(path) for path in h.iterdir()]; print(os.listdir(h))"), "[]"),
+        (&python(r#"shutil.rmtree(d, True); os.makedirs(d); print(os.listdir(d), open("sub/c").read())"#), "[] 3"),
+        (&python(r#"shutil.copytree("sub", d); print(*os.listdir(d))"#), "c"),
+    ] {
+        let [printed, left, said] = in_home_folder(&place, script);
+        assert_eq!([printed, left], [output, FOLDER], "{script}: {said}");
+        assert!(said.contains("rc-node: the command c") && !said.contains("removed"), "{script}: {said}");
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2 and Python"]
+fn data_from_tmp_gives_way_to_a_copy_at_its_path() {
+    rc_rig::needs!(Program("python3"));
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with_grant(&dir);
+    let place = Workplace::new(&node);
+    let file = tempfile::NamedTempFile::new_in("/tmp").unwrap();
+    std::fs::write(&file, "rows\n").unwrap();
+    let name = file.path().file_name().unwrap().to_str().unwrap();
+
+    for copy in [
+        "cp $1 /tmp/",
+        "cat $1 >/tmp/$1",
+        "install -m 644 $1 /tmp/$1",
+        r#"python3 -c "import shutil, sys; shutil.copy(*sys.argv[1:])" $1 /tmp"#,
+    ] {
+        place.ok(&format!("echo '{copy}; chmod u+w /tmp/$1; echo more >>/tmp/$1; cat /tmp/$1 $1' >job.sh"));
+        for sent in ["--in job.sh", "--here"] {
+            let said = place.ok(&format!("rc-node exec {sent} --data /tmp/{name} -- sh -e job.sh {name}"));
+            assert_eq!(said, "rows\nmore\nrows\n", "{sent}: {copy}");
+        }
+    }
+}
+
 #[test]
 #[ignore = "needs sandbox level 2"]
 fn data_is_also_at_its_own_path() {
@@ -135,24 +234,6 @@ fn an_image_reads_my_files_and_edits_its_accounts() {
 }
 
 #[test]
-#[ignore = "needs root, skopeo, BusyBox and Debian's useradd"]
-fn a_device_that_cannot_mount_an_overlay_installs_no_image() {
-    rc_rig::needs!(Root, Program("skopeo"), Program("/bin/busybox"), Program("/usr/sbin/useradd"), Program("dpkg"));
-    let dir = tempfile::tempdir().unwrap();
-    let mut node = device(&dir, "attic", &["--allow", "command,software"]);
-    let on_overlay = r#"work=$RC_NODE_DATA_DIR/work; mkdir -p $work; mount -t tmpfs none $work; cd $work; mkdir l u w
-        mount -t overlay -o lowerdir=l,upperdir=u,workdir=w overlay $work; cd /
-        exec unshare --map-user=1000 --map-group=1000 "$@""#;
-    node.prefix = ["unshare", "--mount", "sh", "-ec", on_overlay, "sh"].map(String::from).into();
-    node.start();
-    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
-
-    let place = Workplace::new(&node);
-    place.fails(&format!("{IMAGE}rc-node exec --with image:./app.tar -- ls"), "an image needs a data directory that");
-    assert_eq!(node.json(&["software", "ls"])["software"][0]["installed"], serde_json::json!([]));
-}
-
-#[test]
 #[ignore = "needs sandbox level 2, skopeo, BusyBox and Debian's useradd"]
 fn a_service_that_creates_what_its_image_has_starts_in_an_empty_directory() {
     rc_rig::needs!(Program("skopeo"), Program("/bin/busybox"), Program("/usr/sbin/useradd"), Program("dpkg"));
@@ -168,6 +249,24 @@ fn a_service_that_creates_what_its_image_has_starts_in_an_empty_directory() {
         place.ok(&format!("rc-node serve add {name} --with image:./app.tar -- sh -c '{line}'"));
         assert_eq!(place.ok(&format!("rc-node serve exec {name} -- cat /started")).trim(), start);
     }
+}
+
+#[test]
+#[ignore = "needs root, skopeo, BusyBox and Debian's useradd"]
+fn a_device_that_cannot_mount_an_overlay_installs_no_image() {
+    rc_rig::needs!(Root, Program("skopeo"), Program("/bin/busybox"), Program("/usr/sbin/useradd"), Program("dpkg"));
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = device(&dir, "attic", &["--allow", "command,software"]);
+    let on_overlay = r#"work=$RC_NODE_DATA_DIR/work; mkdir -p $work; mount -t tmpfs none $work; cd $work; mkdir l u w
+        mount -t overlay -o lowerdir=l,upperdir=u,workdir=w overlay $work; cd /
+        exec unshare --map-user=1000 --map-group=1000 "$@""#;
+    node.prefix = ["unshare", "--mount", "sh", "-ec", on_overlay, "sh"].map(String::from).into();
+    node.start();
+    rc_rig::needs!(SandboxLevel(2, node.sandbox_level()));
+
+    let place = Workplace::new(&node);
+    place.fails(&format!("{IMAGE}rc-node exec --with image:./app.tar -- ls"), "an image needs a data directory that");
+    assert_eq!(node.json(&["software", "ls"])["software"][0]["installed"], serde_json::json!([]));
 }
 
 #[test]

@@ -53,7 +53,7 @@ mod places;
 mod replica;
 mod search;
 mod secrets;
-#[cfg(unix)]
+#[cfg(target_os = "linux")]
 mod side_mounts;
 mod software;
 #[cfg(unix)]
@@ -159,6 +159,8 @@ pub struct CommandHandler {
     folders: Arc<folder_copy::IdleFolders>,
     #[cfg(target_os = "linux")]
     spare_dirs: spare_dirs::SpareDirs,
+    #[cfg(target_os = "linux")]
+    hindered_tasks: Arc<side_mounts::HinderedTasks>,
     grants: CommandGrants,
     hardware: Arc<HardwareGrants>,
     software: SoftwarePaths,
@@ -200,6 +202,8 @@ impl CommandHandler {
             folders: Arc::default(),
             #[cfg(target_os = "linux")]
             spare_dirs: spare_dirs::SpareDirs::default(),
+            #[cfg(target_os = "linux")]
+            hindered_tasks: Arc::default(),
             grants,
             hardware,
             software,
@@ -408,8 +412,8 @@ impl TaskHandler for CommandHandler {
             ctx.cancel_token().run_until_cancelled(Box::pin(moved)).await;
         }
         let inputs = async { self.add_volume(&ctx, (&payload, command), kept_folder, inputs?).await }.await;
-        #[cfg(unix)]
-        let inputs = inputs.map(|inputs| self.add_side_mounts(inputs, &payload, &data));
+        #[cfg(target_os = "linux")]
+        let inputs = inputs.map(|inputs| self.add_side_mounts(&ctx, inputs, &data));
         let volume = inputs.as_ref().ok().and_then(|inputs| inputs.volume.clone());
         let done = match inputs {
             Ok(inputs) => match replica::key_of(&ctx) {
@@ -489,9 +493,11 @@ impl CommandHandler {
             placeholders.withdraw();
         }
 
-        #[cfg(unix)]
-        inputs.mount_points.clear();
+        #[cfg(target_os = "linux")]
+        let hindrance = self.end_side_mounts(ctx, &payload, &mut inputs, &ended);
         inputs.replace_links();
+        #[cfg(target_os = "linux")]
+        hindrance?;
         let done = self.conclude(ctx, payload, Arc::new(inputs), ended, killed, kills).await;
         if let Some(checkpoints) = checkpoints {
             Box::pin(checkpoints.finish(done.is_ok())).await;

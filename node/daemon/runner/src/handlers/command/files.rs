@@ -105,12 +105,14 @@ pub(super) struct WorkDirSnapshot {
     pub(super) kept_home: Option<PathBuf>,
     /// The command's home directory as the node sees it, which may be in that volume.
     #[cfg(unix)]
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux mounts the folder"))]
     pub(super) home_dir: PathBuf,
     /// The path of the folder below the work directory, if it is in that volume.
     #[cfg(unix)]
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux mounts the folder"))]
     pub(super) kept_folder_dir: Option<PathBuf>,
-    #[cfg(unix)]
-    pub(super) mount_points: Vec<super::side_mounts::MountPoint>,
+    #[cfg(target_os = "linux")]
+    pub(super) side_mounts: Option<super::side_mounts::SideMounts>,
     #[cfg(unix)]
     pub(super) image: Option<rc_node_software::InstalledImage>,
     /// The directory of that image, if the command starts there.
@@ -283,8 +285,8 @@ impl WorkDirSnapshot {
             kept_home: None,
             #[cfg(unix)]
             kept_folder_dir: None,
-            #[cfg(unix)]
-            mount_points: Vec::new(),
+            #[cfg(target_os = "linux")]
+            side_mounts: None,
             #[cfg(unix)]
             image: None,
             image_dir: None,

@@ -177,10 +177,12 @@ impl CommandHandler {
             links: inputs.detours(),
             places,
             chosen,
-            guards: Vec::new(),
             lock,
             system,
+            ..ProgramChannels::default()
         };
+        #[cfg(target_os = "linux")]
+        let channels = inputs.side_mounts.iter().fold(channels, |channels, mounts| mounts.add_to(channels));
         let mut process =
             self.shelter.launch_with_channels(program.clone(), &hold, inputs.umask, channels.clone()).await;
         if matches!(&process, Err(LaunchError::Spawn { source, .. }) if system::is_bare_script(source))

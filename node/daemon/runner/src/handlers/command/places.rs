@@ -82,6 +82,10 @@ impl CommandHandler {
         taken.extend(inputs.data_mounts.iter().map(|(_, path)| path.clone()).filter(|path| path.has_root()));
         taken.extend(self.software.present());
         for origin in data.origins(&self.shelter) {
+            #[cfg(target_os = "linux")]
+            if self.was_hindered_by(permitted, &origin.path) {
+                continue;
+            }
             if is_mounted && can_place(&origin.path, &taken) {
                 taken.push(origin.path.clone());
                 places.push(origin);

@@ -1,203 +1,213 @@
 //! Lets a command find what was sent at the paths that its user knows, where these lie in the command's own directories:
-//! the folder of `--here` at `~/FOLDER`, and data from `/tmp` in `/tmp`. Data is mounted. So is the folder if the command
-//! hands that path to a program, because `find`, `tar` and `du` would not follow a link. Otherwise the folder gets a link,
-//! so that a program which empties its home directory deletes none of the user's files.
+//! the folder of `--here` at `~/FOLDER`, and data from `/tmp` in `/tmp`. Both are mounts, because `find`, `tar` and `du`
+//! would not follow a link.
 //!
-//! The mount points and links, and the directories above them that stay empty, go before the node looks for results. A
-//! command controls these directories, so no link in them is followed.
+//! Up to 0.5.0 nothing was at these paths, and lines rely on that. So the node watches the command's system calls, and
+//! steps in before one of them fails or deletes the user's files. For the folder `~/app`:
+//!
+//! | the command | the node sees | and |
+//! |---|---|---|
+//! | `tar -C ~ -cf a.tar app` | nothing of interest | |
+//! | `rm ~/app/a.o` | `unlink` through the mount | keeps a second name of the file, and lets the call go on |
+//! | `mkdir ~/app` | the start of a program that [needs the path](program_intent) | unmounts the folder |
+//! | `shutil.rmtree(…/app)` | `unlink` for each file, until the folder is empty | [puts the files back](removed_files), and unmounts at `rmdir` |
+//! | `find ~ -name '*.o' -delete` | a listing of the home directory, then `unlink` | reports success, and deletes nothing |
+//! | `os.mkdir(…/app)` | a failure whose message names the path | runs the command again without the mount |
+//!
+//! The user gets a notice in the last four cases. A device that cannot watch calls mounts the folder read-only, and has only
+//! the last rule.
 
-mod claims;
+mod folder_guard;
+mod mount;
+mod mount_point;
+mod program_intent;
+mod removed_files;
+mod watcher;
 
+use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
 
-use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_sandbox::directory::{FileKind, OpenDirectory};
-use rc_node_sandbox::{SandboxTier, TASK_DIRS, TaskUser};
-use rustix::fs::{AtFlags, Gid, Mode, OFlags, Uid, chownat, mkdirat, openat, readlinkat, symlinkat, unlinkat};
+use rc_node_base::file_details::FileLink;
+use rc_node_base::locks::locked;
+use rc_node_handler::{OutputStream, TaskContext};
+use rc_node_model::task_error::TaskError;
+use rc_node_model::task_types::command::{CheckedCommand, path_below};
+use rc_node_sandbox::file_calls::can_watch;
+use rc_node_sandbox::{PlacedPath, ProgramChannels, SandboxTier};
+use rc_scheduler::{RerunCause, RerunMark};
 
 use super::CommandHandler;
 use super::data::TaskData;
-use super::data::placement::command_text;
 use super::files::WorkDirSnapshot;
-use super::search::open_parent;
-use claims::{PathUse, use_of};
+use super::folder_copy::links::without_dots;
+use super::supervise::{CommandEnd, CommandEndCause};
+use super::surroundings::report_of_taken_path;
+use folder_guard::FolderGuard;
+use mount::SideMount;
+use mount_point::MountPoint;
+use watcher::MountWatcher;
 
-/// The entry that the node makes at a path.
-enum PointKind {
-    File,
-    Directory,
-    /// It stands in for a mount, and has this target.
-    Link(PathBuf),
-}
+/// Most tasks that are remembered. A task comes back at once.
+const HINDERED_MAX: usize = 1024;
+/// The name of the directory for removed files, beside the command's directories or as the extension of its volume.
+const REMOVED_DIR: &str = "removed";
 
-/// An empty file or directory, or a link, that is removed when this is dropped.
-pub(super) struct MountPoint {
-    top: OpenDirectory,
-    /// Below `top`.
-    path: PathBuf,
-    kind: PointKind,
-    /// The number of directories above it that were made for it.
-    made_dirs: usize,
-}
+/// The ids of tasks that have failed because of a mount, each with that mount's path for the user. The newest is last.
+#[derive(Default)]
+pub(super) struct HinderedTasks(Mutex<VecDeque<(String, PathBuf)>>);
 
-impl MountPoint {
-    /// Fails if anything but an empty directory has that path. A kept home directory has one after a crash.
-    fn make(top: &Path, path: &Path, kind: PointKind, user: Option<TaskUser>) -> io::Result<Self> {
-        let mut dir = OpenDirectory::open(top)?;
-        let mut made_dirs = 0;
-        for name in path.parent().unwrap_or(path) {
-            if mkdirat(&dir, name, Mode::RWXU).is_ok() {
-                made_dirs += 1;
-                let owner = user.map(|user| Uid::from_raw(user.uid));
-                chownat(&dir, name, owner, user.map(|user| Gid::from_raw(user.gid)), AtFlags::SYMLINK_NOFOLLOW)?;
-            }
-            dir = dir.directory(name)?;
+impl HinderedTasks {
+    fn add(&self, ctx: &TaskContext, shown: PathBuf) {
+        let mut all = locked(&self.0);
+        if all.len() == HINDERED_MAX {
+            all.pop_front();
         }
-
-        let name = path.file_name().unwrap_or_default();
-        let _ = unlinkat(&dir, name, AtFlags::REMOVEDIR);
-        match &kind {
-            PointKind::File => drop(openat(&dir, name, OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC, Mode::RUSR)?),
-            PointKind::Directory => mkdirat(&dir, name, Mode::RWXU)?,
-            PointKind::Link(target) => symlinkat(target, &dir, name)?,
-        }
-        Ok(Self { top: OpenDirectory::open(top)?, path: path.to_owned(), kind, made_dirs })
+        all.push_back((ctx.task().to_owned(), shown));
     }
 
-    /// Leaves alone what the command has put in the place of a link.
-    fn remove(&self, path: &Path, kind: &PointKind) -> io::Result<()> {
-        let parent = open_parent(&self.top, path)?;
-        let dir = parent.as_ref().unwrap_or(&self.top);
-        let name = path.file_name().unwrap_or_default();
-
-        match kind {
-            PointKind::File => unlinkat(dir, name, AtFlags::empty())?,
-            PointKind::Directory => unlinkat(dir, name, AtFlags::REMOVEDIR)?,
-            PointKind::Link(target) => {
-                if readlinkat(dir, name, Vec::new())?.as_bytes() == target.as_os_str().as_encoded_bytes() {
-                    unlinkat(dir, name, AtFlags::empty())?;
-                }
-            }
-        }
-        Ok(())
+    fn has(&self, ctx: &TaskContext, shown: &Path) -> bool {
+        locked(&self.0).iter().any(|(task, path)| task == ctx.task() && path == shown)
     }
 }
 
-impl Drop for MountPoint {
+/// The mounts of one command. Dropping it removes their mount points.
+pub(super) struct SideMounts {
+    watcher: Arc<MountWatcher>,
+    is_watched: bool,
+    /// The [links to the folder's neighbours](link_neighbours).
+    links: Vec<MountPoint>,
+}
+
+impl SideMounts {
+    /// Adds the mounts that are left to the launch of a program.
+    pub(super) fn add_to(&self, mut channels: ProgramChannels) -> ProgramChannels {
+        for mount in self.watcher.mounts().iter().filter(|mount| mount.point.is_some() && !mount.is_unmounted) {
+            channels.mounts.push((mount.source.clone(), mount.seen.clone()));
+            if !self.is_watched {
+                channels.read_only.push(mount.seen.clone());
+            }
+        }
+        if self.is_watched {
+            channels.watcher = Some(Arc::<MountWatcher>::clone(&self.watcher));
+        }
+        channels
+    }
+}
+
+impl Drop for SideMounts {
     fn drop(&mut self) {
-        let _ = self.remove(&self.path, &self.kind);
-        for dir in self.path.ancestors().skip(1).take(self.made_dirs) {
-            let _ = self.remove(dir, &PointKind::Directory);
-        }
+        self.links.clear();
+        self.watcher.mounts().clear();
     }
 }
 
-/// One of the directories beside the work directory.
-#[derive(Clone, Copy)]
-enum SideDirectory {
-    Home,
-    Temporary,
-}
+/// Lets the folder's relative links work through the mount, too. For `data -> ../data`, the link `~/data` leads to the path
+/// at which the command finds that target.
+fn link_neighbours(inputs: &WorkDirSnapshot) -> Option<Vec<MountPoint>> {
+    let folder = inputs.folder.as_ref().filter(|_| inputs.alias.is_some() && inputs.kept_folder_dir.is_none())?;
+    let home = folder.origin.path.ancestors().nth(folder.below_home()?.iter().count())?;
 
-/// Something that the command sees anyway, with its second path.
-struct SideMount {
-    /// As the command sees it.
-    source: PathBuf,
-    is_dir: bool,
-    /// The target of a link that may stand in for the mount.
-    link: Option<PathBuf>,
-    side: SideDirectory,
-    below: PathBuf,
-}
-
-impl SideMount {
-    /// Does nothing if the path is taken, or if the command treats it as its own.
-    fn add_to(self, inputs: &mut WorkDirSnapshot, command: &str) {
-        let (dir, typed, name) = match self.side {
-            SideDirectory::Home => (&inputs.home_dir, "~", TASK_DIRS[1]),
-            SideDirectory::Temporary => (&inputs.dirs.tmp, "/tmp", TASK_DIRS[2]),
-        };
-        let kind = match (use_of(&Path::new(typed).join(&self.below), command), self.link) {
-            (PathUse::Claimed, _) => return,
-            (PathUse::Unknown, Some(target)) => PointKind::Link(target),
-            _ if self.is_dir => PointKind::Directory,
-            _ => PointKind::File,
-        };
-
-        let Ok(point) = MountPoint::make(dir, &self.below, kind, inputs.user) else { return };
-        if !matches!(point.kind, PointKind::Link(_)) {
-            inputs.data_mounts.push((self.source, Path::new("..").join(name).join(self.below)));
-        }
-        inputs.mount_points.push(point);
-    }
+    let link_to = |link: &FileLink| {
+        let target = Some(link.target.to_path()).filter(|target| target.is_relative())?;
+        let reached = without_dots(&folder.origin.path.join(path_below(&link.path.0)?).with_file_name("").join(target));
+        let below = reached.strip_prefix(home).ok().filter(|_| !reached.starts_with(&folder.origin.path))?;
+        MountPoint::link(&inputs.home_dir, below, &reached, inputs.user).ok()
+    };
+    Some(folder.hints.links.iter().filter_map(link_to).collect())
 }
 
 impl CommandHandler {
     /// Adds the mounts of a command that has all its directories.
     pub(super) fn add_side_mounts(
         &self,
+        ctx: &TaskContext,
         mut inputs: WorkDirSnapshot,
-        payload: &CheckedCommand,
         data: &TaskData,
     ) -> WorkDirSnapshot {
         if !inputs.dirs.is_nested() || self.shelter.tier() != SandboxTier::Namespaces {
             return inputs;
         }
 
-        let mut mounts = Vec::from_iter(self.folder_at_home(&inputs));
-        for place in data.origins(&self.shelter) {
-            if let Some(below) = ["/tmp", "/var/tmp"].iter().find_map(|tmp| place.path.strip_prefix(tmp).ok()) {
-                let side = SideDirectory::Temporary;
-                mounts.push(SideMount {
-                    source: place.source,
-                    is_dir: place.is_dir,
-                    link: None,
-                    side,
-                    below: below.to_owned(),
-                });
-            }
+        // A path that is taken gets no mount.
+        let mut mounts = Vec::from_iter(self.folder_at_home(ctx, &inputs).and_then(Result::ok));
+        for origin in data.origins(&self.shelter) {
+            mounts.extend(self.data_in_tmp(ctx, &inputs, origin).into_iter().flatten());
         }
-        if mounts.is_empty() {
-            return inputs;
-        }
+        mounts.retain(|mount| !self.hindered_tasks.has(ctx, &mount.shown));
 
-        let is_input = |path: &Path| inputs.files.get(path).is_some_and(|file| file.mark.kind == FileKind::Regular);
-        let command = command_text(payload, &inputs.dirs.work, is_input);
-        for mount in mounts {
-            mount.add_to(&mut inputs, &command);
+        if !mounts.is_empty() {
+            let watcher = Arc::new(MountWatcher::new(mounts));
+            let links = link_neighbours(&inputs).unwrap_or_default();
+            inputs.side_mounts = Some(SideMounts { watcher, is_watched: can_watch(inputs.user.is_some()), links });
         }
         inputs
     }
 
-    fn folder_at_home(&self, inputs: &WorkDirSnapshot) -> Option<SideMount> {
+    fn folder_at_home(&self, ctx: &TaskContext, inputs: &WorkDirSnapshot) -> Option<io::Result<SideMount>> {
         let folder = inputs.folder.as_ref()?;
+        let below = folder.below_home()?;
         let dir = inputs.kept_folder_dir.as_deref().unwrap_or(folder.dir());
-        let source = self.dirs_seen(&inputs.dirs).work.join(dir);
-        // Files can be renamed only within the mount on which the command works.
-        let aliased = inputs.alias.as_ref().and_then(|alias| alias.seen(dir));
-        let link = Some(aliased.unwrap_or_else(|| source.clone()));
-        Some(SideMount { source, is_dir: true, link, side: SideDirectory::Home, below: folder.below_home()? })
+        // Removed files need a place on the folder's file system.
+        let (files, removed) = match inputs.volume.as_ref().filter(|_| inputs.kept_folder_dir.is_some()) {
+            Some(volume) => (volume.granted().join(dir), volume.granted().with_extension(REMOVED_DIR)),
+            None => (inputs.dirs.work.join(dir), inputs.dirs.top.join(REMOVED_DIR)),
+        };
+
+        let seen = self.dirs_seen(&inputs.dirs);
+        let make = || {
+            let point = MountPoint::directory(&inputs.home_dir, &below, inputs.user)?;
+            let above = Vec::from_iter(below.ancestors().skip(1).map(|dir| inputs.home_dir.join(dir)));
+            let guard = FolderGuard::new(&files, removed, &above)?;
+            let mount = SideMount::new(ctx, seen.work.join(dir), seen.home.join(&below), Path::new("~").join(&below));
+            Ok(mount.at(point).of_folder(guard))
+        };
+        Some(make())
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+    /// The mount in the command's temporary directory, and the one that the sandbox makes if `/tmp` is another directory.
+    fn data_in_tmp(&self, ctx: &TaskContext, inputs: &WorkDirSnapshot, origin: PlacedPath) -> Option<[SideMount; 2]> {
+        let below = ["/tmp", "/var/tmp"].iter().find_map(|tmp| origin.path.strip_prefix(tmp).ok())?;
+        let make = if origin.is_dir { MountPoint::directory } else { MountPoint::file };
+        let point = make(&inputs.dirs.tmp, below, inputs.user).ok()?;
 
-    #[test]
-    fn only_what_the_command_has_written_stays() {
-        let home = tempfile::tempdir().unwrap();
-        let make = |path: &str| MountPoint::make(home.path(), path.as_ref(), PointKind::Directory, None);
-        let point = make("go/src/app").unwrap();
-        assert!(home.path().join("go/src/app").is_dir());
-        std::fs::write(home.path().join("go/cache"), "").unwrap();
-        drop(point);
-        assert!(home.path().join("go/cache").exists() && !home.path().join("go/src").exists());
+        let mount_at = |seen| SideMount::new(ctx, origin.source.clone(), seen, origin.path.clone());
+        Some([mount_at(self.dirs_seen(&inputs.dirs).tmp.join(below)).at(point), mount_at(origin.path.clone())])
+    }
 
-        let outside = tempfile::tempdir().unwrap();
-        std::os::unix::fs::symlink(outside.path(), home.path().join("out")).unwrap();
-        assert!(make("out/app").is_err() && make("out").is_err() && make("go").is_err() && make("go/cache").is_err());
-        assert!(outside.path().read_dir().unwrap().next().is_none() && home.path().join("go/cache").is_file());
+    /// Whether an earlier attempt has failed because of the data at this path.
+    pub(super) fn was_hindered_by(&self, ctx: &TaskContext, path: &Path) -> bool {
+        self.hindered_tasks.has(ctx, path)
+    }
+
+    /// Removes the mount points before the node looks for results. Fails if the command has to run again without a mount.
+    pub(super) fn end_side_mounts(
+        &self,
+        ctx: &TaskContext,
+        payload: &CheckedCommand,
+        inputs: &mut WorkDirSnapshot,
+        ended: &Result<CommandEnd, TaskError>,
+    ) -> Result<(), TaskError> {
+        let Some(mounts) = inputs.side_mounts.take() else { return Ok(()) };
+        let has_failed =
+            ended.as_ref().is_ok_and(|end| matches!(end.why, CommandEndCause::Exited) && end.exit.code() != 0);
+        let may_repeat = payload.terminal.is_none() && payload.checkpoint.is_none();
+        if !has_failed || !may_repeat || !ctx.settings().reruns.permits_here(RerunCause::Fallback) {
+            return Ok(());
+        }
+
+        let stderr = ctx.captured().1.text();
+        let Some(report) = report_of_taken_path(&stderr) else { return Ok(()) };
+        let all = mounts.watcher.mounts();
+        let Some(mount) = all.iter().find(|mount| mount.is_blamed_by(report, mounts.is_watched)) else { return Ok(()) };
+        if all.iter().any(|other| other.shown == mount.shown && other.is_unmounted) {
+            return Ok(());
+        }
+
+        self.hindered_tasks.add(ctx, mount.shown.clone());
+        ctx.output(OutputStream::Stderr, mount.absence_notice().as_bytes());
+        ctx.set_rerun(RerunMark::new(RerunCause::Fallback, Vec::from_iter(self.programs.device())));
+        Err(TaskError::task(format!("{} was in its way, so it runs without that path", mount.shown.display())))
     }
 }

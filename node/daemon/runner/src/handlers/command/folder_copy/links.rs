@@ -29,7 +29,7 @@ pub(in super::super) struct RestoredLink {
     outside: Option<PathBuf>,
 }
 
-fn without_dots(path: &Path) -> PathBuf {
+pub(in super::super) fn without_dots(path: &Path) -> PathBuf {
     let mut plain = PathBuf::new();
     path.components().for_each(|part| if part == Component::ParentDir { _ = plain.pop() } else { plain.push(part) });
     plain

@@ -1,0 +1,132 @@
+//! Keeps what a command removes from its folder, so that it can be put back. `rmtree` deletes the files first, and only its
+//! last calls show that it wanted to remove the whole folder.
+//!
+//! A file gets a hard link in a directory of the node. A command controls the folder, so no link in it is followed.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use rc_node_sandbox::directory::OpenDirectory;
+use rc_node_sandbox::removal::remove_path;
+use rustix::fs::{AtFlags, FileType, Gid, Mode, Stat, Uid, fchmod, fchown, linkat, mkdirat, statat};
+
+use crate::handlers::command::search::open_parent;
+use crate::handlers::command::system;
+
+/// Limit on the kept files that the command has written itself. A service may write and remove files for months.
+const NEW_BYTES_MAX: u64 = 256 << 20;
+/// Each of these counts with at least this size.
+const ENTRY_BYTES: u64 = 4096;
+
+/// A removed file or directory.
+struct RemovedEntry {
+    /// Below the folder.
+    path: PathBuf,
+    status: Stat,
+}
+
+pub(super) struct RemovedFiles {
+    /// The directory for the links, which is made for the first one.
+    path: PathBuf,
+    dir: Option<OpenDirectory>,
+    /// In the order of their removal. The position of a file is the name of its link.
+    entries: Vec<RemovedEntry>,
+    /// The start of the command, in seconds since 1970.
+    began: i128,
+    new_bytes: u64,
+}
+
+fn is_directory(status: &Stat) -> bool {
+    FileType::from_raw_mode(status.st_mode) == FileType::Directory
+}
+
+/// Changes an entry of a directory that may be read-only.
+fn with_open_parent(path: &Path, change: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    let parent = path.parent().unwrap_or(path);
+    let mode = parent.metadata()?.mode();
+    system::set_mode(parent, mode | 0o200)?;
+    change().and(system::set_mode(parent, mode))
+}
+
+impl RemovedFiles {
+    pub(super) fn new(path: PathBuf) -> Self {
+        let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs().into();
+        Self { path, dir: None, entries: Vec::new(), began, new_bytes: 0 }
+    }
+
+    /// Keeps the entry of `parent` that has this path below the folder, and is about to be removed.
+    pub(super) fn keep(&mut self, parent: &OpenDirectory, path: &Path) -> io::Result<()> {
+        let name = path.file_name().unwrap_or_default();
+        let status = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
+        if i128::from(status.st_ctime) > self.began {
+            let bytes = self.new_bytes.saturating_add(u64::try_from(status.st_size).unwrap_or(0).max(ENTRY_BYTES));
+            if bytes > NEW_BYTES_MAX {
+                return Ok(());
+            }
+            self.new_bytes = bytes;
+        }
+
+        if !is_directory(&status) {
+            let link = self.entries.len().to_string();
+            linkat(parent, name, self.open()?, link, AtFlags::empty())?;
+        }
+        self.entries.push(RemovedEntry { path: path.to_owned(), status });
+        Ok(())
+    }
+
+    fn open(&mut self) -> io::Result<&OpenDirectory> {
+        let dir = match self.dir.take() {
+            Some(dir) => dir,
+            None => {
+                with_open_parent(&self.path, || {
+                    // A volume has one after a crash.
+                    drop(remove_path(&self.path));
+                    fs::create_dir(&self.path).and_then(|()| system::set_mode(&self.path, 0o700))
+                })?;
+                OpenDirectory::open(&self.path)?
+            }
+        };
+        Ok(self.dir.insert(dir))
+    }
+
+    /// Puts everything back whose name is still free.
+    pub(super) fn restore(&mut self, folder: &OpenDirectory) {
+        for (number, entry) in self.entries.iter().enumerate().rev() {
+            let _ = self.restore_entry(folder, number, entry);
+        }
+        self.clear();
+    }
+
+    fn restore_entry(&self, folder: &OpenDirectory, number: usize, entry: &RemovedEntry) -> io::Result<()> {
+        let RemovedEntry { path, status } = entry;
+        let parent = open_parent(folder, path)?;
+        let parent = parent.as_ref().unwrap_or(folder);
+        let name = path.file_name().unwrap_or_default();
+        if let Some(dir) = self.dir.as_ref().filter(|_| !is_directory(status)) {
+            return Ok(linkat(dir, number.to_string(), parent, name, AtFlags::empty())?);
+        }
+
+        mkdirat(parent, name, Mode::RWXU)?;
+        let made = parent.directory(name)?;
+        fchmod(&made, Mode::from_raw_mode(status.st_mode) | Mode::RWXU)?;
+        Ok(fchown(&made, Some(Uid::from_raw(status.st_uid)), Some(Gid::from_raw(status.st_gid)))?)
+    }
+
+    fn clear(&mut self) {
+        self.entries.clear();
+        self.new_bytes = 0;
+        if self.dir.take().is_some() {
+            // Otherwise it goes with the command's directories.
+            drop(with_open_parent(&self.path, || remove_path(&self.path)));
+        }
+    }
+}
+
+impl Drop for RemovedFiles {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}
