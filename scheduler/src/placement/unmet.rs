@@ -150,7 +150,8 @@ impl UnmetRequirement {
 
     /// Whether the requirement stays unmet until the device or its configuration is changed. Readings and states change
     /// by themselves.
-    pub(crate) fn is_lasting(&self) -> bool {
+    #[must_use]
+    pub fn is_lasting(&self) -> bool {
         match self {
             Self::MinMemory { needed_bytes, total_bytes, .. } => total_bytes.is_some_and(|total| total < *needed_bytes),
             Self::Unreachable

@@ -38,7 +38,8 @@ impl TaskNeeds {
     }
 
     /// Whether the owner of a device grants all paths, as far as is known.
-    pub(crate) fn are_granted(&self, has: &Capacity) -> bool {
+    #[must_use]
+    pub fn are_granted(&self, has: &Capacity) -> bool {
         let Some(granted) = &has.paths else { return true };
         self.paths.iter().all(|path| granted.iter().any(|granted| is_below(path, granted)))
     }

@@ -13,7 +13,7 @@
 mod alarm;
 pub(crate) mod answer;
 pub(crate) mod attempt_phases;
-mod attempt_settings;
+pub(crate) mod attempt_settings;
 mod attempt_variables;
 pub(crate) mod attempts;
 pub(crate) mod blob_replicas;
@@ -39,7 +39,7 @@ mod listed_blobs;
 mod local_attempts;
 pub(crate) mod log_fields;
 mod long_runs;
-mod needs;
+pub(crate) mod needs;
 mod overdue;
 mod own_capacity;
 mod peers;

@@ -130,7 +130,15 @@ impl<N: NodeApi> ClusterOperations<N> {
             peers.iter().partition(|peer| peer.me || DeviceState::answers(peer.state));
 
         let devices = Vec::from_iter(online.iter().map(|peer| peer.id));
-        let mut findings = node.commands().programs.survey(&devices, search.names, search.trusts_old_answers).await;
+        let programs = &node.commands().programs;
+        let mut findings = programs.survey(&devices, search.names.clone(), search.trusts_old_answers).await;
+
+        let installers = Vec::from_iter(online.iter().filter(|peer| allows_software(peer)).map(|peer| peer.id));
+        if !findings.missing.is_empty() && installers.len() < devices.len() {
+            let present = Vec::from_iter(search.names.into_iter().filter(|name| !findings.missing.contains(name)));
+            findings.only_without_software = programs.survey(&installers, present, false).await.missing;
+        }
+
         findings.other_devices = online.iter().filter(|peer| !peer.me).count();
         findings.has_offline_device = !offline.is_empty();
         findings.installs_here = online.iter().any(|peer| peer.me && allows_software(peer));

@@ -64,7 +64,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         let least = request.replicas.or(request.replicas_max.map(|_| 1));
         let replicas = least.map(|least| checked_count((least, request.replicas_max))).transpose()?;
         let options = self.options_to_store(&name, &request, options).await?;
-        let (template, what) = template::of(self, &name, &request.task, &options).await?;
+        let (template, what) = template::of(self, &name, &request, &options).await?;
         let edit = if replicas.is_some() { EntryEdit::DefineAndSet } else { EntryEdit::Define };
         clock::confirmed().await;
         let (mut all, stamps) = self.catalog().begin_edit::<ServiceKind>(&name, edit, clock::now().wall_ms).await?;
@@ -112,7 +112,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         if let Ok(stored) = self.service_named(name).await
             && !stored.metadata.options.image_defaults
         {
-            let (repeated, _) = template::of(self, name, &request.task, &earlier).await?;
+            let (repeated, _) = template::of(self, name, request, &earlier).await?;
             if self.catalog().payload(&stored).await.is_ok_and(|template| template == repeated) {
                 return Ok(earlier);
             }

@@ -10,9 +10,11 @@
 //! None of these steps is a task, which would wait behind those that fill a device's slots. Each can be repeated by any
 //! device, so the only lasting state is the catalog and the files.
 
+pub(crate) mod added;
 pub(crate) mod attachments;
 pub(crate) mod driver;
 mod earlier_form;
+mod guests;
 #[cfg(unix)]
 mod installer;
 mod jobs;

@@ -55,6 +55,12 @@ pub struct SoftwarePlatform {
 }
 
 impl SoftwarePlatform {
+    /// Whether a program that travels as a file is built for this platform.
+    pub fn runs(&self, file: &rc_node_base::further_packages::ProgramFile) -> bool {
+        let own = if self.system == "macos" { "linux" } else { &self.system };
+        file.platform == "script" || self.name().starts_with(&file.platform.replace("static", own))
+    }
+
     /// The platform of this device. Blocks for some milliseconds. `RC_NODE_SOFTWARE_PLATFORM` overrides it.
     pub fn detect() -> Self {
         if let Some(platform) = std::env::var("RC_NODE_SOFTWARE_PLATFORM").ok().and_then(|text| text.parse().ok()) {

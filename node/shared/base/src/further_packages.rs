@@ -178,6 +178,15 @@ impl FurtherPackages {
         self.apt.iter().map(String::as_str).find(|package| self.fallback(package) == fallback)
     }
 
+    /// The programs that travel only as files, and not as the fallback of a package.
+    pub fn lone_programs(&self) -> impl Iterator<Item = &ProgramFile> {
+        self.programs.iter().filter(|program| {
+            let name = program.name.trim_end_matches(LIBRARIES_SUFFIX);
+            let mut fallbacks = self.preferred.iter().filter(|(package, _)| package.starts_with(WITHOUT));
+            !fallbacks.any(|(_, value)| value.strip_prefix("file:") == Some(name))
+        })
+    }
+
     /// The entries that `local:` has added since 0.5.0: the fallbacks with their files, and the libraries of programs.
     pub fn additions(&self) -> Vec<String> {
         let fallbacks = Vec::from_iter(self.preferred.iter().filter(|(name, _)| name.starts_with(WITHOUT)));

@@ -218,6 +218,16 @@ pub struct LockRecord {
     pub platforms: usize,
     /// Only earlier tasks use it.
     pub is_removed: bool,
+    /// The id of the guest that has asked for the lock, and so owns its programs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guest: Option<String>,
+}
+
+impl LockRecord {
+    /// The guest whose lock a task stores.
+    pub fn guest_of(spec: &TaskSpec) -> Option<rc_scheduler::DeviceId> {
+        LockKind::metadata_of(spec)?.guest?.parse().ok()
+    }
 }
 
 /// A stored entry, without its payload.

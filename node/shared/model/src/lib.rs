@@ -46,6 +46,7 @@ pub mod software_notes;
 pub mod software_request;
 pub mod states;
 pub mod stats;
+pub mod stop_notice;
 pub mod target;
 pub mod task_data;
 pub mod task_error;

@@ -3,12 +3,14 @@
 //!
 //! Entries become arguments of package tools, so none can name a host, a path, another channel or an option.
 
+mod added;
 mod advice;
 pub mod conda;
 pub mod pip;
 #[cfg(test)]
 mod tests;
 
+pub use added::{ADDED_MARK, AdditionNeed};
 pub use advice::{CALL_BY_NAME_ADVICE, MissingModule, VIRTUAL_ENVIRONMENT_ADVICE};
 
 use rc_node_base::further_packages::FurtherPackages;
@@ -125,6 +127,7 @@ impl SoftwareRequest {
         match (entry.strip_prefix(PIP), entry.strip_prefix(CONSTRAINT)) {
             (Some(requirement), _) => self.pip.push(pip::normalised(requirement)?),
             (_, Some(constraint)) => self.constraints.push(pip::constraint(constraint)?),
+            _ if entry.starts_with(ADDED_MARK) => {}
             _ if self.further.add(entry)? => {}
             _ if entry == GPU_BUILD => self.is_for_gpu = true,
             _ if let Some(Ok(hash)) = entry.strip_prefix(PIP_FILES).map(str::parse::<BlobHash>) => {
@@ -158,6 +161,11 @@ impl SoftwareRequest {
     /// The hashes of its [`PipFiles`](rc_node_base::pip_files::PipFiles).
     pub fn files(&self) -> impl Iterator<Item = BlobHash> {
         self.files.iter().flat_map(|hash| hash.parse())
+    }
+
+    /// The blobs of its programs that travel as files.
+    pub fn program_blobs(&self) -> impl Iterator<Item = BlobHash> {
+        self.further.programs.iter().flat_map(|program| program.hash.parse())
     }
 
     /// The entries that only devices with [`PACKAGES_CAPABILITY`](crate::capabilities::PACKAGES_CAPABILITY) can read.

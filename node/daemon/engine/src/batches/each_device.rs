@@ -4,6 +4,7 @@ use crate::driver::restart_drain::is_restart;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;
+use crate::software::added::{SoftwareAddition, as_typed};
 use rc_node_base::clock;
 use rc_node_model::api::{DeviceShareView, InvalidRequest, OFFLINE, TaskLinks, TaskRequest};
 use rc_node_model::problem::ApiProblem;
@@ -124,8 +125,12 @@ async fn devices<N: NodeApi>(
     request: &TaskRequest,
     at: &(dyn Fn(InvalidRequest, usize) -> InvalidRequest + Sync),
 ) -> Result<Vec<(DeviceId, String, DeviceParticipation)>, ApiProblem> {
+    // Software that nobody has asked for rules out no device. The task of each device keeps it if that can install it.
+    let addition = SoftwareAddition::of(&request.task_type, request.payload.get().as_bytes());
+    let request = if addition.is_some_and(|it| it.is_optional()) { as_typed(request) } else { request.clone() };
+
     // The tasks before it have no ids yet.
-    let alone = TaskRequest { links: TaskLinks::default(), ..request.clone() };
+    let alone = TaskRequest { links: TaskLinks::default(), ..request };
     let tasks = convert(cluster, vec![alone], at).await?;
     let rows = cluster.node().plan(tasks).await?.into_iter().flat_map(|plan| plan.rows);
     let known = |row: ExplanationRow| (row.device, row.name, part(&row.unmet));

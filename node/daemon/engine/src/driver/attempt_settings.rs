@@ -237,7 +237,7 @@ fn may_be_for_guest(start: &StartAttempt, view: SchedulerView<'_>) -> bool {
 }
 
 /// The guest whose task this is.
-pub(super) fn guest_of(task: TaskId, view: SchedulerView<'_>) -> Option<DeviceId> {
+pub(crate) fn guest_of(task: TaskId, view: SchedulerView<'_>) -> Option<DeviceId> {
     let record = view.record(task)?;
     if !view.members().is_certified() {
         return None;

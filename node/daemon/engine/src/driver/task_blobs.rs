@@ -4,6 +4,7 @@
 use rc_node_base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
 use rc_node_base::text::mentions;
 use rc_node_model::catalog::BATCH_PART_KEPT_AS;
+use rc_node_model::catalog::{CatalogKind, LockKind, LockRecord};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::blobs_read;
 use rc_node_model::guest_mark::marked_guest;
@@ -58,6 +59,11 @@ pub(crate) fn of_record(me: DeviceId, record: &FactRecord, spec: Option<&TaskSpe
         // their inputs, which it only keeps for them ("borrows"), and so must not make public.
         Some(spec) if spec.task_type == BATCH_PART_KEPT_AS => {
             blobs.with_borrowed(spec.blobs.iter().skip(1).map(|blob| blob.hash))
+        }
+        // The first blob of a lock lists its packages. The others are the user's own files, such as programs.
+        Some(spec) if spec.task_type == LockKind::TASK_TYPE => {
+            let parties = TaskParties::of(record, LockRecord::guest_of(spec));
+            blobs.with_parties(parties, true).with_public(spec.blobs.first().map(|blob| blob.hash))
         }
         _ => blobs,
     }

@@ -3,6 +3,7 @@
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;
+use crate::software::added::{SoftwareAddition, as_typed, tell_of_removal};
 use rc_node_model::api::{InvalidRequest, ServiceRequest, TaskRequest, TaskRequests, input, parse_tasks, shorten};
 use rc_node_model::capabilities::{IMAGE_SERVICES_CAPABILITY, STOP_TIMEOUT_CAPABILITY};
 use rc_node_model::command_payload::CommandPayload;
@@ -138,15 +139,38 @@ fn request(name: &str, json: &RawValue, options: &ServeOptions) -> Result<TaskRe
     Ok(*task)
 }
 
+/// The request without the software that a client has added, if that would leave too few devices for the replicas.
+async fn with_usable_software<N: NodeApi>(
+    cluster: &ClusterOperations<N>,
+    request: TaskRequest,
+    replicas: u32,
+) -> Result<TaskRequest, ApiProblem> {
+    let addition = SoftwareAddition::of(&request.task_type, request.payload.get().as_bytes());
+    let Some((addition, node)) = addition.zip(cluster.node().driver_handle()) else { return Ok(request) };
+
+    let typed = as_typed(&request);
+    let names = cluster.names_now().await;
+    // The conversion of the chosen request reports a mistake.
+    let Ok(mut task) = typed.clone().into_task(&|name| names.find(name)) else { return Ok(request) };
+    task.spec.required_permissions.insert(SERVE_PERMISSION.to_owned());
+
+    if addition.is_in_the_way(node, (&task.spec, &task.payload), replicas.max(1) as usize).await? {
+        tell_of_removal();
+        return Ok(typed);
+    }
+    Ok(request)
+}
+
 /// The task of a service's replicas, and its command for people.
 pub(super) async fn of<N: NodeApi>(
     cluster: &ClusterOperations<N>,
     name: &str,
-    json: &RawValue,
+    service: &ServiceRequest,
     options: &ServeOptions,
 ) -> Result<(ReplicaTemplate, String), ApiProblem> {
     let within = |error: InvalidRequest, _| InvalidRequest { field: format!("task.{}", error.field), ..error };
-    let request = request(name, json, options).map_err(|error| within(error, 0))?;
+    let request = request(name, &service.task, options).map_err(|error| within(error, 0))?;
+    let request = with_usable_software(cluster, request, service.replicas.unwrap_or(1)).await?;
     let has_network = request.sandbox.as_ref().is_some_and(|sandbox| sandbox.allow_network == Some(true));
     let tasks = convert(cluster, vec![request], &within).await?;
     let mut task = tasks.into_iter().next().ok_or_else(|| InvalidRequest::new("task", "is missing"))?;

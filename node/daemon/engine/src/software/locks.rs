@@ -317,7 +317,8 @@ mod tests {
         let resolved_ms = NOW - days * DAY;
         let mut stored_as = TaskId([number; 16]);
         stored_as.0[..6].copy_from_slice(&resolved_ms.to_be_bytes()[2..]);
-        let record = LockRecord { id: id.to_owned(), generation, resolved_ms, platforms: 1, is_removed: false };
+        let record =
+            LockRecord { id: id.to_owned(), generation, resolved_ms, platforms: 1, is_removed: false, guest: None };
         StoredLock { name: "n".to_owned(), record, blob: BlobHash([number; 32]), stored_as }
     }
 

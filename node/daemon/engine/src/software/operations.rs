@@ -20,7 +20,7 @@ use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::reports::DriverError;
 use rc_node_model::software_notes::{software_of, software_permission};
 use rc_node_model::software_request::{InvalidSoftware, SoftwareRequest};
-use rc_scheduler::{Capacity, CommandRefusal, NewTask};
+use rc_scheduler::{Capacity, CommandRefusal, NewTask, TaskSpec};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -38,6 +38,11 @@ tokio::task_local! {
 #[doc(hidden)]
 pub async fn with_software_notices<T>(work: impl Future<Output = T>) -> (T, BTreeSet<String>) {
     NOTICES.scope(RefCell::default(), async { (work.await, NOTICES.with(RefCell::take)) }).await
+}
+
+/// Adds a notice to the answer of the current request, if somebody waits for one.
+pub(super) fn add_notice(notice: &str) {
+    _ = NOTICES.try_with(|all| all.borrow_mut().insert(notice.to_owned()));
 }
 
 /// The locks that the tasks of one submit have got, by the name of the request and the stem of the idempotency key.
@@ -88,6 +93,7 @@ pub(crate) async fn require_software<N: NodeApi>(
 ) -> Result<(), ApiProblem> {
     const FIELD: &str = "payload.with";
     let Some(node) = cluster.node().driver_handle() else { return Ok(()) };
+    super::added::remove_hindering(node, tasks).await?;
     super::earlier_form::restore(node, tasks).await?;
 
     let mut groups = BTreeMap::<_, LockGroup>::new();
@@ -126,6 +132,11 @@ pub(crate) async fn require_software<N: NodeApi>(
     chosen.0.extend(found.into_iter().flatten());
     for (group, LockGroup { request, tasks: places, .. }) in groups {
         let capability = request.needs_capability().then(|| PROJECTS_CAPABILITY.to_owned());
+        // A member may have the same program. The guest must then be able to show that it has the file, too.
+        if !peers::trust(node)(node.software().me()) {
+            super::attachments::publish(node, &request).await?;
+        }
+
         let found = known.entry(group.0.clone()).or_default();
         let id = match chosen.0.get(&group).or(found.current.as_ref()).cloned() {
             Some(id) => id,
@@ -159,11 +170,16 @@ async fn any_cuda(node: &NodeHandle) -> bool {
 
 /// The lock of the task with this key, if it is among `ids`. A repeated request is the same task after an update.
 pub(super) async fn earlier_lock(node: &NodeHandle, key: String, ids: Vec<String>) -> Option<String> {
-    let (matches, _) = node.aliases().search(&AliasQuery { text: key.clone(), of_batch: false }).await;
+    software_of(&stored_spec(node, &key).await?).map(str::to_owned).filter(|id| ids.contains(id))
+}
+
+/// The spec of the task with this key, if the cluster has one.
+pub(super) async fn stored_spec(node: &NodeHandle, key: &str) -> Option<TaskSpec> {
+    let (matches, _) = node.aliases().search(&AliasQuery { text: key.to_owned(), of_batch: false }).await;
     for task in BTreeSet::from_iter(matches.iter().map(|found| found.task)) {
         let spec = node.task(task).await.ok().and_then(|report| report.spec);
-        if let Some(spec) = spec.filter(|spec| spec.idempotency_key.as_ref() == Some(&key)) {
-            return software_of(&spec).map(str::to_owned).filter(|id| ids.contains(id));
+        if let Some(spec) = spec.filter(|spec| spec.idempotency_key.as_deref() == Some(key)) {
+            return Some(TaskSpec::clone(&spec));
         }
     }
     None

@@ -3,7 +3,7 @@
 
 use super::locks::{LockCatalog, beside_packs};
 use super::peers;
-use super::wire::{CallOutcome, SoftwareAnswer, SoftwareCall};
+use super::wire::{CallOutcome, LockRef, SoftwareAnswer, SoftwareCall};
 use crate::driver::NodeHandle;
 use futures_util::future::join_all;
 use rc_node_model::software_notes::SoftwareNote;
@@ -205,7 +205,13 @@ async fn order(node: NodeHandle, id: String, orders: InstallOrders) -> CallOutco
         let node = &node;
         let again = order == InstallOrder::Again;
         let call = SoftwareCall::Install { id: id.clone(), lock, again, stands_by: order == InstallOrder::StandBy };
-        sent.push(async move { peers::ask(node, device, &call).await });
+        let stored = lock.map(|blob| LockRef { id: id.clone(), blob });
+        sent.push(async move {
+            if let Some(stored) = stored {
+                super::guests::lend_programs(node, device, stored).await;
+            }
+            peers::ask(node, device, &call).await
+        });
     }
     // The records of the devices tell the outcomes.
     join_all(sent).await;

@@ -6,7 +6,7 @@ use super::locks::{self, LockCatalog, RequestedLock, StoredLock};
 use super::wire::{
     self, CallOutcome, DeviceSoftware, FailureKind, LockRef, SoftwareAnswer, SoftwareCall, SoftwareFailure,
 };
-use super::{LocalSoftware, peers};
+use super::{LocalSoftware, guests, peers};
 use crate::driver::NodeHandle;
 use futures_util::future::BoxFuture;
 use rc_node_base::clock;
@@ -45,9 +45,12 @@ pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> Bo
             SoftwareCall::Pack { lock, platform } => {
                 // A guest gets the packs of the catalog's locks, and not of its own.
                 let lock = if is_trusted { lock } else { stored(&node, &lock.id).await?.reference() };
+                if !is_trusted {
+                    guests::check_installer(&node, from, (&lock, &platform)).await?;
+                }
                 let packed = pack(&node, lock, platform).await;
                 if let Ok(SoftwareAnswer::Pack(root)) = &packed {
-                    node.blobs().share_with(from, *root);
+                    node.blobs().lend_to(from, None, *root);
                 }
                 packed
             }
@@ -57,9 +60,13 @@ pub(super) fn answer(node: NodeHandle, from: DeviceId, call: SoftwareCall) -> Bo
             SoftwareCall::Resolve { with, replaces, from_debian } if peers::may_submit(&node, from) => {
                 may_download(&node, from == software.me).await?;
                 let name = locks::name_of(&with);
-                let end =
-                    software.jobs.start(name, |progress| resolve(node.clone(), with, replaces, from_debian, progress));
-                end.wait().await
+                let guest = (!is_trusted).then_some(from);
+                if !is_trusted {
+                    guests::check_requester(&node, from, &with).await?;
+                }
+
+                let job = |progress| resolve(node.clone(), (with, guest), replaces, from_debian, progress);
+                software.jobs.start(name, job).wait().await
             }
             SoftwareCall::Resolve { .. } => Err(wrong_role()),
             _ if !is_trusted => Err(wrong_role()),
@@ -165,7 +172,7 @@ fn with_debian_for(with: &SoftwareRequest, from_debian: &[String]) -> Result<Sof
 
 async fn resolve(
     node: NodeHandle,
-    with: SoftwareRequest,
+    (with, guest): (SoftwareRequest, Option<DeviceId>),
     replaces: Option<String>,
     from_debian: Vec<String>,
     progress: JobProgress,
@@ -204,7 +211,9 @@ async fn resolve(
     };
     let generation = earlier.first().map_or(0, |newest| newest.record.generation.saturating_add(1));
     let resolved_ms = clock::now().wall_ms;
-    let record = LockRecord { id: id.clone(), generation, resolved_ms, platforms, is_removed: false };
+    // An update does not change the owner of the programs.
+    let guest = earlier.first().map_or_else(|| guest.map(|id| id.to_string()), |newest| newest.record.guest.clone());
+    let record = LockRecord { id: id.clone(), generation, resolved_ms, platforms, is_removed: false, guest };
     locks::add(&node, &name, &[(record, blob)]).await?;
     peers::announce(&node, Vec::new()).await?;
     tracing::info!(software = id, "chose the versions of software");

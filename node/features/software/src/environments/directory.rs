@@ -131,6 +131,9 @@ pub(super) struct EnvironmentRecord {
     /// The system is an image.
     #[serde(default)]
     pub(super) image: Option<crate::ImageSettings>,
+    /// The hashes of the programs that have travelled as files.
+    #[serde(default)]
+    pub(super) programs: Vec<String>,
 }
 
 /// A complete environment.

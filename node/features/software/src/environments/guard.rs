@@ -42,6 +42,20 @@ impl EnvironmentGuard {
         ["bin", "sbin"].iter().any(|dir| prefix.join(dir).join(program).symlink_metadata().is_ok())
     }
 
+    /// Whether its system has a program of this name or absolute path.
+    pub fn system_has(&self, program: &str) -> bool {
+        let Some(root) = self.system() else { return false };
+        SYSTEM_PATH.split(':').any(|dir| {
+            let file = Path::new(dir).join(program);
+            root.path.join(file.strip_prefix("/").unwrap_or(&file)).symlink_metadata().is_ok()
+        })
+    }
+
+    /// The hashes of its programs that have travelled as files.
+    pub fn program_hashes(&self) -> &[String] {
+        self.0.as_ref().map_or(&[], |stored| &stored.record.programs)
+    }
+
     /// The words that stand before a command which sees its work directory at `work`; mostly none.
     pub fn launcher(&self, work: &Path) -> Vec<OsString> {
         let Some(record) = self.0.as_ref().map(|stored| &stored.record).filter(|record| record.has_projects) else {

@@ -258,6 +258,8 @@ impl EnvironmentStore {
             return Err(stop);
         }
 
+        // The file of a program is named after its hash.
+        let programs = plan.section.programs.iter();
         let record = EnvironmentRecord {
             digest: plan.digest.clone(),
             prefix: self.sandbox.read_seen(dir.path()).join(PREFIX),
@@ -267,6 +269,7 @@ impl EnvironmentStore {
             has_system: is_image || !plan.section.debian.is_empty(),
             image,
             has_projects: !plan.section.projects.is_empty(),
+            programs: programs.filter_map(|program| Some(program.file.split_once('.')?.0.to_owned())).collect(),
         };
 
         let stored = StoredEnvironment { dir, record, inodes };

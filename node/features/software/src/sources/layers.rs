@@ -56,7 +56,7 @@ async fn solve(
     // A device without a system of its own may have the package installed.
     let is_spare = |file: &ProgramFile| {
         let has = |name| !lock.has_system_for(platform) || debian.iter().any(|package| package.name == name);
-        !runs_on(file, &inner) && lock.further.replaced_by(&file.name).is_some_and(has)
+        !inner.runs(file) && lock.further.replaced_by(&file.name).is_some_and(has)
     };
     let files = lock.further.programs.iter().filter(|file| !is_spare(file));
     let programs = files.map(|file| program(session.sources, file, &inner)).collect::<Result<_, _>>()?;
@@ -106,7 +106,7 @@ async fn system(
     let (wishes, demands) =
         lock.further.apt.iter().cloned().partition(|package| match lock.further.fallback(package) {
             Some(PackageFallback::File(name)) => {
-                lock.further.programs.iter().any(|it| it.name == name && runs_on(it, platform))
+                lock.further.programs.iter().any(|it| it.name == name && platform.runs(it))
             }
             other => other.is_some(),
         });
@@ -129,18 +129,13 @@ async fn system(
     Ok(packages)
 }
 
-fn runs_on(file: &ProgramFile, device: &SoftwarePlatform) -> bool {
-    let own = if device.system == "macos" { "linux" } else { &device.system };
-    file.platform == "script" || device.name().starts_with(&file.platform.replace("static", own))
-}
-
 fn program(
     sources: &PackageSources,
     file: &ProgramFile,
     device: &SoftwarePlatform,
 ) -> Result<LockedPackage, SoftwareError> {
     let ProgramFile { name, platform, .. } = file;
-    if !runs_on(file, device) {
+    if !device.runs(file) {
         let built = platform.replace("static", "linux");
         let why = format!("the file {name} is built for {built}, not {}; name its package with --with", device.name());
         return Err(SoftwareError::Unsolvable(why));

@@ -75,6 +75,11 @@ impl ShellNeeds {
         self.programs().filter(|name| self.starts.get(*name) == Some(&StartCertainty::Optional))
     }
 
+    /// The files that the command may start by an absolute path, such as `/opt/vc/bin/vcgencmd`.
+    pub fn absolute_paths(&self) -> impl Iterator<Item = &str> {
+        self.starts.keys().map(String::as_str).filter(|name| name.starts_with('/'))
+    }
+
     fn starts_with_at_least(&self, least: StartCertainty) -> impl Iterator<Item = &str> {
         let names =
             self.starts.iter().filter(move |(_, certainty)| **certainty >= least).map(|(name, _)| name.as_str());

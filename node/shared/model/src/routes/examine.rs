@@ -63,7 +63,9 @@ pub struct ProgramFindings {
     pub missing: Vec<String>,
     /// The names that this device has, and each of the other online ones is known to lack.
     pub only_here: Vec<String>,
-    /// The number of those other devices.
+    /// If a name is missing: the other names that only devices have whose owners allow no software.
+    pub only_without_software: Vec<String>,
+    /// The number of other online devices.
     pub other_devices: usize,
     /// A device is offline, and may have any program.
     pub has_offline_device: bool,

@@ -24,7 +24,7 @@ use crate::inline_files::decoded;
 use crate::map_job::AgentRequest;
 use crate::payload_fields::{PayloadCheck, PayloadFields};
 use crate::secrets::SecretUse;
-use crate::software_request::SoftwareRequest;
+use crate::software_request::{AdditionNeed, SoftwareRequest};
 use crate::task_error::TaskError;
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails, SINGLE_FILES_MAX, out_pattern};
 use rc_node_base::windows_names::check_name;
@@ -123,6 +123,8 @@ pub struct CheckedCommand {
     pub umask: Option<u32>,
     /// The packages that it needs; empty for most commands.
     pub software: SoftwareRequest,
+    /// Set if a client has added that software by itself.
+    pub addition: Option<AdditionNeed>,
     /// The time for which its process may stay for further tasks.
     pub warm: Option<Duration>,
     /// The directory with its state.
@@ -279,6 +281,7 @@ impl CheckedCommand {
             umask: details.umask,
             software: SoftwareRequest::parse(fields.strings("with")?.unwrap_or_default())
                 .map_err(|error| TaskError::invalid(format!("`with`: {error}")))?,
+            addition: AdditionNeed::among(&fields.strings("with")?.unwrap_or_default()),
             output_globs: output_globs(fields.strings("out")?.unwrap_or_default())?,
         };
 

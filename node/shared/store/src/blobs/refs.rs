@@ -50,6 +50,8 @@ pub struct TaskBlobs {
     pub(super) is_private: bool,
     /// The blobs of other tasks that it keeps. Those tasks decide who may read them.
     pub(super) borrowed: Vec<BlobHash>,
+    /// The one blob of a private task that guests may read.
+    pub(super) public: Option<BlobHash>,
 }
 
 /// The devices that have asked for a task, and those that may be running it.
@@ -162,6 +164,7 @@ impl TaskBlobs {
             holder,
             parties: TaskParties::default(),
             is_private: false,
+            public: None,
             borrowed,
             is_of_batch: spec.is_some_and(|spec| spec.batch.is_some()),
         }
@@ -180,12 +183,23 @@ impl TaskBlobs {
         self
     }
 
+    /// The same for a task that is private but for this blob.
+    #[must_use]
+    pub fn with_public(self, public: Option<BlobHash>) -> Self {
+        Self { public, ..self }
+    }
+
+    /// Whether one of its blobs is kept from guests that are no party.
+    pub(super) fn withholds(&self, hash: &BlobHash) -> bool {
+        self.is_private && self.public.as_ref() != Some(hash)
+    }
+
     /// The tie by which guests may read one of its blobs. `author` is its guest, if it has one.
     pub(super) fn opening(&self, hash: &BlobHash, author: Option<DeviceId>) -> Option<BlobTie> {
         // The claims of checkpoints and volumes have no acceptor.
         if self.parties.acceptors.is_empty() || self.borrowed.contains(hash) {
             None
-        } else if self.is_private {
+        } else if self.withholds(hash) {
             author.map(|guest| BlobTie::SharedWith { guest })
         } else {
             Some(BlobTie::Public)
@@ -317,6 +331,7 @@ impl TaskBlobs {
             is_of_batch: false,
             parties: TaskParties::default(),
             is_private: false,
+            public: None,
             borrowed: Vec::new(),
         }
     }

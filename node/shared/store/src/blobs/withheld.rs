@@ -119,6 +119,26 @@ impl BlobRepository {
         }
     }
 
+    /// Lets a guest fetch a blob with its members, because it runs a task that needs them. If the `author` of that task is a
+    /// guest, this holds only for the blobs that the author may have.
+    #[doc(hidden)]
+    pub fn lend_to(&self, runner: DeviceId, author: Option<DeviceId>, hash: BlobHash) {
+        if self.guest_test().is_some_and(|is_guest| is_guest(runner)) {
+            self.add_tie(hash, BlobTie::NeededBy { runner, author });
+        }
+    }
+
+    /// Whether a device may have the content of a blob, which need not be on this disk.
+    ///
+    /// # Errors
+    /// A member is too slow to say.
+    #[doc(hidden)]
+    pub async fn may_have(&self, peer: DeviceId, hash: BlobHash) -> io::Result<bool> {
+        let Some(is_guest) = self.guest_test().filter(|is_guest| is_guest(peer)) else { return Ok(true) };
+        let ties = self.all_ties(hash, &is_guest).await?;
+        Ok(is_open_to(&ties, peer) || is_needed_by(&ties, peer))
+    }
+
     /// Lets a guest fetch a result of its task before the record names that result.
     #[doc(hidden)]
     pub fn note_made_for(&self, guest: DeviceId, hash: BlobHash) {
@@ -141,9 +161,7 @@ impl BlobRepository {
         if self.total_bytes(&hash).is_none() && self.running_fetch(&hash).is_none() {
             return Ok(false);
         }
-
-        let ties = self.all_ties(hash, &is_guest).await?;
-        Ok(is_open_to(&ties, peer) || is_needed_by(&ties, peer))
+        self.may_have(peer, hash).await
     }
 
     /// Whether the task of a guest may read a blob. A guest's own file may equal a private one.
@@ -196,7 +214,7 @@ impl BlobRepository {
 
         let lists = self.inner().store.lists_of(&hash);
         for (shared, tie) in locked(&self.inner().shared).iter() {
-            let covers_members = matches!(tie, BlobTie::SharedWith { .. });
+            let covers_members = matches!(tie, BlobTie::SharedWith { .. } | BlobTie::NeededBy { .. });
             if *shared == hash || (covers_members && lists.contains(shared)) {
                 ties.insert(*tie);
             }

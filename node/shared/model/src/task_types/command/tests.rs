@@ -55,6 +55,7 @@ fn both_forms_are_read() {
         links: Vec::new(),
         umask: None,
         software: SoftwareRequest::default(),
+        addition: None,
         warm: None,
         caches: Vec::new(),
         volume: None,

@@ -237,7 +237,7 @@ impl BlobIndex {
         let before = hashes(old.as_ref());
 
         // The schedule of a guest needs its files again while the guest is away, and cannot show that it has them.
-        let was_private = old.is_some_and(|old| old.is_private && old.parties.marked_guest.is_none());
+        let of_member = old.filter(|old| old.parties.marked_guest.is_none());
         for (hash, _) in after.iter().filter(|(hash, kind)| before.get(hash) != Some(kind)) {
             let was_released = self.blobs.get(hash).is_some_and(|entry| entry.is_released);
             let Some(entry) = self.touch(hash) else { continue };
@@ -251,6 +251,7 @@ impl BlobIndex {
 
         for hash in before.keys().filter(|hash| !after.contains_key(hash)) {
             self.unsaved.insert(*hash);
+            let was_private = of_member.as_ref().is_some_and(|old| old.withholds(hash));
             self.blobs.entry(*hash).and_modify(|entry| entry.was_private |= was_private);
             let is_spent = |entry: &BlobEntry| entry.fresh.is_none() && entry.unpacked.is_none();
             if !self.refs.blobs.contains_key(hash) && self.blobs.get(hash).is_some_and(is_spent) {

@@ -126,7 +126,7 @@ impl BlobStore {
                 let Some(task) = index.refs.tasks.get(task) else { continue };
                 let author = task.parties.guest(is_guest);
                 let is_result = matches!(kind, ClaimKind::Result | ClaimKind::AwaitedResult | ClaimKind::SpareResult);
-                ties.extend(task.is_private.then_some(BlobTie::Private { author }));
+                ties.extend(task.withholds(claimed).then_some(BlobTie::Private { author }));
                 if is_result {
                     // A command can write a list of any hashes.
                     if claimed == hash {
