@@ -245,6 +245,8 @@ class AsyncClient:
         inputs = _command.CommandInputs(input, files, data, options, project, here)
         tell = on_log if capture_output else _command.OutputPrinter(on_log)
         done = await _command.run(self, payload, inputs, Path(out_dir), backup, tell, _command.fields(fields, timeout))
+        if isinstance(tell, _command.OutputPrinter):
+            tell.check(done)
         return _command.as_asked(done, argv, check, text, capture_output)
 
     # Batches and flows

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Callable, Union
 from urllib.parse import parse_qs
 
 from . import _calls, _here, _inputs
+from ._continued import STOP_NOTICE, ContinuingRun
 from ._errors import CommandFailed, Error, NoDevice, RequestRefused, TaskFailed
 from ._fields import Argv, Files, Input
 from ._files import SeenFile, SentFile, database_log, list_files, log
@@ -442,16 +443,47 @@ class OutputPrinter:
     def __init__(self, tell: Callable[[LogLine], object] | None) -> None:
         self._tell = tell
         self._decoders = {name: codecs.getincrementaldecoder("utf-8")("replace") for name in ("stdout", "stderr")}
+        self._shown = bytearray()
+        self._is_stopped = False
+        self._continuing: ContinuingRun | None = None
+
+    def _unseen(self, line: LogLine) -> bytes:
+        """The data of a line, without the standard output that a stopped run has printed already."""
+        if line.event == "attempt":
+            if self._is_stopped or (self._continuing is not None and not self._continuing.fits()):
+                self._continuing = ContinuingRun(bytes(self._shown))
+            else:
+                self._continuing = None
+                self._shown.clear()
+            self._is_stopped = False
+        if line.stream != "stdout":
+            self._is_stopped |= STOP_NOTICE in line.data
+            return line.data
+
+        data = line.data if self._continuing is None else self._continuing.unseen(line.data)
+        self._shown += data
+        return data
+
+    def check(self, done: CompletedCommand[Any]) -> None:
+        """Raises ``Error`` if the command has succeeded with output that could not continue that of its stopped run."""
+        if done.returncode != 0 or self._continuing is None:
+            return
+        if not self._continuing.fits():
+            why = "the command has started again for a missing program, and has not printed the same lines"
+            raise Error(f"part of the output is missing: {why}", code="output_missing", hint="use capture_output=True")
+        if self._continuing.has_replaced_lines():
+            log.warning("the first lines are from the stopped attempt, and differ in the last one")
 
     def __call__(self, line: LogLine) -> None:
+        data = self._unseen(line)
         stream = sys.stderr if line.stream == "stderr" else sys.stdout
-        if line.data and stream is not None:
+        if data and stream is not None:
             stream.flush()
             # The streams of a notebook take only text.
             if hasattr(stream, "buffer"):
-                stream.buffer.write(line.data)
+                stream.buffer.write(data)
             else:
-                stream.write(self._decoders[line.stream].decode(line.data))
+                stream.write(self._decoders[line.stream].decode(data))
             stream.flush()
         if self._tell is not None:
             self._tell(line)

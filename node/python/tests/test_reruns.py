@@ -11,6 +11,7 @@ from pathlib import Path
 from unittest import mock
 
 import calls
+from rc_node._continued import ContinuingRun
 from rc_node._rerun import CallTraits, Cause, may_rerun
 from rc_node._second_try import SecondTries
 from support import PATIENCE, Node
@@ -40,6 +41,15 @@ class SharedTable(unittest.TestCase):
                 fields = {**grant, "idempotent": case["idempotent"], part: {"max_retries": case["max_retries"]}}
                 starts = 1 + may_rerun(case["cause"], CallTraits.of(fields), case["sandboxed"])
                 self.assertEqual(starts, row["starts"], (case, fields))
+
+
+class ContinuedOutput(unittest.TestCase):
+    def test_every_case_in_pieces_of_any_size(self):
+        cases = json.loads((Path(__file__).resolve().parents[3] / "tests/cases/continued_output.json").read_text())
+        for case, size in itertools.product(cases, (1, 1000)):
+            run, data = ContinuingRun(case["shown"].encode()), case["next"].encode()
+            added = b"".join(run.unseen(data[at : at + size]) for at in range(0, len(data), size))
+            self.assertEqual(added.decode() if run.fits() else None, case["added"], (case, size))
 
 
 class Effects(PoolCase):

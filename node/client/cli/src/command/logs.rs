@@ -44,6 +44,7 @@ pub(super) async fn logs(paths: &NodePaths, mut args: LogsArgs) -> Result<u8, Cl
     .await?;
     seen.written().await;
 
+    seen.check_continued(&args.task.id, ExitKind::Failed)?;
     if let Some(error) = seen.broken {
         return if error.exit == ExitKind::Ok { Ok(ExitKind::Ok.code()) } else { Err(error) };
     }

@@ -192,6 +192,7 @@ async fn conclude(
         crate::deliver::aftermath::name_files(view);
     }
 
+    seen.check_continued(id, ExitKind::ExecOurs)?;
     check_written(seen).map(|()| code)
 }
 

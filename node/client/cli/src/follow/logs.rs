@@ -1,12 +1,13 @@
 //! Prints a task's output as it arrives, each stream to the matching stream of this process.
 
 mod command_runs;
+mod continued_output;
 mod shown_output;
 
 pub(crate) use command_runs::CommandRuns;
 
 use crate::client::ApiClient;
-use crate::error::CliError;
+use crate::error::{CliError, ExitKind};
 use crate::output_writer::OutputWriter;
 use crate::progress::ProgressReporter;
 use crate::width::prose_for_stderr;
@@ -16,8 +17,12 @@ use rc_node_model::api::LogView;
 use rc_node_model::reasons::AttemptEnd;
 use rc_node_model::routes::{LogsQuery, RESULT};
 use rc_node_model::states::StateWord;
+use rc_node_model::stop_notice;
 use rc_scheduler::{ErrorClass, Status};
 use shown_output::ShownOutput;
+
+const MIXED_OUTPUT: &str =
+    "the first lines are from the stopped attempt, and differ in the last one; rc-node logs prints its output";
 
 /// The state of a printed log.
 #[derive(Debug, Default)]
@@ -51,6 +56,8 @@ pub(crate) struct PrintedLog {
     attempt: Option<u32>,
     /// The next attempt belongs to a new task, which repeats the command whose output is shown.
     is_resubmitted: bool,
+    /// The latest attempt was stopped before a missing program, so the next one continues its output.
+    awaits_continuation: bool,
     /// The notice about an attempt of a command that failed. It is printed if another attempt follows; otherwise the
     /// command's end says the same.
     failed: Option<String>,
@@ -144,6 +151,17 @@ impl PrintedLog {
         }
     }
 
+    /// Fails with `exit` if the command has completed with output that could not continue that of its stopped run.
+    pub(crate) fn check_continued(&self, id: &str, exit: ExitKind) -> Result<(), CliError> {
+        if !matches!(self.status, Some(StateWord::Known(Status::Completed))) || !self.shown.is_incomplete() {
+            return Ok(());
+        }
+
+        let why = "the command has started again for a missing program, and has not printed the same lines";
+        let hint = format!("rc-node logs {id} prints the output of the complete run");
+        Err(CliError::new(exit, "part of the output is missing", why, hint))
+    }
+
     /// Waits until everything is written, or nothing can be.
     pub(crate) async fn written(&mut self) {
         self.outlet.until_written().await;
@@ -190,8 +208,9 @@ impl PrintedLog {
                 self.tail.drain(..self.tail.len().saturating_sub(COMPARED_BYTES));
                 self.within_line = bytes.last().is_some_and(|byte| *byte != b'\n');
                 if stream != "stdout" {
+                    self.awaits_continuation |= stop_notice::is_in(&bytes);
                     self.err(&bytes);
-                } else if self.starts_anew {
+                } else if self.command || self.wants_result {
                     self.out_once(Some(&bytes));
                 } else {
                     let new = self.unseen(&bytes);
@@ -200,7 +219,10 @@ impl PrintedLog {
             }
             LogView::Attempt { device, attempt, .. } => {
                 let is_resubmitted = std::mem::take(&mut self.is_resubmitted);
-                if self.attempt.replace(*attempt) == Some(*attempt) || is_resubmitted {
+                let is_repeated = self.attempt.replace(*attempt) == Some(*attempt) || is_resubmitted;
+                if std::mem::take(&mut self.awaits_continuation) {
+                    self.shown.expect_continuation();
+                } else if is_repeated && (self.starts_anew || self.shown.is_incomplete()) {
                     self.shown.expect_again();
                 } else {
                     self.shown = ShownOutput::default();
@@ -251,7 +273,12 @@ impl PrintedLog {
                 }
             }
             LogView::Broken { detail } => notice(progress, &format!("the log is interrupted: {detail}")),
-            LogView::Ended { .. } => self.out_once(None),
+            LogView::Ended { .. } => {
+                self.out_once(None);
+                if self.shown.is_mixed() {
+                    notice(progress, MIXED_OUTPUT);
+                }
+            }
         }
     }
 }

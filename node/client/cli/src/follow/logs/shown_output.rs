@@ -2,10 +2,14 @@
 //!
 //! A later run is held back until it has written as much as was shown. If both are equal, it continues from there.
 //! Otherwise it is shown from its beginning, because no run has made the start of one output with the rest of another.
+//! The exception is a run that was stopped before a missing program: its output is [continued](super::continued_output),
+//! and never shown again.
 
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 
 use tempfile::SpooledTempFile;
+
+use super::continued_output::{ContinuingRun, ShownLines};
 
 /// So much output stays in memory. A run that differs within it is shown at once.
 const HEAD_BYTES: usize = 1 << 20;
@@ -16,6 +20,12 @@ pub(super) struct ShownOutput {
     head: Vec<u8>,
     hash: Box<blake3::Hasher>,
     held: Option<HeldRun>,
+    lines: ShownLines,
+    continuing: Option<ContinuingRun>,
+    /// The current run must continue the output, and is not shown otherwise.
+    is_continued: bool,
+    /// It has differed from output that is too long for a comparison of lines.
+    is_dropped: bool,
 }
 
 /// The output of a later run, which may be a repetition.
@@ -28,12 +38,56 @@ struct HeldRun {
 impl ShownOutput {
     /// Begins a run that may repeat the shown output.
     pub(super) fn expect_again(&mut self) {
-        self.held = Some(HeldRun { file: SpooledTempFile::new(HEAD_BYTES), hash: Box::default() });
+        if self.is_incomplete() {
+            return self.expect_continuation();
+        }
+        self.begin_run(false);
+    }
+
+    /// Begins a run that continues the shown output.
+    pub(super) fn expect_continuation(&mut self) {
+        self.begin_run(true);
+    }
+
+    fn begin_run(&mut self, is_continued: bool) {
+        self.is_continued = is_continued;
+        self.is_dropped = false;
+        self.continuing = None;
+        self.held = None;
+
+        if is_continued && self.lines.is_complete() {
+            self.continuing = Some(ContinuingRun::new(self.lines.clone()));
+        } else {
+            self.held = Some(HeldRun { file: SpooledTempFile::new(HEAD_BYTES), hash: Box::default() });
+        }
+    }
+
+    /// Whether the current run should continue the output, and has not done so.
+    pub(super) fn is_incomplete(&self) -> bool {
+        match &self.continuing {
+            Some(run) => !run.fits(),
+            None => self.is_continued && (self.is_dropped || self.held.is_some()),
+        }
+    }
+
+    /// Whether the current run has continued the output, but had printed some of its lines differently.
+    pub(super) fn is_mixed(&self) -> bool {
+        self.continuing.as_ref().is_some_and(|run| run.fits() && run.has_replaced_lines())
     }
 
     /// Takes the next output, and prints the part that is due. Fails if held output cannot be read back.
     pub(super) fn add(&mut self, bytes: &[u8], print: &mut impl FnMut(&[u8])) -> io::Result<()> {
+        if let Some(run) = &mut self.continuing {
+            let unseen = run.unseen(bytes);
+            self.show(unseen, print);
+            return Ok(());
+        }
+
         let repeated = self.hold(bytes);
+        self.is_dropped |= self.is_continued && repeated.is_none();
+        if self.is_dropped {
+            return Ok(());
+        }
         if repeated.is_none() {
             self.release(print)?;
         }
@@ -44,6 +98,10 @@ impl ShownOutput {
 
     /// Ends the last run. If it was shorter, it is shown unless the user is known to have it.
     pub(super) fn finish(&mut self, print: &mut impl FnMut(&[u8])) -> io::Result<()> {
+        if self.is_continued {
+            return Ok(());
+        }
+
         self.held.take_if(|held| held.hash.count() <= HEAD_BYTES as u64);
         self.release(print)
     }
@@ -86,6 +144,7 @@ impl ShownOutput {
     fn show(&mut self, bytes: &[u8], print: &mut impl FnMut(&[u8])) {
         self.head.extend(bytes.iter().take(HEAD_BYTES - self.head.len()));
         self.hash.update(bytes);
+        self.lines.add(bytes);
         print(bytes);
     }
 }
