@@ -17,6 +17,8 @@
 #[path = "command/windows/absent.rs"]
 mod absent;
 #[cfg(unix)]
+mod added_software;
+#[cfg(unix)]
 mod agent;
 mod beside;
 mod borrowed;
@@ -178,6 +180,8 @@ pub struct CommandHandler {
     programs: Arc<crate::programs::ProgramSurvey>,
     placeholders: Arc<placeholders::PlaceholderStore>,
     #[cfg(unix)]
+    additions: Arc<added_software::AdditionLessons>,
+    #[cfg(unix)]
     warm: Option<warm::WarmSettings>,
     #[cfg(unix)]
     checkpoints: checkpoint::CheckpointSlot,
@@ -224,6 +228,8 @@ impl CommandHandler {
             path,
             programs: Arc::default(),
             placeholders: Arc::default(),
+            #[cfg(unix)]
+            additions: Arc::default(),
             #[cfg(unix)]
             warm: None,
         }
@@ -365,6 +371,8 @@ impl TaskHandler for CommandHandler {
         ctx.set_device_fault(Some(DeviceFault::Unable));
         let environment = self.environment(&ctx, &payload)?;
         #[cfg(unix)]
+        Self::check_programs_readable(&ctx, &payload, &environment).await?;
+        #[cfg(unix)]
         self.tell_versions(&ctx);
         #[cfg(unix)]
         let image_dirs = environment.image().map(|image| image::apply(&ctx, &image, &mut payload)).transpose()?;
@@ -406,6 +414,11 @@ impl TaskHandler for CommandHandler {
         let inputs = inputs.and_then(|inputs| inputs.add_placed_secrets(placed_secrets));
         let inputs = async { self.add_folder_state(returning, inputs?, &mut state).await }.await;
         let inputs = async { self.add_snapshot(&ctx, &payload, inputs?).await }.await;
+        #[cfg(unix)]
+        let environment = match &inputs {
+            Ok(inputs) => self.unless_hiding(&ctx, &mut payload, inputs, environment),
+            Err(_) => environment,
+        };
         #[cfg(unix)]
         if let (Some(_), Ok(inputs)) = (&payload.volume, &inputs) {
             let moved = self.move_volume_to_programs(&ctx, (&payload, &environment), (inputs, kept_folder.as_ref()));
@@ -450,6 +463,8 @@ impl CommandHandler {
             inputs.placeholders =
                 ctx.cancel_token().run_until_cancelled(placeholders).await.ok_or_else(TaskError::stopped)?;
             self.check_named_programs(ctx, &payload, &inputs, environment).await?;
+        } else {
+            inputs.placeholders = Box::pin(self.placeholders_of_hidden(ctx, &payload, &inputs, environment)).await;
         }
 
         #[cfg(unix)]
@@ -489,9 +504,6 @@ impl CommandHandler {
 
         #[cfg(unix)]
         agent::share_stored_files(ctx, &payload);
-        if let Some(placeholders) = &inputs.placeholders {
-            placeholders.withdraw();
-        }
 
         #[cfg(target_os = "linux")]
         let hindrance = self.end_side_mounts(ctx, &payload, &mut inputs, &ended);

@@ -27,7 +27,7 @@ const FULL_DISK_BYTES: u64 = 1 << 20;
 /// Longer output is taken for the result of a command, and not for a log such as that of `make`.
 const LOG_BYTES_MAX: usize = 32 << 10;
 
-/// A program that a shell inside a successful command has missed after the placeholders were gone, as in a Makefile's
+/// A program that a shell inside a successful command has missed without its placeholder, as in a Makefile's
 /// pipeline. The command's own line and scripts may deal with that by `||`.
 fn missed_after_output<'a>(
     payload: &CheckedCommand,
@@ -62,7 +62,10 @@ impl CommandHandler {
                 return Err(error);
             }
         };
-        if let Some(program) = inputs.placeholders.as_ref().and_then(|it| it.started()) {
+        if let Some(placeholders) = &inputs.placeholders
+            && let Some(program) = placeholders.started()
+        {
+            placeholders.tell_of_stop(program);
             return Err(self.after_placeholder(ctx, &payload, program).await);
         }
 
@@ -151,6 +154,13 @@ impl CommandHandler {
             }
             return Ok(result.to_value());
         };
+        #[cfg(unix)]
+        if let Some(missing) = missing.as_ref().filter(|_| !is_doubt)
+            && let Some(error) = self.after_lack_with_addition(ctx, (&payload, &inputs), missing)
+        {
+            return Err(error.with_result(result.to_value()));
+        }
+
         let program = if let Some(MissingSoftware::Program(name)) = &missing { Some(name.as_str()) } else { None };
         let unfound = inputs.placeholders.as_ref().and_then(|it| it.reported_in(stderr));
         if let Some(name) = unfound.or_else(|| inputs.placeholders.as_ref()?.missed_by_shell(stderr))
@@ -212,7 +222,9 @@ impl CommandHandler {
         let devices = match (cause, program) {
             _ if payload.terminal.is_some() || payload.beside.is_some() => None,
             (RerunCause::SuspectedDevice, _) => (!others.is_empty() && payload.may_move()).then(Vec::new),
-            (RerunCause::MissingProgram | RerunCause::MissingInPipeline, _) if self.has_own_system(ctx) => None,
+            (RerunCause::MissingProgram | RerunCause::MissingInPipeline, _) if self.has_own_system(ctx, payload) => {
+                None
+            }
             (RerunCause::MissingProgram | RerunCause::MissingInPipeline, program) => {
                 // Any device may try if that is harmless. Otherwise, it has to have the program.
                 let guess = RerunCause::SuspectedDevice;
@@ -240,6 +252,12 @@ impl CommandHandler {
 
     /// Sends a command that has started a placeholder to the devices with that program, or else back to this one.
     async fn after_placeholder(&self, ctx: &TaskContext, payload: &CheckedCommand, program: &str) -> TaskError {
+        // Under a system of its own, a placeholder stands for a program of this device.
+        #[cfg(unix)]
+        if self.has_own_system(ctx, payload) {
+            return self.start_again_as_typed(ctx, program);
+        }
+
         let reruns = &ctx.settings().reruns;
         self.placeholders.note_missed(reruns.job, program);
         let devices = self.devices_with(program, &reruns.permitted(RerunCause::Placeholder)).await;

@@ -1,5 +1,6 @@
 //! Gives a command the installed software that its task requires, and never runs it without.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rc_node_handler::{OutputStream, TaskContext};
@@ -43,6 +44,20 @@ impl CommandHandler {
         }
     }
 
+    /// Fails if the command is a guest's, and its software has a private program of another device.
+    pub(super) async fn check_programs_readable(
+        ctx: &TaskContext,
+        payload: &CheckedCommand,
+        environment: &EnvironmentGuard,
+    ) -> Result<(), TaskError> {
+        // A guest's task may require other software than its payload names.
+        let installed = environment.program_hashes().iter().flat_map(|hash| hash.parse());
+        for hash in BTreeSet::from_iter(payload.software.program_blobs().chain(installed)) {
+            ctx.check_readable(hash).await?;
+        }
+        Ok(())
+    }
+
     /// The submitter may not know this device's versions: they may be its system's, or have been chosen after the submit.
     pub(super) fn tell_versions(&self, ctx: &TaskContext) {
         let variable = |wanted: &str| ctx.env().iter().find(|(name, _)| name == wanted).map(|(_, value)| &**value);
@@ -57,8 +72,8 @@ impl CommandHandler {
     }
 
     /// Whether a command sees a system of its own, and not the device's.
-    pub(super) fn has_own_system(&self, ctx: &TaskContext) -> bool {
-        let lock = ctx.env().iter().find(|(name, _)| name == SOFTWARE_VARIABLE);
+    pub(super) fn has_own_system(&self, ctx: &TaskContext, payload: &CheckedCommand) -> bool {
+        let lock = ctx.env().iter().find(|(name, _)| name == SOFTWARE_VARIABLE && !payload.software.is_empty());
         lock.and_then(|(_, lock)| self.environments.as_ref()?.acquire(lock)?.system()).is_some()
     }
 
@@ -67,7 +82,7 @@ impl CommandHandler {
         let Some(environments) = &self.environments else { return String::new() };
         if payload.software.has_image() {
             return super::missing::NOT_IN_IMAGE.to_owned();
-        } else if self.has_own_system(ctx) {
+        } else if self.has_own_system(ctx, payload) {
             return "with Debian's packages, a command has none of the device's programs; ".to_owned();
         }
         let own = environments.stand_ins(&payload.software.entries()).join(", ");

@@ -151,9 +151,6 @@ pub(super) async fn collect(
             Some(placeholders) => placeholders.before_output(stream, ended).await,
             None => None,
         };
-        if stream == OutputStream::Stdout && placeholders.as_ref().is_some_and(|it| it.is_output_void()) {
-            continue;
-        }
 
         spill.lock().await.pass_on(ctx, stream, chunk).await;
         drop(turn);

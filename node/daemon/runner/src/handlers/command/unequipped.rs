@@ -154,10 +154,10 @@ impl CommandHandler {
             names.extend(needs.probed.iter().map(String::as_str));
         }
 
-        // A detached command loses its placeholders when somebody reads its output.
-        let may_lose = |name: &str| reruns.is_single && has_placeholder(name) && !environment.has(name);
+        // Somebody may read the output of a detached command, which should then come from one device.
+        let may_be_read = |name: &str| reruns.is_single && has_placeholder(name) && !environment.has(name);
         let certain_needs = LazyLock::new(|| read_with_scripts(command, inputs, started_scripts));
-        names.retain(|name| !is_covered(name) || may_lose(name) && certain_needs.started().any(|it| it == *name));
+        names.retain(|name| !is_covered(name) || may_be_read(name) && certain_needs.started().any(|it| it == *name));
         if names.iter().all(|name| self.programs.has(name)) {
             self.programs.note_use(JobPrograms {
                 job: reruns.job,

@@ -115,8 +115,18 @@ impl WarmPool {
 
 #[doc(hidden)]
 impl CommandHandler {
-    pub(super) const fn has_own_system(&self, _: &TaskContext) -> bool {
+    pub(super) const fn has_own_system(&self, _: &TaskContext, _: &CheckedCommand) -> bool {
         false
+    }
+
+    pub(super) async fn placeholders_of_hidden(
+        &self,
+        _: &TaskContext,
+        _: &CheckedCommand,
+        _: &WorkDirSnapshot,
+        _: &EnvironmentGuard,
+    ) -> Option<super::placeholders::CommandPlaceholders> {
+        None
     }
 
     pub(super) const fn software_remark(&self, _: &TaskContext, _: &CheckedCommand) -> String {
