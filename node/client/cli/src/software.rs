@@ -21,7 +21,7 @@ use rc_node_client::describe::software_lists::{ListedSoftware, ProjectChoice, ve
 use rc_node_model::api::{SoftwareResolveRequest, SoftwareView};
 use rc_node_model::conventions::NOTICE_HEADER;
 use rc_node_model::routes::{RESOLVE_SOFTWARE, ResolveQuery};
-use rc_node_model::software_request::{InvalidSoftware, SoftwareRequest};
+use rc_node_model::software_request::{ADDED_MARK, AdditionNeed, InvalidSoftware, SoftwareRequest};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
@@ -48,7 +48,7 @@ pub(super) fn tell(notices: &[String]) {
 }
 
 /// Leaves the bulk of a file in the data directory of the node at `place`.
-fn entries(listed: ListedSoftware, paths: Option<&NodePaths>) -> Result<Vec<String>, CliError> {
+pub(super) fn entries(listed: ListedSoftware, paths: Option<&NodePaths>) -> Result<Vec<String>, CliError> {
     tell(&listed.notices);
     // Without a data directory, the verb fails for that reason.
     let Some(dir) = paths.map(|paths| &paths.data_dir) else { return Ok(listed.entries) };
@@ -56,7 +56,9 @@ fn entries(listed: ListedSoftware, paths: Option<&NodePaths>) -> Result<Vec<Stri
 }
 
 fn normalised(entries: Vec<String>) -> Result<Vec<String>, CliError> {
-    Ok(SoftwareRequest::parse(entries).map_err(|error| invalid("--with", &error))?.entries())
+    let mut normal = SoftwareRequest::parse(&entries).map_err(|error| invalid("--with", &error))?.entries();
+    normal.extend(AdditionNeed::among(&entries).map(|need| need.entry().to_owned()));
+    Ok(normal)
 }
 
 /// The entries that the values of `--with` stand for, in their normal form.
@@ -180,11 +182,12 @@ pub(super) async fn resolve(
     if with.is_empty() {
         return Ok(None);
     }
-    let body = serde_json::to_vec(&SoftwareResolveRequest { with: with.to_vec() }).expect("it has only strings");
+    let with = Vec::from_iter(with.iter().filter(|entry| !entry.starts_with(ADDED_MARK)).cloned());
+    let body = serde_json::to_vec(&SoftwareResolveRequest { with: with.clone() }).expect("it has only strings");
     let call = RESOLVE_SOFTWARE.call().query(&ResolveQuery { gpu: needs_gpu.then_some(true) }).body(body);
     let answer = async { Ok(client.another().call_through_restart(call).await?) };
     // Catching signals here would keep them from ending the uploads that follow.
-    let view = progress::resolving_until(client.another(), &[with.to_vec()], answer, std::future::pending()).await?;
+    let view = progress::resolving_until(client.another(), &[with], answer, std::future::pending()).await?;
     tell(&view.notices);
     Ok(Some(view))
 }

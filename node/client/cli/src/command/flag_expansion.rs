@@ -79,6 +79,7 @@ pub(super) async fn expand_flags(
     if let Some((paths, policy)) = paths.zip(policy) {
         let mut supply = ProgramSupply::of_flags(paths, policy, flags, &task);
         // With --here, 0.5.0 has added programs in spite of a key.
+        supply.keeps_old_form = supply.is_fixed && flags.here;
         supply.is_fixed &= !flags.here;
         supply.for_flags(&argv, flags).await;
     }

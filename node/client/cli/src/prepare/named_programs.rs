@@ -8,6 +8,7 @@ use crate::software::{expand_projects, tell};
 use rc_node_base::further_packages::{APT, LOCAL};
 use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_base::shell::programs::is_listed_name;
+use rc_node_base::shell::{ShellLine, line_of};
 use rc_node_client::describe::software_lists::{find_program, is_in_every_system};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -20,7 +21,9 @@ const SCRIPTS_MAX: usize = 16;
 /// The programs that a command and its scripts in this folder name.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct NamedPrograms {
-    all: BTreeSet<String>,
+    pub(super) all: BTreeSet<String>,
+    /// The program, if the command consists of nothing else.
+    pub(super) sole: Option<String>,
     /// The programs without which it cannot work.
     pub(super) certain: BTreeSet<String>,
     /// The arguments of each start of the active environment's Python, beginning with its name.
@@ -47,6 +50,13 @@ fn is_small_file(path: &str) -> bool {
     Path::new(path).metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() <= SCRIPT_BYTES_MAX)
 }
 
+/// The first word of a command, or of a shell line that is one simple command.
+fn sole_program(argv: &[String]) -> Option<String> {
+    let Some(line) = line_of(argv).map(ShellLine::plain) else { return argv.first().cloned() };
+    let [program] = Vec::from_iter(line.programs())[..] else { return None };
+    line.operators.iter().all(|operator| operator.contains(['<', '>'])).then(|| program.to_owned())
+}
+
 impl NamedPrograms {
     /// A command that sets its own `PATH` is certain of none.
     pub(super) fn of(argv: &[String], variables: &[String]) -> Self {
@@ -65,8 +75,9 @@ impl NamedPrograms {
         }
 
         let all = needs.programs().filter(|name| is_listed_name(name)).map(str::to_owned).collect();
+        let named = Self { all, sole: sole_program(argv), ..Self::default() };
         if argv.iter().chain(variables).chain(scripts.iter().map(|(_, text)| text)).any(|text| sets_path(text)) {
-            return Self { all, has_own_path: true, ..Self::default() };
+            return Self { has_own_path: true, ..named };
         }
 
         let certain = BTreeSet::from_iter(needs.certain().filter(|name| is_listed_name(name)).map(str::to_owned));
@@ -75,7 +86,7 @@ impl NamedPrograms {
             python_starts = python_imports::starts(argv, &scripts);
             python_starts.retain(|words| certain.contains(&words[0]) && is_inside(&words[0], &environment));
         }
-        Self { all, certain, python_starts, has_own_path: false }
+        Self { certain, python_starts, ..named }
     }
 
     /// `None` for a command that does not take its programs from its device.

@@ -1,5 +1,8 @@
 //! Compares the programs that a command needs with those of the devices. A program that only the user's shell has goes
 //! along, as with `--with local:`. If it cannot, or only this device can run the command, the user learns that at the start.
+//!
+//! Nobody has asked for that software, so it must take nothing away. It is marked, so that the node removes it for devices
+//! that cannot install it, and a device leaves it out if it would hide a program there.
 
 use super::named_programs::NamedPrograms;
 use crate::args::CommandFlags;
@@ -7,17 +10,17 @@ use crate::client::ApiClient;
 use crate::describe::request::to_json;
 use crate::error::CliError;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
-use crate::software::{commands_in, missed_program, resolve, tell};
+use crate::software::{commands_in, entries, missed_program, resolve, tell};
 use rc_node_base::file_details::is_system_path;
-use rc_node_base::further_packages::{APT, LOCAL};
+use rc_node_base::further_packages::LOCAL;
 use rc_node_base::locks::locked;
 use rc_node_base::shell::programs::is_listed_name;
 use rc_node_base::text::mentions;
 use rc_node_client::ClientPolicy;
-use rc_node_client::describe::software_lists::find_program;
+use rc_node_client::describe::software_lists::{ListedSoftware, find_program, is_whole_package};
 use rc_node_model::api::ResultView;
 use rc_node_model::routes::{MISSING_PROGRAMS, MODULE_PREFIX, ProgramFindings, ProgramSearch, SURVEY_PROGRAMS};
-use rc_node_model::software_request::SoftwareRequest;
+use rc_node_model::software_request::{ADDED_MARK, AdditionNeed, SoftwareRequest};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -37,6 +40,8 @@ pub(crate) struct ProgramSupply<'a> {
     pub(crate) has_folder: bool,
     /// Its request must equal one that an earlier version may have sent with the same key.
     pub(crate) is_fixed: bool,
+    /// It gets programs although it has a key, in the form in which earlier versions have added them.
+    pub(crate) keeps_old_form: bool,
     pub(crate) is_dry_run: bool,
     pub(crate) needs_gpu: bool,
     pub(crate) only_devices: Vec<String>,
@@ -70,6 +75,14 @@ impl AddedSoftware {
     }
 }
 
+/// The programs of this shell that are about to be added to a command.
+struct ProgramAddition {
+    names: Vec<String>,
+    need: AdditionNeed,
+    /// They take the place of an added system that the device has left out, and so travel as files.
+    replaces_system: bool,
+}
+
 /// The names that the devices are asked for, each with the program of this shell that would bring it.
 type WantedNames = BTreeMap<String, Option<String>>;
 
@@ -84,6 +97,11 @@ fn wanted_names(programs: &NamedPrograms) -> WantedNames {
         }
     }
     wanted
+}
+
+/// The programs of this shell that would bring the names which all devices lack.
+fn lacked_programs(findings: &ProgramFindings, wanted: &WantedNames) -> Vec<String> {
+    Vec::from_iter(BTreeSet::from_iter(findings.missing.iter().filter_map(|name| wanted.get(name)?.clone())))
 }
 
 /// Whether a directory of the system has this program, so that a node on this device can start it.
@@ -114,6 +132,7 @@ impl<'a> ProgramSupply<'a> {
             policy,
             has_folder: false,
             is_fixed: false,
+            keeps_old_form: false,
             is_dry_run: false,
             needs_gpu: false,
             only_devices: Vec::new(),
@@ -155,33 +174,47 @@ impl<'a> ProgramSupply<'a> {
         output: &[u8],
         flags: &mut CommandFlags,
     ) -> bool {
-        let Some(name) = &missed_program(view, output) else { return false };
         let programs = NamedPrograms::of(argv, &flags.env);
-        let is_of_shell = is_listed_name(name) && !programs.has_own_path && find_program(name).is_some();
-        let has_room = |software: SoftwareRequest| !software.has_image() && !software.names_program(name);
-        if self.is_fixed || !is_of_shell || !SoftwareRequest::parse(&flags.with).is_ok_and(has_room) {
+        let Ok(software) = SoftwareRequest::parse(&flags.with) else { return false };
+        if self.is_fixed || programs.has_own_path || software.has_image() {
             return false;
         }
 
-        let wanted = WantedNames::from([(name.to_owned(), Some(name.to_owned()))]);
-        let Some((findings, session)) = self.survey(&wanted, false).await else { return false };
-        // Debian's system hides the programs of the device.
-        let is_lacking = !findings.missing.is_empty() || flags.with.iter().any(|entry| entry.starts_with(APT));
-        let would_help = is_lacking && (findings.installs_here || findings.installs_elsewhere);
+        let Some(name) = missed_program(view, output).filter(|name| is_listed_name(name)) else { return false };
+        let is_of_shell = find_program(&name).is_some();
+        // The node or the device may have left optional software out.
+        let is_optional = AdditionNeed::among(&flags.with) == Some(AdditionNeed::Optional);
+        if !is_optional && (!is_of_shell || software.names_program(&name)) {
+            return false;
+        }
 
-        let before = flags.with.clone();
+        let replaces_system = is_optional && software.has_system() && programs.certain.contains(&name);
+        let mut wanted = if replaces_system { wanted_names(&programs) } else { WantedNames::new() };
+        wanted.insert(name.clone(), Some(name.clone()));
+        let Some((findings, session)) = self.survey(&wanted, false).await else { return false };
+        let is_on_a_device = !findings.missing.contains(&name);
+        // Debian's system hides the programs of the device.
+        let is_lacking = !is_on_a_device || software.has_system();
+        let would_help = is_of_shell && is_lacking && (findings.installs_here || findings.installs_elsewhere);
+
+        let mut change = None;
         if would_help {
-            self.add(&programs, vec![[LOCAL, name].concat()], flags, session.as_ref()).await;
+            let mut names = lacked_programs(&findings, &wanted);
+            names.extend(is_on_a_device.then(|| name.clone()));
+            let addition = ProgramAddition { names, need: AdditionNeed::Needed, replaces_system };
+            let is_added = self.add(&programs, &addition, flags, session.as_ref()).await;
+            change = is_added.then(|| format!("the command starts again, with `{name}`"));
+        } else if is_optional && is_on_a_device {
+            // The added software has kept the command from that device.
+            flags.with.clear();
+            change = Some(format!("the command starts again as typed, for the devices with `{name}`"));
         }
         if let Some(session) = session {
             session.close();
         }
 
-        let is_added = flags.with != before;
-        if is_added {
-            tell(&[format!("the command starts again, with `{name}`")]);
-        }
-        is_added
+        tell(change.as_slice());
+        change.is_some()
     }
 
     /// Finds the software for the commands in a request of any kind.
@@ -219,9 +252,11 @@ impl<'a> ProgramSupply<'a> {
         let trusts_old_answers = is_attended && outside_system(&wanted).next().is_none();
         let Some((findings, session)) = self.survey(&wanted, trusts_old_answers).await else { return };
 
-        let own = BTreeSet::from_iter(findings.missing.iter().filter_map(|name| wanted.get(name)?.as_ref()));
-        let with = Vec::from_iter(own.into_iter().map(|program| [LOCAL, program].concat()));
-        let is_added = self.may_add(&findings) && self.add(programs, with, flags, session.as_ref()).await;
+        let names = lacked_programs(&findings, &wanted);
+        let cannot_start = programs.sole.as_ref().is_some_and(|program| names.contains(program));
+        let need = if cannot_start { AdditionNeed::Needed } else { AdditionNeed::Optional };
+        let addition = ProgramAddition { names, need, replaces_system: false };
+        let is_added = self.may_add(&findings) && self.add(programs, &addition, flags, session.as_ref()).await;
         if let Some(session) = session {
             session.close();
         }
@@ -284,36 +319,78 @@ impl<'a> ProgramSupply<'a> {
         findings
     }
 
-    /// Adds these values of `--with`, and returns whether that has worked. Otherwise the command runs as typed.
+    /// Adds programs, and returns whether that has worked. Otherwise the command runs as typed.
     async fn add(
         &self,
         programs: &NamedPrograms,
-        with: Vec<String>,
+        addition: &ProgramAddition,
         flags: &mut CommandFlags,
         session: Option<&NodeSession>,
     ) -> bool {
+        let with = Vec::from_iter(addition.names.iter().map(|name| [LOCAL, name].concat()));
         if with.is_empty() || locked(&FAILED_ADDITIONS).contains(&with) {
+            return false;
+        }
+
+        if addition.need == AdditionNeed::Optional
+            && !self.keeps_old_form
+            && let Some(session) = session
+            && let Some(name) = self.only_without_software(programs, session).await
+        {
+            tell(&[format!("the devices with `{name}` allow no software, so the command goes as typed")]);
             return false;
         }
         tell(&[format!("the devices lack a program of this shell, so --with {} is added", with.join(" --with "))]);
 
-        let mut added = CommandFlags { with: [&flags.with[..], &with].concat(), ..flags.clone() };
-        if let Err(error) = self.resolve(programs, &mut added, session).await {
+        let mut added = flags.clone();
+        if let Err(error) = self.resolve(programs, addition, &mut added, session).await {
             tell(&[format!("that has failed, so the command goes as typed: {}", error.in_one_line())]);
             locked(&FAILED_ADDITIONS).insert(with);
             return false;
         }
+
+        let has_changed = added.with != flags.with;
         *flags = added;
-        true
+        has_changed
     }
 
+    /// A program of a command that only devices have whose owners allow no software.
+    async fn only_without_software(&self, programs: &NamedPrograms, session: &NodeSession) -> Option<String> {
+        let named = programs.all.iter().map(|name| (name.clone(), None)).collect();
+        self.ask(session.client.another(), &named, false).await.only_without_software.pop()
+    }
+
+    /// Adds programs to the flags, and has their versions chosen.
     async fn resolve(
         &self,
         programs: &NamedPrograms,
+        addition: &ProgramAddition,
         flags: &mut CommandFlags,
         session: Option<&NodeSession>,
     ) -> Result<(), CliError> {
+        let is_unasked = !self.keeps_old_form && (flags.with.is_empty() || AdditionNeed::among(&flags.with).is_some());
+        // Debian's system would add nothing to such programs, and hide those of the device.
+        let is_whole = |name: &String| find_program(name).is_some_and(|path| is_whole_package(&path));
+        let needs_no_system = is_unasked && flags.with.is_empty() && addition.names.iter().all(is_whole);
+
+        let files =
+            || Option::<Vec<_>>::from_iter(addition.names.iter().map(|name| ListedSoftware::of_program_file(name)));
+        match (needs_no_system || addition.replaces_system).then(files).flatten() {
+            Some(files) => {
+                flags.with.clear();
+                for listed in files {
+                    flags.with.extend(entries(listed, Some(self.paths))?);
+                }
+            }
+            None => flags.with.extend(addition.names.iter().map(|name| [LOCAL, name].concat())),
+        }
+
         programs.expand(flags, Some(self.paths))?;
+        if is_unasked {
+            flags.with.retain(|entry| !entry.starts_with(ADDED_MARK));
+            flags.with.push(addition.need.entry().to_owned());
+        }
+
         if let Some(session) = session
             && !self.is_dry_run
         {

@@ -23,7 +23,7 @@ use serde_json::Value;
 use super::ListedSoftware;
 use crate::deliver::NativePlatform;
 
-pub use debian::is_in_every_system;
+pub use debian::{is_in_every_system, is_whole_package};
 
 /// The length of a program's head, in which its interpreter or its loader is named.
 const HEAD_BYTES: usize = 8 << 10;
@@ -146,6 +146,14 @@ impl ListedSoftware {
             .map_err(|why| InvalidSoftware::of_entry(&entry, &why.to_string()))?;
         listed.notices.insert(0, format!("{entry} is {words}"));
         Ok(listed)
+    }
+
+    /// Lists a program of the user's shell as a file, also if a package owns it. `None` if it may need other files.
+    pub fn of_program_file(name: &str) -> Option<Self> {
+        let path = find_program(name).filter(|path| !debian::has_further_files(path))?;
+        let ProgramOrigin { mut listed, words } = of_lone_file(&path)?.file;
+        listed.notices.insert(0, format!("{LOCAL}{name} is {words}"));
+        Some(listed)
     }
 }
 

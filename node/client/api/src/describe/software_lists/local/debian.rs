@@ -18,6 +18,8 @@ const LINKS_MAX: usize = 16;
 /// Limit on the added packages that the notice names.
 const NAMED_MAX: usize = 4;
 
+const DOCUMENTATION_DIRS: [&str; 3] = ["/usr/share/doc", "/usr/share/man", "/usr/share/lintian"];
+
 struct InstalledDebianPackage<'a> {
     version: &'a str,
     source: &'a str,
@@ -160,6 +162,35 @@ pub fn is_in_every_system(program: &Path) -> bool {
     let all = read_status(&status);
     // Devices install `mawk` in addition to the essential packages.
     owners.iter().any(|name| name == "mawk" || all.get(&**name).is_some_and(|package| package.is_essential))
+}
+
+/// Whether the packages of a program have further files that it may need, apart from documentation.
+pub(super) fn has_further_files(program: &Path) -> bool {
+    let owners = owners(program);
+    if owners.is_empty() {
+        return false;
+    }
+
+    let listed = printed(Command::new("dpkg-query").arg("--listfiles").args(owners));
+    let is_documentation = |path: &Path| DOCUMENTATION_DIRS.iter().any(|dir| path.starts_with(dir));
+    let files = listed.lines().map(Path::new).filter(|path| path.is_file() && !is_documentation(path));
+    files.count() > 1
+}
+
+/// Whether a program is a shell script whose package has nothing else to offer: no further files, and no relations to other
+/// packages.
+pub fn is_whole_package(program: &Path) -> bool {
+    let mut head = [0; 10];
+    let read = std::fs::File::open(program).and_then(|mut file| std::io::Read::read_exact(&mut file, &mut head));
+    if read.is_err() || head != *b"#!/bin/sh\n" {
+        return false;
+    }
+
+    let [owner] = &owners(program)[..] else { return false };
+    let status = status();
+    let all = read_status(&status);
+    let stands_alone = all.get(&**owner).is_some_and(|package| names_in(package.depends).all(str::is_empty));
+    stands_alone && with_additions(&[owner], &all).len() == 1 && !has_further_files(program)
 }
 
 pub(super) fn fuzz_status(text: &str) {
