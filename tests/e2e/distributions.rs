@@ -1,8 +1,9 @@
 //! `apt:` among devices with different distributions, which are tiny archives for the real apt.
 
-use crate::trio::Trio;
+use crate::trio::{PATIENCE, Trio};
 use rc_rig::device::{CliOutput, Device};
 use rc_rig::shell::Workplace;
+use rc_rig::wait::until;
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use tempfile::TempDir;
@@ -25,7 +26,7 @@ impl Household {
                 "barn" => "linux-aarch64 2.36",
                 _ => return,
             };
-            node.flags.extend(["--allow", "command,software"].map(String::from));
+            node.flags.extend(["--allow", "command,serve,software"].map(String::from));
             let settings = format!("APT_CONFIG={}/{}.conf", dir.path().display(), node.name);
             node.prefix = vec!["env".to_owned(), settings, format!("RC_NODE_SOFTWARE_PLATFORM={platform}")];
         });
@@ -143,4 +144,63 @@ fn a_program_whose_package_no_source_has_travels_as_a_file() {
 
     home.check("attic", "--with local:/usr/bin/jq -- jq -n 1+1", "2\n", "gets the file jq, because the sources lack");
     home.check("barn", "--with local:/usr/bin/jq -- jq", "jq 1\n", "");
+}
+
+/// The entries that a client adds by itself for a line that tries `tool`. The devices have `tac`, and its system has not.
+const ADDED_TOOL: &str = "--with apt:tool --with prefer:rc-node.added=optional";
+
+fn household_with_tool() -> Household {
+    let home = Household::start();
+    home.prepare("program ubuntu tool 1; publish ubuntu amd64");
+    home
+}
+
+#[test]
+#[ignore = "needs sandbox level 2, apt and BusyBox"]
+fn an_added_system_hides_no_program_of_the_device() {
+    let home = household_with_tool();
+    let exec = |start: &str| format!("{ADDED_TOOL} -- sh -c 'tool >/dev/null 2>&1; t=ta; {start}'");
+    for start in [
+        "echo read | tac",
+        "echo read | /usr/bin/tac 2>&- | cat",
+        "if command -v tac >/dev/null; then echo read | tac; fi",
+        // No check beforehand can read this name.
+        "echo read | ${t}c 2>&- | cat",
+    ] {
+        home.check("attic", &exec(start), "read\n", "this device's `");
+    }
+    home.check("attic", &exec("echo begun; sleep 1; echo read | ${t}c 2>&- | cat"), "begun\nread\n", "");
+
+    let place = Workplace::new(&home.trio.nodes[0]);
+    let hidden = exec("echo read | ${t}c 2>&- | cat");
+    let schedule = format!("rc-node schedule add s @daily --only-device attic {hidden} >&2");
+    assert_eq!(place.ok(&format!("{schedule}; rc-node wait $(rc-node schedule run s)")), "read\n");
+
+    place.ok(&format!("rc-node serve add s --detach --only-device attic {}", exec("echo read | tac; sleep 999")));
+    until("the service finds its program", PATIENCE, || {
+        let said = place.run("rc-node serve logs s");
+        if said.out.contains("read") { Ok(()) } else { Err(format!("{said:?}")) }
+    });
+}
+
+#[test]
+#[ignore = "needs sandbox level 2, apt and BusyBox"]
+fn a_command_keeps_the_added_system_that_it_needs() {
+    let home = household_with_tool();
+    home.check("attic", &format!("{ADDED_TOOL} -- sh -c 'tool || tac'"), "tool 1\n", "");
+
+    // It chooses the device's program only because it sees one.
+    let choice = "t=ta; $(command -v ${t}c || echo cat) /dev/null; tool";
+    home.check("attic", &format!("{ADDED_TOOL} -- sh -c '{choice}'"), "tool 1\n", "");
+
+    // It needs both, so the shell's own `tool` travels as a file.
+    let both = format!(
+        "mkdir mine; printf '#!/bin/sh\\necho mine\\n' >mine/tool; chmod +x mine/tool
+        PATH=$PWD/mine:$PATH rc-node exec --only-device attic {ADDED_TOOL} -- sh -c 'tool | tac'"
+    );
+    assert_eq!(Workplace::new(&home.trio.nodes[0]).ok(&both), "mine\n");
+
+    // A system that the user has asked for is never left out.
+    let said = home.exec("attic", "--max-retries 0 --with apt:tool -- sh -c 'tool; tac'");
+    assert!(said.code == 127 && said.out == "tool 1\n", "{said:?}");
 }

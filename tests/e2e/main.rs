@@ -1,5 +1,6 @@
 //! Tests of the binary on loopback. They use only the command line and the API, no code of the project.
 
+mod added_programs;
 mod advice;
 mod agree;
 mod aliases;

@@ -2,6 +2,7 @@
 
 mod guest_work;
 mod planted_words;
+mod programs;
 
 use crate::trio::{PATIENCE, device};
 use rc_rig::device::Device;
@@ -19,12 +20,17 @@ fn household() -> (TempDir, [Device; 3]) {
 
 /// The same with these flags for the member.
 pub fn household_with(flags: &[&str]) -> (TempDir, [Device; 3]) {
+    household_of(flags, &SERVING)
+}
+
+/// The same with further flags for the guests.
+fn household_of(flags: &[&str], guest_flags: &[&str]) -> (TempDir, [Device; 3]) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut attic = device(&dir, "attic", flags);
     attic.start();
     must(&attic, &["peers", "certify"]);
     let [guest, lent] = [("guest", "submit-only"), ("lent", "worker-only")].map(|(name, role)| {
-        let mut other = device(&dir, name, &SERVING);
+        let mut other = device(&dir, name, guest_flags);
         other.join(attic.say(&["invite", "--role", role]).out.trim());
         other.start();
         other

@@ -224,9 +224,9 @@ fn no_placeholder_repeats_output_that_the_user_has() {
     let (trio, _programs) = unequal();
     let place = Workplace::new(&trio.nodes[0]);
     // No check beforehand can read this name. The rows do not fit into a pipe, so they have left before it is used.
-    for end in ["${r}re 2>&- || true", "if command -v ${r}re; then ${r}re; fi"] {
+    for end in ["${r}re 2>&- || true", "if command -v ${r}re >/dev/null; then ${r}re; fi"] {
         let out = place.ok(&format!("rc-node exec -- sh -c 'r=ra; echo $RC_DEVICE; seq 300000; {end}'"));
-        assert_eq!((out.lines().next(), out.lines().count()), (Some("barn"), 300_001), "{end}");
+        assert!(out == place.ok("echo barn; seq 300000; echo rare"), "{end}: {} lines", out.lines().count());
     }
 
     // A command that needs the program still reaches it.
@@ -243,6 +243,47 @@ fn no_placeholder_repeats_output_that_the_user_has() {
     assert_eq!(place.ok("rc-node exec -- sh -c 'ls -A $TMPDIR'"), "");
 }
 
+/// Python's `run`, with the arguments of the script as its command.
+const PYTHON_RUN: &str = "python3 -Bc 'import rc_node, sys; rc_node.Client().run(sys.argv[1:], capture_output=False)'";
+
+#[test]
+#[ignore = "needs sandbox level 2, Python and make"]
+fn the_first_output_hides_no_missing_program() {
+    let (trio, _programs) = unequal();
+    let place = Workplace::new(&trio.nodes[0]);
+    place.ok(r"printf 'report:\n\t@echo building; sleep 2\n\t@rare a 2>/dev/null | sort >report\n' >Makefile");
+    let said = place.run("rc-node exec --here -- make && cat report");
+    assert!(said.out == "building\nrare a\n" && said.err.contains("repeated an attempt on barn"), "{said:?}");
+
+    let python = format!("PYTHONPATH={}/../node/python {PYTHON_RUN} LINE", env!("CARGO_MANIFEST_DIR"));
+    let clients = ["rc-node exec -- LINE", "rc-node logs -f $(rc-node exec --detach -- LINE)", &python];
+    for (at, client) in clients.into_iter().enumerate() {
+        // A device is avoided for the kind of work that it has failed, so each line has a program of its own.
+        let run = |name: &str, start: &str| {
+            let line =
+                format!("sh -c '{name}{at}() {{ :; }}; {name}{at}; {start}; sleep 4; r=ra; ${{r}}re a 2>&- | cat'");
+            place.run(&client.replace("LINE", &line))
+        };
+
+        let said = run("f", "echo on $RC_DEVICE");
+        assert_eq!((said.code, &*said.out), (0, "on barn\nrare a\n"), "{client}\n{said:?}");
+        assert!(said.err.contains("the first lines are from the stopped attempt"), "{client}\n{said:?}");
+
+        let said = run("g", "[ $RC_DEVICE = attic ] || echo a line that only barn prints");
+        assert!(said.code != 0 && said.err.contains("part of the output is missing"), "{client}\n{said:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn a_command_with_output_does_not_start_again_for_a_program_that_no_device_has() {
+    let (trio, programs) = unequal();
+    let line = "sh -c 'echo begun; sleep 2; f=fan; ${f}cy 2>&-; echo end'";
+    let exec = format!("PATH=$PATH:{}/mine rc-node exec -- {line}", programs.path().display());
+    let said = Workplace::new(&trio.nodes[0]).run(&exec);
+    assert!(said.out == "begun\nend\n" && !said.err.contains("again"), "{said:?}");
+}
+
 #[test]
 #[ignore = "needs sandbox level 2"]
 fn attach_prints_the_output_of_a_command_once() {
@@ -250,13 +291,14 @@ fn attach_prints_the_output_of_a_command_once() {
     let place = Workplace::new(&trio.nodes[0]);
     let attach = |script: &str| place.ok(&format!("rc-node attach $(rc-node exec --detach -- sh -c '{script}')"));
 
-    for end in ["rare a || true", "r=ra; ${r}re a 2>&-", "if command -v rare; then rare a; fi"] {
+    for end in ["rare a || true", "if command -v rare; then rare a; fi"] {
         assert_eq!(attach(&format!("echo $RC_DEVICE; sleep 8; {end}; echo end")), "barn\nend\n", "{end}");
     }
     assert_eq!(attach("echo $RC_DEVICE; sleep 2; rare b 2>&- | cat"), "attic\nrare b\n");
     let script = "echo begun; sleep 8; if true; then rare b 2>&- | cat; fi";
     let said = place.run(&format!("rc-node attach $(rc-node exec --detach -- sh -c '{script}')"));
-    assert!(said.err.contains("lacks `rare`"), "{said:?}");
+    assert!(said.out == "begun\nrare b\n" && said.err.contains("lacks `rare`"), "{said:?}");
+    assert_eq!(attach("echo $RC_DEVICE; sleep 8; r=ra; ${r}re a 2>&-; echo end"), "barn\nrare a\nend\n");
 
     let whole = place.ok("seq 1000; echo rare b");
     assert_eq!(attach("seq 1000; sleep 2; r=ra; ${r}re b"), whole);

@@ -1,0 +1,63 @@
+//! Programs that travel as files are private, with `--with local:` and without.
+
+use super::meet;
+use rc_rig::device::Device;
+use rc_rig::shell::Workplace;
+use tempfile::TempDir;
+
+const FLAGS: [&str; 2] = ["--allow", "command,serve,software"];
+/// `tool NAME` makes a script with a token, which it does not print.
+const SHELL: &str = r#"bin=$(cd ..; pwd)/bin; mkdir -p $bin; PATH=$bin:$PATH
+tool() { printf '#!/bin/sh\nTOKEN=planted-%s\necho ran\n' $1 >$bin/$1; chmod +x $bin/$1; }
+"#;
+
+/// A full member, a `submit-only` guest and a `worker-only` device, which all allow software.
+fn household() -> (TempDir, [Device; 3]) {
+    super::household_of(&FLAGS, &FLAGS)
+}
+
+#[test]
+fn a_guest_gets_no_program_of_a_member() {
+    let (_dir, mut all) = household();
+    Workplace::new(&all[0]).ok(&format!(
+        "{SHELL} for name in added asked mapped stored served; do tool $name; done
+        rc-node exec -- sh -c 'added; true'; rc-node exec --with local:asked -- asked
+        rc-node map 'mapped {{}}; sleep 1' ::: $(seq 8); rc-node schedule add s @yearly -- stored
+        rc-node serve add s -- sh -c 'served; sleep 999'"
+    ));
+
+    for _ in ["before a restart", "after it"] {
+        let member = Workplace::new(&all[0]);
+        let programs =
+            member.ok(&format!("{SHELL} rc-node software ls -o json | grep -o 'program:[a-z:0-9]*' | sort -u"));
+        assert_eq!(programs.lines().count(), 5, "{programs}");
+        let blobs =
+            member.ok(&format!("find '{}' | grep -oE '[0-9a-f]{{64}}' | sort -u | xargs", all[0].dir.display()));
+
+        for guest in &all[1..] {
+            let fetch = format!("for blob in {}; do rc-node blob get $blob -f $blob || true; done", blobs.trim());
+            let search = format!("grep -rl -D skip planted- . '{}' || true", guest.dir.display());
+            assert_eq!(Workplace::new(guest).ok(&format!("{fetch} >/dev/null; {search}")), "", "{}", guest.name);
+        }
+
+        let asked = programs.lines().find(|entry| entry.starts_with("program:asked")).expect("it is listed");
+        let read = format!("rc-node exec --only-device attic --with {asked} -- sh -c 'cat $(command -v asked)'");
+        Workplace::new(&all[1]).fails(&read, "a private file of another device");
+
+        all[0].kill();
+        all[0].start();
+        meet(&all);
+    }
+}
+
+#[test]
+fn a_program_reaches_a_named_device_and_a_guest_uses_its_own() {
+    let (_dir, [attic, guest, _lent]) = household();
+    // The guest's program `same` equals the member's.
+    for (node, name) in [(&attic, "same"), (&guest, "same"), (&guest, "own")] {
+        for device in ["attic", "lent"] {
+            let exec = format!("rc-node exec --only-device {device} --with local:{name} -- {name}");
+            assert_eq!(Workplace::new(node).ok(&format!("{SHELL} tool {name}; {exec}")), "ran\n");
+        }
+    }
+}
