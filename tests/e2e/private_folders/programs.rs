@@ -61,3 +61,22 @@ fn a_program_reaches_a_named_device_and_a_guest_uses_its_own() {
         }
     }
 }
+
+#[test]
+#[ignore = "needs Python"]
+fn an_editable_project_that_a_program_brings_makes_its_command_private() {
+    rc_rig::needs!(Python);
+    let (_dir, [attic, ..]) = household();
+    let place = Workplace::new(&attic);
+    place.ok(r#"/usr/bin/python3 -m venv --without-pip ../v; mkdir app; touch app/mine.py
+        printf '[project]\nname = "mine"\nversion = "1"\n' >app/pyproject.toml
+        site=$(echo ../v/lib/*/site-packages); info=$site/mine-1.dist-info; mkdir $info; echo $PWD/app >$site/mine.pth
+        printf 'Name: mine\nVersion: 1\n' >$info/METADATA
+        echo "{\"url\": \"file://$PWD/app\", \"dir_info\": {\"editable\": true}}" >$info/direct_url.json"#);
+
+    for flags in ["", "--with local:python3"] {
+        let sent =
+            place.ok(&format!(". ../v/bin/activate; rc-node exec --dry-run {flags} -- python3 -c 'import mine'"));
+        assert!(sent.contains("app") && sent.contains("RC_PRIVATE_PROJECT"), "{flags}: {sent}");
+    }
+}

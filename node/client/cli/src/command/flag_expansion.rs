@@ -4,11 +4,12 @@
 use super::CliVerb;
 use crate::args::{BatchVerb, CommandFlags, ScheduleVerb};
 use crate::error::CliError;
+use crate::prepare::private_variables;
 use crate::prepare::programs::{ProgramSupply, expand_software};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use crate::software::expand_script;
-use rc_node_base::further_packages::APT;
+use rc_node_base::further_packages::{APT, LOCAL};
 use rc_node_base::image_name::{ENTRYPOINT, IMAGE};
 use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_client::ClientPolicy;
@@ -72,9 +73,15 @@ pub(super) async fn expand_flags(
     flags.secrets.extend(flags.data.iter().filter_map(|word| url_secret(word.to_str()?)).map(str::to_owned));
     flags.needs_gpu = task.requirements.has_gpu_flag();
 
+    let typed_inputs = flags.ins.len();
+    let has_only_local = !flags.project && flags.with.iter().all(|value| value.starts_with(LOCAL));
     expand_software(&argv, flags, paths)?;
     if let Some(paths) = paths {
-        crate::prepare::private_variables::mark(flags, &private_names, paths).await;
+        private_variables::mark(flags, &private_names, paths).await;
+        // A request with a key must stay that of earlier versions.
+        if has_only_local && flags.ins.len() > typed_inputs && task.idempotency_key.is_none() {
+            private_variables::mark_project(flags, paths).await;
+        }
     }
     if let Some((paths, policy)) = paths.zip(policy) {
         let mut supply = ProgramSupply::of_flags(paths, policy, flags, &task);

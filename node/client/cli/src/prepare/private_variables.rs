@@ -11,6 +11,23 @@ use rc_node_model::member_role::MembershipRole;
 use rc_node_model::privacy::PRIVATE_NAMES_VARIABLE;
 use rc_node_model::routes::PEERS;
 
+/// A private variable that only serves to make its task private.
+const PROJECT_VARIABLE: &str = "RC_PRIVATE_PROJECT";
+
+/// Makes a command private whose `local:` program has brought an editable project along as a further input.
+pub(crate) async fn mark_project(flags: &mut CommandFlags, paths: &NodePaths) {
+    let is_private = flags.here || flags.env.iter().any(|entry| names_in(entry).is_some());
+    if is_private {
+        return;
+    }
+
+    let variables = flags.env.len();
+    mark(flags, &[PROJECT_VARIABLE.to_owned()], paths).await;
+    if flags.env.len() > variables {
+        flags.env.push(format!("{PROJECT_VARIABLE}=1"));
+    }
+}
+
 /// Marks the variables with these names, if the cluster needs that.
 pub(crate) async fn mark(flags: &mut CommandFlags, names: &[String], paths: &NodePaths) {
     if names.is_empty() {

@@ -385,7 +385,11 @@ impl<'a> ProgramSupply<'a> {
             None => flags.with.extend(addition.names.iter().map(|name| [LOCAL, name].concat())),
         }
 
+        let typed_inputs = flags.ins.len();
         programs.expand(flags, Some(self.paths))?;
+        if flags.ins.len() > typed_inputs {
+            super::private_variables::mark_project(flags, self.paths).await;
+        }
         if is_unasked {
             flags.with.retain(|entry| !entry.starts_with(ADDED_MARK));
             flags.with.push(addition.need.entry().to_owned());
