@@ -89,3 +89,40 @@ fn a_growing_file_on_a_share_is_taken_once() {
     desk.run(&format!("unshare --mount sh -ec '{script}'"));
     assert_eq!(desk.run("cat sizes"), "70 0");
 }
+
+/// `scan` writes two pages. Between them, it waits until `watch` has seen the open file.
+const SCANNER: &str = r#"
+    said() { timeout 100 sh -c "until grep -q \"$1\" log; do sleep 0.1; done"; }
+    scan() { echo one; said "$1 waits: a program has it open"; echo two; }
+"#;
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_file_is_taken_when_its_writer_has_closed_it() {
+    let desk = NodeWithWorkDir::new();
+    let script = r#"mkdir in out; exec 3> in/early
+        rc-node watch in --existing --quiet 0s --delete -- 'mv {} out/' 2> log 3>&- & trap "kill $!" EXIT
+        scan early >&3; exec 3>&-; scan late > in/late
+        said "early done"; said "late done"; grep -c submitted log; cat out/early out/late; ls in"#;
+    assert_eq!(desk.run(&format!("{SCANNER}{script}")), "2 one two one two");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[ignore = "needs root and setpriv"]
+fn the_file_of_another_user_is_taken_when_its_writer_has_closed_it() {
+    rc_rig::needs!(Root, Program("setpriv"));
+    let desk = NodeWithWorkDir::new();
+    let script = r#"mkdir in out; touch in/scan; chown 4711 in/scan
+        setpriv --bounding-set -lease rc-node watch in --quiet 1s -- 'cp {} out/' 2> log & trap "kill $!" EXIT
+        said waiting; scan scan > in/scan; said "scan done"; grep -c submitted log; cat out/scan"#;
+    assert_eq!(desk.run(&format!("{SCANNER}{script}")), "1 one two");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_file_that_is_open_for_writing_is_not_deleted() {
+    let desk = NodeWithWorkDir::new();
+    let script = "exec 3> scan; echo one >&3; rc-node map --delete 'cp {} copy; rm {}' scan 2> log; echo two >&3";
+    assert_eq!(desk.run(&format!("{script}; cat scan; grep -c 'open for writing' log")), "one two 1");
+}

@@ -24,7 +24,7 @@ const ALLOWED: &str = "
                 software store terminal tree volumes workdirs
     handler:    base model scheduler store
     manual:
-    map:        base client model outcome scheduler tree
+    map:        base client model outcome sandbox scheduler tree
     mcp:        base
     model:      axum base p2p scheduler
     notify:     base model scheduler

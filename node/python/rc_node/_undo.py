@@ -259,6 +259,7 @@ class RunJournal:
         if is_file and method != "preserves":
             found = os.stat(path)
             original.update(kept="", linked=[found.st_dev, found.st_ino] if found.st_nlink > 1 else None)
+            original["inode"] = found.st_ino if os.name == "posix" else None
             if self._keeps_originals:
                 with self._trying():
                     may_link = method == "unlinks" and state == now and found.st_nlink == 1

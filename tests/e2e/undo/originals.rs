@@ -122,3 +122,16 @@ fn advice_still_means_its_run_after_a_later_one() {
         assert_eq!(says(place, advice, &["rebuild any that were made from its results: program\n"]), "restored a\n");
     });
 }
+
+#[test]
+fn an_original_comes_back_with_the_writes_of_a_program_that_had_it_open() {
+    in_folder(|place| {
+        for (write, content) in [("echo two >&3", "one\ntwo\n"), ("echo 1 > /dev/fd/3", "1\n")] {
+            let script = format!(
+                "rm -rf a out; exec 3> a; echo one >&3; rc-node map 'sed -i s/one/spoilt/ {{}}' a; {write}
+                rc-node undo --to out >&2; rc-node undo >&2; cat out/a a"
+            );
+            assert_eq!(place.ok(&script), content.repeat(2));
+        }
+    });
+}

@@ -5,8 +5,8 @@
 //! environment and die with the node. A worker first calls [`restrict_worker`], after which it can only compute and use
 //! its pipes.
 //!
-//! Only this module uses `unsafe`: the steps between fork and exec, `wait4`, `ptrace`, [`give_back_memory`] and a look at
-//! ignored signals have no safe form. Windows has types of the same names in `windows`, which use job objects.
+//! Only this module uses `unsafe`: the steps between fork and exec, `wait4`, `ptrace`, [`give_back_memory`], leases and a
+//! look at ignored signals have no safe form. Windows has types of the same names in `windows`, which use job objects.
 
 #![expect(unsafe_code, reason = "system calls that have no safe form; each use states why it is sound")]
 
@@ -18,6 +18,7 @@ pub mod directory;
 mod family;
 #[cfg(target_os = "linux")]
 pub mod file_calls;
+mod file_writers;
 #[cfg(unix)]
 mod freeze;
 #[cfg(unix)]
@@ -122,6 +123,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub use affinity::pin_thread;
+pub use file_writers::has_writer;
 #[cfg(unix)]
 pub use freeze::{FreezeGuard, TaskProcesses, WriteAccess, WrittenFile};
 #[cfg(unix)]

@@ -127,6 +127,10 @@ pub(crate) fn linked_id(path: &Path) -> Option<FileId> {
     file_id(&path.symlink_metadata().ok().filter(|found| found.is_file() && has_other_names(found))?)
 }
 
+pub(crate) fn inode_of(path: &Path) -> Option<u64> {
+    file_id(&path.symlink_metadata().ok()?).map(|(_, inode)| inode)
+}
+
 /// A path before the run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct OriginalPath {
@@ -137,6 +141,9 @@ pub(crate) struct OriginalPath {
     /// The file's id, if it had other names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) linked: Option<FileId>,
+    /// The file's inode, which tells the file itself from a copy of it. Releases up to 0.6.0 do not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) inode: Option<u64>,
     /// The run has written into the file, so that those names have changed, too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_in_place: bool,
@@ -145,6 +152,18 @@ pub(crate) struct OriginalPath {
 impl OriginalPath {
     pub(crate) fn kept_path(&self) -> Option<PathBuf> {
         self.kept.as_ref().map(BytePath::to_path)
+    }
+
+    /// Takes over the state of a kept file whose length has changed: a program that had the file open has gone on writing
+    /// to it. A shorter copy does not count, because a crash has cut it.
+    pub(crate) fn follow_kept_file(&mut self) {
+        let Some((kept, recorded_bytes)) = self.kept_path().zip(self.state.file_bytes()) else { return };
+        let now = PathState::of(&kept);
+        let Some(bytes) = now.file_bytes().filter(|bytes| *bytes != recorded_bytes) else { return };
+
+        if bytes > recorded_bytes || (self.inode.is_some() && inode_of(&kept) == self.inode) {
+            self.state = now;
+        }
     }
 
     /// The file with its content, if that is there and whole.

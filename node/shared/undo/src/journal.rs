@@ -2,7 +2,7 @@
 //! than the way back, and the caller tells the user. `undo` leaves such a file alone.
 
 use crate::eviction::{LostOriginals, NOTABLE_BYTES_MIN, OriginalEvictor};
-use crate::format::{FolderId, JournalLine, OriginalPath, PathState, RunHeader, linked_id};
+use crate::format::{FolderId, JournalLine, OriginalPath, PathState, RunHeader, inode_of, linked_id};
 use crate::keeping::{COPIED_BYTES_MAX, KeepMethod, part_from_other_names, real_path};
 use crate::originals::is_named_after;
 use crate::run::{ORIGINALS_DIR, StoredRun, UNDONE_MARK};
@@ -272,7 +272,8 @@ impl RunJournal {
             None => now.clone(),
         };
         let is_in_place = change.method != ChangeMethod::Unlinks;
-        let mut original = OriginalPath { state, kept: None, linked: linked_id(path), is_in_place };
+        let mut original =
+            OriginalPath { state, kept: None, linked: linked_id(path), inode: inode_of(path), is_in_place };
         let Some(bytes) = original.state.file_bytes().filter(|_| change.method != ChangeMethod::Preserves) else {
             let first = Some(original.state.clone()).filter(|state| state.file_bytes().is_some());
             return self.append(&before(Some(original))).map(|()| first);

@@ -99,6 +99,9 @@ impl StoredRun {
             };
             *kept = BytePath::of(&present);
         }
+        if let Some(original) = original {
+            original.follow_kept_file();
+        }
         line
     }
 

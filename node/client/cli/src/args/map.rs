@@ -146,7 +146,7 @@ pub(crate) struct WatchArgs {
     /// Leave out files and subdirectories that match, e.g. '*.part'; may be repeated
     #[arg(long, value_name = "GLOB")]
     pub(crate) exclude: Vec<String>,
-    /// A file is complete when it has not changed for this long
+    /// A file is complete when it has not changed for this long, and no program is known to have it open for writing
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration)]
     pub(crate) quiet: Duration,
     /// Work on at most N files at once [default: two for each task slot of the devices, at least 16]

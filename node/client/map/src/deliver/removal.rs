@@ -12,6 +12,7 @@ use rc_node_client::ClientPolicy;
 use rc_node_client::ShortHash;
 use rc_node_client::deliver::{FetchedFile, PathAliases, RemovalOutcome, RemovalRecord, RemovedPaths, removal_notice};
 use rc_node_client::deliver::{LocalContent, OutputFiles, device_path, is_database_part, move_rights};
+use rc_node_sandbox::has_writer;
 use std::path::{Path, PathBuf};
 
 /// The argument of [`RemovedPaths::paths`] for the paths that are removed after the results are written.
@@ -127,6 +128,7 @@ impl ResultCommit<'_> {
                 _ if self.work.command.check_write(&path).is_err() => "the device's owner does not allow that",
                 // The path is a result under another spelling: on a disk that ignores case, `a.JPG` is `a.jpg`.
                 Some(_) if results.contains(&path) => continue,
+                Some(_) if has_writer(&path) == Some(true) && !path.is_symlink() => "a program has it open for writing",
                 Some((given, sent)) if self.content_of(given, &path) == LocalContent::Sent => {
                     self.remove_file(&path, &sent.blob)?;
                     continue;

@@ -1,10 +1,14 @@
 //! Decides which files of the watched directory are new and complete, and in which order they are worked on.
+//!
+//! A file is complete when it has not changed for a while and no writer has it open. A scanner that pauses for a minute
+//! between two pages keeps its file open, so the file is *held* until the scanner closes it.
 
 use super::tree::{OutageChange, WatchedTree};
 use crate::journal::{JournalVerdict, MapJournal};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_client::ShortHash;
 use rc_node_client::system::open_current;
+use rc_node_sandbox::has_writer;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -34,6 +38,10 @@ pub struct WatchInbox {
     quiet: Duration,
     /// The new files, the earliest first.
     waiting: VecDeque<WaitingFile>,
+    /// The files that have stopped changing, but that a writer has open.
+    held: BTreeMap<PathBuf, WaitingFile>,
+    /// The files that have become held since the last look.
+    newly_held: Vec<PathBuf>,
     /// The files that are worked on. The value is `true` if a newer version of the file has become complete meanwhile.
     under_way: HashMap<PathBuf, bool>,
 }
@@ -55,7 +63,17 @@ fn is_unchanged(path: &Path, stamp: ShortHash) -> io::Result<bool> {
 impl WatchInbox {
     /// A file is complete when it has not changed for `quiet`. With `takes_old`, files from before the first start count.
     pub fn new((typed, real): (PathBuf, PathBuf), tree: WatchedTree, takes_old: bool, quiet: Duration) -> Self {
-        Self { typed, real, tree, takes_old, quiet, waiting: VecDeque::new(), under_way: HashMap::new() }
+        Self {
+            typed,
+            real,
+            tree,
+            takes_old,
+            quiet,
+            waiting: VecDeque::new(),
+            held: BTreeMap::new(),
+            newly_held: Vec::new(),
+            under_way: HashMap::new(),
+        }
     }
 
     /// The reason why a file is not new. `None` if it is new.
@@ -107,7 +125,7 @@ impl WatchInbox {
         counts.iter().map(|(why, count)| format!("skipping {count} of the files: they {why}")).collect()
     }
 
-    /// Looks for new files. Returns notices about directories that have gone or come back.
+    /// Looks for new files. Returns notices about directories that have gone or come back, and about held files.
     pub fn look(&mut self, journal: &MapJournal) -> Vec<String> {
         self.tree.look();
         // A link to the directory may lead elsewhere by now.
@@ -118,8 +136,36 @@ impl WatchInbox {
         }
 
         self.queue(journal, drop);
+        self.release_closed();
+
         let outages = std::mem::take(&mut self.tree.outages);
-        outages.into_iter().map(|change| self.outage_notice(change)).collect()
+        let held = std::mem::take(&mut self.newly_held);
+        let held = held
+            .iter()
+            .map(|file| format!("{} waits: a program has it open for writing", self.typed.join(file).display()));
+        outages.into_iter().map(|change| self.outage_notice(change)).chain(held).collect()
+    }
+
+    fn is_being_written(&self, file: &Path) -> bool {
+        has_writer(&self.real.join(file)).unwrap_or_else(|| self.tree.is_unclosed(file))
+    }
+
+    /// Returns the held files without a writer to the front of the queue, where [`Self::take`] checks them again.
+    fn release_closed(&mut self) {
+        for (path, file) in std::mem::take(&mut self.held).into_iter().rev() {
+            if self.tree.stamp(&path).is_some() && self.is_being_written(&path) {
+                self.held.insert(path, file);
+            } else {
+                self.waiting.push_front(file);
+            }
+        }
+    }
+
+    fn hold(&mut self, file: WaitingFile) {
+        if !self.held.contains_key(&file.path) {
+            self.newly_held.push(file.path.clone());
+        }
+        self.held.insert(file.path.clone(), file);
     }
 
     fn outage_notice(&self, OutageChange { dir, error }: OutageChange) -> String {
@@ -138,7 +184,7 @@ impl WatchInbox {
     /// The next new, complete file with its stamp. It is under way until [`Self::put_back`].
     pub fn take(&mut self, journal: &MapJournal) -> Option<(PathBuf, ShortHash)> {
         while self.has_due() {
-            let WaitingFile { path: file, stamp, .. } = self.waiting.pop_front()?;
+            let WaitingFile { path: file, stamp, since } = self.waiting.pop_front()?;
             // If the file has another stamp by now, the queue has a later entry for it, so this entry is dropped.
             if self.tree.stamp(&file) != Some(stamp) || self.verdict(journal, &file, stamp).is_some() {
                 continue;
@@ -148,6 +194,11 @@ impl WatchInbox {
                 continue;
             }
 
+            // This question comes first: a writer may add its last page and close the file between the two.
+            if self.is_being_written(&file) {
+                self.hold(WaitingFile { path: file, stamp, since });
+                continue;
+            }
             match is_unchanged(&self.real.join(&file), stamp) {
                 Ok(true) => {
                     self.under_way.insert(file.clone(), false);

@@ -1,11 +1,24 @@
 //! Change notifications of the kernel, where it has inotify. They are only hints: a share does not report what other
 //! machines write, and the number of watched directories is limited.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 
 /// The number by which the kernel knows a watched directory.
 pub(super) type WatchId = i32;
+
+/// The last thing that a writer has done to a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(any(target_os = "linux", target_os = "android")), expect(dead_code, reason = "no notifications"))]
+pub(super) enum WriterEvent {
+    /// The file was written to, truncated, or given another modification time.
+    Modified,
+    /// A writer has closed the file, or the name now belongs to another file or to none.
+    Ended,
+}
+
+/// The paths that have changed, each with its last event of a writer, if it had any.
+pub(super) type ChangedPaths = BTreeMap<PathBuf, Option<WriterEvent>>;
 
 /// A source of notifications. The default one has none.
 #[derive(Debug, Default)]
@@ -17,7 +30,7 @@ pub struct ChangeNotifier {
 
 #[cfg(any(target_os = "linux", target_os = "android"))]
 mod inotify {
-    use super::{BTreeSet, ChangeNotifier, HashMap, Path, PathBuf, WatchId};
+    use super::{ChangeNotifier, ChangedPaths, HashMap, Path, WatchId, WriterEvent};
     use rustix::fs::inotify::{self, CreateFlags, ReadFlags, Reader, WatchFlags};
     use std::ffi::OsStr;
     use std::mem::MaybeUninit;
@@ -51,8 +64,8 @@ mod inotify {
         }
 
         /// The paths that have changed since the last call; `None` if the kernel's queue has overflowed.
-        pub(in crate::watch) fn changed(&self) -> Option<BTreeSet<PathBuf>> {
-            let mut paths = BTreeSet::new();
+        pub(in crate::watch) fn changed(&self) -> Option<ChangedPaths> {
+            let mut paths = ChangedPaths::new();
             let Some(inotify) = &self.inotify else { return Some(paths) };
 
             let mut buffer = [MaybeUninit::uninit(); 4_096];
@@ -66,7 +79,12 @@ mod inotify {
                 if let Some(dir) = self.dirs.get(&event.wd())
                     && let Some(name) = event.file_name()
                 {
-                    paths.insert(dir.join(OsStr::from_bytes(name.to_bytes())));
+                    let last = paths.entry(dir.join(OsStr::from_bytes(name.to_bytes()))).or_default();
+                    if event.events().contains(ReadFlags::MODIFY) {
+                        *last = Some(WriterEvent::Modified);
+                    } else if !event.events().contains(ReadFlags::ATTRIB) {
+                        *last = Some(WriterEvent::Ended);
+                    }
                 }
                 if read >= READ_MAX && reader.is_buffer_empty() {
                     break;
@@ -92,7 +110,7 @@ impl ChangeNotifier {
         self.dirs.retain(|id, dir| wanted(*id, dir));
     }
 
-    pub(super) fn changed(&self) -> Option<BTreeSet<PathBuf>> {
-        Some(BTreeSet::new())
+    pub(super) fn changed(&self) -> Option<ChangedPaths> {
+        Some(ChangedPaths::new())
     }
 }

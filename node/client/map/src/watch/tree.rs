@@ -7,7 +7,7 @@
 
 use super::budget::{CostMeter, IDLE_PAUSE, PollBudget};
 use super::filter::NameFilter;
-use super::notifier::{ChangeNotifier, WatchId};
+use super::notifier::{ChangeNotifier, WatchId, WriterEvent};
 use rc_node_client::ShortHash;
 use rc_node_client::system::{FileId, changed_at, file_id, open_current};
 use std::collections::{BTreeMap, BTreeSet};
@@ -116,6 +116,8 @@ pub struct WatchedTree {
     stale: BTreeSet<PathBuf>,
     round: DirectoryRound,
     sweep: FileSweep,
+    /// The files that were reported as written to, and not yet as closed.
+    unclosed: BTreeSet<PathBuf>,
     /// The files that are new or have changed, with their stamps. The caller takes them.
     pub(super) changes: Vec<(PathBuf, ShortHash)>,
     /// The directories that have become unreadable, or readable again. The caller takes them.
@@ -127,6 +129,12 @@ pub struct WatchedTree {
 /// Hidden files are ignored, because programs give incomplete files hidden names.
 fn is_hidden(name: &OsStr) -> bool {
     name.as_encoded_bytes().starts_with(b".")
+}
+
+/// Whether the last change of a file was a write, which sets both of its times. Giving a file another modification time
+/// causes the same notification as a write, but no close follows.
+fn was_last_written(path: &Path) -> bool {
+    path.metadata().is_ok_and(|metadata| metadata.modified().ok() == Some(changed_at(&metadata)))
 }
 
 /// Whether the error of a listing shows that the directory no longer exists.
@@ -147,6 +155,7 @@ impl WatchedTree {
             stale: BTreeSet::from([PathBuf::new()]),
             round: DirectoryRound::default(),
             sweep: FileSweep::default(),
+            unclosed: BTreeSet::new(),
             changes: Vec::new(),
             outages: Vec::new(),
             filtered: 0,
@@ -159,7 +168,7 @@ impl WatchedTree {
     /// Looks for changes.
     pub(super) fn look(&mut self) {
         match self.notifier.changed() {
-            Some(paths) => paths.iter().for_each(|path| self.notified(path)),
+            Some(paths) => paths.iter().for_each(|(path, event)| self.notified(path, *event)),
             None => {
                 // Notifications were lost, so every directory is listed anew.
                 for dir in self.dirs.values_mut() {
@@ -167,6 +176,7 @@ impl WatchedTree {
                     dir.listed = None;
                 }
                 self.stale.extend(self.dirs.keys().cloned());
+                self.unclosed.clear();
             }
         }
 
@@ -181,9 +191,19 @@ impl WatchedTree {
         }
     }
 
+    fn file(&self, path: &Path) -> Option<&WatchedFile> {
+        self.dirs.get(path.parent()?)?.files.get(path.file_name()?)
+    }
+
+    /// Whether notifications say that a writer still has a file open. They also cover the files of other users, but not a
+    /// file that was last written to before its directory was watched.
+    pub(super) fn is_unclosed(&self, path: &Path) -> bool {
+        self.unclosed.contains(path)
+    }
+
     /// The last known stamp of a file.
     pub(super) fn stamp(&self, path: &Path) -> Option<ShortHash> {
-        Some(self.dirs.get(path.parent()?)?.files.get(path.file_name()?)?.stamp)
+        Some(self.file(path)?.stamp)
     }
 
     /// Makes a file count as changed when it is seen next.
@@ -228,12 +248,20 @@ impl WatchedTree {
         self.check(path);
     }
 
-    fn notified(&mut self, path: &Path) {
+    fn notified(&mut self, path: &Path, event: Option<WriterEvent>) {
         if let Some(dir) = path.parent().and_then(|dir| self.dirs.get_mut(dir)) {
             // The notification probably explains the directory's new date, so listing it is not urgent.
             dir.pause = IDLE_PAUSE;
         }
         self.visit(path);
+
+        match event {
+            Some(WriterEvent::Modified) if self.file(path).is_some() && was_last_written(&self.root.join(path)) => {
+                self.unclosed.insert(path.to_owned());
+            }
+            Some(WriterEvent::Ended) => _ = self.unclosed.remove(path),
+            _ => {}
+        }
     }
 
     /// Notes that a known directory has to be listed, if it has changed.
@@ -309,7 +337,11 @@ impl WatchedTree {
         // The watch is added before the names are read, so that no change falls in between.
         let watch = self.notifier.add(&self.root.join(path), path);
         let old_watch = std::mem::replace(&mut dir.watch, watch);
-        self.has_spare_watches |= old_watch.is_some() && old_watch != watch;
+        if old_watch != watch {
+            self.has_spare_watches |= old_watch.is_some();
+            // A close may have gone unreported while the directory was away.
+            self.unclosed.retain(|file| file.parent() != Some(path));
+        }
 
         let names = self.new_names(path, &mut dir);
         dir.listed = Some(Listing { ended_at: Instant::now(), cost: meter.cost() });

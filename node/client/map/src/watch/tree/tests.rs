@@ -85,3 +85,29 @@ fn a_new_file_does_not_wait_for_the_sweep() {
     tree.list_stale();
     assert_eq!(Vec::from_iter(tree.changes.iter().map(|(path, _)| path)), [Path::new("a/new")]);
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_file_is_unclosed_from_a_write_to_its_close() {
+    use std::io::Write;
+
+    let root = tempfile::tempdir().unwrap();
+    let mut tree = WatchedTree::new(root.path().to_owned(), NameFilter::default(), Vec::new(), ChangeNotifier::new());
+    let mut is_unclosed = || {
+        look(&mut tree);
+        tree.is_unclosed("scan".as_ref())
+    };
+    let path = root.path().join("scan");
+
+    let mut scanner = fs::File::create(&path).unwrap();
+    scanner.write_all(b"page").unwrap();
+    assert!(is_unclosed());
+    fs::read(&path).unwrap();
+    assert!(is_unclosed(), "a reader has closed it");
+
+    drop(scanner);
+    // A child of another test may have the descriptor until it starts its program.
+    assert!((0..100_000).any(|_| !is_unclosed()));
+    fs::File::open(&path).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    assert!(!is_unclosed(), "only its date was set");
+}
