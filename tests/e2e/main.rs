@@ -57,6 +57,7 @@ mod limits;
 mod logs;
 mod long_output;
 mod map;
+mod map_concurrent;
 mod map_directories;
 mod map_granted;
 mod map_groups;

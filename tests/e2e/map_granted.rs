@@ -272,3 +272,16 @@ fn the_owner_of_the_nas_undoes_a_job_there() {
     Workplace::new(&nas.trio.nodes[1]).ok("rc-node undo $(rc-node undo --list | cut -d ' ' -f 1)");
     assert_eq!(nas.on_nas("cat a"), "old\n");
 }
+
+#[test]
+#[ignore = "needs sandbox level 2"]
+fn two_agents_of_one_job_edit_each_file_once() {
+    let nas = NasCluster::start(WRITES, &[]);
+    rc_rig::needs!(SandboxLevel(2, nas.trio.nodes[1].sandbox_level()));
+    nas.on_nas("mkdir in; for n in 1 2 3 4; do echo $n > in/$n; done");
+
+    let map = format!("rc-node map --resume --jobs 1 --in edit -r barn:{}/in 'sh edit {{}}'", nas.share);
+    let both = format!("echo 'sleep 1; sed -i s/^/x/ $1' > edit; {map} 2>> log & {map} 2>> log; wait $!; cat log");
+    assert!(nas.laptop().ok(&both).contains("waiting for another run"));
+    assert_eq!(nas.on_nas("cat in/*"), "x1\nx2\nx3\nx4\n");
+}

@@ -26,6 +26,7 @@ use crate::notices::NoticeKind;
 use crate::session::{CommandPermission, NodePaths, NodeSession};
 pub(crate) use attach::{attach, last_run};
 use names::NameSource;
+use rc_node_map::job_lock::{JobAccess, JobLock};
 use rc_node_map::journal::MapJournal;
 use rc_node_map::sent::JobFile;
 use rc_node_map::work::{FileCommand, MapContext, delete_setting};
@@ -115,6 +116,10 @@ async fn map_names(
     (command, names): (FileCommand, NameSource),
     typed: String,
 ) -> Result<u8, CliError> {
+    // The lock comes before the node, which may run inside the other run's process and end with it.
+    let access = if args.resume { JobAccess::Exclusive } else { JobAccess::Shared };
+    let _lock = JobLock::take(paths, &command.here, &args.command, access).await.map_err(as_internal_error)?;
+
     let session = match args.detach {
         // The job goes on without this process, so the node has to, too.
         true => NodeSession::daemon(paths).await,

@@ -15,6 +15,7 @@ use crate::error::CliError;
 use crate::journal::{FileState, FileVersion, GroupMember, JournalEntry, ResultOwner, journal_path};
 use crate::layout::{JobLayout, NamedFile};
 use crate::notices::{NoticeKind, PendingNotice};
+use crate::resume::PARTLY_DONE;
 use crate::trees::JobInputs;
 use crate::uploads::FileSnapshot;
 use crate::work::MapContext;
@@ -295,6 +296,10 @@ impl<'a> ResultCommit<'a> {
         returned: &OutputFiles,
         unprinted: Option<String>,
     ) -> Result<CommitOutcome, CliError> {
+        if let Some(outcome) = self.yield_to_concurrent_run()? {
+            return Ok(outcome);
+        }
+
         let has_folder = self.layout.has_folder();
         let removed = self.removed_from_folder(returned, &mut arrivals);
         // An error is handled further down, so that the journal still gets the command's entry.
@@ -343,6 +348,26 @@ impl<'a> ResultCommit<'a> {
             problem: self.problem,
             has_unfetched: self.has_unfetched || written.is_err(),
         })
+    }
+
+    /// Ends a resumed command without writing its results if another run has just changed its files in place.
+    fn yield_to_concurrent_run(&self) -> Result<Option<CommitOutcome>, CliError> {
+        if !self.work.resumes || self.work.command.mirror.is_some() {
+            return Ok(None);
+        }
+
+        let mut done = 0;
+        for file in self.layout.files() {
+            done += usize::from(self.work.changed.borrow_mut().is_done_concurrently(file)?);
+        }
+        if done == 0 {
+            return Ok(None);
+        }
+
+        let problem = (done < self.layout.files().len()).then(|| PARTLY_DONE.to_owned());
+        let text = format!("{} is skipped, because another run of the command has changed it in place", self.name);
+        let notices = if problem.is_none() { vec![(NoticeKind::Resumed, text)] } else { Vec::new() };
+        Ok(Some(CommitOutcome::Ended { notices, problem, has_unfetched: false }))
     }
 
     /// Adds a notice if one of several results replaces a local file that the command did not get.

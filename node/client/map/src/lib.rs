@@ -25,6 +25,7 @@ mod hand_over;
 mod inline_window;
 pub mod inputs;
 pub mod job;
+pub mod job_lock;
 pub mod journal;
 pub mod layout;
 pub mod lineup;

@@ -22,6 +22,9 @@ use std::path::Path;
 /// The advice for a file that the command would change a second time.
 const AGAIN: &str = "to run the command on it once more, leave out --resume";
 
+/// The failure of a command for several files, of which another run has changed only some.
+pub(crate) const PARTLY_DONE: &str = "another run has changed some of them; --resume does the others";
+
 /// The next step for a file.
 enum FilePlan {
     Run,
@@ -147,7 +150,7 @@ pub(crate) fn done_since(
     match notices.len() {
         0 => None,
         done if done == names.len() => Some(JobOutcome { notices, ..JobOutcome::default() }),
-        _ => Some(JobOutcome::failed("another run has changed some of them; --resume does the others".to_owned())),
+        _ => Some(JobOutcome::failed(PARTLY_DONE.to_owned())),
     }
 }
 

@@ -177,6 +177,8 @@ pub struct MapContext {
     pub(crate) writer: ResultWriter,
     pub(crate) begun: BegunCommands,
     pub(crate) changed: RefCell<ChangedFiles>,
+    /// The run skips the files that other runs have done, as `--resume` and `watch` do.
+    pub(crate) resumes: bool,
     pub(crate) edit_search: Cell<Option<EditSearch>>,
     /// Orders the commands that share a file.
     pub turns: CommitOrder,
@@ -244,6 +246,7 @@ impl MapContext {
             writer,
             begun,
             changed,
+            resumes: !journal.begins_anew(),
             edit_search: Cell::default(),
             place: node.clone(),
             command,

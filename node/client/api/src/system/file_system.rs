@@ -23,6 +23,16 @@ pub fn open_current(path: &Path) -> io::Result<(File, Metadata)> {
     Ok((file, about))
 }
 
+/// The device and inode of the file or directory that a path leads to.
+pub fn id_of(path: &Path) -> Option<FileId> {
+    file_id(&path.metadata().ok()?)
+}
+
+/// Whether two paths lead to the same file, as hard links and the mount points of one folder do.
+pub fn is_same_file(one: &Path, other: &Path) -> bool {
+    one == other || id_of(one).is_some_and(|id| id_of(other) == Some(id))
+}
+
 /// A file's name from an archive.
 #[cfg(unix)]
 pub fn file_name(bytes: Vec<u8>) -> OsString {

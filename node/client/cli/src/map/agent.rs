@@ -17,6 +17,7 @@ use rc_node_base::tunnel::TunnelClient;
 use rc_node_client::ShortHash;
 use rc_node_client::describe::{SentFile, input_name};
 use rc_node_map::grant::FileGrant;
+use rc_node_map::job_lock::{JobAccess, JobLock};
 use rc_node_map::sent;
 use rc_node_model::conventions::{NOTIFY_LABEL, NOTIFY_OFF};
 use rc_node_model::map_job::{AGENT_FILES, AgentStart, MapJobRequest, job_of_agent};
@@ -89,12 +90,20 @@ async fn map(paths: &NodePaths, start: AgentStart, work: AgentMap, mut args: Map
 
     // The journal knows a command by the paths of its inputs, so these must be the same in each run.
     let key = String::from(ShortHash::of(&json(&(&args.command, &start.paths))));
-    let inputs = InputsDir::create(start.state_dir.join("inputs").join(key)).map_err(unwritten)?;
     let state_dir = start.state_dir.canonicalize().map_err(unwritten)?;
-    let grant = FileGrant { paths: start.granted, state_dir, inputs: inputs.0.clone(), may_write: start.may_write };
     let mut remaining = start.paths.into_iter();
     let dirs = Vec::from_iter(remaining.by_ref().take(work.dirs));
     enter(&mut args, &dirs, &Vec::from_iter(remaining.by_ref().take(work.files)))?;
+
+    // Two agents of one job would also share the directory of the inputs, so each works alone.
+    let _lock = if args.each.files.dry_run {
+        None
+    } else {
+        Some(JobLock::take(paths, ".".as_ref(), &args.command, JobAccess::Exclusive).await?)
+    };
+    let inputs = InputsDir::create(state_dir.join("inputs").join(key)).map_err(unwritten)?;
+    let grant = FileGrant { paths: start.granted, state_dir, inputs: inputs.0.clone(), may_write: start.may_write };
+
     args.to = work.has_to.then(|| remaining.next()).flatten().map(PathBuf::into_os_string);
     args.each.files.env.extend(start.variables.iter().map(|(name, value)| format!("{name}={value}")));
     check_inputs(&args, &grant)?;

@@ -15,6 +15,7 @@ use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
 use crate::system::file_name;
 use rc_node_client::follow::{DelayWatch, JobFollower, job_view};
+use rc_node_map::job_lock::{JobAccess, JobLock};
 use rc_node_map::sent::{SentCommand, StoredJob};
 use rc_node_map::work::FileCommand;
 use rc_node_model::api::{PeerView, RemoveRequest};
@@ -62,6 +63,10 @@ pub(crate) async fn attach(
         };
 
         ProgressReporter::stderr().notice(&format!("rc-node: {name}: {}", summary(&view, &job.devices)));
+        let line = stored.header.args["command"].as_str().unwrap_or_default();
+        let here = stored.header.here.to_path();
+        // The stored job has a lock of its own, which keeps a second `attach` away.
+        let _lock = JobLock::take(paths, &here, line, JobAccess::Shared).await?;
         let code = collect(paths, session, stored, &job).await?;
         for other in StoredJob::detached(paths).iter().filter(|other| other.id != id) {
             if let Ok(view) = job_view(&mut session.client, &other.id.to_string()).await
@@ -125,7 +130,8 @@ pub(super) fn enter(paths: &NodePaths, stored: &mut StoredJob) -> Result<(MapArg
     Ok((args, command))
 }
 
-/// Writes the results of the commands that an earlier process has sent, as that process would have.
+/// Writes the results of the commands that an earlier process has sent, as that process would have. The caller holds
+/// the [`JobLock`].
 async fn collect(
     paths: &NodePaths,
     session: &mut NodeSession,

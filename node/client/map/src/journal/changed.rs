@@ -7,11 +7,11 @@ use super::{JournalEntry, MapJournal};
 use rc_node_base::file_details::BytePath;
 use rc_node_client::ShortHash;
 use rc_node_client::describe::MapError;
-use rc_node_client::system::{file_name, hash_of, path_bytes};
+use rc_node_client::system::{file_name, hash_of, is_same_file, path_bytes};
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
 use std::fs::{File, Metadata};
-use std::io::Write;
+use std::io::{self, BufRead, BufReader, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 /// A line of the list.
@@ -40,6 +40,10 @@ pub struct ChangedFiles {
     marks: HashSet<ShortHash>,
     /// For each content, the files that were left with it.
     by_content: HashMap<ShortHash, Vec<FormerFile>>,
+    /// The length of the part of the list that this run has read.
+    read_bytes: u64,
+    /// The files that other runs have changed since this run began, by the stamps with which they have left them.
+    concurrent: HashMap<ShortHash, Vec<PathBuf>>,
 }
 
 /// The stamp, which a renamed file keeps, and a hash of the length, which a copy keeps, too.
@@ -53,13 +57,8 @@ impl ChangedFiles {
         let name = String::from(ShortHash::of(&json_line(&(line, variables))));
         let list = journal.path.with_file_name(name).with_extension("changed");
 
-        let mut changed = Self::default();
-        MapJournal::read(&list, |line| {
-            if let Ok(file) = serde_json::from_slice(line) {
-                changed.remember(file);
-            }
-        })?;
-        changed.list = list;
+        let mut changed = Self { list, ..Self::default() };
+        changed.read_new_lines(Self::remember)?;
 
         if changed.is_empty() {
             changed.import_journal(journal)?;
@@ -68,6 +67,47 @@ impl ChangedFiles {
             changed.follow_other_commands()?;
         }
         Ok(changed)
+    }
+
+    /// Calls `each` for the lines that were added since the last call.
+    fn read_new_lines(&mut self, mut each: impl FnMut(&mut Self, ChangedFile)) -> Result<(), MapError> {
+        let mut read = || -> io::Result<()> {
+            let mut list = BufReader::new(File::open(&self.list)?);
+            list.seek(SeekFrom::Start(self.read_bytes))?;
+
+            let mut line = Vec::new();
+            // Another run may be writing the last line.
+            while list.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
+                self.read_bytes += line.len() as u64;
+                if let Ok(file) = serde_json::from_slice(&line) {
+                    each(self, file);
+                }
+                line.clear();
+            }
+            Ok(())
+        };
+
+        match read() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            read => read.map_err(|error| MapError::file("read", self.list.display(), error)),
+        }
+    }
+
+    /// Whether another run of the command line has changed this file since this run began, and left it as it is now. Such a
+    /// run was started in another directory, so the lock of the job has not kept it away. Call it with the writer's lock,
+    /// under which the list grows.
+    pub fn is_done_concurrently(&mut self, path: &Path) -> Result<bool, MapError> {
+        self.read_new_lines(|changed, file| {
+            let [stamp, _] = file.marks;
+            let path = file.path.to_path();
+            let mut own = changed.by_content.get(&file.content).into_iter().flatten();
+            if !own.any(|former| former.stamp == stamp && former.path == path) {
+                changed.concurrent.entry(stamp).or_default().push(path);
+            }
+        })?;
+
+        let same_stamp = ShortHash::stamp_at(path).and_then(|stamp| self.concurrent.get(&stamp));
+        Ok(same_stamp.into_iter().flatten().any(|other| is_same_file(path, other)))
     }
 
     /// Fills the list from the journal, because versions up to 0.3.0 wrote no list.
@@ -155,9 +195,8 @@ impl ChangedFiles {
         }
 
         let candidates = self.by_content.get(&ShortHash::of_blob(&hash_of(path).ok()?))?;
-        let former = candidates
-            .iter()
-            .find(|former| former.path == path || ShortHash::stamp_at(&former.path) != Some(former.stamp))?;
+        let has_moved = |former: &FormerFile| ShortHash::stamp_at(&former.path) != Some(former.stamp);
+        let former = candidates.iter().find(|former| is_same_file(&former.path, path) || has_moved(former))?;
         Some(&former.path)
     }
 }
