@@ -93,6 +93,7 @@ mod resources;
 mod restarts;
 mod restore;
 mod retire_cluster;
+mod same_files;
 mod sandbox;
 mod schedule;
 mod schedule_trouble;

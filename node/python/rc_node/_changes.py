@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from . import _notes, _project
 from ._errors import RemoteError
-from ._files import open_draft, sync, sync_group, sync_names, umask
+from ._files import open_draft, second_paths, sync, sync_group, sync_names, umask
 from ._saver import back_up, decide
 from ._undo import BACKUP_DIR, RunJournal
 from ._worker import content
@@ -85,7 +85,9 @@ def _without_scratch(changes: list[FileChange]) -> list[FileChange]:
 class ChangeWriter:
     def __init__(self, changes: list[FileChange], journal: RunJournal) -> None:
         self._journal = journal
-        self._removed = {change.path: change for change in changes if change.kind == GONE}
+        gone = {Path(change.path): change for change in changes if change.kind == GONE}
+        staying = second_paths(set(gone), (Path(change.path) for change in changes if change.kind != GONE))
+        self._removed = {change.path: change for path, change in gone.items() if path not in staying}
         self._made = [self._followed(change) for change in changes if change.kind != GONE]
         # The path of a new file may still lead through a link that the call has removed.
         self._touched = [*self._removed.values(), *(each for each in self._made if not self._is_cleared(each.path))]

@@ -164,6 +164,32 @@ def open_draft(path: Path) -> IO[bytes]:
     return open(draft, "xb", opener=lambda name, flags: os.open(name, flags, 0o600))
 
 
+def _is_same_directory(one: Path, other: Path) -> bool:
+    """Whether two paths are one directory, as at two mount points. ``one`` may get a file for a moment."""
+    with suppress(OSError):
+        if one.stat().st_dev == other.stat().st_dev:
+            return one.samefile(other)
+        # A share or a FUSE view has other numbers at each mount point. A new file shows whether it is the same.
+        with open_draft(one / "-") as file:
+            probe = Path(file.name)
+        try:
+            return (other / probe.name).exists()
+        finally:
+            probe.unlink()
+    return False
+
+
+def second_paths(removed: set[Path], written: Iterable[Path]) -> set[Path]:
+    """The removed paths that lead to a written file through another mount point of its directory."""
+    directories: dict[str, list[Path]] = {}
+    for path in written if removed else ():
+        if removed.isdisjoint([path, *path.parents]) and os.path.isfile(path):
+            directories.setdefault(path.name, []).append(path.parent)
+    return {
+        path for path in removed if any(_is_same_directory(it, path.parent) for it in directories.get(path.name, ()))
+    }
+
+
 @contextmanager
 def whole_file(path: Path) -> Iterator[IO[bytes]]:
     """A file that appears under its name once it is complete. A device or a pipe is written to."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import filecmp
 import hashlib
 import os
@@ -25,6 +26,7 @@ from ._files import (
     log,
     open_draft,
     place,
+    second_paths,
     sync,
     sync_group,
     sync_names,
@@ -156,7 +158,9 @@ class FileSaver:
         """Keeps aside what a command with ``here`` has removed. Call it first: results may need those names."""
         names = set(map(decoded_name, self._details.get("removed", []))) if self._is_folder else set()
         paths = {self._directory / name: self._seen[name] for name in names if name in self._seen}
-        for path in sorted(paths, reverse=True):
+        results = [*(name for name, _, _ in self.singles()), *map(decoded_name, self._details.get("replaced", []))]
+        staying_files = second_paths(set(paths), (self._directory / name for name in results if name in self._seen))
+        for path in sorted(paths.keys() - staying_files, reverse=True):
             sent = paths[path]
             is_behind_link = any(above in paths and above.is_symlink() for above in path.parents)
             # The database here may not have the rows of its log yet.
@@ -166,7 +170,13 @@ class FileSaver:
                 with self._noting(path):
                     staying = next(above for above in path.parents if above not in paths)
                     is_on_disk = staying.stat().st_dev == self._directory.stat().st_dev
-                    self._keep_aside(path, sent, self._directory if is_on_disk else staying)
+                    try:
+                        self._keep_aside(path, sent, self._directory if is_on_disk else staying)
+                    except OSError as error:
+                        # A second mount point of the same disk refuses the rename, too.
+                        if error.errno != errno.EXDEV:
+                            raise
+                        self._keep_aside(path, sent, staying)
 
         # On a disk that ignores case, `docs` exists until `Docs` is removed.
         self._new_directories = [(path, entry) for path, entry in self._new_directories if not path.is_dir()]

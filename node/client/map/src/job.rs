@@ -22,6 +22,7 @@ use crate::sent::SentCommand;
 use crate::shown;
 use crate::subject::CommandSubject;
 use crate::submitter::{SubmitFailure, SubmittedTask};
+use crate::system::{has_other_names, id_of};
 use crate::trees::JobInputs;
 use crate::turns::CommitTurn;
 use crate::work::{JobFiles, MapContext};
@@ -280,7 +281,7 @@ impl<'a> MapJob<'a> {
 
         let mut reruns = 0;
         loop {
-            self.turn.wait_to_start(|path| self.layout.own_index(path).is_some()).await;
+            self.wait_to_start().await;
             let end = match sent.take() {
                 Some(sent) => Box::pin(self.adopt(*sent)).await,
                 None => self.run_once().await,
@@ -310,6 +311,14 @@ impl<'a> MapJob<'a> {
             reruns += 1;
             self.repeated.push(Repetition::new(cause, &std::mem::take(&mut self.device), &why));
         }
+    }
+
+    /// Waits for the earlier commands that name one of the command's own files, also by another hard link.
+    async fn wait_to_start(&self) {
+        let has_links = |file: &&Path| file.metadata().is_ok_and(|found| found.is_file() && has_other_names(&found));
+        let linked = Vec::from_iter(self.layout.files().filter(has_links).filter_map(id_of));
+        let is_linked = |path: &Path| !linked.is_empty() && id_of(path).is_some_and(|id| linked.contains(&id));
+        self.turn.wait_to_start(|path| self.layout.own_index(path).is_some() || is_linked(path)).await;
     }
 
     async fn run_once(&mut self) -> Result<RunEnd, CliError> {

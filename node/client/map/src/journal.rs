@@ -20,7 +20,7 @@ use rc_node_base::durable::{self, PRIVATE, Survives};
 use rc_node_base::file_details::BytePath;
 use rc_node_client::ShortHash;
 use rc_node_client::describe::MapError;
-use rc_node_client::system::{file_name, hash_of};
+use rc_node_client::system::{FileId, file_id, file_name, hash_of, id_of};
 use rc_node_tree::{InputVersion, WalkOptions};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsStr;
@@ -121,6 +121,8 @@ pub struct MapJournal {
     settings: BTreeMap<String, ShortHash>,
     files: HashMap<ShortHash, KnownFile>,
     results: HashMap<ShortHash, ResultOwner>,
+    /// The same results by their device and inode, under which their hard links and other mount points have them.
+    results_by_id: HashMap<FileId, ResultOwner>,
     /// For each file, the first files of the groups that it was in during earlier runs.
     groups: HashMap<ShortHash, Vec<ShortHash>>,
     /// The files that commands have removed.
@@ -161,6 +163,7 @@ impl MapJournal {
             settings,
             files: HashMap::new(),
             results: HashMap::new(),
+            results_by_id: HashMap::new(),
             groups: HashMap::new(),
             removed: HashSet::new(),
             inputs: HashMap::new(),
@@ -274,7 +277,7 @@ impl MapJournal {
             {
                 let file = addition.by.first().map(|member| member.file).unwrap_or_default();
                 let owner = ResultOwner { file, number: EARLIER_COMMAND, stamp, content: addition.to.content };
-                self.results.insert(ShortHash::of_path(&path), owner);
+                self.note_result(&path, owner);
                 self.additions.push(addition);
             }
         }
@@ -322,7 +325,7 @@ impl MapJournal {
 
     /// Whether the command itself has written or removed a file.
     fn is_changed_by_command(&self, path: &Path) -> bool {
-        self.removed.contains(path) || self.owner(ShortHash::of_path(path)).is_some()
+        self.removed.contains(path) || self.owner(ShortHash::of_path(path)).is_some() || self.is_as_written(path)
     }
 
     fn full(&self, path: &BytePath) -> PathBuf {
@@ -396,6 +399,7 @@ impl MapJournal {
         let key = ShortHash::of_path(&path);
         self.owner(key).is_some_and(|owner| ShortHash::stamp_at(&path) != Some(owner.stamp))
             && entry.members().all(|member| member.file != key)
+            && !self.is_as_written(&path)
     }
 
     /// A result that was lost in a power cut. The results of a confirmed entry are safe.
@@ -423,7 +427,14 @@ impl MapJournal {
         self.removed.extend(entry.removed.iter().map(|path| self.here.join(file_name(path.0.clone()))));
         for result in &entry.wrote {
             let owner = ResultOwner { file: entry.file, number, stamp: result.stamp, content: result.content };
-            self.results.insert(ShortHash::of_path(&self.full(&result.path)), owner);
+            self.note_result(&self.full(&result.path), owner);
+        }
+    }
+
+    fn note_result(&mut self, path: &Path, owner: ResultOwner) {
+        self.results.insert(ShortHash::of_path(path), owner);
+        if let Some(id) = id_of(path) {
+            self.results_by_id.insert(id, owner);
         }
     }
 
@@ -469,6 +480,7 @@ impl MapJournal {
     /// From the next entry on, earlier runs do not count. A run that ends before that leaves them as they are.
     pub fn begin_anew(&mut self) {
         self.results.clear();
+        self.results_by_id.clear();
         self.inputs.clear();
         self.additions.clear();
         self.unfinished.clear();
@@ -483,6 +495,11 @@ impl MapJournal {
     /// The file with this path, if it still has the stamp of its last entry. A missing file has the stamp `None`.
     pub fn known(&self, path: ShortHash, stamp: Option<ShortHash>) -> Option<&KnownFile> {
         self.files.get(&path).filter(|known| known.stamp == stamp)
+    }
+
+    /// Whether it has an entry for the file with this path, whatever the file's present stamp.
+    pub fn has_file(&self, path: ShortHash) -> bool {
+        self.files.contains_key(&path)
     }
 
     /// The file with this path, if its last entry is about the command `sent_as`, which an earlier process has sent. The
@@ -516,6 +533,14 @@ impl MapJournal {
     /// The last writer of the result with this path.
     pub fn owner(&self, path: ShortHash) -> Option<ResultOwner> {
         self.results.get(&path).copied()
+    }
+
+    /// Whether a file is as a command has left it, under this path or another one.
+    pub fn is_as_written(&self, path: &Path) -> bool {
+        let Ok(metadata) = path.metadata() else { return false };
+        let has_stamp = |owner: &ResultOwner| owner.stamp == ShortHash::stamp(&metadata);
+        file_id(&metadata).and_then(|id| self.results_by_id.get(&id)).is_some_and(has_stamp)
+            || self.results.get(&ShortHash::of_path(path)).is_some_and(has_stamp)
     }
 
     /// Whether a result is that of this file, alone or in a group.

@@ -2,8 +2,8 @@
 //! kept aside, which means that it is moved among the backups.
 
 use super::FetchedFile;
-use super::PathAliases;
 use super::draft::{TempDownload, back_up, backup_name};
+use super::{PathAliases, RemainingFiles};
 use crate::system::path_bytes;
 use rc_node_base::disk_names::{DiskNames, folded};
 use rc_node_base::file_system::file_id;
@@ -124,6 +124,11 @@ impl RemovedPaths {
         }
 
         let links: BTreeSet<_> = all.iter().filter(|path| path.is_symlink()).cloned().collect();
+        // A removed link does not lead to the result's directory any more.
+        let is_behind_link = |path: &PathBuf| path.ancestors().any(|above| links.contains(above));
+        let remaining =
+            RemainingFiles::new(files.iter().map(|file| file.path.clone()).filter(|path| !is_behind_link(path)));
+        all.retain(|path| is_behind_link(path) || !remaining.has_second_path(path));
         resolve_drafts_behind(&links, files);
 
         let results: Vec<_> = files.iter().map(|file| file.path.clone()).chain(made).collect();

@@ -6,7 +6,9 @@ use crate::notices::NoticeKind;
 use crate::system::path_bytes;
 use rc_node_base::file_details::{BytePath, is_optional_out};
 use rc_node_client::FilesError;
-use rc_node_client::deliver::{FetchedFile, FileDestination, OutputFiles, device_path, not_requested};
+use rc_node_client::deliver::{
+    FetchedFile, FileDestination, OutputFiles, device_path, drop_repeated_results, not_requested,
+};
 use rc_node_client::describe::template::FileAccess;
 use std::path::Path;
 
@@ -35,10 +37,15 @@ impl ResultCommit<'_> {
         arrivals.retain(|arrival| !sent(&arrival.path).is_some_and(|sent| arrival.is_as_sent(sent)));
         arrivals.retain(|arrival| self.given_at(&arrival.path).is_some() || !self.inputs.is_as_sent(arrival));
 
+        let is_own = |arrival: &FetchedFile| self.layout.own_index(&arrival.path).is_some();
+        drop_repeated_results(&mut arrivals, returned, |arrival| {
+            (is_own(arrival), self.named_at(&arrival.path).is_some())
+        });
+
         // If a write fails, the command has to run again. So the writes that cannot be repeated come last: first the
         // additions of `>>`, and then the changes to the command's own files.
         let appends = |arrival: &FetchedFile| self.access_to(arrival) == Some(FileAccess::Appends);
-        arrivals.sort_by_key(|arrival| (self.layout.own_index(&arrival.path).is_some(), appends(arrival)));
+        arrivals.sort_by_key(|arrival| (is_own(arrival), appends(arrival)));
         Ok(arrivals)
     }
 

@@ -11,8 +11,9 @@ use rc_node_base::file_details::BytePath;
 use rc_node_client::ClientPolicy;
 use rc_node_client::ShortHash;
 use rc_node_client::deliver::{FetchedFile, PathAliases, RemovalOutcome, RemovalRecord, RemovedPaths, removal_notice};
-use rc_node_client::deliver::{LocalContent, OutputFiles, device_path, is_database_part, move_rights};
+use rc_node_client::deliver::{LocalContent, OutputFiles, RemainingFiles, device_path, is_database_part, move_rights};
 use rc_node_sandbox::has_writer;
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
 /// The argument of [`RemovedPaths::paths`] for the paths that are removed after the results are written.
@@ -105,6 +106,7 @@ impl ResultCommit<'_> {
         // The command has seen a directory in place of a link. A local `rm -r` would have left the files behind it alone.
         let links: Vec<_> = removed.iter().filter(|path| path.is_symlink() && path.is_dir()).cloned().collect();
         let results = PathAliases::new(self.written());
+        let remaining = self.remaining_files(&removed);
         for path in removed {
             let is_behind_link = links.iter().any(|link| path.starts_with(link) && path != *link);
             if self.inputs.hidden.contains(&path) || is_behind_link || is_database_part(&path) {
@@ -128,6 +130,8 @@ impl ResultCommit<'_> {
                 _ if self.work.command.check_write(&path).is_err() => "the device's owner does not allow that",
                 // The path is a result under another spelling: on a disk that ignores case, `a.JPG` is `a.jpg`.
                 Some(_) if results.contains(&path) => continue,
+                // The command has moved the file to another mount point of its own directory.
+                Some(_) if remaining.has_second_path(&path) => continue,
                 Some(_) if has_writer(&path) == Some(true) && !path.is_symlink() => "a program has it open for writing",
                 Some((given, sent)) if self.content_of(given, &path) == LocalContent::Sent => {
                     self.remove_file(&path, &sent.blob)?;
@@ -152,6 +156,15 @@ impl ResultCommit<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The results, and the named files that the command has not removed. `rsync --remove-source-files` writes no result
+    /// if it finds the file at its destination.
+    fn remaining_files(&self, removed: &[PathBuf]) -> RemainingFiles {
+        let removed: HashSet<_> = removed.iter().collect();
+        let sent = self.given.iter().filter(|given| given.is_in_place() && given.sent.is_some());
+        let kept = sent.map(|given| &given.named.path).filter(|path| !removed.contains(path));
+        RemainingFiles::new(self.written().chain(kept.cloned()))
     }
 
     /// Notes the command as done before its own files are removed, so that a later run does not fail on the missing

@@ -82,6 +82,10 @@ impl WatchInbox {
         match journal.known(path, Some(stamp)) {
             // The file is a result of the command.
             _ if journal.owner(path).is_some_and(|owner| owner.stamp == stamp) => Some(JournalVerdict::DONE),
+            // The command has changed it through another hard link. Doing this name would change that one again, for ever.
+            None if journal.has_file(path) && journal.is_as_written(&self.real.join(file)) => {
+                Some(JournalVerdict::DONE)
+            }
             Some(known)
                 if self.takes_old
                     && matches!(known.verdict, JournalVerdict::Found | JournalVerdict::Outdated { .. }) =>
