@@ -306,3 +306,55 @@ fn an_update_names_the_files_that_it_deletes() {
         &[(first, "", ""), (of_clone, "", "this folder lacks .env, uploads, so the update deletes")],
     );
 }
+
+/// `commit` adds a commit to the repository `../origin`; `state` describes a clone as git sees it.
+const GIT: &str = r#"
+    export GIT_AUTHOR_NAME=A GIT_AUTHOR_EMAIL=a@example.org GIT_COMMITTER_NAME=A GIT_COMMITTER_EMAIL=a@example.org
+    commit() { (cd ../origin; echo $1 | tee f > new$1; git add .; git commit -qm $1); }
+    state() { git -C $1 fsck --no-dangling; git -C $1 status --porcelain; git -C $1 log -1 --format=%s; cat $1/f; }
+    merge='git -C clone merge -q --ff-only; echo ran >> log'
+"#;
+
+#[test]
+#[ignore = "needs git"]
+fn a_repository_comes_whole_or_is_left_alone() {
+    rc_rig::needs!(Program("git"));
+    let (node, dir) = alone(2);
+    let steps = [
+        (
+            r#"git init -q ../origin; commit 1; git clone -q ../origin clone; commit 2; git -C clone fetch -q
+            add "$merge"; run; touch clone/f; git -C clone status -s; get; state clone; get; git -C clone pull -q"#,
+            "2\n2\n",
+            "clone/.git",
+        ),
+        // The user's next changes reach the program, and a repacked repository comes back.
+        (r#"commit 3; git -C clone fetch -q; add "$merge; git -C clone gc -q"; run; get; state clone"#, "3\n3\n", ""),
+        // Both sides have moved the branch. The files beside the repository still come.
+        (
+            r#"commit 4; git -C clone fetch -q; add "$merge"; run; git -C clone commit -qm mine --allow-empty
+            get; state clone; wc -l < log; git -C clone pull -q --no-rebase --no-edit; cat clone/f"#,
+            "mine\n3\n3\n4\n",
+            "the repository ./clone stays as it is",
+        ),
+        (
+            r#"rc-node volume put job .; commit 5; git -C clone reset -q --hard @{u}; git -C clone fetch -q
+            rc-node volume put job .; add "$merge; git -C clone config core.pager planted"; run
+            get; state clone; fails grep planted clone/.git/config; git -C clone pull -q"#,
+            "4\n4\n",
+            "the repository ./clone stays as it is",
+        ),
+        (
+            "rc-node volume put job .; add 'git clone -q --no-hardlinks clone second'; run; get; state second",
+            "5\n5\n",
+            "",
+        ),
+        (
+            "add 'git clone -q --no-hardlinks second clone/inner'; run; get; test ! -e clone/inner",
+            "",
+            "clone/inner stays",
+        ),
+    ];
+    for (line, printed, told) in steps {
+        check(&node, dir.path(), &[(&format!("{GIT}{line}"), printed, told)]);
+    }
+}

@@ -5,6 +5,7 @@
 
 mod disk;
 mod homeward;
+mod repositories;
 mod update;
 mod view;
 

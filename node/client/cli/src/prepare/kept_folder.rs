@@ -269,6 +269,13 @@ pub(crate) async fn fetch(
     for (what, paths) in lists.iter().filter(|(_, paths)| !paths.is_empty() && !is_empty) {
         notice(&format!("{what} {}", named(paths)));
     }
+    for repository in &report.repositories_left_alone {
+        notice(&format!(
+            "the repository {} stays as it is, because the program's commits cannot be taken over safely; to get them and its files: rc-node volume get {} NEW-DIR",
+            dir.join(repository).components().as_path().display(),
+            shell_word(name)
+        ));
+    }
     for (path, backup) in &report.displaced {
         notice(&format!("you had changed {}, too; your version is now {}", path.display(), backup.display()));
     }

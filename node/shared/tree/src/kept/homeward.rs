@@ -1,6 +1,7 @@
 //! Brings the program's changes of a kept folder to a directory of the user.
 
 use super::disk::{self, obstacle, read_json, unwritten, version_at};
+use super::repositories::{FolderSides, RepositoryPlan};
 use super::{EntryVersion, FILES_DIR, FetchedFiles, FolderPath, FolderRecord, HOME_DIR, RECORD_FILE};
 use crate::error::TreeError;
 use crate::{BACKUP_DIR, TreeEntry, marks_itself, system};
@@ -12,14 +13,16 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct HomewardReport {
-    /// The files and links that are new or replaced.
+    /// The files and links that are new or replaced. The changes in a `.git` count as one.
     pub written: Vec<PathBuf>,
     /// The files that the program has removed, which are among the backups now.
     pub removed: Vec<PathBuf>,
     /// The files that the user had changed, too, each with its backup.
     pub displaced: Vec<(PathBuf, PathBuf)>,
-    /// The places whose changes were not brought: repositories, caches, and directories that are something else here.
+    /// The places whose changes were not brought: `.git` directories, caches, and directories that are something else here.
     pub withheld: BTreeSet<PathBuf>,
+    /// The repositories of which neither the files nor `.git` were brought. The empty path is the directory itself.
+    pub repositories_left_alone: BTreeSet<PathBuf>,
     /// For the next update and the next call.
     pub fetched: FetchedFiles,
 }
@@ -60,11 +63,20 @@ pub fn bring_home(
         }
     }
 
+    let sides = FolderSides { home, record: &record, fetched: &earlier, changes: &changes };
+    let repositories = if is_new { RepositoryPlan::default() } else { sides.plan_repositories()? };
+
     let mut report = HomewardReport { fetched: earlier.clone(), ..HomewardReport::default() };
     let mut moved = Vec::new();
-    for (key @ FolderPath(path), version) in &changes {
+    for (key @ FolderPath(path), version) in changes.iter().filter(|(path, _)| !repositories.leaves_alone(&path.0)) {
         let local = version_at(home, path)?;
-        if local != *version {
+        if let Some(below) = repositories.below_taken(key) {
+            // Nothing in `.git` gets a backup. Instead, all objects stay, so that no commit is lost.
+            if *version == EntryVersion::Missing && below.starts_with("objects") {
+                continue;
+            }
+            moved.extend((local != *version).then_some(path.as_path()));
+        } else if local != *version {
             if let Some(place) = withholding(&top, home, key)
                 && !is_new
             {
@@ -94,6 +106,8 @@ pub fn bring_home(
 
         report.fetched.0.insert(key.clone(), (record.sent(key).clone(), version.clone()));
     }
+    report.written.extend(repositories.taken.iter().filter(|git| !repositories.leaves_alone(git)).cloned());
+    report.repositories_left_alone = repositories.left_alone;
     report.fetched.0.retain(|path, (sent, fetched)| sent != fetched && sent == record.sent(path));
 
     disk::transfer(&top, home, &moved, None)?;
