@@ -5,7 +5,7 @@
 
 use crate::ShortHash;
 use crate::describe::MapError;
-use crate::system::{FileId, file_id, file_name, path_bytes};
+use crate::system::{FileId, file_name, id_of, path_bytes};
 use rc_node_base::locks::locked;
 use std::collections::{HashMap, HashSet};
 use std::fs;
@@ -19,10 +19,6 @@ pub struct KnownDisks {
     /// All known mount points. The value is the id that the directory had when it passed [`Self::check`], which accepts
     /// it at once while it has that id. `None` if it is unchecked, or if its note could not be written.
     points: Mutex<HashMap<PathBuf, Option<FileId>>>,
-}
-
-fn id_of(path: &Path) -> Option<FileId> {
-    file_id(&path.metadata().ok()?)
 }
 
 /// The fields of each line of a system table such as `/etc/fstab`.
