@@ -121,6 +121,18 @@ fn the_file_of_another_user_is_taken_when_its_writer_has_closed_it() {
 
 #[test]
 #[cfg(target_os = "linux")]
+fn a_log_that_stays_open_is_taken_unless_the_command_may_delete_it() {
+    let desk = NodeWithWorkDir::new();
+    let script = r#"mkdir in out; exec 3> in/events; echo one >&3
+        rc-node watch in --existing --quiet 0s --delete -- 'mv {} out/moved' 2> other 3>&- & deleting=$!
+        until grep -q 'open for writing' other; do sleep 0.1; done; sleep 1
+        rc-node watch in --existing --quiet 0s -- 'cp {} out/' 2> log 3>&- & trap "kill $! $deleting" EXIT
+        said "events done"; echo two >&3; until grep -q two out/events; do sleep 0.1; done; ls in out"#;
+    assert_eq!(desk.run(&format!("{SCANNER}{script}")), "in: events out: events");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
 fn a_file_that_is_open_for_writing_is_not_deleted() {
     let desk = NodeWithWorkDir::new();
     let script = "exec 3> scan; echo one >&3; rc-node map --delete 'cp {} copy; rm {}' scan 2> log; echo two >&3";

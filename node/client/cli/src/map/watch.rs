@@ -65,14 +65,18 @@ pub(crate) async fn watch(paths: &NodePaths, args: WatchArgs) -> Result<u8, CliE
     let inputs = super::flags::upload(&mut command, paths).await.map_err(as_internal_error)?;
 
     let mut settings = command.settings();
-    settings.extend([delete_setting(command.deletes)]);
+    let deletes = command.deletes;
+    settings.extend([delete_setting(deletes)]);
     let dir = (&*args.dir, &*real);
     let mut journal =
         MapJournal::of_watch(&paths.data_dir, &command.identity, dir, &command.here, settings, || tree.unfiltered())?;
     if args.recursive {
         journal.note_subdirectories(&real, || tree.unfiltered())?;
     }
-    let inbox = WatchInbox::new((args.dir, real), tree, args.existing, args.quiet);
+    let mut inbox = WatchInbox::new((args.dir, real), tree, args.existing, args.quiet);
+    if deletes {
+        inbox.await_all_writers();
+    }
     let work = MapContext::new(paths, command, inputs, journal)?;
     super::flags::preparing(&work, work.syncing(run(&work, &mut session, inbox, args.jobs.map(usize::from))))
         .await

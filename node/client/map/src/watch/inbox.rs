@@ -1,7 +1,8 @@
 //! Decides which files of the watched directory are new and complete, and in which order they are worked on.
 //!
 //! A file is complete when it has not changed for a while and no writer has it open. A scanner that pauses for a minute
-//! between two pages keeps its file open, so the file is *held* until the scanner closes it.
+//! between two pages keeps its file open, so the file is *held* until the scanner closes it. A log is never closed,
+//! so only `--delete` waits without a limit. Any other `watch` works on the file again when it changes.
 
 use super::tree::{OutageChange, WatchedTree};
 use crate::journal::{JournalVerdict, MapJournal};
@@ -14,6 +15,9 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// A file that stays open for longer is taken for a log.
+const WRITER_PATIENCE: Duration = Duration::from_secs(15);
 
 /// A new file that may still be written to.
 #[derive(Debug)]
@@ -40,6 +44,10 @@ pub struct WatchInbox {
     waiting: VecDeque<WaitingFile>,
     /// The files that have stopped changing, but that a writer has open.
     held: BTreeMap<PathBuf, WaitingFile>,
+    /// The time at which each open file was first found complete otherwise.
+    open_since: HashMap<PathBuf, Instant>,
+    /// The longest wait for a writer.
+    writer_patience: Duration,
     /// The files that have become held since the last look.
     newly_held: Vec<PathBuf>,
     /// The files that are worked on. The value is `true` if a newer version of the file has become complete meanwhile.
@@ -71,9 +79,16 @@ impl WatchInbox {
             quiet,
             waiting: VecDeque::new(),
             held: BTreeMap::new(),
+            open_since: HashMap::new(),
+            writer_patience: WRITER_PATIENCE,
             newly_held: Vec::new(),
             under_way: HashMap::new(),
         }
+    }
+
+    /// Makes it wait for each writer without a limit, because the command may remove the file.
+    pub const fn await_all_writers(&mut self) {
+        self.writer_patience = Duration::MAX;
     }
 
     /// The reason why a file is not new. `None` if it is new.
@@ -150,14 +165,21 @@ impl WatchInbox {
         outages.into_iter().map(|change| self.outage_notice(change)).chain(held).collect()
     }
 
-    fn is_being_written(&self, file: &Path) -> bool {
-        has_writer(&self.real.join(file)).unwrap_or_else(|| self.tree.is_unclosed(file))
+    /// Whether a writer has a file open, and is still waited for.
+    fn awaits_writer(&mut self, file: &Path) -> bool {
+        let is_open = self.tree.stamp(file).is_some()
+            && has_writer(&self.real.join(file)).unwrap_or_else(|| self.tree.is_unclosed(file));
+        if !is_open {
+            self.open_since.remove(file);
+            return false;
+        }
+        self.open_since.entry(file.to_owned()).or_insert_with(Instant::now).elapsed() < self.writer_patience
     }
 
     /// Returns the held files without a writer to the front of the queue, where [`Self::take`] checks them again.
     fn release_closed(&mut self) {
         for (path, file) in std::mem::take(&mut self.held).into_iter().rev() {
-            if self.tree.stamp(&path).is_some() && self.is_being_written(&path) {
+            if self.awaits_writer(&path) {
                 self.held.insert(path, file);
             } else {
                 self.waiting.push_front(file);
@@ -199,7 +221,7 @@ impl WatchInbox {
             }
 
             // This question comes first: a writer may add its last page and close the file between the two.
-            if self.is_being_written(&file) {
+            if self.awaits_writer(&file) {
                 self.hold(WaitingFile { path: file, stamp, since });
                 continue;
             }
