@@ -19,6 +19,7 @@ pub mod further_packages;
 pub mod image_name;
 pub mod isolation;
 pub mod local;
+pub mod mount_table;
 pub mod names;
 pub mod network;
 pub mod outgoing;

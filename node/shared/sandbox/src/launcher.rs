@@ -142,7 +142,7 @@ impl Sandbox {
     /// The paths that it keeps from programs.
     #[doc(hidden)]
     pub fn own_paths(&self) -> Arc<OwnPaths> {
-        Arc::clone(&locked(&self.own_paths))
+        locked(&self.own_paths).current()
     }
 
     /// Whether CPU time can be limited.
@@ -268,8 +268,7 @@ impl Sandbox {
         }
         // Root owns the kernel's settings there, and needs no capability to change them.
         let writes_proc = channels.writes_proc && self.user.uid != 0;
-        let channels =
-            ProgramChannels { writes_proc, guards: self.own_paths().guards(&hold.read, &hold.write), ..channels };
+        let channels = self.with_guards(ProgramChannels { writes_proc, ..channels }, hold);
         // If that fails, as on a full disk, all other programs still run.
         let adapted = (self.tier == SandboxTier::Filters)
             .then(|| start_files::adapt_python(&mut program, hold, self.work_root()));
@@ -287,6 +286,18 @@ impl Sandbox {
             }
             launched => launched,
         }
+    }
+
+    /// Adds the protection of the node's own paths.
+    fn with_guards(&self, mut channels: ProgramChannels, hold: &AccessPolicy) -> ProgramChannels {
+        let own = self.own_paths();
+        channels.guards.extend(own.guards(&hold.read, &hold.write));
+        channels.guards.sort();
+
+        if !hold.read.is_empty() || !hold.write.is_empty() {
+            channels.own_paths = own.protected();
+        }
+        channels
     }
 
     /// The kernel's limit on the user's processes that lets this program have `processes_max`. Only a namespace has its

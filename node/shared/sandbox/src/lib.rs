@@ -46,6 +46,8 @@ mod listening;
 mod member_search;
 #[cfg(unix)]
 mod memory;
+#[doc(hidden)]
+pub mod mount_changes;
 #[cfg(unix)]
 mod own_network;
 pub mod own_paths;
@@ -375,8 +377,10 @@ pub struct ProgramChannels {
     pub places: Vec<PlacedPath>,
     /// The granted paths that its task has chosen. It does not start if another task has put a link into one meanwhile.
     pub chosen: Vec<PathBuf>,
-    /// The node's own paths among those that it sees. The sandbox fills them in.
+    /// The protected paths among those that it sees. The sandbox adds the node's own.
     pub guards: Vec<(PathBuf, own_paths::PathGuard)>,
+    /// All of the node's own paths, which a disk that is mounted later must not show. The sandbox fills them in.
+    pub own_paths: Vec<PathBuf>,
     /// A locked file that its processes inherit, at [`SandboxTier::Limits`] on Unix.
     pub lock: Option<std::sync::Arc<std::fs::File>>,
     /// The system that it sees in place of the device's. Needs [`SandboxTier::Namespaces`].

@@ -6,6 +6,11 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use crate::mount_changes::MountChanges;
+use rc_node_base::locks::locked;
+use rc_node_base::mount_table::{MountTable, rebased};
 
 /// Most symbolic links in a path, as on Linux.
 const LINKS_MAX: usize = 40;
@@ -48,6 +53,11 @@ pub struct OwnPaths {
     guards: BTreeMap<PathBuf, PathGuard>,
     /// The paths that the owner has named for tasks.
     named: Vec<PathBuf>,
+    /// The arguments of [`Self::new`].
+    origin: (Vec<(PathBuf, PathGuard)>, Vec<PathBuf>),
+    mounts: MountChanges,
+    /// The paths as they were found after the latest change of the mounts.
+    latest: Mutex<Option<Arc<Self>>>,
 }
 
 /// The place that a path leads to, and the directories and links on the way. Nothing of it has to exist.
@@ -80,35 +90,54 @@ pub fn trace(path: &Path) -> (PathBuf, Vec<PathBuf>) {
     }
 }
 
-/// A path below `from` as the same one below `to`.
-pub(crate) fn rebased(path: &Path, from: &Path, to: &Path) -> Option<PathBuf> {
-    Some(to.iter().chain(path.strip_prefix(from).ok()?).collect())
-}
-
 impl OwnPaths {
     /// Protects paths under all their names. `named` has the paths that the owner grants, as they were written. Blocks.
     pub fn new(protected: impl IntoIterator<Item = (PathBuf, PathGuard)>, named: &[PathBuf]) -> Self {
+        let protected = Vec::from_iter(protected);
+        let mounts = MountChanges::watch();
+        let table = MountTable::read();
+
         let shown = named.iter().map(PathBuf::as_path).chain(system_dirs());
         // Programs see these under the written name, too.
         let shown: Vec<_> = shown.map(|name| (trace(name).0, name)).collect();
-        #[cfg(unix)]
-        let other_mounts = crate::platform::other_mounts();
-        #[cfg(windows)]
-        let other_mounts = |_: &Path| Vec::<PathBuf>::new();
 
         let mut guards = BTreeMap::new();
-        for (path, guard) in protected {
-            let (real, way) = trace(&path);
-            for (path, guard) in way.into_iter().map(|step| (step, PathGuard::Pinned)).chain([(real, guard)]) {
+        for (path, guard) in &protected {
+            let (real, way) = trace(path);
+            for (path, guard) in way.into_iter().map(|step| (step, PathGuard::Pinned)).chain([(real, *guard)]) {
                 let linked = shown.iter().filter_map(|(real, name)| rebased(&path, real, name));
                 let linked = linked.filter(|_| guard >= PathGuard::Hidden);
-                for name in linked.chain(other_mounts(&path)).chain([path.clone()]) {
+                for name in linked.chain(table.places_of(&path)).chain([path.clone()]) {
                     let known = guards.entry(name).or_insert(guard);
                     *known = guard.max(*known);
                 }
             }
         }
-        Self { guards, named: shown.into_iter().take(named.len()).map(|(real, _)| real).collect() }
+
+        Self {
+            guards,
+            named: shown.into_iter().take(named.len()).map(|(real, _)| real).collect(),
+            origin: (protected, named.to_vec()),
+            mounts,
+            latest: Mutex::default(),
+        }
+    }
+
+    /// The same paths under the names that they have now. A disk that is mounted a second time gives them new ones.
+    #[must_use]
+    pub fn current(self: &Arc<Self>) -> Arc<Self> {
+        let mut latest = locked(&self.latest);
+        if self.mounts.take() {
+            let (protected, named) = &self.origin;
+            *latest = Some(Arc::new(Self::new(protected.clone(), named)));
+        }
+        Arc::clone(latest.as_ref().unwrap_or(self))
+    }
+
+    /// The paths that tasks must not read or change.
+    #[cfg(unix)]
+    pub(crate) fn protected(&self) -> Vec<PathBuf> {
+        self.guards.iter().filter(|(_, guard)| **guard > PathGuard::Pinned).map(|(path, _)| path.clone()).collect()
     }
 
     /// Whether a path is one of the node's own, so that no task may use it in this way.

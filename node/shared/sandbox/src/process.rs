@@ -192,6 +192,13 @@ impl SandboxedProcess {
         self.spawned().filter(|_| self.is_spared && self.tier == SandboxTier::Namespaces)?.entrance()
     }
 
+    /// Returns a function that tells whether its sandbox has kept a disk busy. [`wait`](Self::wait) updates the answer.
+    #[doc(hidden)]
+    pub fn disk_probe(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let holds_disks = self.spawned().map(SpawnedProgram::holds_disks);
+        move || holds_disks.as_ref().is_some_and(|once| once.get().is_some())
+    }
+
     /// Returns a function that kills the processes of the task. Do not call it after [`wait`](Self::wait) has returned.
     #[doc(hidden)]
     pub fn killer(&self) -> impl FnOnce() + Send + use<> {

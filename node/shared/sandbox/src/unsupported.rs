@@ -47,6 +47,10 @@ impl SpawnedProgram {
         match *self {}
     }
 
+    pub(super) fn holds_disks(&self) -> std::sync::Arc<std::sync::OnceLock<()>> {
+        match *self {}
+    }
+
     pub(super) fn claimer(&self) -> fn() -> bool {
         match *self {}
     }
@@ -81,11 +85,6 @@ pub fn restrict_worker(grants: &WorkerGrants) -> io::Result<WorkerRestrictions> 
     }
     set(libc::RLIMIT_FSIZE as RlimitResource, Some(0))?;
     Ok(WorkerRestrictions { files: false, calls: false })
-}
-
-/// No further mounts of a path are known here.
-pub(crate) fn other_mounts() -> impl Fn(&std::path::Path) -> Vec<std::path::PathBuf> {
-    |_| Vec::new()
 }
 
 pub(crate) const fn can_hold_calls() -> bool {

@@ -12,6 +12,7 @@
 //! | init process | hidden; its capabilities and its filter keep programs from changing it |
 //! | loopback, terminals, a `/tmp` in memory | the cell ends if a program has left any trace there |
 //! | the device's mounts, system files and granted paths | the cell ends if they have changed |
+//! | a granted [disk](super::disks) | the cell ends, because it would keep the disk busy |
 //!
 //! The node then asks the spawner for a new cell, as it does for each program on kernels before 5.8.
 
@@ -20,10 +21,12 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
 
 use super::super::WORK;
 use super::super::sys::{check, convert};
 use super::child::{LaunchFailure, LaunchSite, PreparedLaunch, at};
+use super::disk_change::offer_namespaces;
 use super::disk_tmp::DiskTmp;
 use super::joined;
 use super::landlock::guards_signals;
@@ -59,25 +62,34 @@ struct SandboxCell<'a> {
 struct ReuseState {
     /// The device's list of mounts, which reports changes.
     device_mounts: File,
-    /// A mount namespace with a copy of those mounts, in which work directories are found.
+    /// A mount namespace in which work directories are found. It has only `work_root`, because a copy of any other mount
+    /// would keep `umount` from writing out that disk.
     outer: File,
+    /// The device's directory with the work directories.
+    work_root: PathBuf,
     /// The mount namespace of programs.
     inner: File,
     /// The place of the work directory in it.
     mount_point: &'static str,
     /// Its second place, if any.
-    alias: Option<std::path::PathBuf>,
-    /// The granted paths, in the outer namespace.
-    grants: Vec<PathStamp>,
+    alias: Option<PathBuf>,
     tmp_dirs: Vec<PathStamp>,
     network: Option<NetworkRecords>,
     /// The setting that has the last process id, if the kernel has it.
     last_pid: Option<File>,
 }
 
+/// The files by which a cell follows the device's mounts.
+pub(super) struct MountLinks {
+    /// The device's list of mounts, which reports changes. `None` if the cell must serve only one program.
+    pub(super) device_mounts: Option<File>,
+    /// The socket on which the spawner expects the cell's namespaces.
+    pub(super) spawner: Option<UnixStream>,
+}
+
 /// Turns this process, the first in its namespaces, into a cell. Expects the work directory of the first program to be
 /// the current directory. When the cell ends, the kernel kills all other processes in it.
-pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStream, mounts: Option<File>) -> ! {
+pub(super) fn run(site: &mut LaunchSite, first: PreparedLaunch, socket: UnixStream, mounts: MountLinks) -> ! {
     let mut cell = SandboxCell::build(site, &first.launch, socket, mounts).unwrap_or_else(|error| first.fail(&error));
     if first.launch.is_spared {
         // Only processes with the same restriction may see and signal each other.
@@ -120,7 +132,7 @@ impl<'a> SandboxCell<'a> {
         site: &'a mut LaunchSite,
         first: &LaunchMessage,
         socket: UnixStream,
-        device_mounts: Option<File>,
+        MountLinks { device_mounts, spawner }: MountLinks,
     ) -> Result<Self, LaunchFailure> {
         die_with_parent()
             .and_then(|()| root::map_user(site.user, first.is_installing))
@@ -134,9 +146,6 @@ impl<'a> SandboxCell<'a> {
             }
         }
 
-        // A file that is replaced loses the mount on it.
-        let guarded = first.guards.iter().map(|(path, _)| root::path_of(path));
-        let grants = root::granted(first).map(|(path, _)| path).chain(guarded).map(PathStamp::of_identity).collect();
         let last_pid = File::options().write(true).open("/proc/sys/kernel/ns_last_pid").ok();
         let outer = File::open("/proc/self/ns/mnt");
         let ipc = if first.is_spared { libc::CLONE_NEWIPC } else { 0 };
@@ -153,22 +162,29 @@ impl<'a> SandboxCell<'a> {
         let is_lasting = built.hides_init
             && first.shares_cell()
             && root::granted(first).all(|(_, seen)| !seen.starts_with(WORK) && !seen.starts_with(first.mount_point()));
-        let reuse = device_mounts.filter(|_| is_lasting).and_then(|device_mounts| {
+        let mut reuse = device_mounts.filter(|_| is_lasting).and_then(|device_mounts| {
             let outer = outer.ok()?;
             let inner = File::open("/proc/self/ns/mnt").ok()?;
             let network = loopback.then(NetworkRecords::read).transpose().ok()?;
             Some(ReuseState {
                 device_mounts,
                 outer,
+                work_root: root::path_of(&first.work).parent()?.to_owned(),
                 inner,
                 mount_point: first.mount_point(),
                 alias: first.alias_path().map(Into::into),
-                grants,
                 tmp_dirs: built.tmp_dirs,
                 network,
                 last_pid,
             })
         });
+
+        if let Some(state) = &reuse
+            && !state.drop_device_mounts().map_err(at(LaunchStep::Root))?
+        {
+            reuse = None;
+        }
+        spawner.map_or(Ok(()), offer_namespaces).map_err(at(LaunchStep::Root))?;
 
         let ended = signal_file(libc::SIGCHLD).map_err(at(LaunchStep::Limits))?;
         forward_terminations();
@@ -238,8 +254,7 @@ impl<'a> SandboxCell<'a> {
         }
     }
 
-    /// Also returns when the device's mounts have changed. Their copy is dropped then, because it would keep a disk busy
-    /// that the owner has unmounted. Likewise after a request of the node.
+    /// Also returns after a request of the node, and when the device's mounts have changed. The cell is out of date then.
     fn sleep_until_readable(&mut self, file: libc::c_int) {
         let mounts = self.reuse.as_ref().map_or(-1, |reuse| reuse.device_mounts.as_raw_fd());
         let sockets = self.sockets.as_ref().map_or(-1, AsRawFd::as_raw_fd);
@@ -263,13 +278,13 @@ impl<'a> SandboxCell<'a> {
         let reuse = self.reuse.as_ref()?;
         let (launch, files) = receive(&mut self.socket).ok()??;
         let start = PreparedLaunch::new(launch, files).ok()?;
-        enter_mounts(&reuse.outer)?;
-        (self.site.view.is_current() && reuse.grants.iter().all(PathStamp::holds)).then_some(())?;
 
-        let work = root::detached_mount(root::path_of(&start.launch.work)).ok()?;
+        enter_mounts(&reuse.outer).ok()?;
+        let below_root = root::path_of(&start.launch.work).strip_prefix(&reuse.work_root).ok()?;
+        let work = root::detached_mount(&Path::new("/").join(below_root)).ok()?;
         let identity = |dir| rustix::fs::fstat(dir).ok().map(|dir| (dir.st_dev, dir.st_ino));
         (identity(&work)? == identity(start.work.as_ref()?)?).then_some(())?;
-        enter_mounts(&reuse.inner)?;
+        enter_mounts(&reuse.inner).ok()?;
         root::attach_work(&work, &start.launch).ok()?;
         self.shm.prepare(&start.launch).ok()?;
         self.tmp = disk_tmp(self.site, &start.launch).ok()?;
@@ -279,6 +294,14 @@ impl<'a> SandboxCell<'a> {
 }
 
 impl ReuseState {
+    /// Reduces the outer namespace to the work root, and returns whether that was possible.
+    fn drop_device_mounts(&self) -> io::Result<bool> {
+        enter_mounts(&self.outer)?;
+        let is_reduced = root::keep_only(&self.work_root).is_ok();
+        enter_mounts(&self.inner)?;
+        Ok(is_reduced)
+    }
+
     /// Removes all that the last program has left. `None` if something remains.
     fn clear(&mut self) -> Option<()> {
         let has_terminals = fs::read_dir("/dev/pts").ok()?.nth(1).is_some();
@@ -302,9 +325,9 @@ fn disk_tmp(site: &LaunchSite, launch: &LaunchMessage) -> io::Result<Option<Disk
 }
 
 /// Enters a mount namespace, at its root.
-fn enter_mounts(namespace: &File) -> Option<()> {
+fn enter_mounts(namespace: &File) -> io::Result<()> {
     // SAFETY: an open file; this process has one thread.
-    check(unsafe { libc::setns(namespace.as_raw_fd(), libc::CLONE_NEWNS) }).ok().map(drop)
+    check(unsafe { libc::setns(namespace.as_raw_fd(), libc::CLONE_NEWNS) }).map(drop)
 }
 
 /// The CPU time of this process and of all that it has collected.

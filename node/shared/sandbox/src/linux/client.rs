@@ -126,6 +126,7 @@ impl SpawnerClient {
             places,
             chosen,
             guards,
+            own_paths,
             system,
             joins,
             detours,
@@ -162,6 +163,7 @@ impl SpawnerClient {
             read_only: read_only.iter().map(bytes).collect(),
             chosen: chosen.iter().map(bytes).collect(),
             guards: guards.iter().map(|(path, guard)| (bytes(path), *guard)).collect(),
+            own_paths: own_paths.iter().map(bytes).collect(),
             ..launch_message(id, program, hold, tier, processes_max, umask)
         };
 
@@ -240,15 +242,16 @@ impl SpawnerClient {
     ) -> io::Result<Option<CellHandle>> {
         let (socket, theirs) = UnixStream::pair()?;
         socket.set_nonblocking(true)?;
+        let cell = self.cells.describe(launch, socket);
         if let Some(entrance) = joins {
             send(&mut locked(&entrance.socket), launch, &[files, &[theirs.as_fd()]].concat())?;
-            return Ok(Some(CellHandle::new(launch, socket)));
+            return Ok(Some(cell));
         }
 
         let files = files.iter().map(BorrowedFd::try_clone_to_owned).chain([Ok(theirs.into())]);
         let files = files.collect::<io::Result<_>>()?;
         let order = SpawnerOrder { message: SpawnerMessage::Launch(Box::new(launch.clone())), files };
-        Ok(self.orders.send(order).ok().map(|()| CellHandle::new(launch, socket)))
+        Ok(self.orders.send(order).ok().map(|()| cell))
     }
 }
 
@@ -318,6 +321,7 @@ fn launch_message(
         home: None,
         chosen: Vec::new(),
         guards: Vec::new(),
+        own_paths: Vec::new(),
         network: hold.network,
         read: paths(&hold.read),
         write: paths(&hold.write),
@@ -345,6 +349,8 @@ pub(crate) struct SpawnedProgram {
     exit: Option<ProcessExit>,
     /// Whether the spawner's child has ended.
     is_over: bool,
+    /// Set by [`ProgramReport::HoldsDisks`].
+    holds_disks: Arc<OnceLock<()>>,
     /// It has [joined](super::joined) another program, so the spawner does not know it.
     is_joined: bool,
     /// Whether the cell goes to another program. A signal and the program's end compete for this decision, so that no
@@ -363,6 +369,7 @@ impl SpawnedProgram {
             earlier_cpu_micros: None,
             exit: None,
             is_over: false,
+            holds_disks: Arc::default(),
             is_joined,
             is_passed_on: Arc::default(),
             orders: client.orders.clone(),
@@ -381,8 +388,11 @@ impl SpawnedProgram {
     /// The spawner has died.
     pub(crate) async fn wait(&mut self) -> io::Result<ProcessExit> {
         loop {
-            if let Some(exit) = self.exit {
-                return Ok(exit);
+            match self.exit {
+                Some(exit) if self.is_over || self.holds_disks.get().is_none() => return Ok(exit),
+                // The cell ends by itself, unless it has been suspended.
+                Some(_) => self.order_signal(libc::SIGKILL),
+                None => {}
             }
             self.read_records().await?;
         }
@@ -417,6 +427,11 @@ impl SpawnedProgram {
         self.earlier_cpu_micros.unwrap_or(0)
     }
 
+    /// Is set once its cell keeps a disk busy.
+    pub(crate) fn holds_disks(&self) -> Arc<OnceLock<()>> {
+        Arc::clone(&self.holds_disks)
+    }
+
     /// Returns a function to call before signalling the processes directly. It returns whether they are still this
     /// program's, and then they stay so.
     pub(crate) fn claimer(&self) -> impl Fn() -> bool + Clone + Send + 'static + use<> {
@@ -446,6 +461,7 @@ impl SpawnedProgram {
             self.is_over |= matches!(record, Some(ProgramReport::Over { .. }));
             match record.ok_or_else(|| io::Error::other("the spawner process sent an invalid record"))? {
                 ProgramReport::Pid(pid) => cell.get_mut().pid = Some(pid),
+                ProgramReport::HoldsDisks => _ = self.holds_disks.set(()),
                 ProgramReport::Accepted { cpu_micros } => self.earlier_cpu_micros = Some(cpu_micros),
                 ProgramReport::Done { status, cpu_micros, memory_bytes }
                 | ProgramReport::Over { status, cpu_micros, memory_bytes } => {
@@ -465,11 +481,14 @@ impl SpawnedProgram {
                 crate::tree::signal(Path::new("/proc"), pid, SandboxTier::Namespaces, signal);
             }
         } else if self.exit.is_none() && self.claimer()() {
-            // If the spawner is gone, its programs are dead too.
-            let _ = self
-                .orders
-                .send(SpawnerOrder { message: SpawnerMessage::Signal { id: self.id, signal }, files: Vec::new() });
+            self.order_signal(signal);
         }
+    }
+
+    fn order_signal(&self, signal: i32) {
+        let message = SpawnerMessage::Signal { id: self.id, signal };
+        // If the spawner is gone, its programs are dead too.
+        let _ = self.orders.send(SpawnerOrder { message, files: Vec::new() });
     }
 }
 

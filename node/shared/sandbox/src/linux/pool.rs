@@ -1,5 +1,6 @@
 //! Keeps the cells whose programs have ended, for the next programs with the same grants. A cell decides by itself
-//! whether it is fit for another one, and ends when its socket is closed.
+//! whether its last program has left it clean, and ends when its socket is closed. It cannot see the device's files, so
+//! the pool checks that those have not been replaced.
 
 use rc_node_base::locks::locked;
 use std::collections::VecDeque;
@@ -10,6 +11,9 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinHandle;
 
+use super::root::{granted, path_of};
+use super::stamp::PathStamp;
+use super::view::SystemView;
 use super::wire::{LaunchMessage, OsBytes};
 
 /// Most cells that wait for a program.
@@ -31,22 +35,21 @@ pub(super) struct CellHandle {
     alias: Option<(OsBytes, OsBytes)>,
     links: Vec<(OsBytes, OsBytes)>,
     places: Vec<crate::PlacedPath>,
+    guards: Vec<(OsBytes, crate::own_paths::PathGuard)>,
+    /// `None` if the cell serves only one program.
+    sources: Option<CellSources>,
 }
 
-impl CellHandle {
-    pub(super) fn new(first: &LaunchMessage, socket: UnixStream) -> Self {
-        Self {
-            id: first.id,
-            socket,
-            pid: None,
-            read: first.read.clone(),
-            write: first.write.clone(),
-            system: first.system.clone(),
-            is_nested: first.is_nested,
-            alias: first.alias.clone(),
-            links: first.links.clone(),
-            places: first.places.clone(),
-        }
+/// The device's files that a cell has mounted, as they were before it was built.
+#[derive(Debug)]
+struct CellSources {
+    view: Arc<SystemView>,
+    grants: Vec<PathStamp>,
+}
+
+impl CellSources {
+    fn are_current(&self) -> bool {
+        self.view.is_current() && self.grants.iter().all(PathStamp::holds)
     }
 }
 
@@ -66,12 +69,44 @@ struct IdleCells {
 
 /// The waiting cells of one spawner.
 #[derive(Debug, Default)]
-pub(super) struct CellPool(Mutex<IdleCells>);
+pub(super) struct CellPool {
+    idle: Mutex<IdleCells>,
+    /// The view for the latest cell. Finding one takes long.
+    view: Mutex<Option<Arc<SystemView>>>,
+}
 
 impl CellPool {
+    /// Describes the cell that is about to be built for this program.
+    pub(super) fn describe(&self, first: &LaunchMessage, socket: UnixStream) -> CellHandle {
+        CellHandle {
+            id: first.id,
+            socket,
+            pid: None,
+            read: first.read.clone(),
+            write: first.write.clone(),
+            system: first.system.clone(),
+            is_nested: first.is_nested,
+            alias: first.alias.clone(),
+            links: first.links.clone(),
+            places: first.places.clone(),
+            guards: first.guards.clone(),
+            sources: (first.namespaces && first.shares_cell()).then(|| self.sources(first)),
+        }
+    }
+
+    fn sources(&self, first: &LaunchMessage) -> CellSources {
+        let mut latest = locked(&self.view);
+        latest.take_if(|view| !view.is_current());
+        let view = Arc::clone(latest.get_or_insert_with(|| Arc::new(SystemView::find(first.network))));
+
+        // A file that is replaced loses the mount on it.
+        let guarded = first.guards.iter().map(|(path, _)| path_of(path));
+        let grants = granted(first).map(|(path, _)| path).chain(guarded).map(PathStamp::of_identity).collect();
+        CellSources { view, grants }
+    }
+
     /// Takes the latest cell that was built for the grants of this program.
     pub(super) fn take(&self, launch: &LaunchMessage) -> Option<CellHandle> {
-        let cells = &mut self.idle().cells;
         let may_reuse = launch.namespaces && launch.shares_cell();
         let fits = |cell: &CellHandle| {
             may_reuse
@@ -82,9 +117,14 @@ impl CellPool {
                 && cell.alias == launch.alias
                 && cell.links == launch.links
                 && cell.places == launch.places
+                && cell.guards == launch.guards
         };
-        let at = cells.iter().rposition(|(cell, _)| fits(cell))?;
-        cells.remove(at).map(|(cell, _)| cell)
+
+        let (cell, _) = {
+            let cells = &mut self.idle().cells;
+            cells.remove(cells.iter().rposition(|(cell, _)| fits(cell))?)?
+        };
+        cell.sources.as_ref().is_some_and(CellSources::are_current).then_some(cell)
     }
 
     pub(super) fn put(self: &Arc<Self>, cell: CellHandle) {
@@ -103,7 +143,7 @@ impl CellPool {
 
     /// No code that can panic runs under the lock, so a poisoned one is still usable.
     fn idle(&self) -> MutexGuard<'_, IdleCells> {
-        locked(&self.0)
+        locked(&self.idle)
     }
 }
 

@@ -117,7 +117,8 @@ type OpenGrants = Vec<(PathBuf, OwnedFd)>;
 
 /// Opens all that is to be mounted, because mounting on the staging directory may hide it.
 fn open_sources(launch: &LaunchMessage) -> io::Result<(OpenGrants, Option<OpenSystem>)> {
-    mount(c"none", Path::new("/"), None, libc::MS_REC | libc::MS_PRIVATE, None)?;
+    // An unmount on the device still reaches the disks that the cell is about to drop.
+    set_propagation(Path::new("/"), libc::MS_SLAVE)?;
     let open = |(path, seen): (&Path, PathBuf)| open_granted(launch, path).map(|file| (seen, file));
     let system = launch.system.as_ref().map(|path| OpenSystem::open(path_of(path))).transpose()?;
     Ok((granted(launch).map(open).collect::<Result<_, _>>()?, system))
@@ -334,15 +335,27 @@ fn make_devices() -> io::Result<()> {
     Ok(())
 }
 
-/// Makes the new file system the root, read-only except for what is granted.
-fn enter(launch: &LaunchMessage) -> io::Result<()> {
+/// Leaves nothing in this mount namespace but `dir`, which becomes the root.
+pub(super) fn keep_only(dir: &Path) -> io::Result<()> {
+    bind(dir.as_os_str(), STAGING.as_ref(), libc::MS_REC)?;
+    pivot_to_staging()
+}
+
+fn pivot_to_staging() -> io::Result<()> {
     rustix::process::chdir(STAGING)?;
     // SAFETY: NUL-terminated strings. `pivot_root` mounts the old root on top of the new one, and `umount2` removes it.
     unsafe {
         check(libc::syscall(libc::SYS_pivot_root, c".".as_ptr(), c".".as_ptr()))?;
         check(libc::umount2(c".".as_ptr(), libc::MNT_DETACH))?;
     }
-    rustix::process::chdir("/")?;
+    Ok(rustix::process::chdir("/")?)
+}
+
+/// Makes the new file system the root, read-only except for what is granted.
+fn enter(launch: &LaunchMessage) -> io::Result<()> {
+    pivot_to_staging()?;
+    // A mount that propagates later would be writable. The spawner attaches [`disks`](super::disks) instead.
+    set_propagation(Path::new("/"), libc::MS_PRIVATE)?;
     set_attributes(Path::new("/"), ATTR_RDONLY | ATTR_NOSUID, 0, true)?;
     set_attributes(Path::new(launch.mount_point()), ATTR_NODEV, ATTR_RDONLY, false)?;
     if launch.is_installing {
@@ -390,27 +403,41 @@ fn open_tmp(launch: &LaunchMessage) -> io::Result<Vec<PathStamp>> {
 
 /// Makes a mount of a directory that belongs to no namespace yet. Needs Linux 5.2.
 pub(super) fn detached_mount(dir: &Path) -> io::Result<OwnedFd> {
+    open_tree(dir, 0)
+}
+
+/// The same, with the mounts below the directory.
+pub(super) fn detached_tree(dir: &Path) -> io::Result<OwnedFd> {
+    open_tree(dir, libc::AT_RECURSIVE)
+}
+
+fn open_tree(dir: &Path, flags: libc::c_int) -> io::Result<OwnedFd> {
     /// From `linux/mount.h`.
     const OPEN_TREE_CLONE: libc::c_int = 1;
     let dir = CString::new(dir.as_os_str().as_bytes())?;
     // SAFETY: a NUL-terminated string; nothing else owns the new descriptor.
     unsafe {
-        let flags = OPEN_TREE_CLONE | libc::O_CLOEXEC;
+        let flags = flags | OPEN_TREE_CLONE | libc::O_CLOEXEC;
         let tree = check(libc::syscall(libc::SYS_open_tree, libc::AT_FDCWD, dir.as_ptr(), flags))?;
         Ok(OwnedFd::from_raw_fd(tree as libc::c_int))
     }
 }
 
+/// Puts a [detached mount](detached_mount) on an open directory.
+pub(super) fn attach(tree: &OwnedFd, point: &OwnedFd) -> io::Result<()> {
+    /// `MOVE_MOUNT_F_EMPTY_PATH` and `MOVE_MOUNT_T_EMPTY_PATH` from `linux/mount.h`.
+    const EMPTY_PATHS: libc::c_int = 0x4 | 0x40;
+    let empty = c"".as_ptr();
+    // SAFETY: open files and NUL-terminated strings.
+    check(unsafe {
+        libc::syscall(libc::SYS_move_mount, tree.as_raw_fd(), empty, point.as_raw_fd(), empty, EMPTY_PATHS)
+    })
+    .map(drop)
+}
+
 /// Makes a [detached mount](detached_mount) the work directory.
 pub(super) fn attach_work(tree: &OwnedFd, launch: &LaunchMessage) -> io::Result<()> {
-    /// From `linux/mount.h`.
-    const MOVE_MOUNT_F_EMPTY_PATH: libc::c_int = 4;
-    let from = tree.as_raw_fd();
-    let work = CString::new(launch.mount_point())?;
-    // SAFETY: an open file and NUL-terminated strings.
-    check(unsafe {
-        libc::syscall(libc::SYS_move_mount, from, c"".as_ptr(), libc::AT_FDCWD, work.as_ptr(), MOVE_MOUNT_F_EMPTY_PATH)
-    })?;
+    attach(tree, &rustix::fs::open(launch.mount_point(), OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?)?;
     set_attributes(Path::new(launch.mount_point()), ATTR_NOSUID | ATTR_NODEV, 0, false)?;
     mount_in_work(launch)
 }
@@ -508,6 +535,11 @@ pub(super) fn bind(source: &OsStr, target: &Path, flags: libc::c_ulong) -> io::R
     mount(&source, target, None, libc::MS_BIND | flags, None)
 }
 
+/// Makes the mount at `path` and those below it `MS_SLAVE` or `MS_PRIVATE`.
+pub(super) fn set_propagation(path: &Path, kind: libc::c_ulong) -> io::Result<()> {
+    mount(c"none", path, None, libc::MS_REC | kind, None)
+}
+
 pub(super) fn mount(
     source: &CStr,
     target: &Path,
@@ -523,12 +555,12 @@ pub(super) fn mount(
 }
 
 /// From `linux/mount.h`. The flags of `mount` have the same values.
-const ATTR_RDONLY: u64 = 1;
-const ATTR_NOSUID: u64 = 2;
+pub(super) const ATTR_RDONLY: u64 = 1;
+pub(super) const ATTR_NOSUID: u64 = 2;
 const ATTR_NODEV: u64 = 4;
 
 /// Sets the attributes `on` and clears `off` for the mount at `path`, and for those below it if `below_too`.
-fn set_attributes(path: &Path, on: u64, off: u64, below_too: bool) -> io::Result<()> {
+pub(super) fn set_attributes(path: &Path, on: u64, off: u64, below_too: bool) -> io::Result<()> {
     /// `struct mount_attr`.
     #[repr(C)]
     struct MountAttributes {

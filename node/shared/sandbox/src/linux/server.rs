@@ -10,14 +10,17 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
 
+use rc_node_base::mount_table::MountTable;
 use rustix::fs::{Mode, OFlags};
 
 use super::super::family::ProcessFamily;
+use super::super::mount_changes::MountChanges;
 use super::super::sys::{check, convert};
 use super::super::user::{TaskUser, drop_root, task_user};
 use super::broker::CallBroker;
-use super::cell;
+use super::cell::{self, MountLinks};
 use super::child::{LaunchSite, PreparedLaunch};
+use super::disks::CellDisks;
 use super::root::map_user;
 use super::view::SystemView;
 use super::wire::{LaunchMessage, LaunchStep, ProgramReport, SpawnerHello, SpawnerMessage, receive, send};
@@ -34,6 +37,8 @@ struct RunningChild {
     /// The node kills the rest of the group itself.
     is_spared: bool,
     report: OwnedFd,
+    /// `None` without namespaces.
+    disks: Option<CellDisks>,
 }
 
 struct SpawnerServer {
@@ -44,6 +49,9 @@ struct SpawnerServer {
     /// The programs whose other processes may outlive the first one, until the node asks to kill them.
     spared: HashMap<u64, ProcessFamily>,
     brokers: Vec<CallBroker>,
+    mount_changes: MountChanges,
+    /// The device's mounts, as all cells have them.
+    mounts: MountTable,
 }
 
 /// Serves the node at the other end of standard input until the node closes it.
@@ -84,7 +92,16 @@ fn begin() -> io::Result<SpawnerServer> {
     let (hello, user) = set_up(user, network);
     send(&mut socket, &hello, &[])?;
     let site = LaunchSite { user, view: SystemView::find(network), own_tmp: false };
-    Ok(SpawnerServer { socket, network, site, children: HashMap::new(), spared: HashMap::new(), brokers: Vec::new() })
+    Ok(SpawnerServer {
+        socket,
+        network,
+        site,
+        children: HashMap::new(),
+        spared: HashMap::new(),
+        brokers: Vec::new(),
+        mount_changes: MountChanges::watch(),
+        mounts: MountTable::read(),
+    })
 }
 
 /// A system that shuts down may signal all processes at once. Programs die with this one, so it must last until the node
@@ -176,11 +193,16 @@ impl SpawnerServer {
                 .into_iter()
                 .chain(self.brokers.iter().map(AsRawFd::as_raw_fd));
             let mut waits: Vec<_> = files.map(|fd| libc::pollfd { fd, events: libc::POLLIN, revents: 0 }).collect();
+            waits.push(self.mount_changes.poll_entry());
             // SAFETY: that many structures, alive for the call.
             match check(unsafe { libc::poll(waits.as_mut_ptr(), waits.len() as libc::nfds_t, -1) }) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 polled => polled?,
             };
+
+            if waits.pop().is_some_and(|mounts| mounts.revents != 0) {
+                self.follow_mounts();
+            }
 
             let mut events = waits[2..].iter().map(|wait| wait.revents);
             self.brokers.retain_mut(|broker| match events.next().unwrap_or(0) {
@@ -217,17 +239,29 @@ impl SpawnerServer {
         let LaunchMessage { id, namespaces, is_spared, .. } = start.launch;
         // Opened first and in the device's mount namespace, so that it reports every change that the cell lacks.
         let mounts = namespaces.then(|| std::fs::File::open("/proc/self/mountinfo").ok()).flatten();
+        if self.mount_changes.take() {
+            self.follow_mounts();
+        }
         if !self.site.view.is_current() {
             self.site.view = SystemView::find(self.network);
         }
         let (broker, to_broker) = (!namespaces).then(UnixStream::pair).and_then(Result::ok).unzip();
         start.broker = to_broker.or(start.broker);
 
+        let (disks, to_spawner) = namespaces.then(|| CellDisks::hold(&start, &self.mounts)).unzip();
+        let holds_disks = disks.as_ref().is_some_and(CellDisks::holds_any);
+        if holds_disks && !is_spared {
+            ProgramReport::HoldsDisks.send(&report);
+        }
+        let mounts = MountLinks { device_mounts: mounts.filter(|_| !holds_disks), spawner: to_spawner.flatten() };
+
         match clone_process(&start) {
             Ok(0) if namespaces => {
                 // The node notices the end of the spawner and of other cells when their sockets close.
                 self.children.clear();
                 self.brokers.clear();
+                // These files lead to the device's own file system.
+                drop(disks);
                 // SAFETY: this process never returns to the code that owns the socket.
                 unsafe { libc::close(self.socket.as_raw_fd()) };
                 cell::run(&mut self.site, start, report.into(), mounts)
@@ -236,7 +270,7 @@ impl SpawnerServer {
             Ok(pid) => {
                 ProgramReport::Pid(pid).send(&report);
                 self.brokers.extend(broker.map(|socket| CallBroker::new(socket, pid, &start, &self.site)));
-                self.children.insert(pid, RunningChild { id, namespaces, is_spared, report });
+                self.children.insert(pid, RunningChild { id, namespaces, is_spared, report, disks });
             }
             Err(error) => start.report(&(LaunchStep::Clone, error)),
         }
@@ -244,6 +278,20 @@ impl SpawnerServer {
             rustix::process::chdir("/")?;
         }
         Ok(())
+    }
+
+    /// Passes a change of the device's mounts on to all cells.
+    fn follow_mounts(&mut self) {
+        let before = std::mem::replace(&mut self.mounts, MountTable::read());
+        for child in self.children.values_mut() {
+            let Some(disks) = &mut child.disks else { continue };
+            let held_any = disks.holds_any();
+            disks.follow(&before, &self.mounts);
+
+            if disks.holds_any() && !held_any && !child.is_spared {
+                ProgramReport::HoldsDisks.send(&child.report);
+            }
+        }
     }
 
     fn signal(&mut self, id: u64, signal: i32) {
@@ -290,6 +338,9 @@ impl SpawnerServer {
             };
 
             if let Some(child) = child {
+                // The owner may unmount them as soon as the node reports the end.
+                drop(child.disks);
+
                 // The usage of a cell is that of its earlier programs.
                 let own = |used: Option<u64>| used.filter(|_| !child.namespaces).unwrap_or(0);
                 let cpu_micros = own(usage.cpu_micros);

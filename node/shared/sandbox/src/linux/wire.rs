@@ -97,6 +97,8 @@ pub(super) struct LaunchMessage {
     pub(super) chosen: Vec<OsBytes>,
     /// The node's own paths inside these and the system's, each directory before its content.
     pub(super) guards: Vec<(OsBytes, crate::own_paths::PathGuard)>,
+    /// All of the node's own paths, if it has grants.
+    pub(super) own_paths: Vec<OsBytes>,
     pub(super) limits: LaunchLimits,
 }
 
@@ -210,6 +212,8 @@ pub(super) fn receive<T: for<'de> Deserialize<'de>>(socket: &mut UnixStream) -> 
 pub(super) enum ProgramReport {
     /// From the spawner: its child, which is the program or its cell, has this process id as the node sees it.
     Pid(i32),
+    /// From the spawner: the cell keeps a [disk](super::disks) busy, so the program is over only when the cell has ended.
+    HoldsDisks,
     /// From a cell: it starts a further program. The cell and its earlier programs have used this CPU time.
     Accepted { cpu_micros: u64 },
     /// From a cell: no process of the program is left.
@@ -232,6 +236,7 @@ impl ProgramReport {
             Self::Done { status, cpu_micros, memory_bytes } => (2, status, cpu_micros, memory_bytes),
             Self::Over { status, cpu_micros, memory_bytes } => (3, status, cpu_micros, memory_bytes),
             Self::Accepted { cpu_micros } => (4, 0, cpu_micros, 0),
+            Self::HoldsDisks => (5, 0, 0, 0),
         };
         let mut bytes = [0; RECORD_BYTES];
         bytes[..4].copy_from_slice(&kind.to_le_bytes());
@@ -252,6 +257,7 @@ impl ProgramReport {
             2 => Some(Self::Done { status: value, cpu_micros: long(8), memory_bytes: long(16) }),
             3 => Some(Self::Over { status: value, cpu_micros: long(8), memory_bytes: long(16) }),
             4 => Some(Self::Accepted { cpu_micros: long(8) }),
+            5 => Some(Self::HoldsDisks),
             _ => None,
         }
     }

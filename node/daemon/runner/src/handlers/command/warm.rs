@@ -57,6 +57,8 @@ pub(super) struct WarmSettings {
 pub(super) struct WarmTask<'a> {
     settings: &'a WarmSettings,
     idle_time: Duration,
+    /// It has paths that the owner grants, so its process must not keep their disks busy while it is idle.
+    has_grants: bool,
     affinity: u32,
     /// The hash of all that the tasks of one process have in common.
     key: blake3::Hash,
@@ -114,7 +116,8 @@ impl CommandHandler {
             let paths: Vec<_> = data.granted().chain(environment.granted()).collect();
             let shared =
                 format!("{:?}", (fields, env, scope, ctx.hidden_values(), limits, paths, &settings.own_program));
-            WarmTask { settings, idle_time, affinity, key: blake3::hash(shared.as_bytes()) }
+            let has_grants = settings.own_program.is_none() && ctx.limits().sandbox.wants_files();
+            WarmTask { settings, idle_time, has_grants, affinity, key: blake3::hash(shared.as_bytes()) }
         });
 
         if variable(ctx, MEMORY_VARIABLE).is_some() {

@@ -96,7 +96,8 @@ impl WarmPool {
     /// Keeps the process of a task for its idle time. If there are too many, the one that has been idle longest ends.
     pub(super) fn put(&self, task: &WarmTask<'_>, gpu: Option<&str>, process: WarmProcess) {
         let (wake, woken) = oneshot::channel();
-        let keeper = tokio::spawn(keep(process, task.idle_time, woken, self.state.idle_max.subscribe()));
+        let keeper =
+            tokio::spawn(keep(process, task.idle_time, task.has_grants, woken, self.state.idle_max.subscribe()));
         let program = task.settings.own_program.as_ref().map(|(_, version)| version.clone());
 
         let mut idle = self.idle();
@@ -126,10 +127,12 @@ impl WarmPool {
 async fn keep(
     mut process: WarmProcess,
     time: Duration,
+    has_grants: bool,
     woken: oneshot::Receiver<()>,
     mut idle_max: watch::Receiver<usize>,
 ) -> Option<WarmProcess> {
     let WarmProcess { process: child, stdout, stderr, meter, .. } = &mut process;
+    let holds_disks = child.disk_probe();
     let drop_stderr = async {
         // Late output belongs to no task, and a full pipe would block the process.
         let _ = tokio::io::copy(&mut *stderr, &mut tokio::io::sink()).await;
@@ -144,6 +147,7 @@ async fn keep(
         () = async { drop(idle_max.wait_for(|max| *max == 0).await) } => false,
         () = tokio::time::sleep(time) => false,
         () = exceeds_limits(meter, time) => false,
+        () = keeps_disk_busy(holds_disks), if has_grants => false,
         () = drop_stderr => false,
     };
 
@@ -158,6 +162,15 @@ async fn keep(
 
     process.end().await;
     None
+}
+
+/// Returns when the sandbox of an idle process keeps the owner from ejecting a disk. The tasks of a job follow each other
+/// sooner.
+async fn keeps_disk_busy(holds_disks: impl Fn() -> bool) {
+    tokio::time::sleep(IDLE_INTERVAL).await;
+    while !holds_disks() {
+        tokio::time::sleep(IDLE_INTERVAL).await;
+    }
 }
 
 /// Reads to the end, or to the first byte that is not a blank: a filter such as `cat` repeats the one that it was sent.
