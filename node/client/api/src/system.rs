@@ -4,6 +4,7 @@ mod file_system;
 
 pub use crate::describe::input::split_name;
 pub use file_system::*;
+pub use rc_node_base::file_system::without_links;
 
 use std::fs::File;
 use std::io;

@@ -135,7 +135,7 @@ impl Iterator for FileWalk {
             let Some((below, kind)) = self.files.pop() else {
                 let dir = self.dirs.pop()?;
                 if let Err(error) = self.disks.check(&self.top.join(&dir)) {
-                    return Some(WalkedEntry::Unmounted(self.top.join(dir), error));
+                    return Some(WalkedEntry::Unmounted(self.top.join(dir), error.into()));
                 }
                 match self.list(&dir) {
                     Ok(()) => continue,

@@ -216,6 +216,12 @@ impl From<MapError> for CliError {
     }
 }
 
+impl From<rc_node_base::known_disks::AbsentDisk> for CliError {
+    fn from(disk: rc_node_base::known_disks::AbsentDisk) -> Self {
+        MapError::from(disk).into()
+    }
+}
+
 impl From<FilesError> for CliError {
     fn from(error: FilesError) -> Self {
         match error {

@@ -7,6 +7,7 @@ mod allowed;
 pub mod api;
 mod boot;
 mod command;
+mod disk_notes;
 mod error;
 mod handler_factory;
 mod hardware;

@@ -3,6 +3,7 @@
 //! A handler takes one payload and a [`TaskContext`] and returns one value or one [`TaskError`]. Leases, retries,
 //! queues and the network are unknown to it. The executor enforces time limits, stops tasks and catches panics.
 
+mod absent_disk;
 mod registry;
 mod setup;
 #[cfg(any(feature = "python", feature = "wasm"))]

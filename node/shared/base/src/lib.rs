@@ -18,6 +18,7 @@ pub mod file_system;
 pub mod further_packages;
 pub mod image_name;
 pub mod isolation;
+pub mod known_disks;
 pub mod local;
 pub mod mount_table;
 pub mod names;

@@ -248,4 +248,7 @@ pub struct AgentStart {
     /// The private variables of its commands.
     #[serde(default)]
     pub variables: Vec<(String, String)>,
+    /// The disks that the node knows in the granted paths.
+    #[serde(default)]
+    pub disks: rc_node_base::known_disks::DiskNotes,
 }

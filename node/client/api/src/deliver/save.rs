@@ -198,7 +198,7 @@ impl<'a> FileSaver<'a> {
     fn route(&self, dir: &SaveTarget<'_>, name: &Path) -> Result<FileDestination, FilesError> {
         let path = self.destination(dir, name)?;
         let disks = self.disks.get_or_init(|| KnownDisks::new(&self.node.data_dir));
-        disks.check(path.parent().unwrap_or(&path))?;
+        disks.check(path.parent().unwrap_or(&path)).map_err(crate::describe::MapError::from)?;
         Ok(FileDestination::At(path))
     }
 

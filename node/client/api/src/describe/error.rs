@@ -1,5 +1,6 @@
 //! The errors that keep a command for many files from starting or continuing.
 
+use rc_node_base::known_disks::AbsentDisk;
 use std::fmt::Display;
 use std::io;
 
@@ -26,6 +27,12 @@ pub enum MapError {
         /// The system's error.
         source: io::Error,
     },
+}
+
+impl From<AbsentDisk> for MapError {
+    fn from(disk: AbsentDisk) -> Self {
+        Self::usage(disk.to_string(), disk.hint())
+    }
 }
 
 impl MapError {

@@ -72,9 +72,3 @@ pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     longer.push(suffix);
     longer.into()
 }
-
-/// An absolute path without its links. Its last parts need not exist, because a command may create them.
-pub fn without_links(path: &Path) -> io::Result<std::path::PathBuf> {
-    let existing = path.ancestors().find(|above| above.exists() || above.ends_with("..")).unwrap_or(path);
-    Ok(existing.canonicalize()?.iter().chain(path.iter().skip(existing.iter().count())).collect())
-}

@@ -102,7 +102,7 @@ fn warn_about_settings(settings: &DaemonConfig) {
         tracing::warn!("{unknown}");
     }
     for path in settings.node.allowed_paths.iter().filter(|path| !path.exists()) {
-        let what = "this allowed path does not exist; once it does, `rc-node allow --path` lets tasks use it";
+        let what = "this allowed path does not exist yet; tasks can use it once it does";
         tracing::warn!(path = %path.display(), "{what}");
     }
     for path in settings.node.software.iter().filter(|path| !path.exists()) {

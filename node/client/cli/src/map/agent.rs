@@ -15,6 +15,7 @@ use crate::stored::{LocalSource, SendOptions, fetch_directory};
 use crate::submit::agent_task::{AgentInput, AgentMap, AgentWork, InputFlag, StoredPath};
 use rc_node_base::tunnel::TunnelClient;
 use rc_node_client::ShortHash;
+use rc_node_client::deliver::KnownDisks;
 use rc_node_client::describe::{SentFile, input_name};
 use rc_node_map::grant::FileGrant;
 use rc_node_map::job_lock::{JobAccess, JobLock};
@@ -127,6 +128,7 @@ async fn map(paths: &NodePaths, start: AgentStart, work: AgentMap, mut args: Map
     let mut command = super::flags::of_map(paths, &args)?;
     command.options = SEND_OPTIONS;
     command.grant = Some(grant);
+    command.disks = KnownDisks::from_notes(start.disks).into();
     let names = NameSource::of(paths, &args, &command)?;
     if args.each.files.dry_run {
         return preview::print(paths, &command, names).await;

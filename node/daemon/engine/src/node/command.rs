@@ -123,8 +123,8 @@ pub(crate) fn grants(config: &NodeConfig) -> CommandGrants {
         network: granted(TaskPermission::NetworkAccess),
         read: write || granted(TaskPermission::ReadFiles),
         write,
-        // Links are resolved now; a path that does not exist grants nothing.
-        paths: config.allowed_paths.iter().filter_map(|path| path.canonicalize().ok()).collect(),
+        // Links are resolved now. A path that does not exist may come with its disk.
+        paths: config.allowed_paths.iter().map(|path| rc_node_sandbox::own_paths::trace(path).0).collect(),
     }
 }
 

@@ -3,7 +3,7 @@
 
 use super::types::{self, OfferedTypes};
 use super::worker_handlers::WorkerHandlers;
-use super::{NodeError, command, hardware, own_files};
+use super::{NodeError, command, disk_notes, hardware, own_files};
 use crate::downloads::DownloadPermit;
 use crate::driver::{GrantedOffer, LatestSample, MemberAddresses, PublishedCapacity};
 use crate::software::LocalEnvironments;
@@ -27,6 +27,7 @@ use rc_scheduler::{Capacity, WhyNot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
+use tokio_util::task::AbortOnDropHandle;
 
 /// The state that handlers share with the rest of the node.
 #[derive(Clone, Default)]
@@ -87,6 +88,8 @@ pub(crate) struct HandlerFactory {
     commands: Option<(Arc<Sandbox>, CommandHandler)>,
     granted: Option<GrantedCommands>,
     environments: Option<LocalEnvironments>,
+    /// Notes the granted disks as they are mounted.
+    disk_watch: Option<AbortOnDropHandle<()>>,
     pub(super) sandbox: Arc<OnceLock<SandboxReport>>,
 }
 
@@ -108,6 +111,7 @@ impl HandlerFactory {
             commands: None,
             granted: None,
             environments: None,
+            disk_watch: None,
             sandbox: Arc::default(),
         }
     }
@@ -133,6 +137,7 @@ impl HandlerFactory {
             self.commands = sandbox.map(|sandbox| (Arc::clone(&sandbox), self.command_handler(&config, sandbox)));
         }
 
+        self.disk_watch = disk_notes::follow(config.data_dir.clone(), command::grants(&config).paths);
         let own_paths = Arc::new(own_files::find(&config, self.private.clone()));
         let mut offer = GrantedOffer::default();
         let mut handler = None;
@@ -200,6 +205,7 @@ impl HandlerFactory {
             .with_software(&config.software)
             .with_programs(hubs.programs)
             .with_data_in(&data_base)
+            .with_disk_notes(&config.data_dir)
             .with_secrets(Arc::clone(&self.parts.secrets));
         #[cfg(unix)]
         let handler = handler

@@ -11,6 +11,7 @@ use rc_node_model::task_types::{BUILT_IN, built_in};
 use rc_node_runner::download::UrlOpener;
 use rc_node_runner::handlers::command::CommandHandler;
 use rc_node_runner::handlers::{HandlerRegistry, HandlerSetup, SetupError, built_in_handlers, url_opener};
+use rc_node_sandbox::own_paths::trace;
 use rc_scheduler::{TEXT_BYTES_MAX, WhyNot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -107,7 +108,8 @@ pub(crate) fn lacks(registry: &HandlerRegistry) -> BTreeMap<String, WhyNot> {
 }
 
 /// The paths that tasks may use, as they are published: as the owner wrote them, and without links. `None` if tasks may
-/// use none, or if the list would be too long or incomplete. Then other devices cannot tell.
+/// use none, or if the list would be too long or incomplete. Then other devices cannot tell. A path that does not exist
+/// is listed, because its disk may be plugged in at any time.
 pub(crate) fn granted_paths(allowed: &[PathBuf], permissions: &BTreeSet<String>) -> Option<BTreeSet<String>> {
     const PATHS_MAX: usize = 32;
     const BYTES_MAX: usize = 2_048;
@@ -116,7 +118,7 @@ pub(crate) fn granted_paths(allowed: &[PathBuf], permissions: &BTreeSet<String>)
     {
         return None;
     }
-    let real = allowed.iter().filter_map(|path| Some([path.clone(), path.canonicalize().ok()?]));
+    let real = allowed.iter().map(|path| [path.clone(), trace(path).0]);
     let text = |path: PathBuf| path.into_os_string().into_string().ok().filter(|text| text.len() <= TEXT_BYTES_MAX);
     let paths: BTreeSet<String> = real.flatten().map(text).collect::<Option<_>>()?;
     (paths.len() <= PATHS_MAX && paths.iter().map(String::len).sum::<usize>() <= BYTES_MAX).then_some(paths)
@@ -144,10 +146,10 @@ mod tests {
         std::os::unix::fs::symlink(&real, &link).unwrap();
         let may: BTreeSet<_> = ["read_files".to_owned()].into();
         let text = |path: &PathBuf| path.to_str().unwrap().to_owned();
-        let missing = dir.path().join("missing");
+        let missing = real.with_file_name("missing");
         if cfg!(unix) {
-            let published = granted_paths(&[link.clone(), missing], &may);
-            assert_eq!(published, Some([text(&real), text(&link)].into()));
+            let published = granted_paths(&[link.clone(), missing.clone()], &may);
+            assert_eq!(published, Some([text(&real), text(&link), text(&missing)].into()));
         }
         assert_eq!(granted_paths(&[], &may), Some(BTreeSet::new()));
         assert_eq!(granted_paths(std::slice::from_ref(&real), &BTreeSet::new()), None);

@@ -128,6 +128,7 @@ impl WorkerHandlers {
             let software = [&config.software[..], &program.software].concat();
             let runner = CommandHandler::new(Arc::clone(sandbox), sandbox.work_root().to_owned(), grants)
                 .with_software(&software)
+                .with_disk_notes(&config.data_dir)
                 .with_hardware(Arc::clone(hardware))
                 .with_warm_program(Arc::clone(pool), *idle_time, version.clone());
 

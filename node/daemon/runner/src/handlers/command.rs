@@ -164,6 +164,8 @@ pub struct CommandHandler {
     #[cfg(target_os = "linux")]
     hindered_tasks: Arc<side_mounts::HinderedTasks>,
     grants: CommandGrants,
+    /// The data directory with the notes of the device's disks.
+    disk_notes: Option<PathBuf>,
     hardware: Arc<HardwareGrants>,
     software: SoftwarePaths,
     #[cfg(unix)]
@@ -209,6 +211,7 @@ impl CommandHandler {
             #[cfg(target_os = "linux")]
             hindered_tasks: Arc::default(),
             grants,
+            disk_notes: None,
             hardware,
             software,
             #[cfg(unix)]
@@ -501,6 +504,10 @@ impl CommandHandler {
                 break (ended, killed);
             }
         };
+
+        if ended.as_ref().is_ok_and(|end| end.exit.code() != 0) {
+            self.name_absent_disks(ctx, &payload);
+        }
 
         #[cfg(unix)]
         agent::share_stored_files(ctx, &payload);

@@ -149,7 +149,7 @@ async fn ready(ctx: &TaskContext, content: FileContent) -> Result<WriteSource, T
     }
 }
 
-async fn read(ctx: &TaskContext, place: &ResolvedPath<'_>, path: &str, base64: bool) -> Result<Value, TaskError> {
+async fn read(ctx: &TaskContext, place: &ResolvedPath, path: &str, base64: bool) -> Result<Value, TaskError> {
     let bytes_max = ctx.limits().file_bytes_max;
     let read = operations::read(place, CONTENT_BYTES_MAX, bytes_max, base64).map_err(|e| failed(path, &e))?;
     match read {

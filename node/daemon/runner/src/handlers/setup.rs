@@ -67,12 +67,9 @@ fn roots(setup: &HandlerSetup<'_>) -> Result<super::files::FileRoots, SetupError
     rc_node_device::identity::make_dir(&home).map_err(|source| SetupError::DataDir { path: home.clone(), source })?;
     let mut roots = super::files::FileRoots::new(&home).map_err(SetupError::Files)?;
     for path in setup.allowed_paths {
-        // A missing path, such as an unplugged disk, must not keep the node from starting.
-        if let Err(error) = roots.allow(path) {
-            tracing::debug!(%error, "an allowed path does not exist: tasks cannot use it");
-        }
+        roots.allow_when_present(path);
     }
-    Ok(roots.protecting(Arc::clone(&setup.own_paths)))
+    Ok(roots.protecting(Arc::clone(&setup.own_paths)).with_disk_notes(setup.data_dir))
 }
 
 /// Requests to the Internet, and to other addresses that the owner allows.

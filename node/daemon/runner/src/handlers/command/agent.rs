@@ -21,6 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::CommandHandler;
 use super::granted_paths::not_granted;
 use super::workdir::AGENTS_DIR;
+use crate::handlers::absent_disk;
 
 /// The path without links, as far as it exists.
 fn resolved(path: &Path) -> Option<PathBuf> {
@@ -106,10 +107,12 @@ impl CommandHandler {
 
         check_blobs(ctx, &request.work).await?;
         let granted = self.granted_paths(ctx, payload)?;
+        let disks = self.known_disks();
         let real = |path: &String| {
             let is_in = |all: &[PathBuf], real: &Path| all.iter().any(|dir| real.starts_with(dir));
             let real = resolved(path.as_ref()).filter(|real| is_in(&self.grants.paths, real));
             let real = real.ok_or_else(|| not_granted(ctx, path.as_ref()))?;
+            disks.iter().try_for_each(|disks| disks.check(&real)).map_err(|disk| absent_disk::refusal(&disk))?;
             // A new directory beside the node's own needs the one that has both.
             let needed = real.ancestors().find(|above| is_in(&granted, above) || above.exists());
             self.check_not_own(ctx, needed.unwrap_or(&real))?;
@@ -122,6 +125,7 @@ impl CommandHandler {
         let start = AgentStart {
             work: request.work.clone(),
             paths,
+            disks: disks.map(|disks| disks.notes_within(&granted)).unwrap_or_default(),
             granted,
             may_write,
             state_dir: state_dir.clone(),

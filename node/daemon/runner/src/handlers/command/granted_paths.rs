@@ -1,16 +1,18 @@
-//! Decides which of the owner's paths a command gets.
+//! Decides which of the owner's paths a command gets, and refuses a path whose disk is not mounted.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rc_node_handler::TaskContext;
+use rc_node_base::known_disks::{AbsentDisk, KnownDisks};
+use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_model::task_types::places::split_granted;
-use rc_node_sandbox::own_paths::{PathGuard, PathUse, parts_without};
+use rc_node_sandbox::own_paths::{PathGuard, PathUse, parts_without, trace};
 use rc_node_sandbox::{PlacedPath, SandboxTier};
 
 use super::CommandHandler;
+use crate::handlers::absent_disk;
 
 fn denied(why: String) -> TaskError {
     TaskError::new(ErrorClass::PermissionDenied, why)
@@ -31,28 +33,54 @@ fn usage(ctx: &TaskContext) -> PathUse {
     if ctx.limits().sandbox.writes { PathUse::Write } else { PathUse::Read }
 }
 
+/// The owner's paths that a command gets.
+#[derive(Debug, Default)]
+pub(super) struct CommandPaths {
+    /// Without links.
+    pub(super) granted: Vec<PathBuf>,
+    /// The disks that belong below these paths, and are not mounted.
+    pub(super) absent_disks: Vec<AbsentDisk>,
+}
+
 impl CommandHandler {
+    /// Refuses paths on disks that are not mounted. The notes of the device's disks are in this data directory.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_disk_notes(mut self, data_dir: &Path) -> Self {
+        self.disk_notes = Some(data_dir.to_owned());
+        self
+    }
+
+    pub(super) fn known_disks(&self) -> Option<KnownDisks> {
+        self.disk_notes.as_deref().map(KnownDisks::new)
+    }
+
     /// The paths that a command asks for, without links, or an error if it cannot have them.
     pub(super) fn granted_paths(&self, ctx: &TaskContext, payload: &CheckedCommand) -> Result<Vec<PathBuf>, TaskError> {
+        self.command_paths(ctx, payload).map(|paths| paths.granted)
+    }
+
+    /// The same, with the absent disks below the paths.
+    pub(super) fn command_paths(&self, ctx: &TaskContext, payload: &CheckedCommand) -> Result<CommandPaths, TaskError> {
         let asked = &ctx.limits().sandbox;
         if !asked.wants_files() {
-            return Ok(Vec::new());
+            return Ok(CommandPaths::default());
         }
         if !self.grants.read || (asked.writes && !self.grants.write) {
             let what = if asked.writes { "write_files" } else { "read_files" };
             return Err(refused(ctx, "the device's owner does not let tasks use these files", what));
         }
 
-        let mut all = Vec::new();
-        let mut paths = Vec::from_iter(asked.allowed_paths.iter().map(|entry| split_granted(entry).0));
+        let disks = self.known_disks();
+        let named =
+            asked.allowed_paths.iter().map(|entry| self.resolve_granted(ctx, split_granted(entry).0, disks.as_ref()));
+        let mut paths = named.collect::<Result<Vec<_>, _>>()?;
         if paths.is_empty() {
-            paths.extend(self.grants.paths.iter().map(PathBuf::as_path));
+            paths = self.present_grants(ctx, disks.as_ref())?;
         }
-        for path in paths {
-            // Compares the resolved path, so that a symbolic link cannot lead out of the granted paths.
-            let real =
-                path.canonicalize().ok().filter(|real| self.grants.paths.iter().any(|own| real.starts_with(own)));
-            let real = real.ok_or_else(|| not_granted(ctx, path))?;
+
+        let mut all = Vec::new();
+        for real in paths {
             match self.check_not_own(ctx, &real) {
                 Ok(()) => all.push(real),
                 // An agent asks for all paths, but needs only those of its request.
@@ -64,7 +92,62 @@ impl CommandHandler {
                 Err(refusal) => return Err(refusal),
             }
         }
-        Ok(all)
+
+        let mut absent_disks = disks.map(|disks| disks.absent_below(&all)).unwrap_or_default();
+        absent_disks.retain(|disk| disk.point.is_dir() && !self.shelter.own_paths().forbids(&disk.point, usage(ctx)));
+        Ok(CommandPaths { granted: all, absent_disks })
+    }
+
+    /// Checks a path that must exist, and returns it without links.
+    fn resolve_granted(
+        &self,
+        ctx: &TaskContext,
+        path: &Path,
+        disks: Option<&KnownDisks>,
+    ) -> Result<PathBuf, TaskError> {
+        // Compares the resolved path, so that a symbolic link cannot lead out of the granted paths.
+        let real = trace(path).0;
+        if !self.grants.paths.iter().any(|own| real.starts_with(own)) {
+            return Err(not_granted(ctx, path));
+        }
+
+        if let Some(disks) = disks {
+            disks.check(&real).map_err(|disk| absent_disk::refusal(&disk))?;
+        }
+        path.metadata().map_err(|error| denied(format!("cannot use {}: {error}", path.display())))?;
+        Ok(real)
+    }
+
+    /// All of the owner's paths that can be used now. The command does not find the others. Fails if their disks are
+    /// absent and no path is left.
+    fn present_grants(&self, ctx: &TaskContext, disks: Option<&KnownDisks>) -> Result<Vec<PathBuf>, TaskError> {
+        let present = Vec::from_iter(self.grants.paths.iter().flat_map(|path| self.resolve_granted(ctx, path, disks)));
+        if let Some(disks) = disks.filter(|_| present.is_empty()) {
+            self.grants
+                .paths
+                .iter()
+                .try_for_each(|path| disks.check(path))
+                .map_err(|disk| absent_disk::refusal(&disk))?;
+        }
+        Ok(present)
+    }
+
+    /// Makes the empty mount points of absent disks read-only, where the sandbox can.
+    pub(super) fn guard_mount_points(&self, ctx: &TaskContext, absent: Vec<AbsentDisk>) -> Vec<(PathBuf, PathGuard)> {
+        if self.shelter.tier() != SandboxTier::Namespaces || !ctx.limits().sandbox.writes {
+            return Vec::new();
+        }
+        absent.into_iter().map(|disk| (disk.point, PathGuard::ReadOnly)).collect()
+    }
+
+    /// Adds the absent disks below its paths to the output of a command that has failed. An agent names them itself.
+    pub(super) fn name_absent_disks(&self, ctx: &TaskContext, payload: &CheckedCommand) {
+        if payload.agent.is_some() {
+            return;
+        }
+        for disk in self.command_paths(ctx, payload).unwrap_or_default().absent_disks {
+            ctx.output(OutputStream::Stderr, format!("rc-node: {disk}; {}\n", disk.hint()).as_bytes());
+        }
     }
 
     /// All paths at which a command finds its granted directories.

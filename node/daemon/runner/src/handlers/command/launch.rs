@@ -18,6 +18,7 @@ use tokio_util::sync::DropGuard;
 use super::connect::ServiceRoutes;
 use super::data::TaskData;
 use super::files::WorkDirSnapshot;
+use super::granted_paths::CommandPaths;
 use super::launch_error::{group_failed, not_started};
 use super::watch::UsageLimits;
 use super::{AGENTS_DIR, CommandHandler, EnvironmentGuard, TerminalSession, replica, software, system};
@@ -86,7 +87,7 @@ impl CommandHandler {
             None
         };
         let permitted = beside.unwrap_or(ctx);
-        let mut chosen = self.granted_paths(permitted, payload)?;
+        let CommandPaths { granted: mut chosen, absent_disks } = self.command_paths(permitted, payload)?;
         let mut hold = self.hold(permitted, dirs, chosen.clone())?;
         let places = self.places(permitted, &chosen, inputs, data).inspect_err(|_| ctx.set_device_fault(None))?;
         let granted_dirs = self.granted_as_seen(&chosen, &places);
@@ -177,6 +178,7 @@ impl CommandHandler {
             links: inputs.detours(),
             places,
             chosen,
+            guards: self.guard_mount_points(permitted, absent_disks),
             lock,
             system,
             ..ProgramChannels::default()

@@ -114,8 +114,12 @@ impl CommandHandler {
 
             // Data or software that was damaged and made again has another path.
             let paths: Vec<_> = data.granted().chain(environment.granted()).collect();
-            let shared =
-                format!("{:?}", (fields, env, scope, ctx.hidden_values(), limits, paths, &settings.own_program));
+            // A task whose disk is absent finds no process, and the start of one refuses it.
+            let granted = self.command_paths(ctx, payload).ok();
+            let shared = format!(
+                "{:?}",
+                (fields, env, scope, ctx.hidden_values(), limits, paths, granted, &settings.own_program)
+            );
             let has_grants = settings.own_program.is_none() && ctx.limits().sandbox.wants_files();
             WarmTask { settings, idle_time, has_grants, affinity, key: blake3::hash(shared.as_bytes()) }
         });

@@ -34,12 +34,7 @@ pub(super) enum FileReadResult {
     },
 }
 
-pub(super) fn read(
-    place: &ResolvedPath<'_>,
-    content_max: u64,
-    bytes_max: u64,
-    base64: bool,
-) -> io::Result<FileReadResult> {
+pub(super) fn read(place: &ResolvedPath, content_max: u64, bytes_max: u64, base64: bool) -> io::Result<FileReadResult> {
     let mut file = place.open_read()?;
     let size = file.metadata()?.len();
     if size > bytes_max {
@@ -157,14 +152,14 @@ fn check_target(dir: &Dir, name: &Path, overwrite: bool) -> io::Result<()> {
 }
 
 /// The directory and the name of a destination. Errors of an operation name its source, so this one says where it was.
-fn destination(to: &ResolvedPath<'_>) -> io::Result<(Dir, PathBuf)> {
+fn destination(to: &ResolvedPath) -> io::Result<(Dir, PathBuf)> {
     to.parent().map_err(|error| {
         let why = rc_node_base::text::strip_os_error_code(&error);
         io::Error::new(error.kind(), format!("the directory of the destination: {why}"))
     })
 }
 
-pub(super) fn write(place: &ResolvedPath<'_>, source: &mut dyn io::Read, ctx: &TaskContext) -> io::Result<Value> {
+pub(super) fn write(place: &ResolvedPath, source: &mut dyn io::Read, ctx: &TaskContext) -> io::Result<Value> {
     let (dir, name) = place.parent()?;
     check_target(&dir, &name, true)?;
     let mut draft = TempFile::new(&dir)?;
@@ -175,7 +170,7 @@ pub(super) fn write(place: &ResolvedPath<'_>, source: &mut dyn io::Read, ctx: &T
 
 /// Appends `bytes` of the source. Checks the limit first: what is written may stand before another task's lines.
 pub(super) fn append(
-    place: &ResolvedPath<'_>,
+    place: &ResolvedPath,
     source: &mut dyn io::Read,
     bytes: u64,
     ctx: &TaskContext,
@@ -201,7 +196,7 @@ fn kind(of: FileType) -> &'static str {
     }
 }
 
-pub(super) fn list(place: &ResolvedPath<'_>) -> io::Result<Value> {
+pub(super) fn list(place: &ResolvedPath) -> io::Result<Value> {
     let mut entries = Vec::new();
     let mut truncated = false;
     for entry in place.root.read_dir(&place.path)? {
@@ -230,7 +225,7 @@ pub(super) fn list(place: &ResolvedPath<'_>) -> io::Result<Value> {
     Ok(json!({"entries": shown, "truncated": truncated}))
 }
 
-pub(super) fn stat(place: &ResolvedPath<'_>) -> io::Result<Value> {
+pub(super) fn stat(place: &ResolvedPath) -> io::Result<Value> {
     let about = place.root.symlink_metadata(&place.path)?;
     let modified = about.modified().ok().and_then(|time| {
         let since = time.into_std().duration_since(std::time::UNIX_EPOCH).ok()?;
@@ -240,7 +235,7 @@ pub(super) fn stat(place: &ResolvedPath<'_>) -> io::Result<Value> {
     Ok(json!({"type": kind(about.file_type()), "size": size, "modified": modified}))
 }
 
-pub(super) fn exists(place: &ResolvedPath<'_>) -> io::Result<Value> {
+pub(super) fn exists(place: &ResolvedPath) -> io::Result<Value> {
     match place.root.symlink_metadata(&place.path) {
         Ok(_) => Ok(json!({"exists": true})),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
@@ -250,7 +245,7 @@ pub(super) fn exists(place: &ResolvedPath<'_>) -> io::Result<Value> {
     }
 }
 
-pub(super) fn mkdir(place: &ResolvedPath<'_>, recursive: bool) -> io::Result<Value> {
+pub(super) fn mkdir(place: &ResolvedPath, recursive: bool) -> io::Result<Value> {
     if recursive {
         let created = place.root.symlink_metadata(&place.path).is_err();
         place.root.create_dir_with(&place.path, DirBuilder::new().recursive(true))?;
@@ -260,12 +255,7 @@ pub(super) fn mkdir(place: &ResolvedPath<'_>, recursive: bool) -> io::Result<Val
     Ok(json!({"created": true}))
 }
 
-pub(super) fn copy(
-    from: &ResolvedPath<'_>,
-    to: &ResolvedPath<'_>,
-    overwrite: bool,
-    ctx: &TaskContext,
-) -> io::Result<Value> {
+pub(super) fn copy(from: &ResolvedPath, to: &ResolvedPath, overwrite: bool, ctx: &TaskContext) -> io::Result<Value> {
     let mut source = from.open_read()?;
     let (dir, name) = destination(to)?;
     check_target(&dir, &name, overwrite)?;
@@ -275,12 +265,7 @@ pub(super) fn copy(
     Ok(json!({"bytes": bytes, "hash": hash}))
 }
 
-pub(super) fn rename(
-    from: &ResolvedPath<'_>,
-    to: &ResolvedPath<'_>,
-    overwrite: bool,
-    ctx: &TaskContext,
-) -> io::Result<Value> {
+pub(super) fn rename(from: &ResolvedPath, to: &ResolvedPath, overwrite: bool, ctx: &TaskContext) -> io::Result<Value> {
     let (old, old_name) = from.parent()?;
     let (new, new_name) = destination(to)?;
     check_target(&new, &new_name, overwrite)?;
@@ -299,7 +284,7 @@ pub(super) fn rename(
     }
 }
 
-pub(super) fn delete(place: &ResolvedPath<'_>, recursive: bool) -> io::Result<Value> {
+pub(super) fn delete(place: &ResolvedPath, recursive: bool) -> io::Result<Value> {
     let (dir, name) = place.parent()?;
     // `symlink_metadata`, so that a symbolic link is removed and not its target.
     if !dir.symlink_metadata(&name)?.is_dir() {
@@ -312,7 +297,7 @@ pub(super) fn delete(place: &ResolvedPath<'_>, recursive: bool) -> io::Result<Va
     Ok(json!({"deleted": true}))
 }
 
-pub(super) fn hash(place: &ResolvedPath<'_>, ctx: &TaskContext) -> io::Result<Value> {
+pub(super) fn hash(place: &ResolvedPath, ctx: &TaskContext) -> io::Result<Value> {
     let mut file = place.open_read()?;
     let mut hasher = blake3::Hasher::new();
     let mut chunk = vec![0; CHUNK_BYTES];
