@@ -41,7 +41,7 @@ install_tools() {
         gcc /usr/include/stdio.h:libc6-dev python3 pip3:python3-pip pgrep:procps
         # The hosts of tests/lan.
         ip:iproute2 nft:nftables ping:iputils-ping vde_switch:vde-switch wirefilter:vde-wirefilter
-        wg-quick:wireguard-tools wireguard-go
+        wg-quick:wireguard-tools wireguard-go mkfs.ext4:e2fsprogs
         # The oracles of `map` and of unit files, the terminal for `exec -t`, and a share for `watch`.
         parallel systemd-analyze:systemd tmux bindfs rsync
         # The shell of Android.

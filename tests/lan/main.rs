@@ -13,6 +13,7 @@ mod cookbook;
 mod copies;
 mod diagnosis;
 mod discovery;
+mod disks;
 mod evening;
 mod examine;
 mod failover;
