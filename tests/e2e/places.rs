@@ -79,11 +79,15 @@ fn in_home_folder(place: &Workplace<'_>, script: &str) -> [String; 3] {
 }
 
 const FOLDER: &str = ".env a b.tmp sub/c";
+/// Python's handlers lack `SA_RESTART`.
+const UNLINKS_AMONG_SIGNALS: &str = r#"import os, signal; signal.signal(14, lambda *_: 0); signal.setitimer(0, 1e-4, 1e-4)
+for _ in range(3000): open("t", "w").close(); os.rename("t", "u"); os.unlink("u")
+signal.setitimer(0, 0)"#;
 
 #[test]
-#[ignore = "needs sandbox level 2 and Python"]
+#[ignore = "needs sandbox level 2, Python and rsync"]
 fn a_command_reads_and_changes_its_folder_through_the_home_as_in_a_shell() {
-    rc_rig::needs!(Program("python3"));
+    rc_rig::needs!(Program("python3"), Program("rsync"));
     let dir = tempfile::tempdir().unwrap();
     let node = node_with_grant(&dir);
     let place = Workplace::new(&node);
@@ -95,6 +99,10 @@ fn a_command_reads_and_changes_its_folder_through_the_home_as_in_a_shell() {
         ("[ -d ~/top/app ] || mkdir ~/top/app; cat ~/top/app/a", "1", FOLDER),
         ("find ~/top/app -name '*.tmp' -delete; rm -rf ~/top/app/sub", "", ".env a"),
         ("ls ~; rm b.tmp", "top", ".env a sub/c"),
+        ("ls ~; rm ~/top/app/b.tmp", "top", ".env a sub/c"),
+        ("find ~ -name c >/dev/null; cd ~/top/app; touch new; rm new; rm $OLDPWD/a", "", ".env b.tmp sub/c"),
+        ("mkdir /tmp/s; cp a job.sh /tmp/s; cd ~/top/app; rsync -a --delete /tmp/s/ .", "", "a"),
+        (&format!("python3 -c '{UNLINKS_AMONG_SIGNALS}'"), "", FOLDER),
         ("gzip ~/top/app/a; mv b.tmp ~/top/app/sub; cp .env ~/top/app/d", "", ".env a.gz d sub/b.tmp sub/c"),
         (r#"python3 -c 'import os; os.rename("a", os.environ["HOME"] + "/top/app/d")'"#, "", ".env b.tmp d sub/c"),
     ] {
@@ -129,6 +137,7 @@ fn a_command_for_an_empty_home_gets_its_path_and_deletes_nothing() {
         ("rm -f ~/top/app/*; cat a", "1"),
         ("mkdir -p ~/top/app; (cd ~/top/app; rm -rf *); cat a", "1"),
         ("find ~ -mindepth 1 -delete; ls ~; cat a", "1"),
+        ("rm -r ~/top/app || true; ls a", "a"),
         (&python(r#"[path.unlink() for path in h.rglob("*.tmp")]"#), ""),
         (&python("[shutil.rmtree(path) for path in h.iterdir()]; print(os.listdir(h))"), "[]"),
         (&python(r#"shutil.rmtree(d, True); os.makedirs(d); print(os.listdir(d), open("sub/c").read())"#), "[] 3"),

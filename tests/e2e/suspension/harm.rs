@@ -5,7 +5,7 @@ use crate::trio::PATIENCE;
 use rc_rig::sandbox_level::at_level;
 use rc_rig::shell::Workplace;
 use rc_rig::wait::until;
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::thread::sleep;
@@ -146,7 +146,7 @@ with rc_node.Executor() as pool:
 }
 
 fn is_locked(file: &Path) -> bool {
-    File::open(file).expect("it is there").try_lock().is_err()
+    !rc_rig::succeeds(&format!("flock --nonblock '{}' true", file.display()))
 }
 
 #[test]

@@ -70,6 +70,10 @@ pub enum CallVerdict {
 
 /// Answers the calls of all processes of a program.
 pub trait FileCallWatcher: Debug + Send + Sync {
+    /// Whether it gets [`FileCall::RemoveFile`], [`FileCall::Rename`] and [`FileCall::Link`]. A signal can make a call that
+    /// waits for the watcher fail with `EINTR`, which programs do not expect of these.
+    fn wants_names(&self) -> bool;
+
     /// Whether it gets [`FileCall::Overwrite`], which programs make far more often than the others.
     fn wants_overwrites(&self) -> bool;
 

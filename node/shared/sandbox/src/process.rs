@@ -90,7 +90,7 @@ enum ProcessParent {
     /// outside the group.
     Node(mpsc::Sender<LauncherRequest>, Option<u32>),
     /// The spawner process.
-    Spawner(SpawnedProgram),
+    Spawner(Box<SpawnedProgram>),
 }
 
 impl SandboxedProcess {
@@ -105,7 +105,7 @@ impl SandboxedProcess {
         stderr: ChildStderr,
     ) -> io::Result<Self> {
         let pid = Pid::from_raw(pid).ok_or_else(|| io::Error::other("the program has no process id"))?;
-        let parent = ProcessParent::Spawner(program);
+        let parent = ProcessParent::Spawner(Box::new(program));
         let stdout = Some(stdout);
         let stderr = Some(stderr);
         Ok(Self {

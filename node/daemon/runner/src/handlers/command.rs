@@ -429,7 +429,7 @@ impl TaskHandler for CommandHandler {
         }
         let inputs = async { self.add_volume(&ctx, (&payload, command), kept_folder, inputs?).await }.await;
         #[cfg(target_os = "linux")]
-        let inputs = inputs.map(|inputs| self.add_side_mounts(&ctx, inputs, &data));
+        let inputs = inputs.map(|inputs| self.add_side_mounts(&ctx, &payload, inputs, &data));
         let volume = inputs.as_ref().ok().and_then(|inputs| inputs.volume.clone());
         let done = match inputs {
             Ok(inputs) => match replica::key_of(&ctx) {

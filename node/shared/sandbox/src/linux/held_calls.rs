@@ -26,7 +26,9 @@ const CAP_SYS_PTRACE: u32 = 19;
 pub(super) struct HeldKinds {
     /// `connect` and `bind`.
     pub(super) sockets: bool,
-    /// The start of a program, and the calls that move, link or remove a file.
+    /// The start of a program, and the removal of a directory.
+    pub(super) starts: bool,
+    /// The calls that move, link or remove a file.
     pub(super) names: bool,
     /// `open` with `O_TRUNC` or `O_EXCL`.
     pub(super) overwrites: bool,
@@ -36,13 +38,14 @@ impl HeldKinds {
     pub(super) fn of(detours: &PortDetours, watcher: Option<&dyn FileCallWatcher>) -> Self {
         Self {
             sockets: *detours != PortDetours::default(),
-            names: watcher.is_some(),
+            starts: watcher.is_some(),
+            names: watcher.is_some_and(FileCallWatcher::wants_names),
             overwrites: watcher.is_some_and(FileCallWatcher::wants_overwrites),
         }
     }
 
     pub(super) const fn any(self) -> bool {
-        self.sockets || self.names
+        self.sockets || self.starts
     }
 }
 

@@ -155,7 +155,14 @@ pub(super) fn hold_calls(kinds: HeldKinds) -> io::Result<OwnedFd> {
                 out.answer(libc::SECCOMP_RET_ALLOW);
             }),
             CallLayout::Open { .. } => {}
-            _ if kinds.names => out.if_equal(*call as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF)),
+            _ if kinds.names || (kinds.starts && layout.is_always_held()) => {
+                out.if_equal(*call as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF));
+            }
+            CallLayout::RemoveAt if kinds.starts => out.if_equal(*call as u32, |out| {
+                out.load(argument(2));
+                out.if_any_bit(libc::AT_REMOVEDIR as u32, |out| out.answer(libc::SECCOMP_RET_USER_NOTIF));
+                out.answer(libc::SECCOMP_RET_ALLOW);
+            }),
             _ => {}
         }
     }

@@ -8,14 +8,17 @@
 //! | the command | the node sees | and |
 //! |---|---|---|
 //! | `tar -C ~ -cf a.tar app` | nothing of interest | |
-//! | `rm ~/app/a.o` | `unlink` through the mount | keeps a second name of the file, and lets the call go on |
 //! | `mkdir ~/app` | the start of a program that [needs the path](program_intent) | unmounts the folder |
-//! | `shutil.rmtree(…/app)` | `unlink` for each file, until the folder is empty | [puts the files back](removed_files), and unmounts at `rmdir` |
-//! | `find ~ -name '*.o' -delete` | a listing of the home directory, then `unlink` | reports success, and deletes nothing |
 //! | `os.mkdir(…/app)` | a failure whose message names the path | runs the command again without the mount |
+//! | `rm ~/app/a.o` | `unlink` through the mount | keeps a second name of the file, and lets the call go on |
+//! | `shutil.rmtree(…/app)` | `unlink` for each file, until the folder is empty | [puts the files back](removed_files), and unmounts at `rmdir` |
+//! | `find ~ -name '*.o' -delete` | listings of the home directory and the folder, then `unlink` | reports success, and deletes nothing |
 //!
-//! The user gets a notice in the last four cases. A device that cannot watch calls mounts the folder read-only, and has only
-//! the last rule.
+//! The last three rows need a *close* watch, which holds each `unlink` and `rename`. A signal can make a held call fail, so
+//! a command that may run again gets that watch only in a second attempt: when its first one has lost files that the guard
+//! might have spared, or could not rename across the mount. The first attempt has only changed the device's copy.
+//!
+//! A device that cannot watch calls mounts the folder read-only, and has only the rule about failures.
 
 mod folder_guard;
 mod mount;
@@ -54,22 +57,39 @@ const HINDERED_MAX: usize = 1024;
 /// The name of the directory for removed files, beside the command's directories or as the extension of its volume.
 const REMOVED_DIR: &str = "removed";
 
-/// The ids of tasks that have failed because of a mount, each with that mount's path for the user. The newest is last.
+/// Words with which programs report that they cannot rename a mount point, or a file from one mount to another.
+const MOUNT_ERRORS: [&str; 2] = ["Device or resource busy", "cross-device link"];
+
+/// The change that the next attempt of a task needs.
+#[derive(PartialEq)]
+enum MountLesson {
+    /// The mount with this path for the user is left out.
+    Absent(PathBuf),
+    CloseWatch,
+}
+
+/// The ids of tasks that have to run again because of a mount, each with its lesson. The newest is last.
 #[derive(Default)]
-pub(super) struct HinderedTasks(Mutex<VecDeque<(String, PathBuf)>>);
+pub(super) struct HinderedTasks(Mutex<VecDeque<(String, MountLesson)>>);
 
 impl HinderedTasks {
-    fn add(&self, ctx: &TaskContext, shown: PathBuf) {
+    fn add(&self, ctx: &TaskContext, lesson: MountLesson) {
         let mut all = locked(&self.0);
         if all.len() == HINDERED_MAX {
             all.pop_front();
         }
-        all.push_back((ctx.task().to_owned(), shown));
+        all.push_back((ctx.task().to_owned(), lesson));
     }
 
-    fn has(&self, ctx: &TaskContext, shown: &Path) -> bool {
-        locked(&self.0).iter().any(|(task, path)| task == ctx.task() && path == shown)
+    fn has(&self, ctx: &TaskContext, lesson: &MountLesson) -> bool {
+        locked(&self.0).iter().any(|(task, known)| task == ctx.task() && known == lesson)
     }
+}
+
+fn may_run_again(ctx: &TaskContext, payload: &CheckedCommand) -> bool {
+    payload.terminal.is_none()
+        && payload.checkpoint.is_none()
+        && ctx.settings().reruns.permits_here(RerunCause::Fallback)
 }
 
 /// The mounts of one command. Dropping it removes their mount points.
@@ -93,6 +113,22 @@ impl SideMounts {
             channels.watcher = Some(Arc::<MountWatcher>::clone(&self.watcher));
         }
         channels
+    }
+
+    /// Whether an attempt without a close watch might have ended differently with one.
+    fn needs_close_watch(&self, inputs: &WorkDirSnapshot, stderr: &str) -> bool {
+        if !self.is_watched || self.watcher.is_close {
+            return false;
+        }
+
+        let is_gone = |path: &PathBuf| inputs.dirs.work.join(path).symlink_metadata().is_err();
+        let might_have_spared = self
+            .watcher
+            .mounts()
+            .iter_mut()
+            .any(|mount| mount.guard.as_mut().is_some_and(FolderGuard::might_have_spared));
+        (might_have_spared && inputs.files.keys().any(is_gone))
+            || MOUNT_ERRORS.iter().any(|words| stderr.contains(words))
     }
 }
 
@@ -123,6 +159,7 @@ impl CommandHandler {
     pub(super) fn add_side_mounts(
         &self,
         ctx: &TaskContext,
+        payload: &CheckedCommand,
         mut inputs: WorkDirSnapshot,
         data: &TaskData,
     ) -> WorkDirSnapshot {
@@ -135,10 +172,15 @@ impl CommandHandler {
         for origin in data.origins(&self.shelter) {
             mounts.extend(self.data_in_tmp(ctx, &inputs, origin).into_iter().flatten());
         }
-        mounts.retain(|mount| !self.hindered_tasks.has(ctx, &mount.shown));
+        mounts.retain(|mount| !self.was_hindered_by(ctx, &mount.shown));
 
         if !mounts.is_empty() {
-            let watcher = Arc::new(MountWatcher::new(mounts));
+            // A kept folder is no mere copy, and the end of an attempt does not show what it wanted of its data.
+            let is_close = inputs.kept_folder_dir.is_some()
+                || !mounts.iter().all(|mount| mount.guard.as_ref().is_some_and(FolderGuard::sees_listings))
+                || !may_run_again(ctx, payload)
+                || self.hindered_tasks.has(ctx, &MountLesson::CloseWatch);
+            let watcher = Arc::new(MountWatcher::new(mounts, is_close));
             let links = link_neighbours(&inputs).unwrap_or_default();
             inputs.side_mounts = Some(SideMounts { watcher, is_watched: can_watch(inputs.user.is_some()), links });
         }
@@ -178,10 +220,10 @@ impl CommandHandler {
 
     /// Whether an earlier attempt has failed because of the data at this path.
     pub(super) fn was_hindered_by(&self, ctx: &TaskContext, path: &Path) -> bool {
-        self.hindered_tasks.has(ctx, path)
+        self.hindered_tasks.has(ctx, &MountLesson::Absent(path.to_owned()))
     }
 
-    /// Removes the mount points before the node looks for results. Fails if the command has to run again without a mount.
+    /// Removes the mount points before the node looks for results. Fails if the command has to run again.
     pub(super) fn end_side_mounts(
         &self,
         ctx: &TaskContext,
@@ -190,24 +232,35 @@ impl CommandHandler {
         ended: &Result<CommandEnd, TaskError>,
     ) -> Result<(), TaskError> {
         let Some(mounts) = inputs.side_mounts.take() else { return Ok(()) };
-        let has_failed =
-            ended.as_ref().is_ok_and(|end| matches!(end.why, CommandEndCause::Exited) && end.exit.code() != 0);
-        let may_repeat = payload.terminal.is_none() && payload.checkpoint.is_none();
-        if !has_failed || !may_repeat || !ctx.settings().reruns.permits_here(RerunCause::Fallback) {
+        let Some(end) = ended.as_ref().ok().filter(|end| matches!(end.why, CommandEndCause::Exited)) else {
+            return Ok(());
+        };
+        if !may_run_again(ctx, payload) {
             return Ok(());
         }
 
         let stderr = ctx.captured().1.text();
-        let Some(report) = report_of_taken_path(&stderr) else { return Ok(()) };
+        if mounts.needs_close_watch(inputs, &stderr) {
+            let why =
+                "it may have deleted or renamed files through the home directory, so it runs with those calls watched";
+            return Err(self.run_again_with(ctx, MountLesson::CloseWatch, why.to_owned()));
+        }
+
+        let Some(report) = report_of_taken_path(&stderr).filter(|_| end.exit.code() != 0) else { return Ok(()) };
         let all = mounts.watcher.mounts();
         let Some(mount) = all.iter().find(|mount| mount.is_blamed_by(report, mounts.is_watched)) else { return Ok(()) };
         if all.iter().any(|other| other.shown == mount.shown && other.is_unmounted) {
             return Ok(());
         }
 
-        self.hindered_tasks.add(ctx, mount.shown.clone());
         ctx.output(OutputStream::Stderr, mount.absence_notice().as_bytes());
+        let why = format!("{} was in its way, so it runs without that path", mount.shown.display());
+        Err(self.run_again_with(ctx, MountLesson::Absent(mount.shown.clone()), why))
+    }
+
+    fn run_again_with(&self, ctx: &TaskContext, lesson: MountLesson, why: String) -> TaskError {
+        self.hindered_tasks.add(ctx, lesson);
         ctx.set_rerun(RerunMark::new(RerunCause::Fallback, Vec::from_iter(self.programs.device())));
-        Err(TaskError::task(format!("{} was in its way, so it runs without that path", mount.shown.display())))
+        TaskError::task(why)
     }
 }

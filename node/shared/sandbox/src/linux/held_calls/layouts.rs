@@ -77,6 +77,16 @@ pub(super) fn of(number: c_long) -> Option<CallLayout> {
 }
 
 impl CallLayout {
+    /// Whether every watcher gets the call, whatever its arguments.
+    pub(in crate::linux) const fn is_always_held(self) -> bool {
+        match self {
+            Execute => true,
+            #[cfg(any(target_arch = "x86_64", target_arch = "x86", target_arch = "arm"))]
+            Self::RemoveDirectory => true,
+            _ => false,
+        }
+    }
+
     /// `None` if the watcher does not want the call, or an argument cannot be read.
     pub(super) fn read(self, held: &seccomp_notif, watcher: &dyn FileCallWatcher) -> Option<FileCall> {
         Some(match self {

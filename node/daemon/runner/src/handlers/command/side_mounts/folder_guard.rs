@@ -1,12 +1,15 @@
 //! Decides whether a removal through `~/FOLDER` means the user's files, or is a part of clearing out the home directory.
-//! It is the latter after the command has listed a directory above the folder, and if it would leave the folder empty.
+//! It is the latter if the command has listed the folder, and has either listed a directory above it too, as a search does,
+//! or would leave the folder empty. The command may always remove the files that it has made.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rc_node_sandbox::directory::{FileKind, OpenDirectory};
 use rc_node_sandbox::file_calls::{CallingThread, FileIdentity, ListingWatch};
+use rustix::fs::{AtFlags, StatxFlags, statx};
 
 use super::removed_files::RemovedFiles;
 use crate::handlers::command::search::open_parent;
@@ -27,13 +30,41 @@ pub(super) enum RemovalOutcome {
     Spared,
 }
 
+/// Remembers whether a command has listed some directories.
+struct ListedDirs {
+    /// `None` if the kernel does not tell.
+    watch: Option<ListingWatch>,
+    was_listed: bool,
+}
+
+impl ListedDirs {
+    fn watch(dirs: &[PathBuf]) -> Self {
+        Self { watch: ListingWatch::new(dirs).ok(), was_listed: false }
+    }
+
+    fn may_be_listed(&mut self) -> bool {
+        self.was_listed |= self.watch.as_ref().is_none_or(ListingWatch::take);
+        self.was_listed
+    }
+}
+
+impl Drop for ListedDirs {
+    fn drop(&mut self) {
+        if let (Some(watch), Ok(runtime)) = (self.watch.take(), tokio::runtime::Handle::try_current()) {
+            runtime.spawn_blocking(move || drop(watch));
+        }
+    }
+}
+
 pub(super) struct FolderGuard {
     /// The folder as the node sees it.
     folder: OpenDirectory,
     removed: RemovedFiles,
-    /// Without one, any removal may be the result of a listing.
-    listings: Option<ListingWatch>,
-    is_clearing_out: bool,
+    itself: ListedDirs,
+    above: ListedDirs,
+    began: SystemTime,
+    /// The command has tried to remove the whole folder, so no further removal is allowed.
+    is_restored: bool,
 }
 
 impl FolderGuard {
@@ -42,29 +73,61 @@ impl FolderGuard {
         Ok(Self {
             folder: OpenDirectory::open(folder)?,
             removed: RemovedFiles::new(removed),
-            listings: ListingWatch::new(above).ok(),
-            is_clearing_out: false,
+            itself: ListedDirs::watch(&[folder.to_owned()]),
+            above: ListedDirs::watch(above),
+            began: SystemTime::now(),
+            is_restored: false,
         })
+    }
+
+    /// Whether the kernel reports the command's listings.
+    pub(super) const fn sees_listings(&self) -> bool {
+        self.itself.watch.is_some() && self.above.watch.is_some()
+    }
+
+    /// Whether the command has listed the folder, as a shell does for `*`.
+    pub(super) fn was_listed(&mut self) -> bool {
+        self.itself.may_be_listed()
+    }
+
+    /// Whether the command has searched from above the folder, or has tried to remove all of it.
+    fn is_clearing_out(&mut self) -> bool {
+        self.is_restored || (self.above.may_be_listed() && self.was_listed())
+    }
+
+    /// Whether files that are gone after a run without [`Self::judge`] might have been spared.
+    pub(super) fn might_have_spared(&mut self) -> bool {
+        self.is_clearing_out() || (self.was_listed() && self.visible_names().next().is_none())
+    }
+
+    /// Whether the command has made an entry. A file system without times of birth has only the last change.
+    fn is_made_by_command(&self, parent: &OpenDirectory, name: &OsStr) -> io::Result<bool> {
+        let status = statx(parent, name, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::BTIME | StatxFlags::CTIME)?;
+        let has_birth = StatxFlags::from_bits_retain(status.stx_mask).contains(StatxFlags::BTIME);
+        let time = if has_birth { status.stx_btime } else { status.stx_ctime };
+        let since_1970 = Duration::new(u64::try_from(time.tv_sec).unwrap_or(0), time.tv_nsec);
+        Ok(self.began.duration_since(UNIX_EPOCH).is_ok_and(|began| since_1970 > began))
     }
 
     /// Judges the removal of the entry with this path below the folder.
     pub(super) fn judge(&mut self, path: &Path, call: RemovalCall) -> io::Result<RemovalOutcome> {
+        let is_clearing_out = self.is_clearing_out();
+        let was_listed = self.was_listed();
         let name = path.file_name().unwrap_or_default();
         let inner = open_parent(&self.folder, path)?;
         let parent = inner.as_ref().unwrap_or(&self.folder);
         let is_directory = parent.status(name)?.kind == FileKind::Directory;
-        if is_directory != (call == RemovalCall::Rmdir) {
+        if is_directory != (call == RemovalCall::Rmdir) || self.is_made_by_command(parent, name)? {
             return Ok(RemovalOutcome::Allowed);
         }
 
-        self.is_clearing_out |= self.listings.as_ref().is_none_or(ListingWatch::take);
-        if self.is_clearing_out {
+        if is_clearing_out {
             return Ok(RemovalOutcome::Spared);
         }
         if is_directory && parent.directory(name)?.names()?.next().is_some() {
             return Ok(RemovalOutcome::Allowed);
         }
-        if inner.is_none() && !is_hidden(name) && self.visible_names().all(|other| other == name) {
+        if was_listed && inner.is_none() && !is_hidden(name) && self.visible_names().all(|other| other == name) {
             self.restore();
             return Ok(RemovalOutcome::Spared);
         }
@@ -75,7 +138,7 @@ impl FolderGuard {
 
     /// Takes back all removals, and allows no further ones.
     pub(super) fn restore(&mut self) {
-        self.is_clearing_out = true;
+        self.is_restored = true;
         self.removed.restore(&self.folder);
     }
 
@@ -94,14 +157,6 @@ impl FolderGuard {
         let dir = open_parent(&itself, seen.strip_prefix(top).ok()?).ok()?.unwrap_or(itself);
         // The caller may have data mounted there.
         (caller.identity(parent) == FileIdentity::of(&dir)).then_some(dir)
-    }
-}
-
-impl Drop for FolderGuard {
-    fn drop(&mut self) {
-        if let (Some(listings), Ok(runtime)) = (self.listings.take(), tokio::runtime::Handle::try_current()) {
-            runtime.spawn_blocking(move || drop(listings));
-        }
     }
 }
 

@@ -72,6 +72,11 @@ impl SideMount {
         }
     }
 
+    /// Whether the command has asked for the mount's own path, as with `mkdir -p`.
+    pub(super) fn is_provided(&self) -> bool {
+        self.provided.contains(&self.seen)
+    }
+
     /// Notes that the command removes a directory.
     pub(super) fn forget_provided(&mut self, path: &Path) {
         self.provided.retain(|dir| !dir.starts_with(path));

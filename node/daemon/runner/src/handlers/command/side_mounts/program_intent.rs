@@ -44,7 +44,10 @@ impl ProgramIntent {
                 let named = last.file_stem().map(PathBuf::from).filter(|_| paths.len() == 1 || is_address(&last));
                 Self::Create(vec![named.unwrap_or(last)])
             }
-            "rsync" if options.iter().any(|word| word.as_bytes().starts_with(b"--del")) => {
+            "rsync"
+                if options.iter().any(|word| word.as_bytes().starts_with(b"--del"))
+                    && paths.last()? != Path::new(".") =>
+            {
                 Self::Create(vec![paths.pop()?])
             }
             "rsync" => {
@@ -93,6 +96,7 @@ fn arguments_tell_what_a_program_creates_or_removes() {
         ("git clone -b main https://example.org/app.git", Some(Create(paths("app")))),
         ("git status", None),
         ("rsync -a --delete dist/ app", Some(Create(paths("app")))),
+        ("rsync --delete a ./", Some(Copy { sources: paths("a"), target: ".".into() })),
         ("cp -r a b c", Some(Copy { sources: paths("a b"), target: "c".into() })),
         ("mv -t c a b", Some(Copy { sources: paths("a b"), target: "c".into() })),
     ] {

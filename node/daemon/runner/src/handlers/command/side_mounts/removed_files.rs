@@ -7,7 +7,6 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use rc_node_sandbox::directory::OpenDirectory;
 use rc_node_sandbox::removal::remove_path;
@@ -15,11 +14,6 @@ use rustix::fs::{AtFlags, FileType, Gid, Mode, Stat, Uid, fchmod, fchown, linkat
 
 use crate::handlers::command::search::open_parent;
 use crate::handlers::command::system;
-
-/// Limit on the kept files that the command has written itself. A service may write and remove files for months.
-const NEW_BYTES_MAX: u64 = 256 << 20;
-/// Each of these counts with at least this size.
-const ENTRY_BYTES: u64 = 4096;
 
 /// A removed file or directory.
 struct RemovedEntry {
@@ -34,9 +28,6 @@ pub(super) struct RemovedFiles {
     dir: Option<OpenDirectory>,
     /// In the order of their removal. The position of a file is the name of its link.
     entries: Vec<RemovedEntry>,
-    /// The start of the command, in seconds since 1970.
-    began: i128,
-    new_bytes: u64,
 }
 
 fn is_directory(status: &Stat) -> bool {
@@ -52,23 +43,14 @@ fn with_open_parent(path: &Path, change: impl FnOnce() -> io::Result<()>) -> io:
 }
 
 impl RemovedFiles {
-    pub(super) fn new(path: PathBuf) -> Self {
-        let began = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs().into();
-        Self { path, dir: None, entries: Vec::new(), began, new_bytes: 0 }
+    pub(super) const fn new(path: PathBuf) -> Self {
+        Self { path, dir: None, entries: Vec::new() }
     }
 
     /// Keeps the entry of `parent` that has this path below the folder, and is about to be removed.
     pub(super) fn keep(&mut self, parent: &OpenDirectory, path: &Path) -> io::Result<()> {
         let name = path.file_name().unwrap_or_default();
         let status = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
-        if i128::from(status.st_ctime) > self.began {
-            let bytes = self.new_bytes.saturating_add(u64::try_from(status.st_size).unwrap_or(0).max(ENTRY_BYTES));
-            if bytes > NEW_BYTES_MAX {
-                return Ok(());
-            }
-            self.new_bytes = bytes;
-        }
-
         if !is_directory(&status) {
             let link = self.entries.len().to_string();
             linkat(parent, name, self.open()?, link, AtFlags::empty())?;
@@ -117,7 +99,6 @@ impl RemovedFiles {
 
     fn clear(&mut self) {
         self.entries.clear();
-        self.new_bytes = 0;
         if self.dir.take().is_some() {
             // Otherwise it goes with the command's directories.
             drop(with_open_parent(&self.path, || remove_path(&self.path)));

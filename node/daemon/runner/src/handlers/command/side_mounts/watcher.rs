@@ -14,15 +14,19 @@ use super::folder_guard::RemovalCall;
 use super::mount::SideMount;
 use super::program_intent::{PROGRAMS, ProgramIntent, name_of_copy};
 
-pub(super) struct MountWatcher(Mutex<Vec<SideMount>>);
+pub(super) struct MountWatcher {
+    mounts: Mutex<Vec<SideMount>>,
+    /// It sees each removal and renaming of a file.
+    pub(super) is_close: bool,
+}
 
 impl MountWatcher {
-    pub(super) const fn new(mounts: Vec<SideMount>) -> Self {
-        Self(Mutex::new(mounts))
+    pub(super) const fn new(mounts: Vec<SideMount>, is_close: bool) -> Self {
+        Self { mounts: Mutex::new(mounts), is_close }
     }
 
     pub(super) fn mounts(&self) -> MutexGuard<'_, Vec<SideMount>> {
-        locked(&self.0)
+        locked(&self.mounts)
     }
 }
 
@@ -33,6 +37,10 @@ impl fmt::Debug for MountWatcher {
 }
 
 impl FileCallWatcher for MountWatcher {
+    fn wants_names(&self) -> bool {
+        self.is_close
+    }
+
     fn wants_overwrites(&self) -> bool {
         self.mounts().iter().any(|mount| mount.guard.is_none())
     }
@@ -174,6 +182,9 @@ impl WatchedCall<'_> {
     /// The path to vacate for `rm -f`, if that removes the mount point or all that `*` matches in the folder.
     fn removed_path(&mut self, paths: &[PathBuf]) -> Option<PathBuf> {
         let seen = self.mount.seen.clone();
+        // A command that has entered the folder without making sure that it exists has expected the user's files.
+        let is_bare = |path: &PathBuf| path.strip_prefix(".").unwrap_or(path).iter().count() == 1;
+        let may_expect_nothing = self.mount.is_provided() || !paths.iter().all(is_bare);
         let paths = BTreeSet::from_iter(self.locate_all(paths));
         if let Some(path) = paths.iter().find(|path| self.mount.occupies(path)) {
             self.mount.forget_provided(path);
@@ -181,8 +192,8 @@ impl WatchedCall<'_> {
         }
 
         let has_entries = paths.iter().any(|path| path.parent() == Some(&seen));
-        let guard = self.mount.guard.as_ref().filter(|_| has_entries)?;
-        if !guard.visible_names().all(|name| paths.contains(&seen.join(name))) {
+        let guard = self.mount.guard.as_mut().filter(|_| has_entries && may_expect_nothing)?;
+        if !guard.was_listed() || !guard.visible_names().all(|name| paths.contains(&seen.join(name))) {
             return None;
         }
         self.mount.provide(&seen);
