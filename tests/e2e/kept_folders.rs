@@ -338,14 +338,22 @@ fn a_repository_comes_whole_or_is_left_alone() {
         ),
         (
             r#"rc-node volume put job .; commit 5; git -C clone reset -q --hard @{u}; git -C clone fetch -q
-            rc-node volume put job .; add "$merge; git -C clone config core.pager planted"; run
-            get; state clone; fails grep planted clone/.git/config; git -C clone pull -q"#,
+            rc-node volume put job .; add "$merge; mkdir -p clone/.git/hooks; touch clone/.git/hooks/planted"; run
+            get; state clone; fails test -e clone/.git/hooks/planted; git -C clone pull -q"#,
             "4\n4\n",
             "the repository ./clone stays as it is",
         ),
         (
             "rc-node volume put job .; add 'git clone -q --no-hardlinks clone second'; run; get; state second",
             "5\n5\n",
+            "",
+        ),
+        // The history comes without the settings.
+        (
+            r#"commit 6; git -C clone fetch -q; rc-node volume put job .
+            add "$merge; git -C clone config core.pager planted"; run
+            get; state clone; fails grep planted clone/.git/config"#,
+            "6\n6\n",
             "",
         ),
         (

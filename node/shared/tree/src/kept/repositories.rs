@@ -4,8 +4,8 @@
 //! only `main.c` came home, the user's git would see an uncommitted edit, and refuse the next `git pull`. So once the
 //! program has moved a branch, the files and `.git` come together or not at all.
 //!
-//! A repository comes whole if the user's `.git` has no changes of its own, and the program has changed only its history
-//! and its index. Settings and hooks must not come, because the user's git would run the commands in them.
+//! A repository comes whole if the user's `.git` has no changes of its own, and the program has changed only its history,
+//! its index and its settings. The settings stay behind, as hooks must, because the user's git would run the commands in them.
 
 use super::disk::{self, version_at};
 use super::{EntryVersion, FetchedFiles, FolderPath, FolderRecord};
@@ -29,6 +29,9 @@ const HISTORY: [&str; 12] = [
     "shallow",
 ];
 
+/// The file in `.git` that `git config` writes.
+const SETTINGS: &str = "config";
+
 /// The two sides of a kept folder, and the versions that they have had in common.
 pub(super) struct FolderSides<'a> {
     /// The user's directory.
@@ -44,6 +47,8 @@ pub(super) struct FolderSides<'a> {
 pub(super) struct RepositoryPlan {
     /// The `.git` of each repository that comes whole.
     pub(super) taken: BTreeSet<PathBuf>,
+    /// The `.git` of each repository that the user has, and whose settings therefore stay.
+    existing: BTreeSet<PathBuf>,
     /// The top directories of the repositories of which nothing comes.
     pub(super) left_alone: BTreeSet<PathBuf>,
 }
@@ -69,7 +74,9 @@ impl RepositoryPlan {
 
     /// The path of a change below its `.git`, if that comes whole.
     pub(super) fn below_taken<'a>(&self, path: &'a FolderPath) -> Option<&'a Path> {
-        path.0.strip_prefix(path.repository().filter(|git| self.taken.contains(*git))?).ok()
+        let git = path.repository().filter(|git| self.taken.contains(*git))?;
+        let below = path.0.strip_prefix(git).ok()?;
+        (below != Path::new(SETTINGS) || !self.existing.contains(git)).then_some(below)
     }
 }
 
@@ -85,7 +92,11 @@ impl FolderSides<'_> {
                 differences.entry(git).or_default().push((below, version));
             }
         }
-        differences.retain(|_, paths| paths.iter().any(|(below, _)| is_local_reference(below)));
+        // `git gc` rewrites the references too, but no checked-out file can follow a branch without a new index.
+        differences.retain(|_, paths| {
+            let has_new_index = paths.iter().any(|(below, _)| *below == Path::new("index"));
+            has_new_index && paths.iter().any(|(below, _)| is_local_reference(below))
+        });
 
         let mut plan = RepositoryPlan::default();
         for (git, paths) in &differences {
@@ -94,7 +105,12 @@ impl FolderSides<'_> {
                 (EntryVersion::Missing, _) => self.may_create(git, top),
                 // The user's directory is no repository, so its files alone harm nothing.
                 (_, EntryVersion::Missing) => continue,
-                _ => paths.iter().all(|(below, version)| is_history(below, version)) && !self.has_user_changed(git)?,
+                _ => {
+                    plan.existing.insert(git.to_path_buf());
+                    let is_harmless =
+                        |below: &Path, version| below == Path::new(SETTINGS) || is_history(below, version);
+                    paths.iter().all(|(below, version)| is_harmless(below, version)) && !self.has_user_changed(git)?
+                }
             };
 
             if is_whole {
