@@ -53,6 +53,12 @@ impl WaitingResults {
         Path::new(".").canonicalize().is_ok_and(|here| here == self.folder.to_path())
     }
 
+    /// Whether a local file has changed since the job was submitted.
+    pub fn is_older_than(&self, node: &LocalNode, file: &Path) -> bool {
+        let modified = |path: &Path| path.metadata().and_then(|found| found.modified()).ok();
+        modified(file) > modified(&Self::path(node, &self.id))
+    }
+
     /// All entries.
     pub fn all(node: &LocalNode) -> Vec<Self> {
         let files = node.data_dir.join(DIR).read_dir().into_iter().flatten().flatten();
