@@ -104,8 +104,8 @@ def _sync(path: Path) -> None:
 def report_lost_originals(data_dir: Path | None) -> None:
     """Says how many originals the node has deleted to make room for a job."""
     with suppress(OSError, NoNode, ValueError):
-        record = _paths.data_dir(data_dir) / "undo" / "evicted"
-        taken = record.rename(record.with_name(f"evicted-{os.getpid()}"))
+        record = _paths.data_dir(data_dir) / "undo" / "evicted" / "node"
+        taken = record.rename(record.with_name(str(os.getpid())))
         files = sum(int(line.split()[0]) for line in taken.read_text().splitlines())
         taken.unlink()
         log.warning("the disk was full, so %d originals were deleted; their runs can no longer be undone whole", files)

@@ -32,7 +32,8 @@ class Originals(unittest.TestCase):
 
     def test_originals_that_the_node_has_evicted_are_reported_once(self):
         self.remove_in_a_run(1)
-        (self.top / "undo" / "evicted").write_text("2 900\n1 100\n")
+        (self.top / "undo" / "evicted").mkdir()
+        (self.top / "undo" / "evicted" / "node").write_text("2 900\n1 100\n")
         with self.assertLogs("rc_node") as logs:
             report_lost_originals(self.top)
             report_lost_originals(self.top)

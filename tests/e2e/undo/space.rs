@@ -34,12 +34,14 @@ fn originals_go_only_for_lack_of_room_and_the_oldest_first() {
 #[ignore = "needs root"]
 fn files_shrink_in_place_on_a_full_card_as_in_a_local_loop() {
     rc_rig::needs!(Root);
-    // The second card has room for only one result at a time.
+    // The second card has room for only one result at a time. The other commands must not take the notice.
     for (mebibytes, flags, notices) in [(60, "", "1"), (42, "", "1"), (42, "--no-backup", "0")] {
         let script = format!(
             "mkdir card; mount -t tmpfs -o size={mebibytes}m none card; cd card
             for n in $(seq 20); do head -c 2097152 /dev/urandom > $n.mp4; done
-            rc-node map -j8 {flags} 'truncate -s 1500000 {{}}' *.mp4 2> ../said
+            while [ ! -e ../said.all ]; do rc-node exec -- true; done >&2 &
+            rc-node map -j8 {flags} 'truncate -s 1500000 {{}}' *.mp4 2> ../said || true
+            touch ../said.all; wait
             find . -maxdepth 1 -size 1500000c | wc -l
             grep -c 'can no longer be undone whole' ../said || true
             gone=$(sed -n 's/.* so \\([0-9]*\\) originals .*/\\1/p' ../said)

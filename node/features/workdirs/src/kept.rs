@@ -259,7 +259,7 @@ impl KeptDirs {
     /// any has gone.
     pub fn make_room_for(&self, user: RoomUser, needed: u64) -> bool {
         self.make_room(needed);
-        let evict = |store: &UndoStore| OriginalEvictor::default().make_room(store, store.dir(), needed.into());
+        let evict = |store: &UndoStore| OriginalEvictor::of_node().make_room(store, store.dir(), needed.into());
         user == RoomUser::OwnJob && self.in_undo_stores(evict).contains(&true)
     }
 

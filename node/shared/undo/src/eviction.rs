@@ -63,6 +63,11 @@ impl From<u64> for RoomNeed {
     }
 }
 
+/// The directory with the records of originals that have gone, until a job reports them.
+const LOSSES_DIR: &str = "evicted";
+/// The node's record, which the next job takes. A client's is named after its process, so that no other job takes it.
+const NODE_RECORD: &str = "node";
+
 /// Deletes the oldest originals of a disk. It reads the journals again only when its list has run short.
 #[derive(Debug, Default)]
 pub struct OriginalEvictor {
@@ -70,9 +75,15 @@ pub struct OriginalEvictor {
     listed: Option<(PathBuf, DiskIdentity)>,
     oldest_first: VecDeque<(PathBuf, u64)>,
     listed_bytes: u64,
+    is_of_node: bool,
 }
 
 impl OriginalEvictor {
+    /// An evictor for the node, which leaves it to a client to say what has gone.
+    pub fn of_node() -> Self {
+        Self { is_of_node: true, ..Self::default() }
+    }
+
     /// Frees room on the disk of `dir`. Returns whether it has deleted anything.
     pub fn make_room(&mut self, store: &UndoStore, dir: &Path, need: RoomNeed) -> bool {
         if lacking_bytes(dir, need.now) == 0 || !store.dir.exists() {
@@ -110,7 +121,11 @@ impl OriginalEvictor {
             }
         }
 
-        store.note_loss(lost);
+        if self.is_of_node {
+            store.record_loss(NODE_RECORD, lost)
+        } else {
+            store.note_loss(lost)
+        }
         lost.files > 0
     }
 
@@ -138,34 +153,42 @@ pub(crate) struct LostOriginals {
 }
 
 impl UndoStore {
-    fn losses(&self) -> PathBuf {
-        self.dir.join("evicted")
+    /// Records a loss that this process reports. Needs the lock.
+    pub(crate) fn note_loss(&self, lost: LostOriginals) {
+        self.record_loss(&std::process::id().to_string(), lost);
     }
 
-    /// Adds a line for [`Self::take_loss_notice`]. Needs the lock.
-    pub(crate) fn note_loss(&self, LostOriginals { files, bytes }: LostOriginals) {
+    fn record_loss(&self, name: &str, LostOriginals { files, bytes }: LostOriginals) {
         if files > 0 {
-            let log = File::options().create(true).append(true).open(self.losses());
+            let dir = self.dir.join(LOSSES_DIR);
+            let log =
+                fs::create_dir_all(&dir).and_then(|()| File::options().create(true).append(true).open(dir.join(name)));
             // Only the notice depends on it.
             drop(log.and_then(|mut log| log.write_all(format!("{files} {bytes}\n").as_bytes())));
         }
     }
 
-    /// Says how many originals have gone for lack of room since the last call, in any process.
-    pub fn take_loss_notice(&self) -> Option<String> {
-        if !self.losses().exists() {
+    /// Says how many originals have gone for lack of room since the last call: for this process, for the node, and for the
+    /// processes that have ended without saying so.
+    pub fn take_loss_notice(&self, has_ended: fn(i32) -> bool) -> Option<String> {
+        let is_ours = |name: &str| name == std::process::id().to_string() || name.parse().ok().is_none_or(has_ended);
+        let entries = self.dir.join(LOSSES_DIR).read_dir().ok()?.flatten();
+        let records = Vec::from_iter(entries.filter(|entry| entry.file_name().to_str().is_some_and(is_ours)));
+        if records.is_empty() {
             return None;
         }
-        let _lock = self.lock(|| false).ok()?;
-        let log = fs::read_to_string(self.losses()).ok()?;
-        fs::remove_file(self.losses()).ok()?;
-        self.forget_byte_count();
 
+        let _lock = self.lock(|| false).ok()?;
         let mut lost = LostOriginals::default();
-        for (files, bytes) in log.lines().filter_map(|line| line.split_once(' ')) {
-            lost.files = lost.files.saturating_add(files.parse().unwrap_or(0));
-            lost.bytes = lost.bytes.saturating_add(bytes.parse().unwrap_or(0));
+        for record in records {
+            let log = fs::read_to_string(record.path()).unwrap_or_default();
+            drop(fs::remove_file(record.path()));
+            for (files, bytes) in log.lines().filter_map(|line| line.split_once(' ')) {
+                lost.files = lost.files.saturating_add(files.parse().unwrap_or(0));
+                lost.bytes = lost.bytes.saturating_add(bytes.parse().unwrap_or(0));
+            }
         }
+        self.forget_byte_count();
 
         let size = show_size(lost.bytes);
         let what = match lost.files {

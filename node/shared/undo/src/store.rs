@@ -8,7 +8,7 @@
 //! | `lock` | is locked meanwhile |
 //! | `pruned` | the bytes of originals on this disk when old runs were last looked for |
 //! | `ages` | the ages of the runs at that time |
-//! | `evicted` | lines with the number and the bytes of originals that have gone for lack of room, until a job reports them |
+//! | `evicted/PROCESS` | lines with the number and the bytes of originals that have gone for lack of room, until a job reports them |
 
 use crate::age::{AgeLedger, ClockSample};
 use crate::location::RunLocation;

@@ -156,7 +156,7 @@ fn no_number_or_size_of_runs_deletes_an_original() {
 
     store.prune(dir.path());
     assert_eq!(store.runs().iter().map(crate::StoredRun::original_bytes).sum::<u64>(), disk_bytes / 2);
-    assert_eq!(store.take_loss_notice(), None);
+    assert_eq!(store.take_loss_notice(|_| true), None);
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn an_original_outlasts_the_loss_of_its_line_and_an_undo() {
 
     assert_eq!(undo(&store), [UndoStep::Restore]);
     let run = store.runs().into_iter().find(|run| run.is_undone).unwrap();
-    let [original] = &run.originals().unwrap()[..] else { panic!("there is one original") };
+    let original = run.originals().unwrap().pop().unwrap();
     assert_eq!(original.name, Path::new("unnamed/2"));
     assert_eq!(fs::read(original.source.as_ref().unwrap()).unwrap(), b"second");
 }

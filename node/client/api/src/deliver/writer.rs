@@ -210,7 +210,7 @@ impl ResultWriter {
 
     /// Says how many originals have gone for lack of room.
     fn tell_losses(&self) {
-        if let Some(notice) = UndoStore::new(&self.node.data_dir).take_loss_notice() {
+        if let Some(notice) = UndoStore::new(&self.node.data_dir).take_loss_notice(crate::system::has_ended) {
             self.node.user.notice(&format!("rc-node: {notice}"));
         }
     }

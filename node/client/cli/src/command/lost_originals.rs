@@ -2,6 +2,7 @@
 
 use super::CliVerb;
 use crate::session::NodePaths;
+use rc_node_client::system::has_ended;
 use rc_node_sandbox::work_roots::{as_writer_of, writer_dirs};
 use rc_node_undo::UndoStore;
 
@@ -21,7 +22,7 @@ impl LossReport {
 impl Drop for LossReport {
     fn drop(&mut self) {
         for dir in writer_dirs(&self.0.data_dir).iter().filter(|dir| dir.exists()) {
-            if let Ok(Some(notice)) = as_writer_of(dir, || UndoStore::new(dir).take_loss_notice()) {
+            if let Ok(Some(notice)) = as_writer_of(dir, || UndoStore::new(dir).take_loss_notice(has_ended)) {
                 self.0.user.notice(&format!("rc-node: {notice}"));
             }
         }
