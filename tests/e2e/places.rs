@@ -85,9 +85,9 @@ for _ in range(3000): open("t", "w").close(); os.rename("t", "u"); os.unlink("u"
 signal.setitimer(0, 0)"#;
 
 #[test]
-#[ignore = "needs sandbox level 2, Python and rsync"]
+#[ignore = "needs sandbox level 2, Python, git and rsync"]
 fn a_command_reads_and_changes_its_folder_through_the_home_as_in_a_shell() {
-    rc_rig::needs!(Program("python3"), Program("rsync"));
+    rc_rig::needs!(Program("python3"), Program("git"), Program("rsync"));
     let dir = tempfile::tempdir().unwrap();
     let node = node_with_grant(&dir);
     let place = Workplace::new(&node);
@@ -98,6 +98,7 @@ fn a_command_reads_and_changes_its_folder_through_the_home_as_in_a_shell() {
         ("mkdir -p ~/top/app; cat $(find ~ -name c)", "3", FOLDER),
         ("[ -d ~/top/app ] || mkdir ~/top/app; cat ~/top/app/a", "1", FOLDER),
         ("find ~/top/app -name '*.tmp' -delete; rm -rf ~/top/app/sub", "", ".env a"),
+        ("export GIT_DIR=/tmp/g GIT_WORK_TREE=.; git init -q; git add ~/top/app/a; git ls-files", "a", FOLDER),
         ("ls ~; rm b.tmp", "top", ".env a sub/c"),
         ("ls ~; rm ~/top/app/b.tmp", "top", ".env a sub/c"),
         ("find ~ -name c >/dev/null; cd ~/top/app; touch new; rm new; rm $OLDPWD/a", "", ".env b.tmp sub/c"),

@@ -112,7 +112,14 @@ impl CommandHandler {
         // Before the payload's variables, which override all others.
         let at = program.env.len() - payload.env.len();
         let alias = inputs.alias.as_ref().filter(|_| program.cwd.is_relative());
-        if let Some(cwd) = inputs.start_in_image().or_else(|| alias?.seen(&program.cwd)) {
+        let start = inputs.start_in_image().or_else(|| alias?.seen(&program.cwd));
+        #[cfg(target_os = "linux")]
+        let start = inputs
+            .side_mounts
+            .as_ref()
+            .and_then(|mounts| mounts.start_at_home(&seen.work.join(&program.cwd)))
+            .or(start);
+        if let Some(cwd) = start {
             program.env.insert(at, ("PWD".into(), cwd.clone().into()));
             program.cwd = cwd;
         }

@@ -10,6 +10,7 @@
 //! | `tar -C ~ -cf a.tar app` | nothing of interest | |
 //! | `mkdir ~/app` | the start of a program that [needs the path](program_intent) | unmounts the folder |
 //! | `os.mkdir(…/app)` | a failure whose message names the path | runs the command again without the mount |
+//! | `git add ~/app/a` | git's message that the path is outside its repository | runs the command again, and starts it in `~/app` |
 //! | `rm ~/app/a.o` | `unlink` through the mount | keeps a second name of the file, and lets the call go on |
 //! | `shutil.rmtree(…/app)` | `unlink` for each file, until the folder is empty | [puts the files back](removed_files), and unmounts at `rmdir` |
 //! | `find ~ -name '*.o' -delete` | listings of the home directory and the folder, then `unlink` | reports success, and deletes nothing |
@@ -59,6 +60,8 @@ const REMOVED_DIR: &str = "removed";
 
 /// Words with which programs report that they cannot rename a mount point, or a file from one mount to another.
 const MOUNT_ERRORS: [&str; 2] = ["Device or resource busy", "cross-device link"];
+/// The words with which git refuses a path that reaches its work tree through another mount.
+const OUTSIDE_REPOSITORY: &str = "is outside repository";
 
 /// The change that the next attempt of a task needs.
 #[derive(PartialEq)]
@@ -66,6 +69,8 @@ enum MountLesson {
     /// The mount with this path for the user is left out.
     Absent(PathBuf),
     CloseWatch,
+    /// The command starts in `~/FOLDER`, so that relative paths and paths from the home directory use one mount.
+    StartAtHome,
 }
 
 /// The ids of tasks that have to run again because of a mount, each with its lesson. The newest is last.
@@ -96,6 +101,7 @@ fn may_run_again(ctx: &TaskContext, payload: &CheckedCommand) -> bool {
 pub(super) struct SideMounts {
     watcher: Arc<MountWatcher>,
     is_watched: bool,
+    starts_at_home: bool,
     /// The [links to the folder's neighbours](link_neighbours).
     links: Vec<MountPoint>,
 }
@@ -113,6 +119,28 @@ impl SideMounts {
             channels.watcher = Some(Arc::<MountWatcher>::clone(&self.watcher));
         }
         channels
+    }
+
+    /// The path through `~/FOLDER` of a directory of the folder, if the command has to start there.
+    pub(super) fn start_at_home(&self, dir: &Path) -> Option<PathBuf> {
+        if !self.starts_at_home {
+            return None;
+        }
+
+        let mounts = self.watcher.mounts();
+        let folder = mounts.iter().find(|mount| mount.guard.is_some())?;
+        Some(folder.seen.components().chain(dir.strip_prefix(&folder.source).ok()?.components()).collect())
+    }
+
+    /// Whether git has refused a path through `~/FOLDER`, because the command has started at the folder's other path.
+    fn needs_start_at_home(&self, stderr: &str) -> bool {
+        let mounts = self.watcher.mounts();
+        let Some(folder) = mounts.iter().find(|mount| mount.guard.is_some() && !mount.is_unmounted) else {
+            return false;
+        };
+
+        let mut refused_paths = stderr.lines().filter_map(|line| Some(line.split_once(OUTSIDE_REPOSITORY)?.0));
+        self.is_watched && !self.starts_at_home && refused_paths.any(|path| folder.is_blamed_by(path, false))
     }
 
     /// Whether an attempt without a close watch might have ended differently with one.
@@ -182,7 +210,9 @@ impl CommandHandler {
                 || self.hindered_tasks.has(ctx, &MountLesson::CloseWatch);
             let watcher = Arc::new(MountWatcher::new(mounts, is_close));
             let links = link_neighbours(&inputs).unwrap_or_default();
-            inputs.side_mounts = Some(SideMounts { watcher, is_watched: can_watch(inputs.user.is_some()), links });
+            let is_watched = can_watch(inputs.user.is_some());
+            let starts_at_home = self.hindered_tasks.has(ctx, &MountLesson::StartAtHome);
+            inputs.side_mounts = Some(SideMounts { watcher, is_watched, starts_at_home, links });
         }
         inputs
     }
@@ -244,6 +274,11 @@ impl CommandHandler {
             let why =
                 "it may have deleted or renamed files through the home directory, so it runs with those calls watched";
             return Err(self.run_again_with(ctx, MountLesson::CloseWatch, why.to_owned()));
+        }
+
+        if mounts.needs_start_at_home(&stderr) {
+            let why = "git has refused a path through the home directory, so the command starts there";
+            return Err(self.run_again_with(ctx, MountLesson::StartAtHome, why.to_owned()));
         }
 
         let Some(report) = report_of_taken_path(&stderr).filter(|_| end.exit.code() != 0) else { return Ok(()) };
