@@ -39,7 +39,8 @@ fn a_task_that_no_device_fits_says_what_is_missing_blocks_no_other_and_starts_wh
     assert_eq!(planned["rows"][0]["contention"]["total"], 0.0, "it asks for nothing in particular: {planned:#}");
     let planned = node.json(&["plan", "echo", "-p", "n=1", "--min-cpu-cores", "0.01"]);
     let tie = &planned["rows"][0]["contention"];
-    assert!(tie["cpu"].as_f64() > Some(0.0) && tie["total"].as_f64() <= Some(0.4), "{planned:#}");
+    assert!(tie["cpu"].as_f64() > Some(0.0), "{planned:#}");
+    assert!(tie["total"].as_f64().expect("a number") <= 0.4, "{planned:#}");
 
     let waiting = node.say(&["submit", "echo", "-p", "n=1", "--required-tags", "attested", "--priority", "urgent"]);
     assert_eq!(waiting.code, 7, "{waiting:?}");
@@ -124,7 +125,7 @@ fn a_pause_says_when_it_ends_and_a_device_more_or_less_can_be_tried_out() {
     let told = node.json(&["sched", "simulate", "--add", "like=attic,max_concurrent_tasks=4"]);
     let (now, then) = (&told["as_it_is"], &told["changed"]);
     assert!(now["makespan"].as_f64() > Some(7_000.0), "when the pause is over: {told:#}");
-    assert!(then["makespan"].as_f64() < Some(5.0), "at once on the new one: {told:#}");
+    assert!(then["makespan"].as_f64().expect("a number") < 5.0, "at once on the new one: {told:#}");
     assert_eq!(then["tasks"][0]["device"], "attic+", "{told:#}");
     assert_eq!(then["tasks"][0]["run_time_from"], "3 runs there", "{told:#}");
     let without = node.say(&["sched", "simulate", "--without", "attic"]);

@@ -50,7 +50,7 @@ fn a_batch_in_parts_goes_on_without_the_device_that_accepted_it() {
     assert_eq!((&accepted["total"], ids.len() as u64), (&json!(tasks), PART), "{accepted}");
     let shown = trio.nodes[1].json(&["batch", "show", "sweep"]);
     assert_eq!((&shown["by_status"], &shown["name"]), (&json!({ "waiting": tasks }), &json!("sweep")));
-    assert!(trio.nodes[0].json(&["status"])["tasks_open"].as_u64() <= Some(PART), "the other parts wait");
+    assert!(trio.nodes[0].json(&["status"])["tasks_open"].as_u64().expect("a count") <= PART, "the other parts wait");
 
     trio.nodes[0].kill();
     trio.nodes[1..].iter().for_each(|node| assert_eq!(node.say(&["policy", "resume"]).code, 0));

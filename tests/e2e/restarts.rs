@@ -5,9 +5,9 @@ use rc_rig::device::{Device, finish};
 use rc_rig::receiver::WebhookReceiver;
 use rc_rig::shell::Workplace;
 use rc_rig::wait::until;
-use std::fs::read_to_string;
+use std::fs::{read_link, read_to_string};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::process::Command;
 
 /// Each line waits for `$JOB` on `barn`, and prints its output.
 const WAITING_LINES: [&str; 10] = [
@@ -26,6 +26,36 @@ const WAITING_LINES: [&str; 10] = [
 /// How often a client has said that it misses its node, in the file with its messages.
 fn notices_in(messages: &Path) -> usize {
     read_to_string(messages).expect("a text").matches("waiting for it to start again").count()
+}
+
+/// The ids of the processes that are connected to the socket of a node.
+fn connected_processes(node: &Device) -> Vec<String> {
+    let mut ss = Command::new("ss");
+    ss.args(["--unix", "--processes", "--no-header"]);
+    let table = finish(ss, b"").out;
+    // The columns are: kind, state, two queues, path, inode, the peer's path, the peer's inode, and processes.
+    let rows: Vec<Vec<_>> = table.lines().map(|row| row.split_whitespace().collect()).collect();
+
+    let socket = node.api().socket;
+    let accepted = rows.iter().filter(|row| Path::new(row[4]) == socket);
+    let clients = accepted.filter_map(|server| rows.iter().find(|row| row[5] == server[7]));
+    clients.filter_map(|row| Some(row.get(8)?.split_once("pid=")?.1.split_once(',')?.0.to_owned())).collect()
+}
+
+/// Whether a process is the waiting client of the line with these messages, and not a client that submits for it.
+fn is_waiting_client(process: &str, messages: &Path) -> bool {
+    let words = read_to_string(format!("/proc/{process}/cmdline")).unwrap_or_default().replace('\0', " ");
+    let only_submits = ["--detach", "-o id", "submit echo"].iter().any(|part| words.contains(part));
+    !only_submits && read_link(format!("/proc/{process}/fd/2")).is_ok_and(|file| file == messages)
+}
+
+fn until_all_are_connected(node: &Device, messages: &[PathBuf]) {
+    for (line, file) in WAITING_LINES.iter().zip(messages) {
+        until(line, PATIENCE, || {
+            let is_connected = connected_processes(node).iter().any(|process| is_waiting_client(process, file));
+            if is_connected { Ok(()) } else { Err("its client is not connected".to_owned()) }
+        });
+    }
 }
 
 /// Runs the waiting lines on `attic`, and calls `restart` with that node and the files of their messages while all wait.
@@ -57,10 +87,10 @@ fn wait_through(restart: impl FnOnce(&mut Device, &[PathBuf])) -> Vec<usize> {
             count => Err(count.to_string()),
         });
         // Some lines start the waiting client after the job.
-        std::thread::sleep(Duration::from_secs(5));
+        until_all_are_connected(attic, &messages);
         restart(&mut trio.nodes[0], &messages);
         // Clients come back to a job that still runs.
-        std::thread::sleep(Duration::from_secs(2));
+        until_all_are_connected(attic, &messages);
         ends.answer_with(200);
     });
 
@@ -69,9 +99,9 @@ fn wait_through(restart: impl FnOnce(&mut Device, &[PathBuf])) -> Vec<usize> {
 }
 
 #[test]
-#[ignore = "needs curl"]
+#[ignore = "needs curl and ss"]
 fn every_waiting_verb_prints_its_output_once() {
-    rc_rig::needs!(Program("curl"));
+    rc_rig::needs!(Program("curl"), Program("ss"));
     let notices = wait_through(|attic, _| drop(Workplace::new(attic).ok("rc-node restart --now")));
 
     for (line, count) in WAITING_LINES.iter().zip(notices) {
@@ -82,9 +112,9 @@ fn every_waiting_verb_prints_its_output_once() {
 }
 
 #[test]
-#[ignore = "needs curl"]
+#[ignore = "needs curl and ss"]
 fn every_waiting_verb_says_once_that_its_node_stays_away() {
-    rc_rig::needs!(Program("curl"));
+    rc_rig::needs!(Program("curl"), Program("ss"));
     let notices = wait_through(|attic, messages| {
         attic.signal("TERM");
         until("the node ends", PATIENCE, || if attic.is_alive() { Err(attic.log()) } else { Ok(()) });

@@ -178,6 +178,9 @@ fn a_module_that_was_given_a_name_is_a_task_type_of_every_device() {
     std::fs::write(&flow, text).expect("a file");
     let said = trio.nodes[1].say(&["flow", "run", flow.to_str().expect("UTF-8"), "--wait"]);
     assert_eq!(said.code, 0, "{said:?}");
+    // fib(6) is 8, and fib(8) is 21.
+    assert_eq!(trio.nodes[1].result("second", crate::trio::PATIENCE)["result"], json!({"return_value": 21}));
+
     // The task that stores the registration is not shown.
     let tasks = trio.nodes[1].json(&["ps"]);
     let types: Vec<_> = tasks.as_array().expect("a list").iter().map(|task| task["task_type"].clone()).collect();

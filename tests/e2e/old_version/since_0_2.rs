@@ -126,7 +126,10 @@ fn the_later_parts_of_a_large_batch_are_submitted_once() {
         let mut trio = old_cluster(&[]);
         trio.nodes.iter().for_each(|node| drop(must(node, &["policy", "pause"])));
         let accepted = post(&trio.nodes[0]);
-        assert!(trio.nodes[0].json(&["status"])["tasks_open"].as_u64() < Some(tasks), "the later parts wait");
+        assert!(
+            trio.nodes[0].json(&["status"])["tasks_open"].as_u64().expect("a count") < tasks,
+            "the later parts wait"
+        );
         upgrade(&mut trio, names);
 
         trio.nodes.iter().for_each(|node| drop(must(node, &["policy", "resume"])));

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::POST_LINK;
 use super::rig::{DeviceHome, TIERS, TestDirectory, TestPack, shell};
-use crate::cell::{alive_with, current_uid, token};
+use crate::cell::{alive_with, token};
 use rc_rig::eventually::eventually;
 
 /// Holds the level, the home and the pack for the process that is killed, a line each.
@@ -45,8 +45,8 @@ async fn a_kill_at_any_moment_leaves_a_whole_environment_or_none() {
     let lock = pack.lock();
     std::fs::write(pack.dir.0.join("lock"), lock.encode()).unwrap();
     let (mut whole_run, mut interrupted) = (None, 0);
-    // The first round is killed after the end, and measures the time. Other users repeat only a few.
-    for round in 0..=if current_uid() == 0 { 20_u8 } else { 3 } {
+    // The first round is killed after the end, and measures the time.
+    for round in 0..=20_u8 {
         let (dir, tier) = (TestDirectory::new(), usize::from(round) % TIERS.len());
         let mut victim = Command::new(std::env::current_exe().unwrap());
         victim
@@ -80,7 +80,7 @@ async fn a_kill_at_any_moment_leaves_a_whole_environment_or_none() {
         device.install(&pack).await.unwrap();
         assert_eq!(device.run(&lock, "cat $CONDA_PREFIX/share/* | wc -l").await, "103", "round {round}");
     }
-    assert!(interrupted > 0 || current_uid() != 0);
+    assert!(interrupted > 0, "no kill has hit an installation");
 }
 
 #[tokio::test]
