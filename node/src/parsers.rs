@@ -51,7 +51,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("mcp_messages", rc_node_mcp::fuzz_messages),
     ("http_allow", http_allow),
     ("task_request", task_request),
-    ("batch_part", |bytes| drop(rc_node_engine::batches::unpack_part(bytes))),
+    ("batch_part", |bytes| drop(rc_node_engine::jobs::unpack_part(bytes))),
     ("outcome_body", outcome_body),
     ("units", units),
     ("past_time", rc_node_base::past_time::fuzz_parse),

@@ -7,7 +7,6 @@
 #![forbid(unsafe_code)]
 
 pub mod aliases;
-pub mod batches;
 mod catalog;
 mod checkpoints;
 mod devices;
@@ -17,6 +16,7 @@ pub mod events;
 mod examine;
 mod forecast;
 pub mod health;
+pub mod jobs;
 pub mod membership;
 pub mod metrics;
 pub mod node;

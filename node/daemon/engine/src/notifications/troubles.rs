@@ -1,7 +1,7 @@
 //! Raises and ends the troubles of jobs, devices and this device's store. The notifier delivers them.
 
-use crate::batches::batch_status;
 use crate::driver::NodeHandle;
+use crate::jobs::batch_status;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_base::clock;

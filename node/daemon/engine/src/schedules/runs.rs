@@ -1,7 +1,7 @@
 //! Finds out how the runs in a schedule's log stand, and stops them.
 
 use super::log::ScheduleLog;
-use crate::batches::{BatchState, TaskFilter, cancel_all};
+use crate::jobs::{BatchState, TaskFilter, cancel_all};
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;

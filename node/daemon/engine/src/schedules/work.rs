@@ -1,6 +1,6 @@
 //! Turns the work of a schedule into the tasks of a run.
 
-use crate::batches::accept_batch;
+use crate::jobs::accept_batch;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::convert::convert;

@@ -3,7 +3,7 @@
 
 use super::operations::StoreRounds;
 use super::{BLOBS_PER_REQUEST, OpenNeeds, StoreRequest, TASKS_PER_REQUEST, used_tasks};
-use crate::batches::{BatchState, MapJob, TaskFilter};
+use crate::jobs::{BatchState, MapJob, TaskFilter};
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{InvalidRequest, RemovedView, StoreView};
@@ -183,7 +183,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         };
         let batch = async {
             let batch = self.resolve_own_batch(text).await?;
-            crate::batches::batch_status(self, batch).await.map(|_| batch)
+            crate::jobs::batch_status(self, batch).await.map(|_| batch)
         };
         match (task, batch.await) {
             // An agent and its job share their id, so its beginning means the same as all of it.
@@ -209,7 +209,7 @@ impl<N: NodeApi> ClusterOperations<N> {
         tasks: &mut BTreeSet<TaskId>,
         internal: &mut BTreeSet<TaskId>,
     ) -> Result<usize, ApiProblem> {
-        if !crate::batches::batch_status(self, job).await?.is_over() {
+        if !crate::jobs::batch_status(self, job).await?.is_over() {
             return Err(refusal(format!("job {job} has not ended"), &format!("cancel {job}")));
         }
         tasks.extend(listed);

@@ -1,8 +1,8 @@
 //! Runs the failed commands of a `map` again as they were, for `retry` without `--fresh`.
 
 use super::MapJob;
-use crate::batches::state::is_open;
-use crate::batches::{done_to, retry_all};
+use crate::jobs::state::is_open;
+use crate::jobs::{done_to, retry_all};
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchDone, BatchView, is_bad_end};
@@ -13,7 +13,7 @@ use rc_scheduler::{Status, TaskId};
 
 impl MapJob {
     /// Starts the agent again, which does what is left; or retries the tasks, whose results wait for `attach`.
-    pub(in crate::batches) async fn retry<N: NodeApi>(
+    pub(in crate::jobs) async fn retry<N: NodeApi>(
         mut self,
         cluster: &ClusterOperations<N>,
         view: BatchView,
@@ -39,7 +39,7 @@ impl MapJob {
     }
 
     /// Lets the result of a command that was retried alone wait for `attach`.
-    pub(in crate::batches) async fn note_retry<N: NodeApi>(
+    pub(in crate::jobs) async fn note_retry<N: NodeApi>(
         mut self,
         cluster: &ClusterOperations<N>,
         task: TaskId,

@@ -2,7 +2,7 @@
 //! failures, and only the last run can be cancelled or retried.
 
 use super::{MapJob, count};
-use crate::batches::state::{BatchState, TaskFilter};
+use crate::jobs::state::{BatchState, TaskFilter};
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use rc_node_model::api::{BatchTaskView, BatchView};
@@ -100,7 +100,7 @@ impl<N: NodeApi> ClusterOperations<N> {
     }
 
     /// The run that has the open and the failed tasks of the only job that `id` means.
-    pub(in crate::batches) async fn last_run_of(&self, id: &str) -> Result<BatchId, ApiProblem> {
+    pub(in crate::jobs) async fn last_run_of(&self, id: &str) -> Result<BatchId, ApiProblem> {
         let batch = self.resolve_own_batch(id).await?;
         Ok(self.runs_of(batch).await.pop().unwrap_or(batch))
     }

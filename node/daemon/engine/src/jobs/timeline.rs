@@ -2,7 +2,7 @@
 
 use super::as_map_job;
 use super::job_slots::JobDemands;
-use super::jobs::sample;
+use super::overview::sample;
 use crate::aliases::REPEATED_GROUP;
 use crate::driver::attempt_phases::AttemptPhases;
 use crate::node::api::NodeApi;
