@@ -3,7 +3,7 @@
 
 use super::dismissal::is_dismissed;
 use super::maps;
-use crate::jobs::{as_map_job, job_of};
+use crate::jobs::as_map_job;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::known_devices::KnownDevices;
@@ -35,7 +35,7 @@ pub(super) async fn troubles<N: NodeApi>(cluster: &ClusterOperations<N>) -> Resu
     let mut found = Vec::new();
 
     let failed = failed_tasks(cluster).await?;
-    let mut jobs = groups(failed.iter(), |task| job_of(task).ok_or(task.id)).into_iter();
+    let mut jobs = groups(failed.iter(), |task| crate::jobs::job_of(task).ok_or(task.id)).into_iter();
     // A job that the user has dealt with takes no place in the list.
     let mut examined = jobs.by_ref().take(5 * LISTED_MAX);
     while found.len() < LISTED_MAX
@@ -136,7 +136,7 @@ async fn failed_job<N: NodeApi>(
     job.at = task.finished_at;
     let cause = Vec::from_iter(task.device.into_iter().chain(task.error.map(|error| error.message))).join(": ");
 
-    let batch_of = job_of;
+    let batch_of = crate::jobs::job_of;
     if let Some(batch) = batch_of(tasks[0]).filter(|batch| tasks.iter().all(|task| batch_of(task) == Some(*batch)))
         && let Ok((map, whole)) = as_map_job(cluster, batch).await
     {
@@ -182,8 +182,10 @@ async fn add_retried<N: NodeApi>(
         };
         task.attempts.iter().any(has_error) && !is_stuck(task) && is_reported(task)
     };
-    for tasks in groups(open.iter().filter(has_failed), |task| job_of(task).ok_or(task.id)).iter().take(LISTED_MAX) {
-        let job = job_of(tasks[0]);
+    for tasks in
+        groups(open.iter().filter(has_failed), |task| crate::jobs::job_of(task).ok_or(task.id)).iter().take(LISTED_MAX)
+    {
+        let job = crate::jobs::job_of(tasks[0]);
         let mut note =
             about(TroubleKind::TaskFailed, TroubleSeverity::Note, &TaskView::new(tasks[0], names), tasks.len());
         note.batch_id = job.map(|job| job.to_string());
