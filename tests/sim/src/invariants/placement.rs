@@ -1,0 +1,25 @@
+//! Promises about the device and the order in which tasks start.
+
+pub mod a_device_is_not_leased_more_than_it_takes;
+pub mod a_device_never_exceeds_its_slots;
+pub mod a_device_that_failed_a_task_gets_it_last;
+pub mod a_free_slot_goes_to_the_urgent_task;
+pub mod a_hungry_job_learns;
+pub mod a_lease_that_waits_for_cpu_is_not_late;
+pub mod a_missing_program_fails_no_task_that_another_device_can_run;
+pub mod a_task_goes_to_its_data;
+pub mod a_task_goes_to_the_fastest_idle_device;
+pub mod a_task_is_placed_by_current_readings;
+pub mod an_older_device_gets_a_task_last;
+pub mod an_overloaded_device_starts_nothing;
+pub mod no_lease_waits_for_a_replica;
+pub mod no_lease_waits_long_while_another_device_is_free;
+pub mod no_more_commands_compute_than_cores;
+pub mod no_task_waits_long_for_a_slot;
+pub mod one_device_spoils_no_job;
+pub mod reservations_never_exceed_the_device;
+pub mod submitters_take_turns;
+pub mod the_largest_input_starts_first_on_a_fast_device;
+pub mod the_longest_tasks_of_a_batch_start_first;
+pub mod urgent_tasks_are_not_passed_over;
+pub mod waiting_for_data_costs_nothing;
