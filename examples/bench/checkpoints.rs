@@ -5,7 +5,7 @@
 //! checkpoints. With `--quick`: 12 s, and a twentieth of the state.
 
 use super::lan::{Lan, PATIENCE};
-use super::rig::movement;
+use super::testbed::movement;
 use super::{BenchArgs, BenchResult, figure};
 use std::thread::sleep;
 use std::time::{Duration, Instant};

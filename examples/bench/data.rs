@@ -6,7 +6,7 @@
 
 use super::lan::Lan;
 use super::net::Link;
-use super::rig::movement::{self, ELSEWHERE, HERE};
+use super::testbed::movement::{self, ELSEWHERE, HERE};
 use super::{BenchArgs, BenchResult, figure, ms};
 use std::time::Instant;
 

@@ -26,8 +26,6 @@ mod long;
 mod map;
 mod nodes;
 mod peers;
-#[expect(dead_code, reason = "the tests use more of it")]
-mod rig;
 mod rough;
 mod round_trips;
 mod sandbox;
@@ -36,16 +34,18 @@ mod speedup;
 mod state;
 mod swarm;
 mod sweep;
+#[expect(dead_code, reason = "the tests use more of it")]
+mod testbed;
 mod volumes;
 mod watch;
 mod ways;
 mod workers;
 
-use rig::{host, lan, net};
 use serde_json::json;
 use std::error::Error;
 use std::process::ExitCode;
 use std::time::Duration;
+use testbed::{host, lan, net};
 
 type BenchResult<T> = std::result::Result<T, Box<dyn Error>>;
 /// The arguments after the benchmark's name.

@@ -4,7 +4,7 @@
 //! copy up to date with one such change. With `--quick`: 10 MiB.
 
 use super::lan::Lan;
-use super::rig::movement::{ServedDatabase, at_rest};
+use super::testbed::movement::{ServedDatabase, at_rest};
 use super::{BenchArgs, BenchResult, figure, ms};
 use rc_rig::served::SERVING;
 use std::time::Instant;

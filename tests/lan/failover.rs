@@ -2,8 +2,8 @@
 //! device, by the clock that all hosts share. The figures are printed; `RC_FAILOVER_ROUNDS` makes them mean more.
 //! `tests/sim/tests/failover.rs` proves the promise for a killed device in virtual time, whatever the machine does.
 
-use crate::clock::{parse, wall_ms};
-use crate::lan::{Lan, NAMES, PATIENCE, note};
+use crate::faults::clock::{parse, wall_ms};
+use crate::testbed::lan::{Lan, NAMES, PATIENCE, note};
 use rc_rig::wait::until;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

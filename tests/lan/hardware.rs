@@ -1,7 +1,7 @@
 //! GPUs and cameras in the sandbox. The hardware is made up: entries in `/sys`, and nodes that are `/dev/zero`.
 
-use crate::lan::Lan;
-use crate::net::Family;
+use crate::testbed::lan::Lan;
+use crate::testbed::net::Family;
 
 /// Gives a host GPUs of AMD and Intel and a camera, in mounts of its own.
 const HARDWARE: &str = r#"

@@ -1,8 +1,8 @@
 //! An application and its PostgreSQL in a household: a laptop, a NAS, a Pi, and a phone that has Avahi and no node.
 
-use crate::host::Host;
-use crate::lan::{Lan, NAMES, PATIENCE, note};
-use crate::net::{Family, Link};
+use crate::testbed::host::Host;
+use crate::testbed::lan::{Lan, NAMES, PATIENCE, note};
+use crate::testbed::net::{Family, Link};
 use rc_rig::wait::until;
 use rustix::process::Signal;
 use serde_json::Value;

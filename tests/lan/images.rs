@@ -1,7 +1,7 @@
 //! The addresses at which an image sees members, guests and other hosts.
 
-use crate::lan::Lan;
-use crate::net::Family;
+use crate::testbed::lan::Lan;
+use crate::testbed::net::Family;
 
 /// Writes `app.tar`, an image with BusyBox whose page `/cgi-bin/peer` has the client's address.
 pub const MAKE_IMAGE: &str = r#"set -e; mkdir -p root/bin root/etc root/www/cgi-bin; cd root
@@ -38,7 +38,7 @@ fn household() -> Lan {
         lan.devices[host].join(&lan.hosts[HOLDER].run(&format!("rc-node invite --role {role}")));
         lan.start(&[host]);
     }
-    lan.see_each_other(&[HOLDER, MEMBER, GUEST], crate::lan::PATIENCE);
+    lan.see_each_other(&[HOLDER, MEMBER, GUEST], crate::testbed::lan::PATIENCE);
     lan.hosts[HOLDER].run(MAKE_IMAGE);
     lan
 }

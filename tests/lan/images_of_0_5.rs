@@ -1,8 +1,8 @@
 //! A service with an image that release 0.5.0 has stored. `RC_OLD_NODE` names that release's program.
 
 use crate::images::{MAKE_IMAGE, ask};
-use crate::lan::{Lan, PATIENCE};
-use crate::net::Family;
+use crate::testbed::lan::{Lan, PATIENCE};
+use crate::testbed::net::Family;
 
 /// Starts the first two hosts with these programs.
 fn start_with(lan: &mut Lan, programs: [&str; 2]) {

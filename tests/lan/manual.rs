@@ -6,7 +6,7 @@
 
 use crate::cookbook::page::PageSession;
 use crate::cookbook::{read, repository};
-use crate::lan::{Lan, note};
+use crate::testbed::lan::{Lan, note};
 use rc_rig::manual;
 
 /// Lists in which readers look something up. They need no example.
@@ -14,7 +14,7 @@ const LISTS: [&str; 7] = ["README", "commands", "cookbook", "figures", "glossary
 /// Pages whose first example needs more than three hosts, each with the test that runs it.
 const RUN_ELSEWHERE: [(&str, &str); 7] = [
     ("images", "tests/e2e/images.rs"),
-    ("away-from-home", "tests/lan/away.rs"),
+    ("away-from-home", "tests/lan/network/away.rs"),
     ("celery", "node/python/tests/test_celery.py"),
     ("temporal", "node/python/tests/test_temporal.py"),
     ("python", "node/python/tests/test_embedded.py"),

@@ -1,6 +1,6 @@
 //! The second step after `setup`: changing settings, stopping and starting, and the lines that errors advise.
 
-use crate::newcomer::Newcomers;
+use crate::testbed::newcomer::Newcomers;
 
 #[test]
 #[ignore = "needs root, the tools of a LAN and tmux"]

@@ -1,7 +1,7 @@
 //! Upgrades from a release since 0.4.0 that need a LAN. `RC_OLD_NODE` names the release's program.
 
-use crate::lan::Lan;
-use crate::net::Family;
+use crate::testbed::lan::Lan;
+use crate::testbed::net::Family;
 use rc_rig::device::Device;
 use rc_rig::wait::{PATIENCE, until};
 

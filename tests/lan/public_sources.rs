@@ -1,7 +1,7 @@
 //! Real software from conda-forge and PyPI on hosts that differ, of which only one reaches the sources.
 
-use crate::lan::{Lan, NAMES, note};
-use crate::net::Family;
+use crate::testbed::lan::{Lan, NAMES, note};
+use crate::testbed::net::Family;
 use rc_rig::device::Device;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

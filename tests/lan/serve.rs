@@ -1,7 +1,7 @@
 //! Services on a LAN: a killed node, a pulled cable, a split, and a full link.
 
-use crate::lan::{Lan, NAMES, PATIENCE, note};
-use crate::net::{Family, Link};
+use crate::testbed::lan::{Lan, NAMES, PATIENCE, note};
+use crate::testbed::net::{Family, Link};
 use rc_rig::served::{OpenForward, SERVING, add_web, must, ready_on, web_until};
 use std::time::Instant;
 

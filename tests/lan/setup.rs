@@ -1,9 +1,9 @@
 //! The ways from bare devices to a cluster: plain `rc-node`, `setup`, and `invite --serve`; and the way back.
 
 use crate::cookbook::repository;
-use crate::lan::PATIENCE;
-use crate::net::Link;
-use crate::newcomer::Newcomers;
+use crate::testbed::lan::PATIENCE;
+use crate::testbed::net::Link;
+use crate::testbed::newcomer::Newcomers;
 use rc_rig::wait::until;
 use serde_json::json;
 

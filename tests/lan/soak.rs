@@ -9,11 +9,11 @@ mod faults;
 mod plan;
 mod verdict;
 
-use crate::lan::{Lan, PATIENCE, note};
 use crate::soak::clients::Clients;
 pub use crate::soak::clients::has_ended;
 use crate::soak::faults::World;
 use crate::soak::plan::{HOSTS, Random, plan};
+use crate::testbed::lan::{Lan, PATIENCE, note};
 use std::fs;
 use std::time::{Duration, Instant, SystemTime};
 

@@ -1,8 +1,8 @@
 //! Software on hosts that have neither it nor micromamba, while devices die, disks fill up and the network splits. The
 //! test channel listens on the loopback of one host, so no other one reaches it.
 
-use crate::lan::Lan;
-use crate::net::Family;
+use crate::testbed::lan::Lan;
+use crate::testbed::net::Family;
 use rc_rig::channel::TestChannel;
 use rc_rig::device::Device;
 use rc_rig::wait::{PATIENCE, until};

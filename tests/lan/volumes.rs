@@ -1,9 +1,9 @@
 //! SQLite, Redis and PostgreSQL in volumes. Clients record each insert that is acknowledged while devices fail, and
 //! every one must turn up.
 
-use crate::lan::{Lan, NAMES, PATIENCE, note};
-use crate::movement::cases::{ServedDatabase, at_rest};
-use crate::net::{Family, Link};
+use crate::files::movement::cases::{ServedDatabase, at_rest};
+use crate::testbed::lan::{Lan, NAMES, PATIENCE, note};
+use crate::testbed::net::{Family, Link};
 use rc_rig::served::SERVING;
 use rc_rig::wait::until;
 use serde_json::Value;
@@ -269,7 +269,7 @@ fn one_changed_row_sends_a_few_pieces_and_no_change_sends_nothing() {
 #[ignore = "needs root and the tools of a LAN"]
 fn a_power_cut_loses_no_completed_command() {
     let mut lan = Lan::new(1, Family::Both);
-    let home = crate::host::HOME;
+    let home = crate::testbed::host::HOME;
     let mount = |disk: &str| format!("mount -o loop,noinit_itable {disk} .local; chown --reference=. .local");
     lan.hosts[0]
         .run_as_root(&format!("cd {home}; mke2fs -qt ext4 -J size=4 disk 2G; mkdir -p .local; {}", mount("disk")));

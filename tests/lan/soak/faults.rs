@@ -1,8 +1,8 @@
 //! Applies faults, takes them back when their time is over, and records which devices could reach each other when.
 
-use crate::clock::wall_ms;
-use crate::lan::{Lan, NAMES, note};
+use crate::faults::clock::wall_ms;
 use crate::soak::plan::{Fault, HOSTS};
+use crate::testbed::lan::{Lan, NAMES, note};
 use std::collections::BTreeSet;
 use std::time::Instant;
 

@@ -1,11 +1,11 @@
 //! Checks after the last fault: every accepted task is there, all devices say the same, and reported results are still
 //! true.
 
-use crate::clock::parse;
-use crate::lan::NAMES;
+use crate::faults::clock::parse;
 use crate::soak::clients::{Ledger, ReportedEnd, has_ended, told};
 use crate::soak::faults::ConnectivityHistory;
 use crate::soak::plan::HOSTS;
+use crate::testbed::lan::NAMES;
 use rc_rig::api::Api;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
