@@ -105,7 +105,7 @@ fn map_does_what_a_loop_in_the_shell_does() {
 #[test]
 #[ignore = "needs Python, user namespaces and mksh"]
 fn so_does_map_on_a_phone() {
-    let trio = crate::devices::trio_with_phone(&["--allow", "command"], |_| ());
+    let trio = crate::installation::devices::trio_with_phone(&["--allow", "command"], |_| ());
     compare_on(&trio, 12, cases(3, true), |node, case, here| {
         finish(map_command(node, case, here, &["--only-device", "cellar"]), b"").err
     });

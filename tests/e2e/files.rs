@@ -1,5 +1,22 @@
 //! Files travel with a command to the device that runs it, and the files that it creates come back.
 
+pub(crate) mod data;
+pub(crate) mod directories;
+pub(crate) mod directory_clients;
+pub(crate) mod downloads;
+pub(crate) mod file_rules;
+pub(crate) mod here;
+pub(crate) mod here_builds;
+pub(crate) mod here_copy;
+pub(crate) mod hints;
+pub(crate) mod kept_files;
+pub(crate) mod places;
+pub(crate) mod private_folders;
+pub(crate) mod same_files;
+pub(crate) mod small_files;
+pub(crate) mod unchanged_bytes;
+pub(crate) mod undo;
+
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use insta::assert_snapshot;
 use std::fs;

@@ -1,5 +1,10 @@
 //! `setup` and `allow software` on an imitation of Ubuntu 24.04 that has only the bare program.
 
+pub(crate) mod autostart;
+pub(crate) mod devices;
+pub(crate) mod packages;
+pub(crate) mod settings;
+
 use rc_rig::device::Device;
 use rc_rig::shell::Workplace;
 

@@ -1,6 +1,19 @@
 //! A `map`, a batch or a flow is one job: for the verbs, in the lists of the web page, and for its alarms.
 
-use crate::map_jobs::{counts, start};
+pub(crate) mod aliases;
+pub(crate) mod batches;
+pub(crate) mod cancel;
+pub(crate) mod each_device;
+pub(crate) mod flows;
+pub(crate) mod job_names;
+pub(crate) mod keys;
+pub(crate) mod large_batches;
+pub(crate) mod removal;
+pub(crate) mod sweeps;
+pub(crate) mod templates;
+pub(crate) mod waiting_results;
+
+use crate::map::jobs::{counts, start};
 use crate::trio::{PATIENCE, Trio};
 use rc_rig::device::Device;
 use rc_rig::served::{SERVING, must, web_until};
@@ -196,7 +209,7 @@ fn a_lost_device_is_one_alarm_and_shows_on_the_timeline() {
 fn a_schedule_reports_each_kind_of_failure_once() {
     let trio = Trio::start(&["--allow", "command"]);
     let place = Workplace::new(&trio.nodes[0]);
-    let receiver = crate::notify::add(&trio.nodes[0], &[]);
+    let receiver = crate::telemetry::notify::add(&trio.nodes[0], &[]);
     let set = |script| place.ok(&format!("echo '{script}' | rc-node secret set RUN --force --for attic"));
     set("not yet");
     place.ok("rc-node schedule add backup @yearly --secret RUN -- sh -c 'eval $RUN'");

@@ -1,5 +1,16 @@
 //! A command for each of many files: the files travel, and the results are where the command would have written them.
 
+pub(crate) mod concurrent;
+pub(crate) mod directories;
+pub(crate) mod granted;
+pub(crate) mod groups;
+pub(crate) mod jobs;
+pub(crate) mod order;
+pub(crate) mod originals;
+pub(crate) mod trees;
+pub(crate) mod values;
+pub(crate) mod watch;
+
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use insta::assert_snapshot;
 use rc_rig::device::{CliOutput, Device, finish};
@@ -292,7 +303,7 @@ fn mistakes_are_named_before_anything_runs() {
 
 /// Runs the last shell block of a section of the manual on a device.
 pub fn session(node: &Device, here: &Path, page: &str, heading: &str) -> CliOutput {
-    let text = rc_rig::manual::read(&crate::types::repository(), page);
+    let text = rc_rig::manual::read(&crate::runner::types::repository(), page);
     let (_, rest) = text.split_once(&format!("# {heading}\n")).unwrap_or_else(|| panic!("no section {heading:?}"));
     let section = rest.split("\n#").next().unwrap_or_default();
     let block = section.split("```sh\n").last().and_then(|rest| rest.split("```").next()).expect("a block");
@@ -316,7 +327,7 @@ fn the_session_in_the_manual_works() {
     let here = tempfile::tempdir().expect("a temporary directory");
     let trio = Trio::start(&["--allow", "command"]);
     // In the manuals up to 0.2.0, it is a section of the page on files.
-    let has_own_page = rc_rig::manual::pages(&crate::types::repository()).contains_key("many-files");
+    let has_own_page = rc_rig::manual::pages(&crate::runner::types::repository()).contains_key("many-files");
     let page = if has_own_page { "many-files" } else { "files" };
     let said = session(&trio.nodes[0], here.path(), page, "Many files");
     assert_eq!((said.code, &*said.out), (0, "LETTER 1\nLETTER 2\nLETTER 3\n"), "{said:?}");

@@ -12,8 +12,8 @@ mod since_0_5;
 mod since_0_6;
 mod topics;
 
-use crate::doctor::shows_version;
-use crate::keys::submit_all;
+use crate::cli::doctor::shows_version;
+use crate::jobs::keys::submit_all;
 use crate::trio::{NAMES, PATIENCE, Trio};
 use rc_rig::device::{Device, tested_program};
 use rc_rig::wait::until;
@@ -109,7 +109,7 @@ fn a_cluster_is_upgraded_device_by_device_and_then_certified() {
         });
     }
 
-    assert_eq!(crate::certified::membership(&trio.nodes[0], "barn"), "worker");
+    assert_eq!(crate::membership::certified::membership(&trio.nodes[0], "barn"), "worker");
 
     // The device that was left out comes back with today's program and an invitation.
     let words = trio.nodes[0].say(&["invite", "--words"]).out;
@@ -135,7 +135,7 @@ fn an_old_device_reads_that_a_task_failed_because_its_device_left() {
     });
     let id = trio.nodes[0].submit(&["echo", "--only-device", "cellar", "--required-tags", "none"]);
     assert_eq!(trio.nodes[2].say(&["leave"]).code, 0);
-    crate::departures::fails_for_cellar(&trio.nodes[1], &id);
+    crate::membership::departures::fails_for_cellar(&trio.nodes[1], &id);
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn files_travel_to_an_older_device_and_back() {
     let mut barn = Device::new("".as_ref(), "", &[]);
     barn.dir.clone_from(&trio.nodes[1].dir);
     let line = "rc-node exec --only-device attic --in all --out first -- sh -c 'head -n 1 all > first'; cat first";
-    let said = crate::directories::shell(&barn, here.path(), line);
+    let said = crate::files::directories::shell(&barn, here.path(), line);
     assert_eq!((said.code, &*said.out), (0, "0\n"), "{said:?}");
 }
 
@@ -314,7 +314,7 @@ fn an_older_device_reads_records_with_blobs_and_gets_tasks_with_large_data() {
     // The older device does not say how far it is, so the terminal has only its words.
     let line = "head -c 6000000 /dev/urandom > film; rc-node policy set upload.max=2MB
         rc-node exec --only-device barn --in film -- test -s film; rc-node policy set upload.max=20MB";
-    let lines = crate::placement::drawn(attic, here.path(), 100, line);
+    let lines = crate::scheduler::placement::drawn(attic, here.path(), 100, line);
     assert!(lines.iter().any(|line| line.contains(" on barn")), "{lines:#?}");
     // The record of attic has a list of blobs and a limit when it gets to this change.
     assert_eq!(attic.say(&["policy", "set", "max_tasks=2"]).code, 0);
@@ -328,7 +328,7 @@ fn an_older_device_reads_records_with_blobs_and_gets_tasks_with_large_data() {
     place.ok("for n in 1 2 3 4 5 6; do head -c 6000000 /dev/urandom > part$n; done");
     // Releases before 0.2.0 do not set the variable.
     let line = "rc-node map 'case $RC_DEVICE in attic|cellar) sleep 600; esac; test -s {}' part?";
-    let mut map = crate::map_jobs::start(&place, line);
+    let mut map = crate::map::jobs::start(&place, line);
     until("the older device has done a file", PATIENCE, || {
         let tasks = attic.json(&["ps", "--status", "completed"]);
         let is_its =

@@ -1,6 +1,6 @@
 //! The JSON of Retire-Cluster's documents, sent to a node as it is printed there.
 
-use crate::queue::post;
+use crate::scheduler::queue::post;
 use crate::trio::{PATIENCE, device};
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@ mod leaks;
 
 pub use guests::beside_release;
 
-use crate::certified::sees;
+use crate::membership::certified::sees;
 use crate::trio::{PATIENCE, Trio, address, device};
 use rc_rig::device::{CliOutput, Device, finish};
 use rc_rig::wait::until;
@@ -225,9 +225,9 @@ fn batches_map_flows_and_assistants_take_secrets() {
     assert_eq!(attic.json(&["batch", "show", id.trim(), "--wait=120s"])["completed"], 3);
 
     let asked = json!({"command": REVEAL, "secrets": ["KEY"]});
-    let (text, failed) = crate::mcp::Server::start(attic, &[]).call("run_command", &asked);
+    let (text, failed) = crate::cli::mcp::Server::start(attic, &[]).call("run_command", &asked);
     assert!(failed && text.contains("rc-node mcp --secret KEY"), "{text}");
-    let (text, failed) = crate::mcp::Server::start(attic, &["--secret", "KEY"]).call("run_command", &asked);
+    let (text, failed) = crate::cli::mcp::Server::start(attic, &["--secret", "KEY"]).call("run_command", &asked);
     assert!(!failed && text.contains("cba"), "{text}");
     let task = json!({"task_type": "command", "payload": asked});
     let on_terminal = json!({"command": "sh", "secrets": ["KEY"], "terminal": "xterm"});
@@ -242,7 +242,7 @@ fn a_schedule_keeps_the_software_that_was_approved() {
     rc_rig::needs!(PackageManagers);
     let channel = rc_rig::channel::TestChannel::start();
     channel.control(&["hide -2.0-"]);
-    let desk = crate::with::SoftwareDesk::started(Some(&channel));
+    let desk = crate::software::with::SoftwareDesk::started(Some(&channel));
     set(&desk.node, "KEY", "abc");
     assert_eq!(shell(&desk.node, "schedule add job @yearly --secret KEY --with hello", "hello").code, 0);
     channel.control(&[]);

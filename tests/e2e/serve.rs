@@ -1,7 +1,9 @@
 //! Services: replicas that stay, move and are replaced, as seen through a forwarded port.
 
 mod beside;
+pub(crate) mod connect;
 mod failures;
+pub(crate) mod kept_folders;
 mod load;
 mod servers;
 

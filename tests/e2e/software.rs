@@ -1,5 +1,14 @@
 //! Software in a directory that commands do not see by themselves, and that the owner lets them use.
 
+pub(crate) mod added_programs;
+pub(crate) mod debian_and_npm;
+pub(crate) mod distributions;
+pub(crate) mod images;
+pub(crate) mod own_programs;
+pub(crate) mod projects;
+pub(crate) mod shared_software;
+pub(crate) mod with;
+
 use crate::trio::{PATIENCE, device};
 use insta::assert_snapshot;
 use std::fs;

@@ -1,6 +1,8 @@
 //! Volumes as users see them: what keeps their files, what waits for them, and what is said before files are lost.
 //! `tests/lan/volumes.rs` has the databases.
 
+pub(crate) mod restore;
+
 use crate::trio::{NAMES, PATIENCE, Trio, device};
 use rc_rig::device::Device;
 use rc_rig::receiver::WebhookReceiver;

@@ -13,7 +13,7 @@ use rc_rig::manual;
 const LISTS: [&str; 7] = ["README", "commands", "cookbook", "figures", "glossary", "limits", "systems"];
 /// Pages whose first example needs more than three hosts, each with the test that runs it.
 const RUN_ELSEWHERE: [(&str, &str); 7] = [
-    ("images", "tests/e2e/images.rs"),
+    ("images", "tests/e2e/software/images.rs"),
     ("away-from-home", "tests/lan/network/away.rs"),
     ("celery", "node/python/tests/test_celery.py"),
     ("temporal", "node/python/tests/test_temporal.py"),

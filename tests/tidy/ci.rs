@@ -66,7 +66,7 @@ fn a_plain_run_has_the_same_tests_for_each_commit_and_those_of_changed_files() {
 #[ignore = "needs git, bash and flock"]
 fn each_part_can_fail_the_run_which_names_the_slowest_tests() {
     check(
-        r#"mkdir -p tests/{e2e,lan}; touch tests/e2e/debian_and_npm.rs tests/lan/cookbook.rs
+        r#"mkdir -p tests/{e2e/software,lan}; touch tests/e2e/software/debian_and_npm.rs tests/lan/cookbook.rs
         for part in simulator lints tests sources cookbook python; do
             touch fail-$part
             if .ci/run $part || .ci/run >$log; then exit 1; fi
@@ -93,7 +93,7 @@ fn a_plain_run_has_fixed_parts_and_those_whose_tests_have_changed() {
     check(
         r#"fixed='lints tests quiet simulator python programs'
         test "$(parts)" = "$fixed"
-        mkdir -p tests/e2e; touch tests/e2e/images.rs
+        mkdir -p tests/e2e; touch tests/e2e/software/images.rs
         for run in 1 2; do test "$(parts)" = "$fixed images"; git add .; commit; done
         test "$(RC_CI_BASE=HEAD~ parts)" = "$fixed"
         echo unknown >.ci/base; test "$(parts)" = "$fixed images""#,

@@ -166,7 +166,7 @@ fn mcp() {
         let arguments = json!({ "command": command, "local_files": ["shared", "here/job.sh", "here/src", "here/a/b", "here/a/link"], "data": ["here/album"], "out": ["here/out/"] });
         let top = place.here.parent().and_then(|top| top.to_str()).expect("text");
         let (said, has_failed) =
-            crate::mcp::Server::start(place.node, &["--files", top]).call("run_command", &arguments);
+            crate::cli::mcp::Server::start(place.node, &["--files", top]).call("run_command", &arguments);
         assert!(!has_failed, "{said}");
         place.ok("rc-node result last --out ..");
     });

@@ -6,7 +6,7 @@ use rc_rig::shell::Workplace;
 
 #[test]
 fn a_log_that_is_fetched_in_parts_has_each_line_once() {
-    crate::here::in_folder(|place| {
+    crate::files::here::in_folder(|place| {
         for (flags, dir) in [("--out log", ""), ("--here", "."), ("--here --idempotency-key k", "$PWD")] {
             let lines = place.ok(&format!(
                 "rc-node batch submit {flags} --array 1-3 -- sh -c 'test {{}} != 1 || sleep 3; echo {{}} >>log' >&2
@@ -19,7 +19,7 @@ fn a_log_that_is_fetched_in_parts_has_each_line_once() {
 
 #[test]
 fn two_fetches_at_once_add_each_line_once() {
-    crate::here::in_folder(|place| {
+    crate::files::here::in_folder(|place| {
         place.ok("rc-node batch submit --name rows --here --array 1-40 -- sh -c 'echo {} >>log'; rc-node wait rows");
         let lines = place.ok("rc-node batch files rows & rc-node batch files rows; wait $!; sort -n log");
         assert_eq!(lines, place.ok("seq 40"));

@@ -2,7 +2,7 @@
 //! `map --resume`. The oracle is a second such disk, on which a loop does each file once.
 
 use super::number;
-use crate::map_originals::alone;
+use crate::map::originals::alone;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::{Config, RngSeed, TestRunner};

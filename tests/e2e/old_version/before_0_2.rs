@@ -15,7 +15,7 @@ fn a_directory_never_goes_to_an_older_device_even_if_that_coordinates() {
         }
     });
     let home = tempfile::tempdir().expect("a temporary directory");
-    let say = |line: &str| crate::directories::shell(&trio.nodes[0], home.path(), line);
+    let say = |line: &str| crate::files::directories::shell(&trio.nodes[0], home.path(), line);
     let submit = "rc-node submit command -p 'command=cat p/a' --in p";
     let said = say(&format!("mkdir p; echo text > p/a; {submit} --only-device barn"));
     assert!(said.code == 7 && said.err.contains("needs a newer rc-node"), "{said:?}");
@@ -36,7 +36,7 @@ fn a_directory_never_goes_to_an_older_device_even_if_that_coordinates() {
 #[test]
 #[ignore = "compares with a release"]
 fn an_old_device_passes_a_removal_on_and_obeys_it_after_its_upgrade() {
-    use crate::removal::{UserDirectory, on_disk, until_empty, until_ended};
+    use crate::jobs::removal::{UserDirectory, on_disk, until_empty, until_ended};
     let (old, today) = (release().0, Device::new("".as_ref(), "", &[]).program.clone());
     let mut trio = Trio::start_with(&["--allow", "command"], |node| {
         if node.name == NAMES[1] {
@@ -70,7 +70,7 @@ fn an_old_device_passes_a_removal_on_and_obeys_it_after_its_upgrade() {
 #[test]
 #[ignore = "compares with a release"]
 fn a_node_that_is_too_old_for_software_says_so() {
-    let mut desk = crate::with::SoftwareDesk::new(None);
+    let mut desk = crate::software::with::SoftwareDesk::new(None);
     let today = std::mem::replace(&mut desk.node.program, release().0);
     desk.node.flags.iter_mut().filter(|flag| flag.contains("software")).for_each(|flag| *flag = "command".to_owned());
     desk.node.start();
@@ -84,13 +84,13 @@ fn a_node_that_is_too_old_for_software_says_so() {
 #[test]
 #[ignore = "compares with a release"]
 fn an_old_device_runs_a_warm_command_cold() {
-    crate::warm::beside_release(&release().0);
+    crate::runner::warm::beside_release(&release().0);
 }
 
 #[test]
 #[ignore = "compares with a release"]
 fn a_task_resumes_beside_a_device_that_knows_no_checkpoints() {
-    crate::checkpoints::beside_release(&release().0);
+    crate::runner::checkpoints::beside_release(&release().0);
 }
 
 #[test]
@@ -102,5 +102,5 @@ fn an_old_device_stores_a_secret_and_cannot_use_it() {
 #[test]
 #[ignore = "compares with a release"]
 fn an_old_device_has_neither_kept_directories_nor_terminals() {
-    crate::workdir::beside_release(&release().0);
+    crate::runner::workdir::beside_release(&release().0);
 }

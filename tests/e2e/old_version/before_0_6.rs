@@ -4,7 +4,7 @@
 #[test]
 #[ignore = "compares with a release"]
 fn an_older_coordinator_waits_for_a_suspended_command_beyond_its_timeout() {
-    use crate::suspension::{Household, LongCommands};
+    use crate::runner::suspension::{Household, LongCommands};
 
     let (old, _) = super::release();
     let home = Household::start(|laptop| laptop.program.clone_from(&old));

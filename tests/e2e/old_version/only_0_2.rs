@@ -10,7 +10,7 @@ use rc_rig::wait::until;
 #[test]
 #[ignore = "compares with a release"]
 fn a_copy_that_an_old_device_passes_on_unchecked_has_a_notice() {
-    crate::downloads::through_release(&release().0);
+    crate::files::downloads::through_release(&release().0);
 }
 
 #[test]

@@ -2,8 +2,12 @@
 //! cluster.
 
 use super::{COMMANDS, UPGRADED, old_cluster, release, upgrade};
+use crate::jobs::large_batches;
+use crate::runner::checkpoints;
+use crate::software::shared_software;
+use crate::telemetry::notify;
 use crate::trio::{NAMES, PATIENCE, Trio};
-use crate::{checkpoints, large_batches, notify, secrets, serve, shared_software};
+use crate::{secrets, serve};
 use rc_rig::channel::TestChannel;
 use rc_rig::device::Device;
 use rc_rig::served::{OpenForward, SERVING, add_web, must, ready_on};

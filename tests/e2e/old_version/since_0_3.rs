@@ -2,10 +2,11 @@
 //! cluster.
 
 use super::{COMMANDS, UPGRADED, old_cluster, release, upgrade};
-use crate::map_jobs::counts;
-use crate::map_trees::{EQUALS_LOOP, TREE, UPPER};
+use crate::map::jobs::counts;
+use crate::map::trees::{EQUALS_LOOP, TREE, UPPER};
+use crate::software::shared_software;
 use crate::trio::{PATIENCE, Trio};
-use crate::{shared_software, volumes};
+use crate::volumes;
 use rc_rig::channel::TestChannel;
 use rc_rig::device::Device;
 use rc_rig::served::{SERVING, must};

@@ -3,7 +3,7 @@
 
 use super::since_0_3::{queue_in, run_in};
 use super::{COMMANDS, UPGRADED, old_cluster, release, upgrade};
-use crate::map_jobs::counts;
+use crate::map::jobs::counts;
 use crate::trio::PATIENCE;
 use rc_rig::served::{SERVING, must};
 use rc_rig::wait::until;

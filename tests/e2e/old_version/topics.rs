@@ -5,31 +5,31 @@ use super::release;
 #[test]
 #[ignore = "compares with a release"]
 fn a_url_is_downloaded_once_beside_a_device_that_knows_no_data() {
-    crate::downloads::beside_release(&release().0);
+    crate::files::downloads::beside_release(&release().0);
 }
 
 #[test]
 #[ignore = "compares with a release"]
 fn a_signal_to_mcp_cancels_a_command_on_an_old_device() {
-    crate::mcp_clients::a_signal_cancels_on(&release().0);
+    crate::cli::mcp_clients::a_signal_cancels_on(&release().0);
 }
 
 #[test]
 #[ignore = "compares with a release"]
 fn a_slow_device_is_overtaken_beside_one_that_knows_no_speed() {
-    crate::speed::overtakes(Some(&release().0));
+    crate::scheduler::speed::overtakes(Some(&release().0));
 }
 
 #[test]
 #[ignore = "compares with a release"]
 fn an_old_coordinator_sends_a_task_only_to_a_device_with_its_software() {
-    crate::shared_software::beside_release(&release().0);
+    crate::software::shared_software::beside_release(&release().0);
 }
 
 #[test]
 #[ignore = "compares with a release"]
 fn a_failure_is_told_once_beside_a_device_that_knows_no_targets() {
-    crate::notify::beside_release(&release().0);
+    crate::telemetry::notify::beside_release(&release().0);
 }
 
 #[test]
@@ -62,14 +62,14 @@ fn an_old_device_is_reached_by_its_name() {
 fn an_old_device_cannot_have_the_late_task_of_a_revoked_one_run() {
     let (old, version) = release();
     if version != super::FIRST {
-        crate::certified::revoke_beside_release(&old);
+        crate::membership::certified::revoke_beside_release(&old);
     }
 }
 
 #[test]
 #[ignore = "compares with a release"]
 fn a_crowd_of_old_and_new_devices_starts_at_once() {
-    crate::crowd::starts_and_returns(Some(&release().0));
+    crate::scheduler::crowd::starts_and_returns(Some(&release().0));
 }
 
 #[test]
@@ -80,5 +80,5 @@ fn an_old_device_keeps_the_parameters_of_a_sweep() {
             node.program = release().0;
         }
     });
-    crate::sweeps::outlives_its_device(&mut trio);
+    crate::jobs::sweeps::outlives_its_device(&mut trio);
 }

@@ -1,7 +1,7 @@
 //! Guests, members that are not named and older versions try to use, replace or remove a secret.
 
 use super::{COMMANDS, REVEAL, assert_fails, call, run_schedule, set, shell, submit_while_away, try_set, value_on};
-use crate::certified::sees;
+use crate::membership::certified::sees;
 use crate::trio::{PATIENCE, Trio, address, device};
 use rc_rig::device::Device;
 use rc_rig::wait::until;

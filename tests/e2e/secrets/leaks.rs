@@ -1,7 +1,7 @@
 //! A marked value that commands have used and printed is nowhere afterwards.
 
 use super::{call, run_schedule, set, shell};
-use crate::otlp::Collector;
+use crate::telemetry::otlp::Collector;
 use crate::trio::{PATIENCE, Trio};
 use data_encoding::{BASE64_NOPAD, BASE64URL_NOPAD, HEXLOWER, HEXUPPER};
 use miniz_oxide::inflate::{decompress_to_vec, decompress_to_vec_zlib};

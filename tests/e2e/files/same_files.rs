@@ -1,0 +1,108 @@
+//! A file is its device and inode, whichever hard link or mount point leads to it.
+
+use crate::files::kept_files::NodeWithWorkDir;
+
+/// Runs each script in a new directory in which `mount` has made `in` and `out` one folder with the file `a`.
+fn with_two_mount_points(mount: &str, scripts: &[(&str, &str)]) {
+    let desk = NodeWithWorkDir::new();
+    for (number, (script, content)) in scripts.iter().enumerate() {
+        let printed = desk.run(&format!(
+            "mkdir -p {number}/in {number}/out; cd {number}; echo A > in/a; unshare --mount sh -e <<'END'
+            {mount} in out; trap \"umount -l $PWD/out\" EXIT\n{script}\nEND\ncat in/a; ls -A in"
+        ));
+        assert_eq!(printed, format!("{content} a"), "{mount}: {script}");
+    }
+}
+
+const MOVES: [(&str, &str); 7] = [
+    ("rc-node map --delete --no-backup 'mv {} out/' in/a", "A"),
+    ("rc-node map --delete 'mv {} in/' out/a", "A"),
+    ("rc-node map --delete 'cp {} out/ && rm {}' in/a", "A"),
+    ("rc-node map --delete 'cmp {} out/{/} && rm {}' in/a", "A"),
+    ("rc-node map --here --no-backup 'cp {} out/ && rm {}' in/a", "A"),
+    ("rc-node exec --here --no-backup -- mv in/a out/", "A"),
+    ("rc-node exec --here --no-backup -- mv out/a in/", "A"),
+];
+
+#[test]
+#[ignore = "needs root"]
+fn a_file_that_moves_to_another_mount_point_of_its_folder_stays() {
+    rc_rig::needs!(Root);
+    with_two_mount_points("mount --bind", &MOVES);
+}
+
+#[test]
+#[ignore = "needs root and bindfs"]
+fn a_file_that_moves_to_a_view_of_its_folder_stays() {
+    rc_rig::needs!(Root, Program("bindfs"));
+    with_two_mount_points("bindfs", &MOVES);
+}
+
+#[test]
+#[ignore = "needs root, bindfs and Python"]
+fn a_file_that_python_moves_to_another_mount_point_of_its_folder_stays() {
+    rc_rig::needs!(Root, Program("bindfs"), Python);
+    let package = format!("{}/../node/python", env!("CARGO_MANIFEST_DIR"));
+    // Without the program, Python writes the results itself.
+    let alone =
+        "sent = _command.SentInputs; _command.SentInputs = lambda seen, **_: sent(seen, is_saved_by_program=False)";
+    let scripts = [
+        "Client().run(['mv', 'in/a', 'out/'], here=True)".to_owned(),
+        format!("{alone}; Client().run(['mv', 'in/a', 'out/'], here=True)"),
+        format!("{alone}; Client().run(['mv', 'out/a', 'in/'], here=True)"),
+        "Executor().submit(shutil.move, 'in/a', 'out/a').result()".to_owned(),
+    ];
+    let imports = "import shutil; from rc_node import Client, Executor, _command";
+    let scripts = scripts.map(|line| format!("PYTHONPATH={package} python3 -Bc \"{imports}; {line}\""));
+
+    for mount in ["mount --bind", "bindfs"] {
+        with_two_mount_points(mount, &scripts.each_ref().map(|script| (script.as_str(), "A")));
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_file_at_two_mount_points_is_edited_as_often_as_in_a_local_loop() {
+    rc_rig::needs!(Root);
+    let edits = [
+        ("rc-node map 'sed -i s/^/x/ {}' in/a out/a", "xxA"),
+        ("for dir in in out; do (cd $dir; rc-node map --resume 'sed -i s/^/y/ {}' a); done", "yA"),
+    ];
+    with_two_mount_points("mount --bind", &edits);
+}
+
+#[test]
+fn a_file_with_hard_links_gets_the_lines_that_a_local_shell_adds() {
+    let desk = NodeWithWorkDir::new();
+    let cases = [
+        ("rc-node exec --here -- sh -c 'echo x >> log; echo y >> twin'", "x y"),
+        ("rc-node map --here 'echo {} >> log' 1 2", "1 2"),
+        ("rc-node map --here 'sh add {}' 1 2", "1 2"),
+        ("for run in 1 2; do rc-node map --resume --here 'echo {} >> twin' 1 2; done", "1 2"),
+        ("rc-node map --in . 'echo {} >> log' 1 2", "1 2"),
+        ("rc-node map 'echo {} >> {}' log twin alias", "alias log twin"),
+        ("rc-node map --here 'echo {} >> {}' log twin", "log twin"),
+        ("rc-node map -N2 'for name in {}; do echo $name >> $name; done' log twin", "log twin"),
+        ("for run in 1 2; do rc-node map --resume 'echo x >> {}' log twin; done", "x x"),
+    ];
+    for (number, (script, added)) in cases.iter().enumerate() {
+        let prepare = "echo 0 > log; ln log twin; ln log alias; touch 1 2; echo 'echo $1 >> log' > add";
+        let printed =
+            desk.run(&format!("mkdir {number}; cd {number}; {prepare}; {script}; test log -ef twin; sort log"));
+        assert_eq!(printed, format!("0 {added}"), "{script}");
+    }
+}
+
+#[test]
+fn watch_does_not_take_its_own_change_of_a_hard_link_for_a_new_file() {
+    let desk = NodeWithWorkDir::new();
+    desk.run("mkdir in; echo 0 > in/a; ln in/a in/b");
+    let watching = desk.start("watch in --existing --quiet 0s -- 'echo x >> {}'");
+    desk.until_said("in/b done", 1);
+    for (round, file) in ["in/c", "in/d"].iter().enumerate() {
+        desk.run(&format!("echo {round} > {file}"));
+        desk.until_said(&format!("{file} done"), 1);
+    }
+    crate::files::kept_files::stop(watching);
+    assert_eq!(desk.run("cat in/a"), "0 x x");
+}
