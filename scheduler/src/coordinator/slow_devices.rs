@@ -1,6 +1,11 @@
 //! Skips slow devices when faster ones would finish sooner (rule 22c). A device does not get a task if, in the time that it
 //! would need, the other devices could complete this task and all queued tasks that are at least as long. Durations are
 //! estimated from past attempts; a wrong estimate costs time and nothing else.
+//!
+//! Without this rule, the last task of a job goes to the first free slot, and the whole job waits for a slow device. Suppose
+//! that a task takes 10 s on a laptop with one slot, and 45 s on a phone, and that both are idle. The laptop completes four
+//! tasks before the phone would complete one. With five tasks left, the phone gets one, and the job ends after 45 s instead of
+//! 50 s. With four left, the phone is skipped, and the job ends after 40 s.
 
 use super::Coordinator;
 use super::chooser::DeviceChooser;

@@ -1,5 +1,9 @@
 //! Estimates when the data of this coordinator's leases arrives (rules 22c, 28f). The files of a job lie on one device,
 //! so their transfers share one link.
+//!
+//! An estimate for each transfer alone would make later leases look overdue while they only queue for that link. Suppose that
+//! three leases are granted at once, and that each input takes 4 s. The inputs are then expected after 4, 8 and 12 s, although
+//! they go to three devices. A command is expected to start when its input has arrived and its lease has a slot.
 
 use super::locality::data_of;
 use crate::core::LocalContext;

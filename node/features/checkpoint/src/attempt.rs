@@ -1,5 +1,20 @@
-//! The checkpoints of one attempt: restores its state, copies it from time to time, and stops the command so that the
-//! state can be copied a last time.
+//! The checkpoints of one attempt: restores its state directory, copies it periodically, and copies it a last time when the
+//! command is stopped.
+//!
+//! The program does not know when a copy is made. If the node copied `state.json` between two `write` calls, the next attempt
+//! would resume from half a file. So the node freezes the command, and copies only if no file is half-written.
+//!
+//! Suppose that the interval is 60 s:
+//!
+//! | time | the command | the node |
+//! |---|---|---|
+//! | 60 s | is writing `state.json` | freezes it, finds the open file, thaws it, and retries after a short pause |
+//! | 60.1 s | has closed the file | freezes it, reads the directory, thaws it, and stores checkpoint 1 |
+//! | 120 s | has changed nothing | makes no new checkpoint |
+//! | 150 s | is stopped for the device's owner | sends SIGTERM while no file is half-written, waits, and stores checkpoint 2 |
+//!
+//! If the file stays half-written for a whole further interval, the user gets a notice. A last copy that might be inconsistent
+//! is not made, so the next attempt then resumes from checkpoint 1.
 
 use crate::claims::SnapshotClaims;
 use crate::notes::{AttemptNote, CheckpointNote, TaskNotes};

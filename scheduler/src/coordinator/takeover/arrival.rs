@@ -1,5 +1,17 @@
-//! Estimates when the result of an open lease arrives, from the recent progress of its job (rule 28e). A step that is
-//! late by some time is expected to need twice that time from now on.
+//! Estimates when the result of an open lease arrives, from the recent progress of its job (rule 28e).
+//!
+//! A device that has become slow still sends heartbeats, so no timeout notices it, and the job waits for its last command. An
+//! idle device can take over that command, but only an estimate tells whether it would finish first. A step that is late by some
+//! time is expected to need twice that time from now on.
+//!
+//! Suppose that a command takes 10 s on its holder:
+//!
+//! | the coordinator sees | outlook | time left |
+//! |---|---|---|
+//! | a run of 4 s | on time | 6 s |
+//! | a run of 12 s, which is still usual for the job | on time | 12 s, as if it were half done |
+//! | a run of 60 s, far longer than others of the job | overdue | 120 s |
+//! | an input of 2 s that is 5 s late | stalled | 10 s for the input, and 10 s for the run |
 
 use super::ledger::job_key;
 use super::{may_redo, may_run_twice_on};

@@ -1,5 +1,20 @@
-//! Follows the log of a task through restarts of the node. The node always reports a log from its beginning, so the
-//! client leaves out the part that it has passed on.
+//! Follows the log of a task through restarts of the node, and prints each byte once.
+//!
+//! The node keeps no position for a reader: after a reconnect, it sends the log from its beginning. Without a cursor, `exec`
+//! would print its output twice. So the client counts the bytes that it has passed on, for each stream of the last attempt,
+//! and drops that part of the next response.
+//!
+//! Suppose that attempt 1 has failed, and that the client has passed on 100 bytes of attempt 2 when the node restarts:
+//!
+//! | the new response has | stage | the caller gets |
+//! |---|---|---|
+//! | attempt 1 and its output | `EarlierAttempts` | nothing |
+//! | the start of attempt 2 | `SameAttempt` | nothing |
+//! | bytes 0 to 150 | `SameAttempt` | bytes 100 to 150 |
+//! | the start of attempt 3 | `Fresh` | that line, and all that follow |
+//!
+//! A device buffers only some of the live output, so the response may say that bytes are missing. A gap within the first 100
+//! bytes is harmless. For a later gap, [`OutputGaps`] chooses between a notice and waiting for the stored result.
 
 use crate::client::{ApiClient, ClientError};
 use rc_node_model::api::LogView;

@@ -1,4 +1,8 @@
 //! `policy`: controls when this device accepts work.
+//!
+//! Some limits form pairs, and the node adjusts one limit when a later setting contradicts it. The table would then show a
+//! value that the owner has never set, with "default" as its source. So this verb names the limit that has caused the change.
+//! If `battery.min` is 30, `policy set battery.resume=20` lowers it to 20, and its row says "follows battery.resume".
 
 use super::orders::{pause_body, say, say_what_ends, say_whether_it_works};
 use crate::args::{PolicyArgs, PolicyVerb};
@@ -53,16 +57,7 @@ fn limits_body(limits: &[String]) -> Result<Vec<u8>, CliError> {
     // Also accepts `NAME VALUE` as two words.
     let pairs: Vec<(&str, &str)> = match limits {
         [name, value] if !name.contains('=') => vec![(name, value)],
-        limits => {
-            let pair = |text: &'_ String| text.find('=').map(|at| (text[..at].len(), at + 1));
-            let mut pairs = Vec::new();
-            for text in limits {
-                let (end, begin) = pair(text)
-                    .ok_or_else(|| CliError::usage(format!("{text:?} is not NAME=VALUE"), "e.g. battery.min=30"))?;
-                pairs.push((&text[..end], &text[begin..]));
-            }
-            pairs
-        }
+        limits => limits.iter().map(|text| name_and_value(text)).collect::<Result<_, _>>()?,
     };
 
     for (name, value) in pairs {
@@ -71,6 +66,10 @@ fn limits_body(limits: &[String]) -> Result<Vec<u8>, CliError> {
     }
 
     Ok(Value::Object(body).to_string().into_bytes())
+}
+
+fn name_and_value(text: &str) -> Result<(&str, &str), CliError> {
+    text.split_once('=').ok_or_else(|| CliError::usage(format!("{text:?} is not NAME=VALUE"), "e.g. battery.min=30"))
 }
 
 impl DetailCard for PolicyView {
@@ -105,7 +104,7 @@ impl DetailCard for PolicyView {
     }
 }
 
-/// Names the source of limits that were only adjusted because a later setting contradicted them: that other limit.
+/// If `battery.resume=20` has lowered `battery.min`, shows "follows battery.resume" as the source of that limit.
 fn name_sources(limits: &mut [LimitView]) {
     const PAIRS: [(LimitKey, LimitKey); 4] = [
         (LimitKey::BatteryMin, LimitKey::BatteryResume),

@@ -1,6 +1,12 @@
 //! `GET /v1/tasks/{id}/logs`: returns a task's output and, with `follow=true`, continues until the task ends. Sends
-//! JSON lines, or server-sent events if the client accepts those. After a lost connection, events continue from the
-//! header `Last-Event-ID`.
+//! JSON lines, or server-sent events if the client accepts those.
+//!
+//! A browser reconnects by itself whenever a stream of events ends, and must not get any output twice. The node keeps no state
+//! for a client, so the id of each event is a position in the log: `EPOCH.STDOUT_BYTES.STDERR_BYTES`.
+//!
+//! Suppose that a connection is lost after the event `2.100.0`. The browser sends that id as `Last-Event-ID`. The route reads the
+//! log from its beginning, drops the attempts before epoch 2 and the first 100 bytes of standard output, and sends the rest. The
+//! last event has the id `ended`. A request with that id gets status 204, which tells the browser to stop reconnecting.
 
 use crate::route_table::RouteTable;
 use crate::state::AppState;
