@@ -15,8 +15,8 @@ const LISTS: [&str; 7] = ["README", "commands", "cookbook", "figures", "glossary
 const RUN_ELSEWHERE: [(&str, &str); 7] = [
     ("images", "tests/e2e/software/images.rs"),
     ("away-from-home", "tests/lan/network/away.rs"),
-    ("celery", "node/python/tests/test_celery.py"),
-    ("temporal", "node/python/tests/test_temporal.py"),
+    ("celery", "node/python/tests/integrations/test_celery.py"),
+    ("temporal", "node/python/tests/integrations/test_temporal.py"),
     ("python", "node/python/tests/test_embedded.py"),
     ("executor", "node/python/tests/test_embedded.py"),
     ("rust", ".ci/outside-crate"),

@@ -19,16 +19,17 @@ from concurrent.futures import Future
 from contextlib import suppress
 from typing import Any, Callable, TypeVar, overload
 
-from . import _command, _compat, _lifetime
-from ._batch import CallBatch, CallFuture, Unfit
+from . import _command, _compat
 from ._client import Client
 from ._errors import Error
 from ._fields import ExecutorOptions, NoOptions, Unpack
-from ._job import JobOptions, JobPacker, PackedJob, PreparedCall
 from ._paths import AnyPath
+from ._pool import _lifetime
+from ._pool._batch import CallBatch, CallFuture, Unfit
+from ._pool._job import JobOptions, JobPacker, PackedJob, PreparedCall
+from ._pool._second_try import SecondTries
 from ._rerun import CallTraits
 from ._results import Json, TaskOutcome
-from ._second_try import SecondTries
 from ._wire import finish
 
 T = TypeVar("T")

@@ -17,12 +17,12 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from . import _notes, _packages
 from ._client import Client
 from ._errors import Error, RemoteError, RemoteTraceback, TaskFailed
 from ._files import log
+from ._pool import _notes, _packages
+from ._pool._shown import Printer, ShownStream, StreamRun
 from ._results import LogLine, TaskOutcome
-from ._shown import Printer, ShownStream, StreamRun
 from ._worker import output, rebuild
 
 Report = tuple[Any, ...]

@@ -10,10 +10,10 @@ from typing import Any, Callable
 import joblib
 from joblib.parallel import AutoBatchingMixin, ParallelBackendBase
 
-from . import _notes
 from ._command import listed
 from ._executor import Executor
 from ._fields import BackendOptions, ParallelOptions, Unpack
+from ._pool import _notes
 
 # joblib acts on these itself, and also passes them to its backend.
 _OF_JOBLIB = ("prefer", "require", "verbose")

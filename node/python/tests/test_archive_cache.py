@@ -6,7 +6,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from rc_node import _archive_cache
+from rc_node._pool import _archive_cache
 
 
 class ArchiveCache(unittest.TestCase):

@@ -20,7 +20,8 @@ from pathlib import Path
 import calls
 import everyday
 import rc_node
-from rc_node import _ignore, _inputs, _packages
+from rc_node import _inputs
+from rc_node._pool import _ignore, _packages
 from support import PATIENCE, SOURCES, Node, NodeCase, environment, needs
 
 
@@ -264,7 +265,7 @@ class Files(PoolCase):
         code = """
         os.environ["API_TOKEN"] = "set by " + "the script".lower()
         import base64
-        from rc_node import _job
+        from rc_node._pool import _job
         packer = _job.JobPacker(rc_node.Client(), _job.JobOptions())
         _job._PART_BYTES_MAX = _job._TEXT_BYTES_MAX = 1 << 30
         job = base64.b64decode(packer.pack(packer.prepare(abs, [((1,), {})]), {}, True).payload["stdin"])

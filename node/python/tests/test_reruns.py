@@ -12,8 +12,8 @@ from unittest import mock
 
 import calls
 from rc_node._continued import ContinuingRun
+from rc_node._pool._second_try import SecondTries
 from rc_node._rerun import CallTraits, Cause, may_rerun
-from rc_node._second_try import SecondTries
 from support import PATIENCE, Node
 from test_pool import PoolCase, until
 

@@ -12,12 +12,13 @@ import time
 from contextlib import suppress
 from typing import Any
 
-from .. import _command, _compat, _modules, _packages, _project
+from .. import _command, _compat
 from .._client import Client
 from .._command import listed
+from .._pool import _modules, _packages, _project
+from .._pool._settings import InterpreterSettings
+from .._pool._uploads import ProjectUploads, input_fields
 from .._results import Json
-from .._settings import InterpreterSettings
-from .._uploads import ProjectUploads, input_fields
 from . import settings
 from .process import ANSWER_FILE
 

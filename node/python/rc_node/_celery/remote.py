@@ -18,8 +18,9 @@ from celery.app.task import Context
 from celery.exceptions import TimeLimitExceeded, WorkerLostError
 from celery.utils.log import get_logger, get_task_logger
 
-from .. import _changes, _command
+from .. import _command
 from .._errors import ConnectionLost, Error, NoDevice, NoNode, RemoteError, RemoteTraceback, RequestRefused
+from .._pool import _changes
 from .._results import TaskOutcome
 from .._undo import RunJournal
 from .._wire import finish

@@ -3,7 +3,7 @@
 An entry is a tuple that begins with its kind. Files that were not sent are stubs, and directories whose entries were
 not all sent are closed. A call that touches one of them is stopped, so that it never computes with missing data.
 
-The changes of a call go back as the tuples that ``_changes.FileChange`` describes.
+The changes of a call go back as the tuples that ``_pool._changes.FileChange`` describes.
 """
 
 import os

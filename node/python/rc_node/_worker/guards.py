@@ -1,5 +1,5 @@
 """Stands between a call and the device: leads the caller's paths into the copy, and notices what the call looks for in
-vain or leaves behind. The caller turns these notes into warnings; see ``_notes.py``."""
+vain or leaves behind. The caller turns these notes into warnings; see ``_pool/_notes.py``."""
 
 import builtins
 import io

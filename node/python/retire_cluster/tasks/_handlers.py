@@ -69,7 +69,7 @@ class TaskRegistry:
                 request["payload"] = {"out": ["**"], **request["payload"]}
             return request
         # Slow to load, and only needed here.
-        from rc_node._job import single_call
+        from rc_node._pool._job import single_call
 
         handler, limits = self._handlers[task.task_type]
         for part, values in limits.items():

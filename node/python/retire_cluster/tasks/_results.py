@@ -60,7 +60,7 @@ class TaskResult:
         if not end.stdout.startswith(HEADER):
             return result
         # The result of a handler in Python.
-        from rc_node._job import read_call
+        from rc_node._pool._job import read_call
 
         result.result_data, error = read_call(client, end) or (result.result_data, None)
         if error is not None:

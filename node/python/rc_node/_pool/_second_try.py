@@ -14,10 +14,10 @@ from collections import Counter
 from contextlib import suppress
 from typing import TYPE_CHECKING, Callable
 
-from ._client import Client
-from ._errors import Error
-from ._rerun import CallTraits, may_rerun
-from ._results import Json
+from .._client import Client
+from .._errors import Error
+from .._rerun import CallTraits, may_rerun
+from .._results import Json
 
 if TYPE_CHECKING:
     from ._batch import CallFuture

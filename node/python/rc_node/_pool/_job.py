@@ -11,23 +11,24 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Callable
 
-from . import _changes, _libraries, _notes, _packages, _project, _reports, _settings
-from ._client import Client
-from ._command import listed
-from ._errors import RemoteError
-from ._files import umask
-from ._paths import AnyPath
+from .. import _reports
+from .._client import Client
+from .._command import listed
+from .._errors import RemoteError
+from .._files import umask
+from .._paths import AnyPath
+from .._rerun import CallTraits, may_rerun
+from .._results import Json, TaskOutcome
+from .._undo import RunJournal, report_lost_originals
+from .._worker.main import RAW
+from .._worker.output import RESULTS
+from .._worker.rebuild import BYTECODE, PACKAGES
+from . import _changes, _libraries, _notes, _packages, _project, _settings
 from ._picklers import PickledValue, words_in
 from ._project import ProjectFiles
-from ._rerun import CallTraits, may_rerun
-from ._results import Json, TaskOutcome
 from ._shown import ShownStream
 from ._snapshot import Plan, Snapshot, SnapshotOutdated
-from ._undo import RunJournal, report_lost_originals
 from ._uploads import ProjectUploads, input_fields
-from ._worker.main import RAW
-from ._worker.output import RESULTS
-from ._worker.rebuild import BYTECODE, PACKAGES
 
 _LOADER = f"import sys,os;sys.path[:1]=map(os.path.abspath,sys.argv[1:]);from {PACKAGES[1]}.main import serve;serve()"
 # Longer input travels as a blob, which takes one more request.

@@ -20,13 +20,13 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any
 
+from .._errors import Error, RemoteError
+from .._undo import BACKUP_DIR
+from .._worker import content
+from .._worker.files import CLOSED, DIRECTORY, FILE, GONE, HIDDEN, STUB, SYMLINK, WANTED_BYTES_MAX
+from .._worker.guards import resolved
 from . import _modules, _packages
-from ._errors import Error, RemoteError
 from ._ignore import IgnoreRules
-from ._undo import BACKUP_DIR
-from ._worker import content
-from ._worker.files import CLOSED, DIRECTORY, FILE, GONE, HIDDEN, STUB, SYMLINK, WANTED_BYTES_MAX
-from ._worker.guards import resolved
 
 Entry = tuple[Any, ...]
 

@@ -11,8 +11,8 @@ from enum import Enum
 from types import BuiltinFunctionType, FunctionType, MemberDescriptorType, MethodDescriptorType, WrapperDescriptorType
 from typing import Any, Callable
 
-from ._worker.rebuild import fill_object, make_object, unwrapped
-from ._worker.reduce import is_cached
+from .._worker.rebuild import fill_object, make_object, unwrapped
+from .._worker.reduce import is_cached
 
 CONTAINERS = (dict, list, set, OrderedDict, defaultdict, Counter)
 _DATA = (*CONTAINERS, deque, bool, int, float, str, bytes, type(None))

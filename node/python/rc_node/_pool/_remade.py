@@ -7,9 +7,9 @@ import sys
 from contextlib import suppress
 from typing import Any
 
+from .._worker import rebuild
 from . import _modules
 from ._picklers import DeviceCall
-from ._worker import rebuild
 
 
 def is_connection(thing: Any) -> bool:

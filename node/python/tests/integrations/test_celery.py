@@ -13,7 +13,7 @@ from pathlib import Path
 from celery_rig import WorkerRig, until
 from support import PATIENCE, Node, NodeCase, cluster, environment
 
-MANUAL = Path(__file__).parents[2] / "docs/reference/programs/celery.md"
+MANUAL = Path(__file__).parents[3] / "docs/reference/programs/celery.md"
 PROJECT = """
 import os
 from celery import Celery, signals

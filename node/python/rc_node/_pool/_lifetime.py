@@ -13,7 +13,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ._executor import Executor
+    from .._executor import Executor
 
 # Time to cancel tasks before a signal ends the program.
 _CANCEL_SECONDS = 5.0

@@ -23,7 +23,7 @@ from functools import cache, cached_property, lru_cache
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
-from ._worker import rebuild
+from .._worker import rebuild
 
 OWN_PACKAGES = ("rc_node", "retire_cluster")
 _READS = {"LOAD_GLOBAL", "LOAD_NAME", "LOAD_FROM_DICT_OR_GLOBALS"}

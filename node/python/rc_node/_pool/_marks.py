@@ -12,10 +12,10 @@ from contextvars import ContextVar
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
+from .._worker.rebuild import unwrapped
+from .._worker.reduce import REDUCERS, is_cached, is_definition, is_dispatcher
 from . import _hidden, _remade
 from ._picklers import NEVER_SENT
-from ._worker.rebuild import unwrapped
-from ._worker.reduce import REDUCERS, is_cached, is_definition, is_dispatcher
 
 if TYPE_CHECKING:
     from ._snapshot import Snapshot

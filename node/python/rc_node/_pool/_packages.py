@@ -16,13 +16,14 @@ from pathlib import Path
 from types import CodeType
 from typing import TYPE_CHECKING, Any
 
-from . import _archive_cache, _inputs, _modules
-from ._worker.rebuild import PACKAGES
+from .. import _inputs
+from .._worker.rebuild import PACKAGES
+from . import _archive_cache, _modules
 
 if TYPE_CHECKING:
-    from ._client import Client
+    from .._client import Client
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+HERE = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 _REQUIREMENT = re.compile(r"\s*([\w.-]+)\s*(?:\[([^]]*)\])?")
 _COMPILED = (".pyc", ".so", ".pyd", ".dylib", ".dll", ".pth")
 

@@ -10,13 +10,13 @@ from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from .._errors import RemoteError
+from .._files import open_draft, second_paths, sync, sync_group, sync_names, umask
+from .._saver import back_up, decide
+from .._undo import BACKUP_DIR, RunJournal
+from .._worker import content
+from .._worker.files import APPEND, DATABASE, DIRECTORY, FILE, GONE, SYMLINK
 from . import _notes, _project
-from ._errors import RemoteError
-from ._files import open_draft, second_paths, sync, sync_group, sync_names, umask
-from ._saver import back_up, decide
-from ._undo import BACKUP_DIR, RunJournal
-from ._worker import content
-from ._worker.files import APPEND, DATABASE, DIRECTORY, FILE, GONE, SYMLINK
 
 #: The number of calls whose changes were written.
 writes = 0

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import re
 
+from .._files import log
 from . import _modules
-from ._files import log
 
 #: These variables describe this machine, and would mislead programs on another one.
 MACHINE = re.compile(r"PATH|HOME|PWD|OLDPWD|TMP|TEMP|TMPDIR|SHELL|LANG|_|(RC|RCNODE|LD|DYLD|XDG|LC)_.*|PYTHON.*")

@@ -22,6 +22,9 @@ from contextvars import ContextVar
 from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any
 
+from .._worker import rebuild
+from .._worker.reduce import is_cached, is_definition, is_dispatcher, is_named
+from .._worker.state import CACHE, IMPORT, MAKE, SOURCE, DeletedValue, ImportedPart, imported_like, kind_of
 from . import _hidden, _marks, _modules, _notes, _remade, _settings
 from ._hidden import CONTAINERS
 from ._marks import StateMark
@@ -40,9 +43,6 @@ from ._picklers import (
     SharedMemoryError,
     words_in,
 )
-from ._worker import rebuild
-from ._worker.reduce import is_cached, is_definition, is_dispatcher, is_named
-from ._worker.state import CACHE, IMPORT, MAKE, SOURCE, DeletedValue, ImportedPart, imported_like, kind_of
 
 #: Segments in the order in which they are read, and whether the call cannot do without each.
 Plan = tuple[tuple[Key, bool, PickledValue], ...]

@@ -16,8 +16,8 @@ from contextlib import suppress
 from functools import cache
 from typing import Any, Callable
 
+from .._worker.rebuild import PACKAGES
 from . import _notes
-from ._worker.rebuild import PACKAGES
 
 _SECRET = re.compile("KEY|TOKEN|SECRET|PASS|CREDENTIAL|AUTH|URL|URI|DSN", re.IGNORECASE)
 _AT_IMPORT = dict(os.environ)

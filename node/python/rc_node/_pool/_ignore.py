@@ -12,7 +12,7 @@ from functools import lru_cache
 from pathlib import Path
 from unicodedata import normalize
 
-from ._files import log
+from .._files import log
 
 _PARTS = re.compile(r"(?:^|(?<=/))\*\*/|(?<=/)\*\*$|\*+|\?|\[[!^]?\]?[^]]*\]|\\.|.")
 

@@ -24,7 +24,7 @@ if needs("temporalio"):
     from retire_cluster.tasks._temporal import RUN, RunTask, activity_for
 
 
-MANUAL = Path(__file__).parents[2] / "docs/reference/programs/temporal.md"
+MANUAL = Path(__file__).parents[3] / "docs/reference/programs/temporal.md"
 EXAMPLE = re.search(r"```python\n(.*?)```", MANUAL.read_text(), re.DOTALL).group(1)
 
 

@@ -11,18 +11,19 @@ from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from . import _calls, _changes, _command, _notes, _packages, _reports
-from ._client import iterate
-from ._errors import Error, NoDevice, RequestRefused
+from .. import _calls, _command, _reports
+from .._client import iterate
+from .._errors import Error, NoDevice, RequestRefused
+from .._reports import BrokenProcessPool, ProcessDied, Report, ReportReader
+from .._rerun import may_rerun
+from .._results import Json, TaskOutcome
+from .._wire import finish
+from .._worker.main import LOOK_SECONDS
+from . import _changes, _notes, _packages
 from ._job import PackedJob, PreparedCall
-from ._reports import BrokenProcessPool, ProcessDied, Report, ReportReader
-from ._rerun import may_rerun
-from ._results import Json, TaskOutcome
-from ._wire import finish
-from ._worker.main import LOOK_SECONDS
 
 if TYPE_CHECKING:
-    from ._executor import Executor
+    from .._executor import Executor
 
 #: What devices lack for a call, by their ids: the name of each, and the kind and the name of what it lacks.
 Unfit = dict[str, tuple[str, str, str]]

@@ -10,13 +10,14 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from . import _inputs, _project
-from ._client import Client
+from .. import _inputs
+from .._client import Client
+from .._results import Json
+from .._wire import finish
+from .._worker import content
+from .._worker.files import BLOB, CLOSED, DATA, MOUNT, PREFIX
+from . import _project
 from ._project import ProjectFiles
-from ._results import Json
-from ._wire import finish
-from ._worker import content
-from ._worker.files import BLOB, CLOSED, DATA, MOUNT, PREFIX
 
 # A larger file that is named as data is not copied for each process, until a call wants to change it.
 _COPIED_BYTES_MAX = 64 << 20

@@ -16,11 +16,11 @@ from dataclasses import dataclass, field
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
+from .._client import Client
+from .._worker import rebuild
+from .._worker.reduce import ValuePickler, is_named
+from .._worker.state import IMPORT, SOURCE
 from . import _hidden, _modules, _notes
-from ._client import Client
-from ._worker import rebuild
-from ._worker.reduce import ValuePickler, is_named
-from ._worker.state import IMPORT, SOURCE
 
 if TYPE_CHECKING:
     from ._snapshot import Snapshot

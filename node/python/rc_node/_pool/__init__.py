@@ -1,0 +1,1 @@
+"""The caller's side of ``Executor``: turns functions, variables and files into tasks, which ``_worker`` runs."""
