@@ -88,6 +88,7 @@ mod wait;
 mod with_sudo;
 mod workdir;
 
+#[cfg(feature = "mcp")]
 use super::args::McpArgs;
 use super::args::{
     AttachArgs, AutostartArgs, BatchArgs, BlobArgs, CancelArgs, DemoArgs, DoctorArgs, EventsArgs, ExecArgs, FlowArgs,
@@ -100,7 +101,6 @@ use super::launcher::{NodeLauncher, no_runtime};
 use super::session::NodePaths;
 use clap::{Parser, Subcommand};
 use futures_util::FutureExt;
-#[cfg(feature = "mcp")]
 use lost_originals::LossReport;
 use rc_node_config::SettingsLayer;
 use rc_node_manual::ManualText;
