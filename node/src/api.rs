@@ -37,8 +37,8 @@ pub type ApiService<N> = ApiFrontend<N>;
 /// The JSON types of the API: task requests coming in; tasks, results and devices going out. Knows the scheduler's
 /// words and limits, but nothing about HTTP, sockets or terminals.
 pub mod model {
+    pub use rc_node_base::calendar::timestamp::{parse_rfc3339, rfc3339};
     pub use rc_node_base::parse_error::without_place;
-    pub use rc_node_base::timestamp::{parse_rfc3339, rfc3339};
     pub use rc_node_device::policy::parse_limits;
     pub use rc_node_model::api::{
         AcceptedView, AttemptEnd, AttemptView, BUILT_IN_TYPES, BatchAccepted, BatchDone, BatchHead, BatchPlaceView,

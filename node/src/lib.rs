@@ -104,17 +104,17 @@ pub fn worker_main(kind: &str) -> ExitCode {
 
 /// Blobs: large data, addressed by its blake3 hash, stored in files, and copied between devices on separate streams.
 pub mod blobs {
-    pub use rc_node_base::network::{PeerNetwork, PeerStream};
     pub use rc_node_store::blobs::{
         BlobError, BlobReader, BlobRepository, BlobRow, BlobStats, BodyBlobs, GROUP_BYTES, StoreLimits, StoreUsage,
         copy_time,
     };
+    pub use rc_node_streams::network::{PeerNetwork, PeerStream};
 
     // The names of earlier releases.
     #[doc(hidden)]
-    pub use rc_node_base::network::{PeerNetwork as Network, PeerStream as Stream};
-    #[doc(hidden)]
     pub use rc_node_store::blobs::BlobRepository as Blobs;
+    #[doc(hidden)]
+    pub use rc_node_streams::network::{PeerNetwork as Network, PeerStream as Stream};
     /// The earlier name of [`BlobRepository`].
     #[doc(hidden)]
     #[deprecated(since = "0.3.0", note = "use `BlobRepository`")]
@@ -226,11 +226,11 @@ pub mod forecast {
 
 /// The device's identity and its cluster's secret: two small, private files in the data directory.
 pub mod identity {
-    pub use rc_node_base::network::device_id;
     pub use rc_node_device::identity::{
         BLOBS_DIR, CLUSTER_FILE, IDENTITY_FILE, IdentityError, JoinError, LOG_DIR, LeaveError, cluster, has_cluster,
         join, join_certified, leave, load_or_create, load_or_create_cluster, may_join,
     };
+    pub use rc_node_streams::network::device_id;
 }
 
 /// Live data of attempts: output, progress and resource use while a task runs. Live data is not part of the task's

@@ -54,7 +54,7 @@ pub const ALL: &[(&str, FuzzTarget)] = &[
     ("batch_part", |bytes| drop(rc_node_engine::jobs::unpack_part(bytes))),
     ("outcome_body", outcome_body),
     ("units", units),
-    ("past_time", rc_node_base::past_time::fuzz_parse),
+    ("past_time", rc_node_base::calendar::past_time::fuzz_parse),
     ("configuration", configuration),
     ("flow_file", flow_file),
     ("holes", placeholders),
@@ -213,11 +213,11 @@ fn shell_line(bytes: &[u8]) {
 
     let text = String::from_utf8_lossy(bytes);
     // The closure recognises a placeholder, and returns a value for it (none is needed here) and its length.
-    let line = rc_node_base::shell::ShellLine::read(&text, |at, _quoting| {
+    let line = rc_node_guess::shell::ShellLine::read(&text, |at, _quoting| {
         text[at..].starts_with(PLACEHOLDER).then_some(((), PLACEHOLDER.len()))
     });
     assert!(line.placeholders.iter().all(|found| &text[found.range.clone()] == PLACEHOLDER), "{text:?}");
-    rc_node_base::shell::needs::ShellNeeds::default().add_script(&text);
+    rc_node_guess::words::programs::ShellNeeds::default().add_script(&text);
 }
 
 /// Short values that people type: durations, sizes, working hours, schedules, times and ids.
@@ -242,7 +242,7 @@ fn units(bytes: &[u8]) {
         assert_eq!(rc_node_model::schedule::canonical(&when).as_ref(), Ok(&when), "{text:?}");
     }
 
-    let _ = rc_node_base::timestamp::parse_rfc3339(&text);
+    let _ = rc_node_base::calendar::timestamp::parse_rfc3339(&text);
     let _ = text.parse::<rc_scheduler::TaskId>();
     let _ = text.parse::<rc_scheduler::DeviceId>();
 }

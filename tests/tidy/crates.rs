@@ -9,42 +9,45 @@ use std::process::Command;
 /// `node/docs/contributing/code-map.md` gives the reasons.
 const ALLOWED: &str = "
     bench:      node p2p rig scheduler sim
-    node:       base checkpoint cli client config device engine handler mcp model notify p2p pages runner sandbox
-                scheduler serve server software store table terminal tree undo volumes workdirs
+    node:       base checkpoint cli client config device engine guess handler mcp model notify p2p pages runner
+                sandbox scheduler serve server software store streams table terminal tree undo volumes workdirs
     autostart:  base sandbox scheduler
     base:       p2p scheduler
-    checkpoint: base sandbox scheduler store tree
-    cli:        autostart base client config device doctor manual map mcp model outcome p2p sandbox scheduler
-                software store supply table terminal tree undo workdirs
-    client:     base model scheduler tree undo
+    checkpoint: base sandbox scheduler store streams tree
+    cli:        autostart base client config device doctor guess manual map mcp model outcome p2p packages sandbox
+                scheduler software store streams supply table terminal tree undo workdirs
+    client:     base guess model packages scheduler streams tree undo
     config:     base device handler model p2p scheduler store
-    device:     base model p2p sandbox scheduler store
+    device:     base model p2p sandbox scheduler store streams
     doctor:     base device model scheduler
-    engine:     base checkpoint config device handler model notify p2p runner sandbox scheduler secrets serve
-                software store terminal tree volumes workdirs
+    engine:     base checkpoint config device guess handler model notify p2p packages runner sandbox scheduler
+                secrets serve software store streams terminal tree volumes workdirs
+    guess:      base
     handler:    base model scheduler store
     manual:
     map:        base client model outcome sandbox scheduler tree
     mcp:        base
-    model:      axum base p2p scheduler
-    notify:     base model scheduler
+    model:      axum base guess p2p packages scheduler
+    notify:     base model scheduler streams
     outcome:    base client model scheduler table tree
+    packages:   base
     pages:      manual
-    runner:     base checkpoint device handler model monty sandbox scheduler secrets serve software store terminal
-                tree volumes wasmi workdirs
+    runner:     base checkpoint device guess handler model monty packages sandbox scheduler secrets serve software
+                store streams terminal tree volumes wasmi workdirs
     sandbox:    base
     secrets:    base device p2p scheduler
-    serve:      base handler model p2p sandbox scheduler
-    server:     axum base checkpoint config device engine manual model scheduler store tree workdirs
-    software:   base sandbox
-    store:      base scheduler
+    serve:      base handler model p2p sandbox scheduler streams
+    server:     axum base checkpoint config device engine manual model scheduler store streams tree workdirs
+    software:   base packages sandbox
+    store:      base scheduler streams
+    streams:    base p2p scheduler
     supply:
-    table:      base client
-    terminal:   base sandbox scheduler
+    table:      base client guess
+    terminal:   base sandbox scheduler streams
     tree:       base scheduler store
     undo:       base
-    volumes:    base checkpoint model sandbox scheduler store
-    workdirs:   base model sandbox scheduler undo
+    volumes:    base checkpoint model sandbox scheduler store streams
+    workdirs:   base model sandbox scheduler streams undo
     p2p:        membership
     membership:
     scheduler:

@@ -1,7 +1,7 @@
 //! The list of programs that a device gives to others.
 
-use rc_node_base::side_protocol::FrameFormat;
 use rc_node_runner::programs::ProgramSurvey;
+use rc_node_streams::side_protocol::FrameFormat;
 use rc_scheduler::DeviceId;
 use serde_json::{Value, json};
 

@@ -1,9 +1,9 @@
 //! A command on a terminal, at every level: job control works, and no job outlives it.
 
 use crate::cell::{SandboxRig, quick};
-use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_runner::handlers::command::CommandGrants;
 use rc_node_sandbox::SandboxTier;
+use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_node_terminal::{TaskLocator, TaskPlace, TerminalHub, key_hash};
 use rc_rig::eventually::eventually;
 use rc_scheduler::DeviceId;

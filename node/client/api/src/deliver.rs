@@ -39,7 +39,7 @@ pub use links::write_link;
 pub use native::{ForeignBuilder, fuzz_native_header};
 pub(crate) use native::{NativePlatform, platform_of};
 pub use plan::{FilePlan, FileRecord, LeaveReason, LocalContent, RemovalRecord, RemovalRefusal};
-pub use rc_node_base::known_disks::KnownDisks;
+pub use rc_node_base::disks::known_disks::KnownDisks;
 pub(crate) use receipt::JobReceipt;
 pub use remarks::{CommandRemark, SentInputs, failure_hint, interruptions, remarks};
 pub use removal::{RemovedPaths, is_database_part};

@@ -22,7 +22,7 @@ use crate::client::ApiClient;
 use crate::deliver::{JobReceipt, WaitingResults};
 use crate::describe::CommandSpec;
 use crate::{ClientPolicy, FilesError, InlineScope, LocalNode};
-use rc_node_base::shell::programs::{programs_in, version_of};
+use rc_node_base::system::programs::{programs_in, version_of};
 use rc_node_model::inline_files::InlineRoom;
 use rc_node_model::routes::{INLINE_ROOM, SHELL_PROGRAMS, ShellPrograms};
 use rc_scheduler::{RerunCause, RunSandboxes, TaskTraits, may_rerun};

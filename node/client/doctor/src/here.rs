@@ -1,7 +1,7 @@
 //! Checks that need no node: the disk, and what an installed node will need.
 
 use crate::finding::DoctorFinding;
-use rc_node_base::disk_space::{BLOB_SPARE_BYTES, COMMAND_SPARE_BYTES, file_system_space};
+use rc_node_base::disks::disk_space::{BLOB_SPARE_BYTES, COMMAND_SPARE_BYTES, file_system_space};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_base::units::show_size;
 use rc_node_device::identity::write_private;

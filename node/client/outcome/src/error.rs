@@ -216,8 +216,8 @@ impl From<MapError> for CliError {
     }
 }
 
-impl From<rc_node_base::known_disks::AbsentDisk> for CliError {
-    fn from(disk: rc_node_base::known_disks::AbsentDisk) -> Self {
+impl From<rc_node_base::disks::known_disks::AbsentDisk> for CliError {
+    fn from(disk: rc_node_base::disks::known_disks::AbsentDisk) -> Self {
         MapError::from(disk).into()
     }
 }

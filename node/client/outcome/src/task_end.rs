@@ -1,7 +1,7 @@
 //! Waits for the end of a task, and describes its last run.
 
 use crate::error::{CliError, ExitKind};
-use rc_node_base::timestamp::parse_rfc3339;
+use rc_node_base::calendar::timestamp::parse_rfc3339;
 use rc_node_client::client::ApiClient;
 use rc_node_client::follow::{WaitLimits, follow_task};
 use rc_node_model::api::{ResultView, UsageView};

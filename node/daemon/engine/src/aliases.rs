@@ -7,12 +7,12 @@
 use futures_util::future::join_all;
 use rc_node_base::locks::locked;
 use rc_node_base::names::{composed, is_same};
-use rc_node_base::network::{PeerNetwork, PeerStream};
-use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
 use rc_node_base::text::mentions;
 use rc_node_model::catalog::{MAP_JOB_KEPT_AS, is_system_task};
 use rc_node_model::map_job::JOB_LABEL;
 use rc_node_model::task_metadata::TaskMetadata;
+use rc_node_streams::network::{PeerNetwork, PeerStream};
+use rc_node_streams::side_protocol::{JsonProtocol, StreamKind};
 use rc_scheduler::{DeviceId, FOUND_MAX, Fact, TaskId, TaskSpec, wire};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;

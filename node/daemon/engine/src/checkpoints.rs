@@ -7,7 +7,7 @@ use crate::driver::weak_handle::WeakHandle;
 use crate::membership::MembershipRegistrar;
 use async_trait::async_trait;
 use rc_node_base::boxed;
-use rc_node_base::timestamp::known;
+use rc_node_base::calendar::timestamp::known;
 use rc_node_checkpoint::{CheckpointSurvey, ClusterKnowledge, TroubleListener};
 use rc_node_device::name::DeviceName;
 use rc_node_device::policy::{LimitKey, PolicyHandle};

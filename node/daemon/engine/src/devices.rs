@@ -5,7 +5,7 @@ use crate::membership::MembershipRegistrar;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::listed_devices::ListedDevices;
-use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;
 use rc_node_device::name::read_name;
 use rc_node_device::policy::{DeviceOrder, OrderError, OrderSender, PolicyHandle, obey};
 use rc_node_model::api::{ClusterView, DeviceNames, InvalidRequest, PeerView, PolicyView, ReasonView, distinct};

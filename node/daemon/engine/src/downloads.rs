@@ -17,13 +17,13 @@ pub(crate) use wire::{DownloadError, DownloadProgress, UrlContent, WantedUrl};
 use futures_util::future::join_all;
 use index::DownloadIndex;
 use rc_node_base::locks::locked;
-use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::{boxed, clock};
 use rc_node_device::policy::PolicyHandle;
 use rc_node_model::data_entry::url_setting;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_runner::download::UrlOpener;
 use rc_node_store::blobs::{BlobError, BlobRepository};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_scheduler::DeviceId;
 use std::collections::HashMap;
 use std::io;
@@ -129,7 +129,7 @@ impl UrlDownloader {
         };
 
         let is_linked = self.0.network.linked().contains(&by);
-        let told = if is_linked { clock::time_of(&*self.0.network, by).await } else { None };
+        let told = if is_linked { rc_node_streams::clock::time_of(&*self.0.network, by).await } else { None };
         let age_ms = told.unwrap_or_else(|| clock::now().wall_ms).saturating_sub(wall_ms);
         WantedUrl { url, since: Some(age_ms.into()), token }
     }

@@ -5,8 +5,6 @@ use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use async_trait::async_trait;
 use rc_node_base::boxed;
-use rc_node_base::network::{PeerNetwork, PeerStream};
-use rc_node_base::side_protocol::StreamKind;
 use rc_node_model::api::{DeviceNames, DeviceState, InvalidRequest, OpenAttempt, WorkDirView, matching};
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::compat;
@@ -14,6 +12,8 @@ use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::removal::files_removed;
 use rc_node_model::reports::{AttemptReport, DriverError, PeerReport, TaskReport};
 use rc_node_model::routes::{ProgramFindings, ProgramSearch, WorkDirQuery};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
+use rc_node_streams::side_protocol::StreamKind;
 use rc_node_terminal::{TaskLocator, TaskPlace, TerminalHub};
 use rc_node_workdirs::{KeptDirs, WorkDirContent, WorkDirPart, WorkDirRefusal, WorkDirRequest};
 use rc_scheduler::{Capacity, DeviceId, ErrorClass, Status, TaskId};
@@ -31,7 +31,7 @@ pub(crate) struct CommandAccess {
     pub(crate) network: Arc<dyn PeerNetwork>,
     pub(crate) kept: KeptDirs,
     pub(crate) terminals: TerminalHub,
-    pub(crate) tunnels: rc_node_base::tunnel::TunnelHub,
+    pub(crate) tunnels: rc_node_streams::tunnel::TunnelHub,
     pub(crate) programs: Arc<rc_node_runner::programs::ProgramSurvey>,
 }
 

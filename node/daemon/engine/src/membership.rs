@@ -19,7 +19,7 @@ pub use sync::fuzz;
 pub(crate) use sync::serve;
 
 use rc_node_base::boxed;
-use rc_node_base::network::device_id;
+use rc_node_streams::network::device_id;
 use rc_p2p::statements::{
     CertifiedRights, DeviceStanding, MemberId, MembershipStatement, SecretKey, SignedStatement, StatementSet,
     VerificationKey,

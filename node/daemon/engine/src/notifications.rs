@@ -4,13 +4,13 @@ pub(crate) mod driver;
 mod troubles;
 
 use crate::driver::NodeHandle;
-use rc_node_base::network::PeerNetwork;
 use rc_node_base::outgoing::PostResponse;
 use rc_node_config::NodeConfig;
 use rc_node_device::identity::{NOTIFICATIONS_FILE, read_private, write_private};
 use rc_node_model::member_role::MembershipRole;
 use rc_node_notify::{Notifier, NotifyHost, OutgoingPost};
 use rc_node_secrets::{DeviceIdentity, SealedValue};
+use rc_node_streams::network::PeerNetwork;
 use rc_scheduler::DeviceId;
 use std::io;
 use std::path::PathBuf;

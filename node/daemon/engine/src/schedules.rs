@@ -15,8 +15,8 @@ use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
 use crate::volumes::revision::ScheduleRevision;
 use log::{ScheduleLog, logs};
+use rc_node_base::calendar::timestamp::{known, rfc3339};
 use rc_node_base::suggest::did_you_mean;
-use rc_node_base::timestamp::{known, rfc3339};
 use rc_node_base::{clock, names};
 use rc_node_model::api::{
     AcceptedView, InvalidRequest, NewSchedule, ScheduleRunView, ScheduleTrouble, ScheduleView, ScheduledWork,

@@ -34,10 +34,10 @@ use jobs::SoftwareJobs;
 use locks::LockCache;
 use packs::PackShelf;
 use rc_node_base::locks::locked;
-use rc_node_base::network::PeerNetwork;
 use rc_node_config::NodeConfig;
 use rc_node_software::{PackageSources, SoftwarePlatform};
 use rc_node_store::blobs::BlobRepository;
+use rc_node_streams::network::PeerNetwork;
 use rc_scheduler::{Capacity, DeviceId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -132,7 +132,7 @@ impl std::fmt::Debug for SoftwareProvisioner {
 
 impl SoftwareProvisioner {
     pub(crate) fn new(config: &NodeConfig, me: DeviceId, network: Arc<dyn PeerNetwork>) -> Arc<Self> {
-        let pip_files_dir = config.data_dir.join(rc_node_base::pip_files::PIP_FILES_DIR);
+        let pip_files_dir = config.data_dir.join(rc_node_packages::pip_files::PIP_FILES_DIR);
         let (signals, cache, jobs, local, is_allowed) = Default::default();
         Arc::new(Self { me, network, signals, cache, jobs, pip_files_dir, local, is_allowed })
     }
@@ -175,7 +175,7 @@ impl SoftwareProvisioner {
             let sources = local.sources().with_builder(environments.clone());
             *locked(&local.sources) = sources;
             if let Some(environments) = environments {
-                let is_offered = config.allow.contains(rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION);
+                let is_offered = config.allow.contains(rc_node_packages::package_manager::SYSTEM_PACKAGES_PERMISSION);
                 environments.offer_system_packages(is_offered, &local.platform());
                 local.installer.get_or_init(|| installer::SoftwareInstaller::new(environments)).forget_failures();
             }

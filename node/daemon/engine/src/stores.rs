@@ -12,11 +12,11 @@ mod removal;
 pub(crate) use files::{OpenNeeds, TaskFiles, used_tasks};
 
 use async_trait::async_trait;
-use rc_node_base::network::{PeerNetwork, PeerStream};
-use rc_node_base::side_protocol::{ExchangeError, FrameFormat, JsonProtocol, StreamKind};
 use rc_node_model::api::{StoreView, UnreachedReason};
 use rc_node_model::reports::DriverError;
 use rc_node_store::blobs::BlobRepository;
+use rc_node_streams::network::{PeerNetwork, PeerStream};
+use rc_node_streams::side_protocol::{ExchangeError, FrameFormat, JsonProtocol, StreamKind};
 use rc_node_workdirs::KeptDirs;
 use rc_scheduler::{BlobHash, DeviceId, Fact, TaskId};
 use serde::{Deserialize, Serialize};

@@ -1,8 +1,8 @@
 //! Records this device's metrics every 15 seconds: the last hour in full, and a day in means of five minutes. Takes
 //! less than 200 KB, however long the node runs.
 
+use rc_node_base::calendar::timestamp::rfc3339;
 use rc_node_base::locks::locked;
-use rc_node_base::timestamp::rfc3339;
 use rc_node_engine::metrics::MetricsReport;
 use rc_node_model::api::{DeviceSeriesView, MeasureView, SeriesView};
 use rc_node_model::reports::{NodeStatus, PeerReport};

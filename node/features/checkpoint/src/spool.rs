@@ -4,7 +4,7 @@
 use crate::claims::SnapshotClaims;
 use crate::state_dir::SnapshotError;
 use futures_util::future::join_all;
-use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;
 use rc_node_base::locks::locked;
 use rc_node_store::blobs::{BlobError, BlobRepository, PinGuard};
 use rc_node_tree::{BlobSink, TreeFailure, UploadSource};

@@ -4,7 +4,7 @@
 use crate::address::{OutgoingPost, TargetAddress};
 use crate::trouble::{RESOLVED, Trouble, TroubleReport, clipped};
 use data_encoding::BASE64;
-use rc_node_base::timestamp::rfc3339;
+use rc_node_base::calendar::timestamp::rfc3339;
 use rc_node_base::units::show_estimate;
 use serde_json::{Value, json};
 use std::time::Duration;

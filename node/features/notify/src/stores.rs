@@ -3,7 +3,7 @@
 use crate::devices::WatchedDevice;
 use crate::notifier::Notifier;
 use crate::trouble::TroubleReport;
-use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;
 use rc_node_model::api::StoreView;
 use rc_node_model::health;
 use std::time::Duration;

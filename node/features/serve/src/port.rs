@@ -5,9 +5,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rc_node_base::side_protocol::within;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_sandbox::STRANGER_ADDRESSES;
+use rc_node_streams::side_protocol::within;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 

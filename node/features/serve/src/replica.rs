@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rc_node_base::calendar::timestamp::rfc3339;
 use rc_node_base::clock;
-use rc_node_base::timestamp::rfc3339;
 use rc_node_base::units::show_duration;
 use rc_node_handler::TaskContext;
 use rc_node_model::serve::{KILLED_NOTE_PREFIX, ReplicaPhase};

@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
-use rc_node_base::network::PeerStream;
-use rc_node_base::side_protocol::within;
+use rc_node_streams::network::PeerStream;
+use rc_node_streams::side_protocol::within;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, WriteHalf};
 use tokio::net::{TcpStream, tcp};
 use tokio::sync::{Mutex, Notify, Semaphore, mpsc};

@@ -6,8 +6,8 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
-use rc_node_base::further_packages::{FurtherPackages, is_npm_name, is_word};
-use rc_node_base::pip_files::{PipFiles, ProjectBuild};
+use rc_node_packages::further_packages::{FurtherPackages, is_npm_name, is_word};
+use rc_node_packages::pip_files::{PipFiles, ProjectBuild};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256, Sha512};
 

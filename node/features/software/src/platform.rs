@@ -56,7 +56,7 @@ pub struct SoftwarePlatform {
 
 impl SoftwarePlatform {
     /// Whether a program that travels as a file is built for this platform.
-    pub fn runs(&self, file: &rc_node_base::further_packages::ProgramFile) -> bool {
+    pub fn runs(&self, file: &rc_node_packages::further_packages::ProgramFile) -> bool {
         let own = if self.system == "macos" { "linux" } else { &self.system };
         file.platform == "script" || self.name().starts_with(&file.platform.replace("static", own))
     }

@@ -26,7 +26,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use rc_node_base::further_packages::FurtherPackages;
+use rc_node_packages::further_packages::FurtherPackages;
 
 use self::cache::CacheLane;
 pub use self::failure::absent_from_conda;
@@ -147,7 +147,7 @@ impl PackageSources {
     /// The device has none.
     pub fn apt(&self) -> Result<PathBuf, SoftwareError> {
         let lack = || SoftwareError::Failed("apt: needs a device with Debian, Ubuntu or Raspberry Pi OS".to_owned());
-        self.program("apt-get").filter(|_| !rc_node_base::android::is_android()).ok_or_else(lack)
+        self.program("apt-get").filter(|_| !rc_node_base::system::android::is_android()).ok_or_else(lack)
     }
 
     /// The path of a file among the [attachments](Self::with_attachments).
@@ -160,7 +160,7 @@ impl PackageSources {
         let dirs = std::env::split_paths(self.variables.get("PATH").unwrap_or_default());
         // Installers put programs there, and a service's PATH lacks these directories.
         let dirs = dirs.chain(self.variables.home().map(|home| home.join(".local/bin")));
-        let own = rc_node_base::own_program::path().unwrap_or_default();
+        let own = rc_node_base::system::own_program::path().unwrap_or_default();
         // Our packages keep their micromamba apart, so that it conflicts with no other package.
         let packaged = own.ancestors().nth(2).map(|prefix| prefix.join("libexec/rc-node"));
         let runs_here = |_: &PathBuf| GLIBC_LOADERS.iter().any(|loader| Path::new(loader).exists());

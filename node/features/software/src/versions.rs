@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use rc_node_base::further_packages::{APT, PackageFallback};
+use rc_node_packages::further_packages::{APT, PackageFallback};
 
 use crate::lock::{name_of, release_of};
 use crate::{LockSection, SoftwareLock};

@@ -2,8 +2,8 @@
 //! size of the window.
 
 use crate::frame::{DATA_BYTES_MAX, FrameReader, TerminalFrame};
-use rc_node_base::network::PeerStream;
 use rc_node_sandbox::WindowSize;
+use rc_node_streams::network::PeerStream;
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;

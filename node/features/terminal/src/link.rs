@@ -2,7 +2,7 @@
 //! after a second or two of silence, which is common on Wi-Fi.
 
 use crate::frame::{DATA_BYTES_MAX, FrameReader, TerminalFrame};
-use rc_node_base::network::PeerStream;
+use rc_node_streams::network::PeerStream;
 use std::collections::VecDeque;
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf};

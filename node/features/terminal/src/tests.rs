@@ -3,7 +3,7 @@
 use crate::link::WINDOW_BYTES;
 use crate::{RESUME_TIME, TaskLocator, TaskPlace, TerminalHub, key_hash};
 use async_trait::async_trait;
-use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_scheduler::DeviceId;
 use std::io;
 use std::sync::Arc;

@@ -97,7 +97,9 @@ impl Volume {
 
         if let Some(start) = start {
             // The copy fails if that was not enough.
-            blobs.make_disk_room(start.bytes.saturating_add(rc_node_base::disk_space::COMMAND_SPARE_BYTES)).await;
+            blobs
+                .make_disk_room(start.bytes.saturating_add(rc_node_base::disks::disk_space::COMMAND_SPARE_BYTES))
+                .await;
             if let Err(error) = StateDirectory::of_volume(&draft).restore(blobs, start.root.hash).await {
                 on_disk("remove a part of its files", move || remove(&draft)).await?;
                 return Err(format!("cannot write its files: {}", strip_os_error_code(&error)));

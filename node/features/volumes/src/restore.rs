@@ -104,7 +104,7 @@ impl VolumeRegistry {
         blobs.ensure_with_members(root.hash, Some(root.bytes)).await.map_err(|failed| failed.error.to_string())?;
         let (entries, bytes) = StateDirectory::measure(blobs, root.hash).await.map_err(|error| error.to_string())?;
         // The copy fails if that was not enough.
-        blobs.make_disk_room(bytes.saturating_add(rc_node_base::disk_space::COMMAND_SPARE_BYTES)).await;
+        blobs.make_disk_room(bytes.saturating_add(rc_node_base::disks::disk_space::COMMAND_SPARE_BYTES)).await;
         let copied = StateDirectory::of_volume(dir).restore(blobs, root.hash).await;
         copied.map_err(|error| rc_node_base::text::strip_os_error_code(&error))?;
 

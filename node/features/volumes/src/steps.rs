@@ -3,7 +3,7 @@
 use crate::cluster::{VolumeEvent, VolumeHost};
 use crate::registry::VolumeRegistry;
 use crate::volume::{ChangeOrigin, StepKind, Volume};
-use rc_node_base::disk_space::COMMAND_SPARE_BYTES;
+use rc_node_base::disks::disk_space::COMMAND_SPARE_BYTES;
 use rc_node_base::units::show_size;
 use rc_node_checkpoint::StateDirectory;
 use rc_node_store::blobs::copy_time;

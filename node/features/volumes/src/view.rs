@@ -2,7 +2,7 @@
 
 use crate::registry::VolumeRegistry;
 use crate::volume::{LocalStatus, Volume};
-use rc_node_base::timestamp::known;
+use rc_node_base::calendar::timestamp::known;
 use rc_node_model::api::{DeviceNames, SnapshotView, VolumeStatus, VolumeView};
 use rc_scheduler::DeviceId;
 use rc_scheduler::service::ReplicaId;

@@ -6,7 +6,7 @@
 use crate::kept::{clear, free_bytes};
 use crate::walk;
 use rc_node_base::clock::system_ms;
-use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;
 use rc_node_base::file_system::directory_builder;
 use rc_node_base::locks::locked;
 use rustix::fs::{CWD, renameat};

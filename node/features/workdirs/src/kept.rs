@@ -2,7 +2,7 @@
 //! is no index to write or to lose.
 
 use rc_node_base::clock::system_ms;
-use rc_node_base::disk_space::{BLOB_SPARE_BYTES, file_system_space};
+use rc_node_base::disks::disk_space::{BLOB_SPARE_BYTES, file_system_space};
 #[cfg(unix)]
 use rc_node_base::file_system::directory_builder;
 use rc_node_base::locks::locked;

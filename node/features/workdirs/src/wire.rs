@@ -2,9 +2,9 @@
 //! JSON. Content follows in frames, and an empty frame says that it is complete.
 
 use crate::KeptDirs;
-use rc_node_base::network::PeerStream;
-use rc_node_base::side_protocol::{FrameFormat, within};
 use rc_node_model::api::WorkDirView;
+use rc_node_streams::network::PeerStream;
+use rc_node_streams::side_protocol::{FrameFormat, within};
 use rc_scheduler::TaskId;
 use serde::{Deserialize, Serialize};
 use std::io;

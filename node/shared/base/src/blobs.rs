@@ -27,7 +27,7 @@ pub enum BlobError {
     /// The disk has too little free space.
     #[error(
         "the disk is nearly full: {} are free, {} are needed, and {} must stay free for the task log",
-        show_size(*.free), show_size(*.asked), show_size(crate::disk_space::BLOB_SPARE_BYTES)
+        show_size(*.free), show_size(*.asked), show_size(crate::disks::disk_space::BLOB_SPARE_BYTES)
     )]
     NoSpace {
         /// Bytes free, with those of blobs that would give way.

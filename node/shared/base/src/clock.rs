@@ -1,11 +1,9 @@
 //! Reads the clocks. The rest of the node receives the time as a value.
 
-mod ask;
 mod confirmation;
 mod correction;
 mod local_time;
 
-pub use ask::{learn, serve, time_of};
 pub use correction::SET_MS;
 
 use confirmation::ClockConfirmation;
@@ -48,13 +46,23 @@ pub fn known_ms() -> Option<u64> {
 
 /// Waits until the time is good enough for a new task: shortly after the start, other members may still correct it.
 pub async fn confirmed() {
-    while CONFIRMATION.is_awaited(reading().mono_ms) {
+    while is_confirmation_awaited() {
         tokio::time::sleep(CONFIRMATION_PAUSE).await;
     }
 }
 
-/// Other devices have told the time.
-fn compare(told: &[u64]) {
+/// Makes [`confirmed`] wait until other devices have told the time.
+pub fn expect_confirmation() {
+    CONFIRMATION.expect(reading().mono_ms);
+}
+
+/// Whether [`confirmed`] would wait.
+pub fn is_confirmation_awaited() -> bool {
+    CONFIRMATION.is_awaited(reading().mono_ms)
+}
+
+/// Corrects this device's time by the times that other devices have told, in milliseconds since 1970.
+pub fn compare(told: &[u64]) {
     let at = reading();
     let own_ms = Some(system_ms()).filter(|ms| *ms >= SET_MS);
     CONFIRMATION.compare(own_ms, told);
@@ -148,7 +156,7 @@ fn since_1970(time: SystemTime) -> u64 {
 /// Offset of the device's time zone from UTC, in seconds; 0 if the time zone is unknown.
 fn ahead_of_utc_s() -> i32 {
     let now = jiff::Timestamp::now();
-    crate::time_zone::own().to_offset(now).seconds()
+    crate::calendar::time_zone::own().to_offset(now).seconds()
 }
 
 /// The time at which a policy is judged.

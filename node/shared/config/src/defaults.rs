@@ -3,7 +3,7 @@
 use super::daemon::DaemonConfig;
 use super::node::{MOBILE_TASKS, NodeConfig, TASKS_MIN};
 use clap::Arg;
-use rc_node_base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
+use rc_node_base::disks::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
 use rc_node_base::units::show_limit;
 use std::fmt::Display;
 use std::sync::LazyLock;

@@ -25,7 +25,7 @@ pub const INTERNET_PROBE_DEFAULT: [SocketAddr; 3] = [
 
 /// The role of a device whose owner names none.
 fn role_default() -> Role {
-    if rc_node_base::android::is_android() { Role::Mobile } else { Role::Worker }
+    if rc_node_base::system::android::is_android() { Role::Mobile } else { Role::Worker }
 }
 
 /// Tasks at once on a mobile device, which would overheat with more.

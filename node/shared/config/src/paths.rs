@@ -91,7 +91,7 @@ pub fn socket(data_dir: &Path, env: EnvLookup<'_>) -> io::Result<PathBuf> {
     let base = match dir(env, "XDG_RUNTIME_DIR") {
         Some(runtime) if runtime.as_os_str().len() <= SOCKET_PATH_BYTES_MAX - 40 => runtime.join("rc-node"),
         // Apps have no `/tmp`.
-        _ if rc_node_base::android::is_android() => std::env::temp_dir().join(format!("rc-node-{uid}")),
+        _ if rc_node_base::system::android::is_android() => std::env::temp_dir().join(format!("rc-node-{uid}")),
         // `/tmp` is cleaned. A node of an earlier version may still listen there.
         _ if uid == 0
             && !Path::new("/tmp/rc-node-0").join(&name).exists()

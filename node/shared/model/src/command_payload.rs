@@ -176,7 +176,7 @@ impl<'a> CommandPayload<'a> {
     pub fn set_project_base(&mut self, dir: &str) {
         if self.with.clone().read().iter().flatten().any(|entry| entry.starts_with(crate::software_request::PIP_FILES))
         {
-            self.add_variable(rc_node_base::pip_files::PROJECT_BASE_VARIABLE, dir.to_owned());
+            self.add_variable(rc_node_packages::pip_files::PROJECT_BASE_VARIABLE, dir.to_owned());
         }
     }
 

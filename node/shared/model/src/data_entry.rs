@@ -1,7 +1,7 @@
 //! An entry of a command's `data` as it is written: read-only input that stays on the device. Does not check it.
 
 use percent_encoding::percent_decode_str;
-use rc_node_base::shell::paths::mentions;
+use rc_node_guess::words::paths::mentions;
 use serde::{Deserialize, Serialize};
 
 /// A file or a directory that is a blob, or a file at a URL. The fields stay in alphabetical order: their bytes are

@@ -8,8 +8,8 @@ use super::placeholder::{
 };
 use crate::task_metadata::TaskMetadata;
 use rc_node_base::pairs::spliced;
-use rc_node_base::shell::values::{UnsafeValue, ValueSource, WordUse, uses};
 use rc_node_base::text::mentions;
+use rc_node_guess::shell::values::{UnsafeValue, ValueSource, WordUse, uses};
 use rc_scheduler::TaskSpec;
 use serde::Deserialize;
 use serde::de::IgnoredAny;

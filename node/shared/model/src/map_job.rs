@@ -250,5 +250,5 @@ pub struct AgentStart {
     pub variables: Vec<(String, String)>,
     /// The disks that the node knows in the granted paths.
     #[serde(default)]
-    pub disks: rc_node_base::known_disks::DiskNotes,
+    pub disks: rc_node_base::disks::known_disks::DiskNotes,
 }

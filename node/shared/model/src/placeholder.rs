@@ -3,7 +3,7 @@
 
 use data_encoding::BASE64URL_NOPAD;
 use rc_node_base::names;
-use rc_node_base::shell::values::{UnsafeValue, ValueSource, WordUse, edited, protect};
+use rc_node_guess::shell::values::{UnsafeValue, ValueSource, WordUse, edited, protect};
 use std::fmt;
 
 /// Longest name of a variable or task, characters.

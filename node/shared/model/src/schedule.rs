@@ -11,8 +11,8 @@ use croner::{Cron, CronError};
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
+use rc_node_base::calendar::time_zone;
 use rc_node_base::suggest::did_you_mean;
-use rc_node_base::time_zone;
 use rc_node_base::units::parse_duration;
 use rc_scheduler::schedule::done_here;
 

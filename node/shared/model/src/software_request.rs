@@ -13,7 +13,7 @@ mod tests;
 pub use added::{ADDED_MARK, AdditionNeed};
 pub use advice::{CALL_BY_NAME_ADVICE, MissingModule, VIRTUAL_ENVIRONMENT_ADVICE};
 
-use rc_node_base::further_packages::FurtherPackages;
+use rc_node_packages::further_packages::FurtherPackages;
 use rc_scheduler::BlobHash;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -23,7 +23,7 @@ use std::fmt;
 pub const PIP: &str = "pip:";
 /// The start of an entry that limits the versions of a wheel, in case another one depends on it.
 pub const CONSTRAINT: &str = "pip-constraint:";
-/// The start of an entry with the hash of [`PipFiles`](rc_node_base::pip_files::PipFiles).
+/// The start of an entry with the hash of [`PipFiles`](rc_node_packages::pip_files::PipFiles).
 pub const PIP_FILES: &str = "pip-files:";
 /// The entry that asks for builds with CUDA.
 pub const GPU_BUILD: &str = "build:gpu";
@@ -158,7 +158,7 @@ impl SoftwareRequest {
         &self.constraints
     }
 
-    /// The hashes of its [`PipFiles`](rc_node_base::pip_files::PipFiles).
+    /// The hashes of its [`PipFiles`](rc_node_packages::pip_files::PipFiles).
     pub fn files(&self) -> impl Iterator<Item = BlobHash> {
         self.files.iter().flat_map(|hash| hash.parse())
     }

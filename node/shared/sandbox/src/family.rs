@@ -8,7 +8,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use rc_node_base::processes::pids;
+use rc_node_base::system::processes::pids;
 use rustix::process::{Pid, Signal, kill_process};
 
 /// The mark of one program.

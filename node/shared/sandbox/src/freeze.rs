@@ -4,7 +4,7 @@
 use super::tree::{self, members};
 use super::{SandboxTier, survivors};
 use rc_node_base::locks::locked;
-use rc_node_base::processes::ProcessStat;
+use rc_node_base::system::processes::ProcessStat;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process_group};
 use std::collections::BTreeSet;
 use std::ffi::OsStr;

@@ -144,7 +144,7 @@ pub use plain::PlainLauncher;
 pub use platform::restrict_worker;
 #[cfg(unix)]
 pub use process::{ProcessExit, SandboxedProcess};
-pub use rc_node_base::isolation::{SandboxReport, SandboxTier};
+pub use rc_node_base::system::isolation::{SandboxReport, SandboxTier};
 #[cfg(unix)]
 pub use rustix::process::Signal;
 pub use shared::{GroupLimits, SandboxConfig, TreeActivity, TreeUsage};
@@ -532,7 +532,7 @@ pub trait ProcessLauncher: Send + Sync {
 /// # Errors
 /// The system does not report the path.
 pub fn own_executable() -> std::io::Result<PathBuf> {
-    rc_node_base::own_program::running_version()
+    rc_node_base::system::own_program::running_version()
 }
 
 /// The variables of this process without which the system's programs fail. On Android, Termux's preloaded library
@@ -542,7 +542,7 @@ pub fn own_executable() -> std::io::Result<PathBuf> {
 pub fn system_variables() -> Vec<(OsString, OsString)> {
     const NAMES: [&str; 4] = ["LD_PRELOAD", "LD_LIBRARY_PATH", "PREFIX", "EXTERNAL_STORAGE"];
     const CLASS_PATHS: [&str; 3] = ["BOOTCLASSPATH", "DEX2OATBOOTCLASSPATH", "SYSTEMSERVERCLASSPATH"];
-    if !rc_node_base::android::is_android() {
+    if !rc_node_base::system::android::is_android() {
         return Vec::new();
     }
     let is_needed = |name: &str| {

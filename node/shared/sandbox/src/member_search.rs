@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use rc_node_base::locks::locked;
-use rc_node_base::processes::{ProcessStat, below, hides_children};
+use rc_node_base::system::processes::{ProcessStat, below, hides_children};
 
 use super::SandboxTier;
 use super::family::ProcessFamily;

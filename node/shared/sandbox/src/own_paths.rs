@@ -9,8 +9,8 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use crate::mount_changes::MountChanges;
+use rc_node_base::disks::mount_table::{MountTable, rebased};
 use rc_node_base::locks::locked;
-use rc_node_base::mount_table::{MountTable, rebased};
 
 /// Most symbolic links in a path, as on Linux.
 const LINKS_MAX: usize = 40;

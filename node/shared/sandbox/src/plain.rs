@@ -179,7 +179,7 @@ fn spawn(
     }
 
     let parent = rustix::process::getpid().as_raw_nonzero().get();
-    if rc_node_base::android::is_android() {
+    if rc_node_base::system::android::is_android() {
         super::termux::relocate(&mut program);
     }
 

@@ -400,7 +400,8 @@ impl SandboxedProcess {
 
         let leader = self.id();
         // Walking /proc takes a millisecond or more, too long for a runtime thread.
-        let walk = spawn_blocking(move || (rc_node_base::processes::descendants(Path::new("/proc"), leader), marks));
+        let walk =
+            spawn_blocking(move || (rc_node_base::system::processes::descendants(Path::new("/proc"), leader), marks));
         let walked = walk.await;
         self.signal_group(Signal::KILL);
         if let Ok((descendants, marks)) = walked {

@@ -6,7 +6,7 @@ pub(super) fn advice(root: &std::path::Path) -> Option<String> {
     let setting = |name: &str| std::fs::read_to_string(root.join("proc/sys").join(name)).unwrap_or_default();
     let is = |name: &str, value: &str| setting(name).trim() == value;
     let exists = |path: &str| root.join(path).exists();
-    let advice = if rc_node_base::android::is_android() || setting("kernel/osrelease").contains("android") {
+    let advice = if rc_node_base::system::android::is_android() || setting("kernel/osrelease").contains("android") {
         "not possible: Android does not let apps isolate programs"
     } else if ["run/.containerenv", ".dockerenv", "run/systemd/container"].into_iter().any(exists) {
         "run the node outside of its container, or allow namespaces and landlock there"

@@ -6,7 +6,7 @@
 //! without that limit only have the task's environment variables. A process escapes only if it lowers the limit and
 //! clears its environment.
 
-use rc_node_base::processes::pids;
+use rc_node_base::system::processes::pids;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read;

@@ -1,6 +1,6 @@
 //! All processes of a task together, found in `/proc`: measures what they use, suspends them and lets them go on.
 
-use rc_node_base::processes::{PROCESSES_MAX, ProcessStat, below, depth, pids};
+use rc_node_base::system::processes::{PROCESSES_MAX, ProcessStat, below, depth, pids};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::fs;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use rc_node_base::processes::pids;
+use rc_node_base::system::processes::pids;
 
 /// How long a count stays valid, and how long if the total is known and near the one at that time.
 const AGE_MAX: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@
 use crate::error::TreeError;
 use crate::walk::TreeSelection;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
-use rc_node_base::disk_names::DiskNames;
+use rc_node_base::disks::disk_names::DiskNames;
 use rc_node_base::names::composed;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;

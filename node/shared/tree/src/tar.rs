@@ -11,7 +11,7 @@ use crate::format::{
 use futures_util::FutureExt;
 use header::{TarHeader, unread};
 use rc_node_base::archive::skip_padding;
-use rc_node_base::disk_space::{BLOB_SPARE_BYTES, file_system_space};
+use rc_node_base::disks::disk_space::{BLOB_SPARE_BYTES, file_system_space};
 use rc_node_base::file_details::MODE_BITS;
 use rc_node_store::blobs::{BlobError, BlobRepository, PinGuard};
 use rc_scheduler::BlobRef;

@@ -8,7 +8,7 @@
 use crate::format::linked_id;
 use crate::run::StoredRun;
 use crate::store::UndoStore;
-use rc_node_base::disk_space::file_system_space;
+use rc_node_base::disks::disk_space::file_system_space;
 use rc_node_base::file_system::file_id;
 use rc_node_base::units::show_size;
 use std::collections::{HashMap, VecDeque};

@@ -1,7 +1,7 @@
 //! Links, moves, copies and compares originals. Knows no journal.
 
 use crate::format::{OriginalPath, PathState, linked_id};
-use rc_node_base::disk_space::file_system_space;
+use rc_node_base::disks::disk_space::file_system_space;
 use rc_node_base::file_details::{BACKUP_DIR, from_nanoseconds};
 use rc_node_base::file_system::{create_private, directory_builder, give_owner, set_mode, set_modified};
 use rc_node_base::{durable, extended_attributes};

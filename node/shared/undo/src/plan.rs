@@ -4,7 +4,7 @@ use crate::format::{OriginalPath, PathHistory, PathState, linked_id};
 use crate::journal::{ChangeMethod, RunJournal};
 use crate::keeping::{apply_attributes, has_same_content, hash_of, real_path, replace_with_copy};
 use crate::run::{StoredRun, UNDONE_MARK};
-use rc_node_base::disk_names::DiskNames;
+use rc_node_base::disks::disk_names::DiskNames;
 use rc_node_base::durable;
 use rc_node_base::file_details::{BACKUP_DIR, BytePath, from_nanoseconds};
 use rc_node_base::file_system::{file_id, set_mode, symlink};

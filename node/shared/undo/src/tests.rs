@@ -142,7 +142,7 @@ fn no_number_or_size_of_runs_deletes_an_original() {
     let dir = tempfile::tempdir().unwrap();
     let store = UndoStore::new(dir.path());
     let film = dir.path().join("film");
-    let (disk_bytes, _) = rc_node_base::disk_space::file_system_space(dir.path()).unwrap();
+    let (disk_bytes, _) = rc_node_base::disks::disk_space::file_system_space(dir.path()).unwrap();
     // The file is sparse.
     File::create(&film).unwrap().set_len(disk_bytes / 2).unwrap();
 

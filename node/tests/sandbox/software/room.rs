@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use rc_node::sandbox::SandboxTier;
-use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;
 use rc_node_software::{InstallError, SoftwareLock};
 
 use super::POST_LINK;

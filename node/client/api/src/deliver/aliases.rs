@@ -1,7 +1,7 @@
 //! Finds paths that are spelled differently and name one file: through a link, or on a disk that ignores case, the form of
 //! accents or a dot at the end.
 
-use rc_node_base::disk_names::{self, DiskNames};
+use rc_node_base::disks::disk_names::{self, DiskNames};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 

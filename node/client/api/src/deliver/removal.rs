@@ -5,7 +5,7 @@ use super::FetchedFile;
 use super::draft::{TempDownload, back_up, backup_name};
 use super::{PathAliases, RemainingFiles};
 use crate::system::path_bytes;
-use rc_node_base::disk_names::{DiskNames, folded};
+use rc_node_base::disks::disk_names::{DiskNames, folded};
 use rc_node_base::file_system::file_id;
 use rc_node_tree::{BACKUP_DIR, is_cache};
 use rc_node_undo::{RunJournal, create_backup_dir};

@@ -8,7 +8,7 @@
 use crate::LocalNode;
 use crate::client::ApiClient;
 use crate::error::FilesError;
-use rc_node_base::disk_space::file_system_space;
+use rc_node_base::disks::disk_space::file_system_space;
 use rc_node_base::locks::locked;
 use rc_node_base::text::strip_os_error_code;
 use rc_node_model::routes::{FREE_DISK, FreeDiskQuery};

@@ -9,7 +9,7 @@ use super::FetchedFile;
 use super::draft::{TempDownload, directory_of};
 use super::fetch::{OutputFiles, device_path};
 use crate::system::{FileId, id_of};
-use rc_node_base::disk_names::folded;
+use rc_node_base::disks::disk_names::folded;
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

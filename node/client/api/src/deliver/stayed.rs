@@ -6,7 +6,7 @@ use crate::prepare::InputStager;
 use crate::stored::LocalSource;
 use crate::system::path_bytes;
 use rc_node_base::file_details::is_system_path;
-use rc_node_base::shell::programs::is_listed_name;
+use rc_node_base::system::programs::is_listed_name;
 use rc_node_model::software_request::{CALL_BY_NAME_ADVICE, VIRTUAL_ENVIRONMENT_ADVICE};
 use rc_scheduler::shell_word;
 use std::path::{Path, PathBuf};

@@ -15,7 +15,7 @@ use crate::error::FilesError;
 use crate::notices::{NoticeKind, NoticeLog};
 use crate::system::hash_of;
 use facts::ResultOnDisk;
-use rc_node_base::disk_names::DiskNames;
+use rc_node_base::disks::disk_names::DiskNames;
 use rc_node_base::file_details::{BytePath, FileLink};
 use rc_node_tree::{ArrivedFiles, CACHE_MARKS, FolderIgnores, is_cache};
 use rc_node_undo::{RunHeader, RunJournal, StoredRun, UndoStore};

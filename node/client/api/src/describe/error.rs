@@ -1,6 +1,6 @@
 //! The errors that keep a command for many files from starting or continuing.
 
-use rc_node_base::known_disks::AbsentDisk;
+use rc_node_base::disks::known_disks::AbsentDisk;
 use std::fmt::Display;
 use std::io;
 

@@ -1,7 +1,7 @@
 //! The replacement strings of GNU parallel: parts of a file's name that a command can use. Knows nothing of shells.
 
 use super::MapError;
-use rc_node_base::shell::values::{WordEdit, edited};
+use rc_node_guess::shell::values::{WordEdit, edited};
 use std::ops::Range;
 
 /// A part of a file's name, or the file's number.

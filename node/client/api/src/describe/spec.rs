@@ -8,7 +8,7 @@ use crate::error::FilesError;
 use crate::prepare::{InputKey, InputStager};
 use crate::system::path_bytes;
 use rc_node_base::file_details::{BytePath, FileLink, InputDetails, glob_escaped};
-use rc_node_base::shell::paths::MovedInput;
+use rc_node_guess::words::paths::MovedInput;
 use rc_node_model::command_payload::{CommandFile, CommandPayload};
 use rc_node_model::data_entry::DataEntry;
 use rc_node_model::task_types::cache::CacheUse;

@@ -4,12 +4,12 @@
 mod repeat;
 mod script;
 
-pub use rc_node_base::shell::values::{assignment, quoted};
+pub use rc_node_guess::shell::values::{assignment, quoted};
 
 use super::MapError;
 use super::replacement::{FileNamePart, ReplacementString, UnknownString};
 use super::variables::{notice_if_exported, unsent_variables};
-use rc_node_base::shell::{ShellLine, ShellQuoting, ShellWord, WordPiece, WordRole, takes_line};
+use rc_node_guess::shell::{ShellLine, ShellQuoting, ShellWord, WordPiece, WordRole, takes_line};
 use repeat::QuotedCommand;
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! Finds the variables that a shell line reads, and that do not travel with it.
 
 use super::CommandSpec;
-use rc_node_base::shell::values::{WordUse, uses};
-use rc_node_base::shell::{ShellLine, WordPiece};
+use rc_node_guess::shell::values::{WordUse, uses};
+use rc_node_guess::shell::{ShellLine, WordPiece};
 use rc_node_model::command_payload::CommandPayload;
 
 /// Variables that a command has on every device, or that have no meaning there.

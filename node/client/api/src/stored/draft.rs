@@ -3,7 +3,7 @@
 use crate::client::ApiClient;
 use crate::{LocalNode, ShortHash};
 use rc_node_base::blobs::DRAFTS_DIR;
-use rc_node_base::disk_space::{BLOB_SPARE_BYTES, file_system_space};
+use rc_node_base::disks::disk_space::{BLOB_SPARE_BYTES, file_system_space};
 use rc_node_model::api::BlobView;
 use rc_node_model::routes::{BlobDraft, PUT_DRAFT};
 use std::fs::{File, Metadata};

@@ -14,7 +14,7 @@ pub fn open_current(path: &Path) -> io::Result<(File, Metadata)> {
     let file = File::open(path)?;
     // Android before version 11 kills a program that calls `statx`.
     #[cfg(target_os = "linux")]
-    if !rc_node_base::android::is_android() {
+    if !rc_node_base::system::android::is_android() {
         use rustix::fs::{AtFlags, StatxFlags, statx};
         // Only its effect on the kernel's cache matters, and old kernels lack the call.
         let _ = statx(&file, "", AtFlags::EMPTY_PATH | AtFlags::STATX_FORCE_SYNC, StatxFlags::BASIC_STATS);

@@ -181,7 +181,8 @@ pub(super) fn drop_options(autostart: &InstalledUnit, is_dropped: impl Fn(&str) 
 
 /// How the unit starts the node: with the directory and the configuration file of this call, and what was typed.
 fn start(paths: &NodePaths, host: &AutostartHost, is_system: bool, words: Vec<String>) -> Result<UnitLaunch, CliError> {
-    let program = rc_node_base::own_program::path().map_err(|error| CliError::file("find", "this program", &error))?;
+    let program =
+        rc_node_base::system::own_program::path().map_err(|error| CliError::file("find", "this program", &error))?;
     // A directory that was made for the node says who runs it.
     let user = host::owner(&paths.data_dir).or_else(|| host.sudo_user.clone()).filter(|_| is_system);
     let mut args = vec!["run".to_owned()];
@@ -314,6 +315,6 @@ pub(super) fn as_root() -> String {
     if cfg!(windows) {
         return "run it in a terminal that you have opened with \"Run as administrator\"".to_owned();
     }
-    let program = rc_node_base::own_program::path().unwrap_or_else(|_| PathBuf::from(unit::NAME));
+    let program = rc_node_base::system::own_program::path().unwrap_or_else(|_| PathBuf::from(unit::NAME));
     format!("run it as root: sudo {} service …", shell_word(&program.display().to_string()))
 }

@@ -9,12 +9,12 @@ use crate::prepare::programs::{ProgramSupply, expand_software};
 use crate::progress::ProgressReporter;
 use crate::session::NodePaths;
 use crate::software::expand_script;
-use rc_node_base::further_packages::{APT, LOCAL};
-use rc_node_base::image_name::{ENTRYPOINT, IMAGE};
-use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_client::ClientPolicy;
 use rc_node_model::data_entry::url_secret;
 use rc_node_model::secrets::looks_secret;
+use rc_node_packages::further_packages::{APT, LOCAL};
+use rc_node_packages::image_name::{ENTRYPOINT, IMAGE};
+use rc_node_packages::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_scheduler::Capacity;
 use std::path::Path;
 

@@ -4,9 +4,9 @@
 use crate::error::CliError;
 use crate::progress::ProgressReporter;
 use crate::session::{NodePaths, NodeSession};
-use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_config::SettingsLayer;
 use rc_node_model::routes::{CLUSTER, SOFTWARE};
+use rc_node_packages::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_sandbox::{Sandbox, SandboxConfig, SandboxTier, own_executable};
 use rc_node_software::{PackageSources, PinnedMicromamba};
 use std::collections::BTreeSet;

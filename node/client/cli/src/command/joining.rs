@@ -103,7 +103,7 @@ pub(super) async fn credentials(
         let unreached = shown(&mut asked.unreached.iter());
         let (why, hint) = match error {
             SearchError::Identity(_) => (error.to_string(), String::new()),
-            _ if rc_node_base::android::is_android() && refused.is_empty() && unreached.is_empty() => (
+            _ if rc_node_base::system::android::is_android() && refused.is_empty() && unreached.is_empty() => (
                 "Android may not let Termux search the network".to_owned(),
                 "join with the ticket that `rc-node invite` shows, or add --peer with that device's address".to_owned(),
             ),

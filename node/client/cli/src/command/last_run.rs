@@ -53,7 +53,7 @@ pub(super) struct LastRun {
 }
 
 fn program_date() -> Option<SystemTime> {
-    rc_node_base::own_program::path().ok()?.metadata().ok()?.modified().ok()
+    rc_node_base::system::own_program::path().ok()?.metadata().ok()?.modified().ok()
 }
 
 fn text_of(config: &std::path::Path) -> Option<String> {

@@ -72,7 +72,7 @@ pub(super) async fn in_background(paths: &NodePaths, earlier: &LastRun) -> Resul
 }
 
 fn spawn(paths: &NodePaths, words: &[&str], earlier: &LastRun) -> io::Result<Child> {
-    let program = rc_node_base::own_program::path()?;
+    let program = rc_node_base::system::own_program::path()?;
     let mut command = Command::new(if cfg!(unix) { Path::new("nohup") } else { &program });
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(command.arg(&program), 0);

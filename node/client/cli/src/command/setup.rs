@@ -25,9 +25,9 @@ use crate::session::{NodePaths, NodeSession};
 use clap::Args;
 use questions::{SetupAnswer, SetupQuestions};
 use rc_node_autostart::host::AutostartHost;
-use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_device::identity::{self, JoinError};
 use rc_node_model::routes::{CLUSTER, INVITATION};
+use rc_node_packages::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use std::time::{Duration, Instant};
 use undo::SetupRecord;
 
@@ -193,7 +193,7 @@ async fn join_cluster(
 
     // Many phones drop multicast packets.
     let mut needs_help =
-        rc_node_base::android::is_android() && args.peers.is_empty() && rc_p2p::read_words(&text).is_some();
+        rc_node_base::system::android::is_android() && args.peers.is_empty() && rc_p2p::read_words(&text).is_some();
     loop {
         if needs_help {
             match questions.line("Type the address that the other device shows, its ticket, or its words:")? {

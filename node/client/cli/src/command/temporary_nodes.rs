@@ -70,7 +70,8 @@ impl TemporaryCluster {
 
     /// This program, for a node's directory and without the user's settings.
     pub(super) fn command(&self, index: usize) -> Result<Command, CliError> {
-        let program = rc_node_base::own_program::path().map_err(|error| failed("cannot find rc-node", error))?;
+        let program =
+            rc_node_base::system::own_program::path().map_err(|error| failed("cannot find rc-node", error))?;
         let mut command = Command::new(program);
         let settings = std::env::vars_os().map(|(name, _)| name);
         for name in settings.filter(|name| name.to_string_lossy().starts_with("RC_NODE_")) {

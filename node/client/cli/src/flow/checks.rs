@@ -3,9 +3,9 @@
 use crate::describe::command_files::command_line;
 use crate::error::CliError;
 use crate::progress::ProgressReporter;
-use rc_node_base::shell::paths::mentions;
-use rc_node_base::shell::values::ValueSource;
 use rc_node_client::describe::check_outs;
+use rc_node_guess::shell::values::ValueSource;
+use rc_node_guess::words::paths::mentions;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::flow::{FlowFileError, FlowPlan, PlannedTask};
 

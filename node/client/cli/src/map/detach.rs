@@ -7,7 +7,7 @@ use crate::describe::request;
 use crate::error::{CliError, ExitKind};
 use crate::notices::NoticeKind;
 use crate::progress::ProgressReporter;
-use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;
 use rc_node_base::units::show_size;
 use rc_node_map::inputs::InputCache;
 use rc_node_map::work::{MapContext, task_name};

@@ -97,7 +97,8 @@ pub(crate) async fn advice(
     let run = last_run(&mut session.client, &job.batch_id).await.ok()?.batch_id;
     let job = job_view(&mut session.client, &run).await.ok()?;
     let stored = StoredJob::open(paths, run.parse().ok()?).ok()??;
-    let began = std::time::Duration::from_millis(rc_node_base::timestamp::parse_rfc3339(job.submitted_at.as_ref()?)?);
+    let began =
+        std::time::Duration::from_millis(rc_node_base::calendar::timestamp::parse_rfc3339(job.submitted_at.as_ref()?)?);
     let is_changed = |word: &&str| {
         let about = stored.header.here.to_path().join(word).metadata().ok().filter(std::fs::Metadata::is_file);
         about.and_then(|about| about.modified().ok()).is_some_and(|date| date > std::time::UNIX_EPOCH + began)

@@ -2,7 +2,7 @@
 
 use super::OutputStyle;
 use crate::width::columns;
-use rc_node_base::timestamp::parse_rfc3339;
+use rc_node_base::calendar::timestamp::parse_rfc3339;
 use rc_scheduler::TaskId;
 
 /// The first ten characters of an id are a time, which all tasks of a batch share. With six more, an id among 10,000 such

@@ -2,7 +2,7 @@
 
 use crate::width::width;
 use anstyle::AnsiColor;
-use rc_node_base::timestamp::parse_rfc3339;
+use rc_node_base::calendar::timestamp::parse_rfc3339;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::DeviceState;
 use rc_node_model::states::StateWord;
@@ -105,7 +105,7 @@ impl OutputStyle {
     /// unchanged.
     pub(crate) fn clock(&self, at: &str) -> String {
         let read = |ms: u64| jiff::Timestamp::from_millisecond(i64::try_from(ms).ok()?).ok();
-        let zone = rc_node_base::time_zone::own();
+        let zone = rc_node_base::calendar::time_zone::own();
         let said = parse_rfc3339(at).and_then(read).zip(read(self.now_ms)).map(|(at, now)| {
             let at = at.to_zoned_datetime(zone.clone());
             let now = now.to_zoned_datetime(zone);

@@ -5,11 +5,11 @@ use crate::args::CommandFlags;
 use crate::error::CliError;
 use crate::session::NodePaths;
 use crate::software::{expand_projects, tell};
-use rc_node_base::further_packages::{APT, LOCAL};
-use rc_node_base::shell::needs::ShellNeeds;
-use rc_node_base::shell::programs::is_listed_name;
-use rc_node_base::shell::{ShellLine, line_of};
+use rc_node_base::system::programs::is_listed_name;
 use rc_node_client::describe::software_lists::{find_program, is_in_every_system};
+use rc_node_guess::shell::{ShellLine, line_of};
+use rc_node_guess::words::programs::ShellNeeds;
+use rc_node_packages::further_packages::{APT, LOCAL};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 

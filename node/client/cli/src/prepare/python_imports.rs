@@ -1,7 +1,7 @@
 //! Finds the modules of the active environment without which a command's Python cannot start its work. That Python reads
 //! the code, by `python_imports.py`, and runs none of it.
 
-use rc_node_base::shell::{ShellLine, WordRole, line_of};
+use rc_node_guess::shell::{ShellLine, WordRole, line_of};
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 

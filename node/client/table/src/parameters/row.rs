@@ -4,7 +4,7 @@ use super::ParameterTable;
 use crate::SweepError;
 use crate::placeholders::{braced, is_name};
 use rc_node_base::file_details::glob_escaped;
-use rc_node_base::shell::values::{UnsafeValue, ValueSource, WordEdit, WordUse, edited, protect, uses};
+use rc_node_guess::shell::values::{UnsafeValue, ValueSource, WordEdit, WordUse, edited, protect, uses};
 use serde_json::value::{RawValue, to_raw_value};
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -1,9 +1,9 @@
 //! The messages about downloads. A stream carries one request, and one or more states as its answer; each is a short
 //! frame of JSON.
 
-use rc_node_base::network::{PeerNetwork, PeerStream};
-use rc_node_base::side_protocol::{FrameFormat, StreamKind, within};
 use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
+use rc_node_streams::side_protocol::{FrameFormat, StreamKind, within};
 use rc_scheduler::{BlobRef, DeviceId};
 use serde::{Deserialize, Serialize};
 use std::io;

@@ -129,7 +129,7 @@ impl NodeHandle {
 
     /// The connections of the agents that run here.
     #[doc(hidden)]
-    pub const fn tunnels(&self) -> &rc_node_base::tunnel::TunnelHub {
+    pub const fn tunnels(&self) -> &rc_node_streams::tunnel::TunnelHub {
         &self.subsystems.commands.tunnels
     }
 

@@ -10,10 +10,10 @@ use super::watch::CapacityUpdate;
 use crate::checkpoints::has_checkpoints;
 use crate::membership::driver::accept_nothing;
 use rc_node_base::clock;
-use rc_node_base::network::device_id;
 use rc_node_model::capabilities::COMPRESSION_CAPABILITY;
 use rc_node_runner::executor::ExecutorEvent;
 use rc_node_store::storage;
+use rc_node_streams::network::device_id;
 use rc_p2p::{Multiaddr, NetworkEvent, PeerId};
 use rc_scheduler::{Blocked, Capacity, DeviceId, PeerMessage, SchedulerInput, TaskId, wire};
 

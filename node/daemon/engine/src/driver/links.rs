@@ -4,8 +4,8 @@
 use super::disk::DiskWriter;
 use super::peers::PeerDirectory;
 use super::ports::{ListenPorts, PORTS_CELL};
-use rc_node_base::network::device_id;
 use rc_node_device::identity::SEEDS_CELL;
+use rc_node_streams::network::device_id;
 use rc_p2p::{Multiaddr, NetworkClient, PeerId, RejectReason, SendError};
 use rc_scheduler::{DeviceId, DeviceRecord, PeerMessage, wire};
 use tokio::sync::watch;

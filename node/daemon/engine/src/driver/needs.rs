@@ -1,7 +1,7 @@
 //! Finds the needs of a task that the scheduler cannot see: the program that a command runs, and the files that it
 //! uses. Mistakes do no harm, because the device that runs a task checks these needs itself.
 
-use rc_node_base::shell::{ShellLine, line_of};
+use rc_node_guess::shell::{ShellLine, line_of};
 use rc_node_model::software_notes::software_of;
 use rc_node_model::task_metadata::TaskMetadata;
 use rc_node_model::task_types::places::split_granted;

@@ -2,7 +2,7 @@
 //! next start.
 
 use super::hosts::MemberAddresses;
-use rc_node_base::network::device_id;
+use rc_node_streams::network::device_id;
 use rc_p2p::{Multiaddr, PeerId};
 use rc_scheduler::DeviceId;
 use std::collections::{BTreeMap, BTreeSet};

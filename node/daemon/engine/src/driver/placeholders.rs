@@ -4,8 +4,8 @@
 
 use super::inline_files::store_inline_files;
 use crate::downloads::DownloadError;
-use rc_node_base::shell::values::UnsafeValue;
 use rc_node_base::text::mentions;
+use rc_node_guess::shell::values::UnsafeValue;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::conventions::NOTICE_VARIABLE;
 use rc_node_model::inline_files::{InlineFiles, OUTPUTS_FIELD};

@@ -1,7 +1,7 @@
 //! Reads from the record of a task which blobs it needs, for the store. The answer depends on the facts alone, not on
 //! the order in which they arrived.
 
-use rc_node_base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
+use rc_node_base::disks::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, LARGE_COMMAND_SPARE_BYTES};
 use rc_node_base::text::mentions;
 use rc_node_model::catalog::BATCH_PART_KEPT_AS;
 use rc_node_model::catalog::{CatalogKind, LockKind, LockRecord};

@@ -6,12 +6,12 @@
 
 use futures_util::future::join_all;
 use rc_node_base::locks::locked;
-use rc_node_base::network::{self, PeerStream, device_id};
-use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
 use rc_node_base::text::strip_os_error_code;
 use rc_node_base::{boxed, clock};
 use rc_node_model::routes::NearbyView;
 use rc_node_model::routes::PortReachability;
+use rc_node_streams::network::{self, PeerStream, device_id};
+use rc_node_streams::side_protocol::{JsonProtocol, StreamKind};
 use rc_p2p::multiaddr::Protocol;
 use rc_p2p::{Multiaddr, MulticastStatus, NetworkClient, PeerId};
 use rc_scheduler::DeviceId;

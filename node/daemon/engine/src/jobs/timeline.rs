@@ -8,8 +8,8 @@ use crate::driver::attempt_phases::AttemptPhases;
 use crate::node::api::NodeApi;
 use crate::operations::ClusterOperations;
 use crate::operations::concurrently::each;
+use rc_node_base::calendar::timestamp::parse_rfc3339;
 use rc_node_base::clock;
-use rc_node_base::timestamp::parse_rfc3339;
 use rc_node_model::api::{
     DeviceNames, TimelineAttempt, TimelineLane, TimelineState, TimelineSuspension, TimelineView, extra_name,
 };

@@ -7,9 +7,9 @@ use crate::driver::handle::NodeHandle;
 use crate::driver::state::Driver;
 use data_encoding::BASE64;
 use futures_util::future::join_all;
-use rc_node_base::network::PeerStream;
-use rc_node_base::side_protocol::{ExchangeError, FrameFormat, JsonProtocol, StreamKind};
 use rc_node_model::reports::DriverError;
+use rc_node_streams::network::PeerStream;
+use rc_node_streams::side_protocol::{ExchangeError, FrameFormat, JsonProtocol, StreamKind};
 use rc_p2p::NetworkClient;
 use rc_scheduler::{
     CommandReply, DeviceId, DeviceRecord, Fact, Liveness, SchedulerInput, SchedulerView, Status, UserCommand, wire,

@@ -12,7 +12,7 @@
 
 use super::MembershipRegistrar;
 use rc_node_base::boxed;
-use rc_node_base::side_protocol::{FrameFormat, StreamKind, within};
+use rc_node_streams::side_protocol::{FrameFormat, StreamKind, within};
 use rc_p2p::statements::{StatementSet, VerificationKey};
 use rc_p2p::{NetworkClient, PeerId};
 use std::io;

@@ -21,7 +21,10 @@ pub(crate) fn permissions() -> impl Iterator<Item = &'static str> {
         .into_iter()
         .map(TaskPermission::as_str)
         .chain([rc_scheduler::Capacity::SOFTWARE_PERMISSION, rc_scheduler::service::SERVE_PERMISSION, GPU_PERMISSION])
-        .chain([rc_node_model::serve::PUBLISH_PERMISSION, rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION])
+        .chain([
+            rc_node_model::serve::PUBLISH_PERMISSION,
+            rc_node_packages::package_manager::SYSTEM_PACKAGES_PERMISSION,
+        ])
         .chain(SENSOR_KINDS)
 }
 

@@ -10,12 +10,12 @@ use crate::driver::{
 use crate::membership::driver::belongs;
 use crate::notifications::driver::ALERT_CELL;
 use rc_node_base::clock;
-use rc_node_base::network::device_id;
 use rc_node_device::identity::{self, LOG_DIR, MEMBER_CELL, SEEDS_CELL};
 use rc_node_store::blobs::TaskBlobs;
 use rc_node_store::storage::{
     DamageKind, DurableCounter, LogStore, RecoveryReport, StorageOpenError, StorageOptions, WriteBatch,
 };
+use rc_node_streams::network::device_id;
 use rc_p2p::statements::{StatementSet, VerificationKey};
 use rc_p2p::{Multiaddr, PeerId};
 use rc_scheduler::{

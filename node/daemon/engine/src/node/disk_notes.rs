@@ -1,7 +1,7 @@
 //! Notes the granted disks whenever they are mounted, so that a task notices the absence of a disk that no task has used.
 
 use rc_node_base::boxed;
-use rc_node_base::known_disks::KnownDisks;
+use rc_node_base::disks::known_disks::KnownDisks;
 use rc_node_sandbox::mount_changes::on_each_change;
 use std::path::PathBuf;
 use tokio_util::task::AbortOnDropHandle;

@@ -28,7 +28,7 @@ const SECRETS: &[&str] = &[
 
 /// The places from which this system starts a node or gives it variables; relative ones are in the home directory.
 fn unit_paths() -> &'static [&'static str] {
-    if rc_node_base::android::is_android() {
+    if rc_node_base::system::android::is_android() {
         &[".termux"]
     } else if cfg!(target_os = "macos") {
         &["Library/LaunchAgents", "/Library/LaunchDaemons"]
@@ -61,7 +61,7 @@ pub(crate) fn find(config: &NodeConfig, private: Vec<PathBuf>) -> OwnPaths {
     let units = units.chain(Some(home.join(".config/systemd/user/rc-node.service")).filter(|unit| unit.exists()));
     let called_as = env::args_os().next().map(PathBuf::from);
     let programs = [
-        rc_node_base::own_program::path().ok(),
+        rc_node_base::system::own_program::path().ok(),
         called_as,
         config.worker_program.clone(),
         config.packages.micromamba.clone(),

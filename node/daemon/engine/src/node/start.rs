@@ -25,8 +25,7 @@ use crate::software::SoftwareProvisioner;
 use crate::stats::StatsCollector;
 use crate::stores::StoreExchange;
 use crate::telemetry::otlp::SpanExporter;
-use rc_node_base::network::{PeerNetwork, ResumingNetwork, device_id};
-use rc_node_base::{boxed, clock};
+use rc_node_base::boxed;
 use rc_node_checkpoint::{CheckpointRepository, NoteShelf};
 use rc_node_config::NodeConfig;
 use rc_node_device::identity;
@@ -36,6 +35,7 @@ use rc_node_runner::live::LiveFeeds;
 use rc_node_serve::ServiceForwarder;
 use rc_node_store::blobs::{BlobRepository, TaskBlobs};
 use rc_node_store::storage::StorageWriter;
+use rc_node_streams::network::{PeerNetwork, ResumingNetwork, device_id};
 use rc_node_volumes::{VolumeRegistry, VolumeShelf};
 use rc_p2p::statements::{SecretKey, StatementSet};
 use rc_p2p::{ClusterSecret, EventReceiver, Multiaddr, NetworkClient, StartError};
@@ -201,7 +201,7 @@ async fn start_subsystems(
     stored.blobs.extend(shelf.claims());
     let blobs = blobs(config, client, take(&mut stored.blobs)).await?;
     let shared: Arc<dyn PeerNetwork> = Arc::new(client.clone());
-    boxed::spawn(clock::learn(Arc::downgrade(&shared), network.has_members));
+    boxed::spawn(rc_node_streams::clock::learn(Arc::downgrade(&shared), network.has_members));
 
     let registrar = MembershipRegistrar::new(client.clone(), network.signing_key.clone());
     let peers = (id, Arc::clone(&shared));

@@ -3,12 +3,12 @@
 use super::subsystems::NodeSubsystems;
 use crate::driver::NodeHandle;
 use crate::membership;
-use rc_node_base::network::{device_id, holding};
-use rc_node_base::side_protocol::{StreamKind, within};
-use rc_node_base::{boxed, clock};
+use rc_node_base::boxed;
 use rc_node_device::policy::serve_order;
 use rc_node_model::member_role::MembershipRole;
 use rc_node_serve::ClientOrigin;
+use rc_node_streams::network::{device_id, holding};
+use rc_node_streams::side_protocol::{StreamKind, within};
 use rc_p2p::{IncomingStreams, NetworkClient, PeerId, Stream};
 use std::io::Cursor;
 use std::time::Duration;
@@ -78,7 +78,7 @@ async fn hand_over(peer: PeerId, stream: Stream, client: NetworkClient, subsyste
             }
         }
         Some(StreamKind::Roster) => node.serve_roster(device, Box::new(stream)).await,
-        Some(StreamKind::Clock) => clock::serve(Box::new(stream)).await,
+        Some(StreamKind::Clock) => rc_node_streams::clock::serve(Box::new(stream)).await,
         // The blob store reads the byte as the version of its protocol, and refuses unknown ones.
         Some(StreamKind::Blobs) | None => {
             let (reader, writer) = tokio::io::split(stream);

@@ -2,7 +2,7 @@
 
 use super::log::ScheduleLog;
 use super::runs::SeenRun;
-use rc_node_base::timestamp::known;
+use rc_node_base::calendar::timestamp::known;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{ScheduleTrouble, is_bad_end};
 use rc_node_model::catalog::{ScheduleRun, ScheduleSpec};

@@ -7,7 +7,7 @@ use crate::operations::convert::convert;
 use crate::operations::guests::refuse_caches;
 use crate::operations::submit::SubmitOptions;
 use rc_node_base::clock;
-use rc_node_base::shell::values::ValueSource;
+use rc_node_guess::shell::values::ValueSource;
 use rc_node_model::api::{
     BatchHead, InvalidRequest, ScheduledWork, TaskRequest, TaskRequests, flow_tasks, input, parse_stored_flow,
     parse_tasks, shorten, unseen_device,

@@ -4,11 +4,11 @@
 use super::locks;
 use super::operations::{earlier_lock, stem};
 use crate::driver::NodeHandle;
-use rc_node_base::further_packages::{LIBRARIES_SUFFIX, WITHOUT};
 use rc_node_base::text::mentions;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::software_request::SoftwareRequest;
+use rc_node_packages::further_packages::{LIBRARIES_SUFFIX, WITHOUT};
 use rc_scheduler::NewTask;
 use std::collections::BTreeMap;
 

@@ -4,11 +4,11 @@ use super::wire::{self, CallOutcome, DeviceSoftware, SoftwareAnswer, SoftwareCal
 use super::{PLATFORM_NOTE, serve};
 use crate::driver::NodeHandle;
 use futures_util::future::join_all;
-use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_model::api::{DeviceState, distinct};
 use rc_node_model::member_role::MembershipRole;
 use rc_node_model::reports::DriverError;
 use rc_node_model::software_request::SoftwareRequest;
+use rc_node_packages::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_software::SoftwarePlatform;
 use rc_scheduler::{Blocked, Capacity, DeviceId, UnmetRequirement};
 use std::time::Duration;

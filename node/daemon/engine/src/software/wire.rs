@@ -1,13 +1,13 @@
 //! The questions about software that devices ask each other. Each has a stream of its own, with one [`SoftwareCall`]
 //! and one answer as JSON. Until the answer is ready, the asked device sends signs of life.
 
-use rc_node_base::network::{PeerNetwork, PeerStream};
-use rc_node_base::side_protocol::{FrameFormat, StreamKind, within};
 use rc_node_model::api::SoftwareActivityView;
 use rc_node_model::problem::ApiProblem;
 use rc_node_model::reports::DriverError;
 use rc_node_model::software_request::SoftwareRequest;
 use rc_node_software::{SoftwareError, SoftwarePlatform};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
+use rc_node_streams::side_protocol::{FrameFormat, StreamKind, within};
 use rc_scheduler::{BlobHash, DeviceId};
 use serde::{Deserialize, Serialize};
 use std::io;

@@ -4,11 +4,11 @@
 //! without an answer.
 
 use async_trait::async_trait;
-use rc_node_base::network::{PeerNetwork, PeerStream};
-use rc_node_base::side_protocol::{FrameFormat, JsonProtocol, StreamKind};
 use rc_node_model::reports::DriverError;
 use rc_node_model::stats::row::EndedPart;
 use rc_node_model::stats::tally::{GroupBy, PeriodCounts};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
+use rc_node_streams::side_protocol::{FrameFormat, JsonProtocol, StreamKind};
 use rc_scheduler::{DeviceId, EndedAsk, TimeSpan};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -2,8 +2,8 @@
 //! under `fields`. The sequence number is assigned when a line is written, so that it rises from line to line across
 //! all threads.
 
+use rc_node_base::calendar::timestamp::rfc3339;
 use rc_node_base::locks::locked;
-use rc_node_base::timestamp::rfc3339;
 use serde_json::{Map, Value};
 use std::fmt;
 use std::io::{self, Write};

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 /// Each crate that logs, with the module of `rc_node` in which its modules appear. The first match counts. A feature has
 /// one name for its crate and its directory in the engine.
-const CRATES: [(&str, &str); 20] = [
+const CRATES: [(&str, &str); 21] = [
     ("rc_node_engine::membership::invitations", "rc_node::node::invitations"),
     ("rc_node_engine::membership", "rc_node::node::membership"),
     ("rc_node_base", "rc_node"),
@@ -23,6 +23,7 @@ const CRATES: [(&str, &str); 20] = [
     ("rc_node_serve", "rc_node::services"),
     ("rc_node_software", "rc_node::software"),
     ("rc_node_store", "rc_node"),
+    ("rc_node_streams", "rc_node"),
     ("rc_node_terminal", "rc_node::terminal"),
     ("rc_node_volumes", "rc_node::volumes"),
     ("rc_node_workdirs", "rc_node::workdirs"),

@@ -175,7 +175,7 @@ pub struct CommandHandler {
     #[cfg(unix)]
     terminals: rc_node_terminal::TerminalHub,
     #[cfg(unix)]
-    tunnels: rc_node_base::tunnel::TunnelHub,
+    tunnels: rc_node_streams::tunnel::TunnelHub,
     replicas: rc_node_serve::ReplicaHub,
     beside: Arc<beside::BesideHosts>,
     path: OsString,
@@ -221,7 +221,7 @@ impl CommandHandler {
             #[cfg(unix)]
             terminals: rc_node_terminal::TerminalHub::default(),
             #[cfg(unix)]
-            tunnels: rc_node_base::tunnel::TunnelHub::default(),
+            tunnels: rc_node_streams::tunnel::TunnelHub::default(),
             replicas: rc_node_serve::ReplicaHub::default(),
             beside: Arc::default(),
             #[cfg(unix)]

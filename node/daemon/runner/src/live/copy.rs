@@ -7,7 +7,7 @@ use super::wire::{LiveFrame, LiveRequest};
 use super::{LiveFeeds, LiveFeedsInner};
 use rc_node_base::boxed;
 use rc_node_base::locks::locked;
-use rc_node_base::network::PeerStream;
+use rc_node_streams::network::PeerStream;
 use rc_scheduler::DeviceId;
 use std::collections::HashSet;
 use std::io;

@@ -4,7 +4,7 @@ use super::log_store::{AttemptKey, LiveLogSlice};
 use super::wire::{LiveFrame, LiveRequest};
 use super::{FOLLOWER_WAIT_MAX, LiveFeeds};
 use rc_node_base::locks::locked;
-use rc_node_base::network::PeerStream;
+use rc_node_streams::network::PeerStream;
 use rc_scheduler::DeviceId;
 use std::io;
 use std::sync::atomic::Ordering;

@@ -4,9 +4,9 @@
 
 use super::journal::{OutputChunk, PIECE_BYTES_MAX};
 use super::log_store::AttemptKey;
-use rc_node_base::side_protocol::FrameFormat;
 use rc_node_handler::OutputStream;
 use rc_node_model::log_event::AttemptProgress;
+use rc_node_streams::side_protocol::FrameFormat;
 use rc_scheduler::{Epoch, TaskId};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};

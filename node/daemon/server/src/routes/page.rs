@@ -9,7 +9,7 @@ use axum::extract::{Path, Request, State};
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use rc_node_base::timestamp::rfc3339;
+use rc_node_base::calendar::timestamp::rfc3339;
 use rc_node_engine::node::api::NodeApi;
 use rc_node_model::api::{InvalidRequest, parse_json};
 use rc_node_model::problem::{ApiProblem, ErrorCode};

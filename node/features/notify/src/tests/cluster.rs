@@ -2,10 +2,10 @@
 
 use crate::{Notifier, NotifyHost, OutgoingPost, TroubleReport};
 use async_trait::async_trait;
-use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_base::outgoing::PostResponse;
 use rc_node_model::api::{DeviceNames, NotifyTargetRequest, NotifyTargetView};
 use rc_node_model::problem::ApiProblem;
+use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_scheduler::DeviceId;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rc_node_base::further_packages::{APT, PackageFallback};
-use rc_node_base::package_manager::{PackageManager, SYSTEM_PACKAGES_PERMISSION};
+use rc_node_packages::further_packages::{APT, PackageFallback};
+use rc_node_packages::package_manager::{PackageManager, SYSTEM_PACKAGES_PERMISSION};
 
 use super::system_packages::{SystemPackages, comparable};
 use crate::lock::name_of;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rc_node_base::disk_space::{BLOB_SPARE_BYTES, file_system_space};
+use rc_node_base::disks::disk_space::{BLOB_SPARE_BYTES, file_system_space};
 use rc_node_base::units::{show_limit, show_size};
 
 use super::directory::StoredEnvironment;

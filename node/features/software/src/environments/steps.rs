@@ -3,7 +3,7 @@
 mod further;
 
 use rc_node_base::file_system::set_mode;
-use rc_node_base::pip_files::UNKNOWN_VERSION;
+use rc_node_packages::pip_files::UNKNOWN_VERSION;
 use std::ffi::OsString;
 use std::fmt::Write;
 use std::io;

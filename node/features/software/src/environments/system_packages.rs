@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
-use rc_node_base::package_manager::PackageManager;
+use rc_node_packages::package_manager::PackageManager;
 
 /// Prints Python's directories, and then its projects: the one that `import` finds comes last.
 const LIST_PROJECTS: &str = "import importlib.metadata as m, sys

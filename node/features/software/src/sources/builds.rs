@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rc_node_base::pip_files::normalised_name;
+use rc_node_packages::pip_files::normalised_name;
 
 use super::cache::link_or_copy;
 use super::python_tools::{self, failed, pip, run, tool};

@@ -17,7 +17,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use rc_node_base::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
+use rc_node_base::disks::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
 
 use crate::SoftwareError;
 

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use percent_encoding::percent_decode_str;
-use rc_node_base::further_packages::APT;
+use rc_node_packages::further_packages::APT;
 use tokio::process::Command;
 
 pub(super) use self::choice::{AptRequest, read_offers};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rc_node_base::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
+use rc_node_base::disks::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
 use rc_node_base::units::show_size;
 
 use super::cache::{self, blocking};

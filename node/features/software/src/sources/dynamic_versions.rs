@@ -1,7 +1,7 @@
 //! Chooses wheels for local projects whose version only their build can tell. That version matters if a dependency, such
 //! as a plugin, depends on the project in turn.
 
-use rc_node_base::pip_files::{LocalProject, PipFiles, UNKNOWN_VERSION, normalised_name};
+use rc_node_packages::pip_files::{LocalProject, PipFiles, UNKNOWN_VERSION, normalised_name};
 
 use super::conda::name_of;
 use super::failure::WheelProblem;

@@ -1,7 +1,7 @@
 //! Finds the section of one platform from all kinds of packages: Debian's system, the conda packages and wheels inside
 //! it, npm's packages, and single programs; or from an image alone.
 
-use rc_node_base::further_packages::{PackageFallback, ProgramFile};
+use rc_node_packages::further_packages::{PackageFallback, ProgramFile};
 
 use super::conda::name_of;
 use super::debian::AptRequest;

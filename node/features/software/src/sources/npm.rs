@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use rc_node_base::further_packages::NPM;
+use rc_node_packages::further_packages::NPM;
 use tokio::process::Command;
 
 use super::tool::{ToolSession, write};

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Component, Path};
 
-use rc_node_base::pip_files::{LocalProject, PipFiles, PipLockFile, normalised_name};
+use rc_node_packages::pip_files::{LocalProject, PipFiles, PipLockFile, normalised_name};
 use serde::Deserialize;
 
 use super::builds::{files_in, run_pip};

@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
-use rc_node_base::image_name::{ARCHIVE_BYTES_MAX, ARCHIVE_SUFFIX, ImageName};
+use rc_node_packages::image_name::{ARCHIVE_BYTES_MAX, ARCHIVE_SUFFIX, ImageName};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};

@@ -1,6 +1,6 @@
 //! Finds the section of one platform: conda packages, a version of Python, and wheels that fit both.
 
-use rc_node_base::pip_files::ProjectBuild;
+use rc_node_packages::pip_files::ProjectBuild;
 
 use super::conda::{self, CondaRecord, name_of};
 use super::failure::WheelProblem;

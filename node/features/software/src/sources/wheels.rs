@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::Path;
 
-use rc_node_base::pip_files::{LocalProject, PipFiles};
+use rc_node_packages::pip_files::{LocalProject, PipFiles};
 
 use super::conda::{self, CondaRecord};
 use super::download::fetch_for_resolving;

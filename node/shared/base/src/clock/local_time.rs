@@ -1,7 +1,7 @@
 //! The local time of day at a moment.
 
 use super::{PolicyTime, SET_MS};
-use crate::time_of_day::{DAYS, clock};
+use crate::calendar::time_of_day::{DAYS, clock};
 
 /// A local time of day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -16,7 +16,7 @@ pub(super) fn platform(roots: &SystemDirs) -> &'static str {
     let android_kernel =
         || read_text(roots.proc.join("sys/kernel/osrelease")).is_some_and(|release| release.contains("android"));
     match std::env::consts::OS {
-        "linux" if rc_node_base::android::is_android() || android_kernel() => "android",
+        "linux" if rc_node_base::system::android::is_android() || android_kernel() => "android",
         os => os,
     }
 }

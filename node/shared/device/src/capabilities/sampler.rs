@@ -7,7 +7,7 @@ use super::proc::CpuTimes;
 use super::{DeviceCapabilities, SystemDirs, hardware, platform};
 #[cfg(any(target_os = "linux", target_os = "android"))]
 use super::{NO_GPU, cgroup, network, power, proc, read_text};
-use rc_node_base::disk_space::file_system_space;
+use rc_node_base::disks::disk_space::file_system_space;
 #[cfg(any(target_os = "linux", target_os = "android"))]
 use std::collections::BTreeSet;
 
@@ -157,7 +157,7 @@ impl DeviceSampler {
     /// process of a task.
     pub fn sample_own(&mut self, wanted: bool) {
         let own = self.cpu.filter(|_| wanted).and_then(|CpuTimes { total, .. }| {
-            let ticks = rc_node_base::processes::ticks_below(&self.roots.proc, std::process::id())?;
+            let ticks = rc_node_base::system::processes::ticks_below(&self.roots.proc, std::process::id())?;
             Some(CpuTimes { total, idle: total.saturating_sub(ticks) })
         });
         self.now.own_cpu_permille = own.zip(self.own).and_then(|(now, before)| now.usage_permille(before));

@@ -1,5 +1,5 @@
 use super::*;
-use rc_node_base::network::device_id;
+use rc_node_streams::network::device_id;
 
 fn ticket(n: u8) -> JoinTicket {
     JoinTicket::new(ClusterSecret::from([n; 32]), ["/ip4/192.0.2.1/tcp/4001".parse().unwrap()])

@@ -1,7 +1,7 @@
 //! Converts between the policy and its types in the API.
 
 use super::{LimitKey, PolicyError, PolicyReport, PowerSource};
-use rc_node_base::timestamp::rfc3339;
+use rc_node_base::calendar::timestamp::rfc3339;
 use rc_node_model::api::{InvalidRequest, LimitView, PolicyView, ReadingsView, ReasonView, parse_json};
 use rc_node_model::problem::{ApiProblem, ErrorCode};
 use rc_node_model::states::DeviceState;

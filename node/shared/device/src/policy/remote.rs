@@ -5,8 +5,8 @@
 //! A request is a [`DeviceOrder`], and the answer an [`OrderReply`].
 
 use super::controller::{PolicyCommand, PolicyError, PolicyHandle, PolicyReport};
-use rc_node_base::network::{PeerNetwork, PeerStream};
-use rc_node_base::side_protocol::{ExchangeError, JsonProtocol, StreamKind};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
+use rc_node_streams::side_protocol::{ExchangeError, JsonProtocol, StreamKind};
 use rc_scheduler::{DeviceId, TimeSpan};
 use serde::{Deserialize, Serialize};
 use std::io;

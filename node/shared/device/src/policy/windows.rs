@@ -1,7 +1,9 @@
 //! `windows`: the hours in which the device works, in local time: `22:00-07:00, sat-sun 00:00-24:00`.
 
+use rc_node_base::calendar::time_of_day::{
+    DAY_MINUTES as DAY, DAYS, clock, parse_days, parse_hours, with_plain_dashes,
+};
 use rc_node_base::clock::LocalTime;
-use rc_node_base::time_of_day::{DAY_MINUTES as DAY, DAYS, clock, parse_days, parse_hours, with_plain_dashes};
 use std::fmt;
 use std::str::FromStr;
 

@@ -6,7 +6,7 @@ use crate::request::TaskRequest;
 use crate::request::head::BatchHead;
 use crate::request::number::InvalidRequest;
 use crate::states::BatchCount;
-use rc_node_base::timestamp::known;
+use rc_node_base::calendar::timestamp::known;
 use rc_scheduler::{BatchFound, BatchId, BatchPlace, DeviceId, NewTask, Status, TaskId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

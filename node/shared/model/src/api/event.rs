@@ -3,7 +3,7 @@
 use super::{DeviceNames, ErrorView};
 use crate::event::{EventId, EventKind, EventRow};
 use crate::reasons::{CodedReason, ReasonKind};
-use rc_node_base::timestamp::rfc3339;
+use rc_node_base::calendar::timestamp::rfc3339;
 use rc_scheduler::CONFLICTING_FACTS;
 use serde::{Deserialize, Serialize};
 

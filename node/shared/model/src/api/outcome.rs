@@ -6,7 +6,7 @@ use crate::log_event::AttemptProgress;
 use crate::reasons::CodedReason;
 use crate::reports::TaskReport;
 use rc_node_base::blobs::BodyBlobs;
-use rc_node_base::timestamp::known;
+use rc_node_base::calendar::timestamp::known;
 use rc_scheduler::{AttemptOutcome, BlobRef};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;

@@ -4,7 +4,7 @@ use super::DeviceNames;
 use crate::stats::histogram::SparseHistogram;
 use crate::stats::report::StatsReport;
 use crate::stats::tally::{GroupBy, TaskTally};
-use rc_node_base::timestamp::rfc3339;
+use rc_node_base::calendar::timestamp::rfc3339;
 use rc_scheduler::DeviceId;
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,6 @@
 //! The blob stores of all devices: what they hold and why, and how much space was freed.
 
-use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;
 use serde::{Deserialize, Serialize};
 
 /// A store counts as full when less than this part of its limit can be made free: a tenth.

@@ -10,7 +10,7 @@ use crate::reports::{AttemptReport, HistoryRow, TaskReport};
 use crate::request::requirements::RequirementsRequest;
 use crate::task_metadata::TaskMetadata;
 use crate::trace::{self, TaskTrace};
-use rc_node_base::timestamp::{known, rfc3339};
+use rc_node_base::calendar::timestamp::{known, rfc3339};
 use rc_scheduler::Status;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, value::RawValue};

@@ -4,7 +4,7 @@ use super::cluster::{TermsView, unit};
 use super::{DeviceNames, ErrorView};
 use crate::explanation::TaskExplanation;
 use crate::reasons::CodedReason;
-use rc_node_base::timestamp::rfc3339;
+use rc_node_base::calendar::timestamp::rfc3339;
 use rc_node_base::units::{show_estimate, show_size};
 use rc_scheduler::{
     Blocked, ContentionTerms, DeviceId, ExplanationRow, FetchEstimate, PlacementRemedy, UnmetRequirement, shell_word,

@@ -6,8 +6,10 @@ use crate::request::number::InvalidRequest;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use rc_node_base::time_of_day::{DAY_MINUTES, DAYS, clock, parse_day, parse_days, parse_time, with_plain_dashes};
-use rc_node_base::time_zone;
+use rc_node_base::calendar::time_of_day::{
+    DAY_MINUTES, DAYS, clock, parse_day, parse_days, parse_time, with_plain_dashes,
+};
+use rc_node_base::calendar::time_zone;
 use rc_node_base::units::parse_duration;
 
 /// The text to store for `when`; unchanged if every version reads it. [`super::DueTimes::read`] finds the other errors.

@@ -1,7 +1,7 @@
 //! The advice for a Python module that a command did not find.
 
 use super::{SoftwareRequest, split_name};
-use rc_node_base::further_packages::APT;
+use rc_node_packages::further_packages::APT;
 
 /// Longest name of a module that gets advice, in bytes.
 const NAME_BYTES_MAX: usize = 64;

@@ -1,7 +1,7 @@
 //! Reads a requirement of PEP 508 without a URL: a name, extras, versions of PEP 440, and a marker.
 
 use super::{NAMES_ONLY, is_file_name, split_name};
-use rc_node_base::pip_files::normalised_name;
+use rc_node_packages::pip_files::normalised_name;
 use std::collections::BTreeSet;
 
 /// The comparisons, each before those that it begins with.

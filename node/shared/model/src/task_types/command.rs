@@ -1,7 +1,7 @@
 //! Reads and checks the payload of `command`.
 
-use rc_node_base::image_name::{ENTRYPOINT, IMAGE};
 use rc_node_base::parse_error::{json_cause, reworded, without_place};
+use rc_node_packages::image_name::{ENTRYPOINT, IMAGE};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
@@ -466,10 +466,10 @@ fn output_globs(globs: Vec<&str>) -> Result<Vec<String>, TaskError> {
 
 /// Android's `/bin/sh` computes with 32 bits, and is missing before Android 10. Termux has an ordinary shell.
 fn shell_path(arg: &str) -> String {
-    if arg != "/bin/sh" || !rc_node_base::android::is_android() {
+    if arg != "/bin/sh" || !rc_node_base::system::android::is_android() {
         return arg.to_owned();
     }
-    let shell = rc_node_base::android::termux_prefix().join("bin/sh");
+    let shell = rc_node_base::system::android::termux_prefix().join("bin/sh");
     if shell.exists() { shell.display().to_string() } else { "/system/bin/sh".to_owned() }
 }
 

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use super::CgroupController;
-use rc_node_base::processes::descendants;
+use rc_node_base::system::processes::descendants;
 
 /// Most processes in the node's control group for it to count as the node's own. The node has only just started.
 const OWN_PROCESSES_MAX: usize = 8;

@@ -20,7 +20,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
-use rc_node_base::mount_table::{Mount, MountTable, rebased};
+use rc_node_base::disks::mount_table::{Mount, MountTable, rebased};
 use rustix::fs::{Mode, OFlags};
 
 use super::super::{PlacedPath, SYSTEM_DIRS, mounted_at};

@@ -8,7 +8,7 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
-use rc_node_base::processes::below;
+use rc_node_base::system::processes::below;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::super::sys::{check, convert};

@@ -5,7 +5,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use rc_node_base::mount_table::{Mount, MountTable};
+use rc_node_base::disks::mount_table::{Mount, MountTable};
 
 use super::root::mount;
 

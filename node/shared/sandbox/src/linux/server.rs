@@ -10,7 +10,7 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
 
-use rc_node_base::mount_table::MountTable;
+use rc_node_base::disks::mount_table::MountTable;
 use rustix::fs::{Mode, OFlags};
 
 use super::super::family::ProcessFamily;

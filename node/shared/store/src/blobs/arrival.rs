@@ -4,8 +4,8 @@
 use super::repository::BlobRepository;
 use futures_util::future::join_all;
 use rc_node_base::blobs::{ARRIVAL_BLOBS_MAX, BlobArrival};
-use rc_node_base::network::PeerStream;
-use rc_node_base::side_protocol::{JsonProtocol, StreamKind};
+use rc_node_streams::network::PeerStream;
+use rc_node_streams::side_protocol::{JsonProtocol, StreamKind};
 use rc_scheduler::{BlobHash, DeviceId};
 use std::collections::BTreeSet;
 use std::time::Duration;

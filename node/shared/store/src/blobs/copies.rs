@@ -11,7 +11,7 @@ use super::search::{ASK_PAUSE, DROPOUT_MAX, DisconnectReason, FetchError, READER
 use super::wire::{self, BlobWireRequest, BlobWireStatus, CopyPurpose};
 use futures_util::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
 use rc_node_base::locks::locked;
-use rc_node_base::network::PeerStream;
+use rc_node_streams::network::PeerStream;
 use rc_scheduler::{BlobRef, DeviceId};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;

@@ -15,7 +15,7 @@ use super::tree::{self, GROUP_BYTES};
 use super::wire::{self, BlobWireRequest, ChainKey, GetAnswer, GetTerms, GroupHead};
 use rc_node_base::blobs::BlobError;
 use rc_node_base::locks::locked;
-use rc_node_base::network::PeerStream;
+use rc_node_streams::network::PeerStream;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::io;
 use std::pin::{Pin, pin};

@@ -20,7 +20,7 @@ use super::{copies, serve};
 use rc_node_base::blobs::{BlobError, BlobRow, BlobStats, StoreUsage};
 use rc_node_base::boxed;
 use rc_node_base::locks::locked;
-use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::io;

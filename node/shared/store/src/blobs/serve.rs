@@ -12,7 +12,7 @@ use super::wire::{
     GroupHead, SourceOffer,
 };
 use rc_node_base::locks::locked;
-use rc_node_base::network::PeerStream;
+use rc_node_streams::network::PeerStream;
 use rc_scheduler::{BlobHash, BlobRef, DeviceId};
 use std::io;
 use std::sync::atomic::Ordering;

@@ -31,7 +31,7 @@ use super::refs::{ClaimKind, TaskBlobs};
 use super::tree;
 use index::{BlobEntry, BlobIndex, RECENT, RECENT_COPY, REMOVAL_DELAY};
 use rc_node_base::blobs::BlobError;
-use rc_node_base::disk_space::file_system_space;
+use rc_node_base::disks::disk_space::file_system_space;
 use rc_node_base::durable::sync_dir;
 use rc_node_base::locks::{locked, unpoisoned};
 use rc_scheduler::{BlobHash, BlobRef, DeviceId, TaskId};

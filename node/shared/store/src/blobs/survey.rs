@@ -5,8 +5,8 @@
 
 use super::repository::BlobRepository;
 use super::wire::{self, BlobWireRequest};
-use rc_node_base::network::PeerStream;
-use rc_node_base::side_protocol::within;
+use rc_node_streams::network::PeerStream;
+use rc_node_streams::side_protocol::within;
 use rc_scheduler::{BlobHash, DeviceId, TaskId};
 use std::io;
 use std::time::Duration;

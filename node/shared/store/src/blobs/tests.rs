@@ -8,7 +8,7 @@ mod slow_peers;
 
 use super::*;
 use async_trait::async_trait;
-use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_rig::eventually::eventually;
 use rc_scheduler::{BlobRef, DeviceId, TaskId};
 use std::collections::HashMap;

@@ -15,7 +15,7 @@ mod terms;
 pub(super) use terms::{ChainKey, FETCHER_NUMBER_MAX, GetAnswer, GetManner, GetTerms, REFERRALS_MAX, SourceOffer};
 
 use super::tree;
-use rc_node_base::side_protocol::StreamKind;
+use rc_node_streams::side_protocol::StreamKind;
 use rc_scheduler::{BlobHash, BlobRef};
 use std::io;
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use crate::generated::{SeededDice, fill, seeds};
 use crate::{TestPlace, sh};
-use rc_node_base::network::{PeerNetwork, PeerStream};
 use rc_node_store::blobs::{BlobRepository, StoreLimits};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_node_tree::{StoredTree, TreeFailure, store_tar};
 use rc_scheduler::DeviceId;
 use std::io;

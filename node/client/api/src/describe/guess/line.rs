@@ -3,7 +3,7 @@
 use super::COPIERS;
 use crate::describe::replacement::{FileNamePart, ReplacementString};
 use crate::describe::template::{CommandTemplate, FileAccess, PathMention};
-use rc_node_base::shell::{ShellWord, WordPiece, WordRole};
+use rc_node_guess::shell::{ShellWord, WordPiece, WordRole};
 
 type TemplateWord = ShellWord<ReplacementString>;
 

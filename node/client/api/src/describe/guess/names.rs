@@ -9,7 +9,7 @@
 use crate::describe::input::{InputSource, NamedInput};
 use crate::system::database_log;
 use rc_node_base::file_details::{SINGLE_FILES_MAX, out_matches};
-use rc_node_base::shell::paths::{MovedInput, mentions};
+use rc_node_guess::words::paths::{MovedInput, mentions};
 use std::path::Path;
 
 const SCRIPT_BYTES_MAX: u64 = 64 * 1024;

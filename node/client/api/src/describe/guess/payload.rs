@@ -4,7 +4,7 @@ use super::COPIERS;
 use crate::describe::input::{is_below, resolved};
 use crate::system::{file_name, path_bytes};
 use rc_node_base::file_details::{BytePath, FileDetails};
-use rc_node_base::shell::{ShellLine, ShellWord, WordPiece, WordRole, line_of};
+use rc_node_guess::shell::{ShellLine, ShellWord, WordPiece, WordRole, line_of};
 use rc_node_model::command_payload::CommandPayload;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rc_node_base::file_details::is_system_path;
-use rc_node_base::further_packages::{
-    FurtherPackages, LIBRARIES_SUFFIX, LOCAL, NPM, PREFER, PROGRAM, PROGRAM_BYTES_MAX, PackageFallback,
-};
-use rc_node_base::shell::needs::ShellNeeds;
 use rc_node_base::text::{mentions, strip_os_error_code};
 use rc_node_base::units::{show_limit, show_size};
+use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_model::software_request::InvalidSoftware;
+use rc_node_packages::further_packages::{
+    FurtherPackages, LIBRARIES_SUFFIX, LOCAL, NPM, PREFER, PROGRAM, PROGRAM_BYTES_MAX, PackageFallback,
+};
 use serde_json::Value;
 
 use super::ListedSoftware;

@@ -3,7 +3,7 @@
 //! GNU parallel repeats everything between two blanks, even the `;` of `for f in {}; do` and one quote of
 //! `"got {}"`. Here the part ends earlier in such a case, so that the command keeps its structure.
 
-use rc_node_base::shell::ShellQuoting;
+use rc_node_guess::shell::ShellQuoting;
 use std::ops::Range;
 
 /// A command, and the kind of quotes that each of its bytes is in.

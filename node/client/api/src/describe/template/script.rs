@@ -2,8 +2,8 @@
 
 use super::CommandTemplate;
 use crate::describe::replacement::{FileNamePart, ReplacementString};
-use rc_node_base::shell::values::{assignment, edited, is_plain, quoted, reference};
-use rc_node_base::shell::{ShellQuoting, ShellWord, WordPiece};
+use rc_node_guess::shell::values::{assignment, edited, is_plain, quoted, reference};
+use rc_node_guess::shell::{ShellQuoting, ShellWord, WordPiece};
 use std::collections::BTreeSet;
 
 /// Keywords and built-in commands of dash, bash, mksh and BusyBox. A program of such a name, if any, may act otherwise.

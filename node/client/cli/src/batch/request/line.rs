@@ -2,8 +2,8 @@
 
 use crate::args::BatchSubmitArgs;
 use crate::error::CliError;
-use rc_node_base::shell::values::{UnquotedValues, ValueSource, WordUse, edited, protect, unquoted_values, uses};
 use rc_node_client::describe::replacement::values_in;
+use rc_node_guess::shell::values::{UnquotedValues, ValueSource, WordUse, edited, protect, unquoted_values, uses};
 use std::path::Path;
 
 /// Replaced with the line or the number in each command.

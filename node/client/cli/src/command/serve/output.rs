@@ -8,7 +8,7 @@ use crate::output::{ColourRole, DetailCard, OutputStyle, StyledCell, TableFit, T
 use crate::progress::ProgressReporter;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use rc_node_base::timestamp::rfc3339;
+use rc_node_base::calendar::timestamp::rfc3339;
 use rc_node_base::units::show_duration;
 use rc_node_model::api::{ReplicaView, ServiceStatus, ServiceView};
 use rc_node_model::routes::{LogsQuery, SERVICE};

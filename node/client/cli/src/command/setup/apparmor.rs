@@ -33,7 +33,7 @@ fn profile_text(uid: u32, program: &Path) -> Option<String> {
 /// Loads and saves the profile. sudo may ask for a password.
 pub(super) fn add_profile(host: &AutostartHost) -> Result<(), CliError> {
     // AppArmor sees the path behind all links.
-    let program = rc_node_base::own_program::path().and_then(std::fs::canonicalize);
+    let program = rc_node_base::system::own_program::path().and_then(std::fs::canonicalize);
     let program = program.map_err(|error| CliError::file("find", "this program", &error))?;
     let text = profile_text(host.uid, &program)
         .ok_or_else(|| not_added(format!("the path {} has special characters", program.display())))?;

@@ -10,7 +10,7 @@ use crate::command::{node_control, permissions};
 use crate::error::{CliError, ExitKind};
 use crate::session::{NodePaths, NodeSession};
 use rc_node_autostart::host::AutostartHost;
-use rc_node_base::package_manager::SYSTEM_PACKAGES_PERMISSION;
+use rc_node_packages::package_manager::SYSTEM_PACKAGES_PERMISSION;
 use rc_node_software::PinnedMicromamba;
 use std::collections::BTreeSet;
 

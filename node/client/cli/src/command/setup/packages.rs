@@ -8,7 +8,7 @@ use crate::command::permissions::PermissionChange;
 use crate::error::CliError;
 use crate::session::NodePaths;
 use rc_node_autostart::host::AutostartHost;
-use rc_node_base::package_manager::{PackageManager, SYSTEM_PACKAGES_PERMISSION};
+use rc_node_packages::package_manager::{PackageManager, SYSTEM_PACKAGES_PERMISSION};
 
 /// The packages that the cookbook uses most, each with one of its programs.
 const USUAL: [(&str, &str); 3] = [("python", "python3"), ("ffmpeg", "ffmpeg"), ("imagemagick", "mogrify")];

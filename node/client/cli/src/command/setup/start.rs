@@ -12,7 +12,8 @@ use rc_scheduler::shell_word;
 use std::path::Path;
 
 pub(super) async fn start(paths: &NodePaths, host: &AutostartHost, state: &mut SetupRecord) -> Result<(), CliError> {
-    let program = rc_node_base::own_program::path().map_err(|error| CliError::file("find", "this program", &error))?;
+    let program =
+        rc_node_base::system::own_program::path().map_err(|error| CliError::file("find", "this program", &error))?;
     let at_boot = state.starts_at_boot == Some(true);
     match boot_unit::serving(paths) {
         Some(unit) if at_boot => {

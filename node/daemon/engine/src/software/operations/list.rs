@@ -7,7 +7,7 @@ use crate::operations::concurrently::each;
 use crate::software::locks::{LockCatalog, RequestedLock, StoredLock};
 use crate::software::peers::{self, SoftwarePeer};
 use crate::software::wire::DeviceSoftware;
-use rc_node_base::timestamp::known;
+use rc_node_base::calendar::timestamp::known;
 use rc_node_model::api::{
     SoftwareDeviceView, SoftwareInstallView, SoftwareList, SoftwarePackageView, SoftwarePlatformView, SoftwareView,
 };

@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 
 use rc_node_base::locks::locked;
-use rc_node_base::shell::needs::ShellNeeds;
-use rc_node_base::shell::programs::is_listed_name;
+use rc_node_base::system::programs::is_listed_name;
+use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::command_result::MissingSoftware;
 use rc_node_model::software_request::{AdditionNeed, SoftwareRequest};

@@ -8,12 +8,12 @@ use std::io;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
-use rc_node_base::tunnel::TunnelHub;
 use rc_node_handler::TaskContext;
 use rc_node_model::map_job::{AGENT_FILES, AGENT_KIND, AgentStart};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::{CheckedCommand, CommandStdin};
 use rc_node_sandbox::TaskUser;
+use rc_node_streams::tunnel::TunnelHub;
 use rustix::fs::{AtFlags, CWD, linkat};
 use tokio::net::unix::pipe;
 use tokio_util::task::AbortOnDropHandle;

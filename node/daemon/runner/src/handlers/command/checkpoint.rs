@@ -66,7 +66,7 @@ impl CommandHandler {
         let mut attempt = repository.begin(task, ctx.epoch(), dir, options.every);
         if let (Some(note), Some(blobs)) = (attempt.latest(), ctx.blobs().and_then(|blobs| blobs.repository())) {
             // The copy fails if that was not enough.
-            blobs.make_disk_room(note.bytes.saturating_add(rc_node_base::disk_space::COMMAND_SPARE_BYTES)).await;
+            blobs.make_disk_room(note.bytes.saturating_add(rc_node_base::disks::disk_space::COMMAND_SPARE_BYTES)).await;
         }
 
         let name = options.dir.display();

@@ -11,9 +11,9 @@ use super::memory::SystemKills;
 use super::supervise::{CommandEnd, CommandEndCause};
 use super::watch::ExceededLimit;
 use super::{CommandHandler, layout_hints, missing, outputs, surroundings, unequipped};
-use rc_node_base::disk_space::file_system_space;
-use rc_node_base::shell::needs::ShellNeeds;
+use rc_node_base::disks::disk_space::file_system_space;
 use rc_node_base::units::show_duration;
+use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_handler::TaskContext;
 use rc_node_model::command_result::{CommandResult, HINT_FIELD, MissingSoftware};
 use rc_node_model::task_error::{ErrorClass, TaskError};
@@ -139,7 +139,7 @@ impl CommandHandler {
             was_hit: ended.was_hit,
             peak_bytes: ctx.usage().memory_bytes_max.unwrap_or(0),
             has_memory_limit: ctx.limits().memory_bytes_max.is_some(),
-            is_android: rc_node_base::android::is_android(),
+            is_android: rc_node_base::system::android::is_android(),
             needs: &needs,
             has_outside_effects: ctx.settings().reruns.traits.has_outside_effects(),
         });

@@ -3,7 +3,7 @@
 //! Exit codes, signals and the kernel's counters are observed. Words in the output only give a hint and a suspected cause,
 //! and fail no command, except for a shell's own report of a missing program.
 
-use rc_node_base::shell::needs::ShellNeeds;
+use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_model::command_result::MissingSoftware;
 use rc_node_model::software_request::{MissingModule, SoftwareRequest};
 use rc_node_sandbox::Signal;

@@ -20,7 +20,7 @@ use super::system;
 use super::trees::copy_trees;
 use super::watch::DISK_LIMIT;
 use rc_node_base::archive::{self, ArchiveEntry};
-use rc_node_base::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
+use rc_node_base::disks::disk_space::{COMMAND_SPARE_BYTES, file_system_space};
 use rc_node_base::file_details::{MODE_BITS, from_nanoseconds, to_nanoseconds};
 use rc_node_base::units::show_size;
 use rc_node_handler::TaskContext;

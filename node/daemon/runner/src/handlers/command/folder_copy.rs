@@ -27,7 +27,7 @@ use super::search::open_parent;
 use super::trees::{TaskBlobs, not_unpacked};
 use super::{CommandHandler, system, workdir};
 use copy::{FolderChanges, FolderCopy};
-use rc_node_base::disk_space::COMMAND_SPARE_BYTES;
+use rc_node_base::disks::disk_space::COMMAND_SPARE_BYTES;
 use rc_node_base::file_details::ClockLag;
 use rc_node_base::locks::locked;
 use rc_node_handler::TaskContext;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rc_node_base::known_disks::{AbsentDisk, KnownDisks};
+use rc_node_base::disks::known_disks::{AbsentDisk, KnownDisks};
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;

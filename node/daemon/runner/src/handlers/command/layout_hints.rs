@@ -5,8 +5,8 @@ use std::path::Path;
 
 use super::files::WorkDirSnapshot;
 use super::surroundings::LAST_LINES;
-use rc_node_base::shell::needs::ShellNeeds;
-use rc_node_base::shell::paths::mentions;
+use rc_node_guess::words::paths::mentions;
+use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_types::checkpoint::CheckpointOptions;
 

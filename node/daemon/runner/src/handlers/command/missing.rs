@@ -3,8 +3,9 @@
 
 use super::files::WorkDirSnapshot;
 use super::search::open_parent;
-use rc_node_base::shell::needs::{ShellNeeds, is_program_name};
-use rc_node_base::shell::{ShellLine, ShellWord, WordRole, line_of};
+use rc_node_base::system::programs::is_program_name;
+use rc_node_guess::shell::{ShellLine, ShellWord, WordRole, line_of};
+use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_model::software_request::{CALL_BY_NAME_ADVICE, SoftwareRequest, VIRTUAL_ENVIRONMENT_ADVICE};
 use rc_node_sandbox::directory::OpenDirectory;
 use std::collections::BTreeSet;

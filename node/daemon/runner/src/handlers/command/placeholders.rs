@@ -20,8 +20,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use rc_node_base::locks::locked;
-use rc_node_base::shell::needs::ShellNeeds;
-use rc_node_base::shell::programs::is_listed_name;
+use rc_node_base::system::programs::is_listed_name;
+use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::stop_notice;
 use rc_node_model::task_types::command::CheckedCommand;

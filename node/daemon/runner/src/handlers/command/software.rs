@@ -2,7 +2,7 @@
 //! them, and then every command may read them.
 
 use super::system::MetadataExt;
-use rc_node_base::shell::{ShellLine, line_of};
+use rc_node_guess::shell::{ShellLine, line_of};
 use rc_node_sandbox::{ProgramSpec, TaskUser};
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};

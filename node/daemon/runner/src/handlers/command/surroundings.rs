@@ -1,6 +1,6 @@
 //! Recognises that a command has failed because of the device's CPU or its sandbox, of which its own errors say nothing.
 
-use rc_node_base::shell::programs::is_listed_name;
+use rc_node_base::system::programs::is_listed_name;
 use rc_node_sandbox::{SandboxTier, Signal};
 
 /// The cause of a command that [`lacks_instruction`].
@@ -110,7 +110,7 @@ fn has_missed_tmp(stderr: &str) -> bool {
 
 /// Whether commands can write to `/tmp`.
 pub(super) fn has_tmp(tier: SandboxTier) -> bool {
-    tier != SandboxTier::Filters && !rc_node_base::android::is_android()
+    tier != SandboxTier::Filters && !rc_node_base::system::android::is_android()
 }
 
 /// Says what the sandbox refuses and what allows it, if a failed command has reported such an error.

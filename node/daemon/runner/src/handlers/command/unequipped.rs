@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
-use rc_node_base::shell::needs::{SHARED_TMP, ShellNeeds};
+use rc_node_guess::words::programs::{SHARED_TMP, ShellNeeds};
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::CheckedCommand;

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use rc_node_base::shell::needs::{ShellNeeds, is_program_name};
+use rc_node_base::system::programs::is_program_name;
+use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_handler::TaskContext;
 use rc_node_model::task_types::command::CheckedCommand;
 use rc_node_tree::read_small_files;

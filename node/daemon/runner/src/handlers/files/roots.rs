@@ -9,7 +9,7 @@ use std::sync::Arc;
 use cap_std::ambient_authority;
 use cap_std::fs::{Dir, File, MetadataExt, OpenOptions, OpenOptionsExt};
 
-use rc_node_base::known_disks::KnownDisks;
+use rc_node_base::disks::known_disks::KnownDisks;
 use rc_node_base::units::show_limit;
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_sandbox::own_paths::{OwnPaths, PathUse, trace};

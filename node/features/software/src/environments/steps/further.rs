@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::io;
 
-use rc_node_base::further_packages::LIBRARIES_SUFFIX;
+use rc_node_packages::further_packages::LIBRARIES_SUFFIX;
 use rc_node_sandbox::SystemRoot;
 
 use super::super::activation::ActivationVariables;

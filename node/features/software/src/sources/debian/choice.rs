@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rc_node_base::further_packages::APT;
+use rc_node_packages::further_packages::APT;
 
 use super::AptLists;
 use crate::lock::DEBIAN_STAGES;
@@ -23,7 +23,7 @@ pub(in super::super) struct AptRequest<'a> {
     pub demands: Vec<String>,
     /// The names that are left out if they cannot be had.
     pub wishes: Vec<String>,
-    /// See [`FurtherPackages::preferred`](rc_node_base::further_packages::FurtherPackages::preferred).
+    /// See [`FurtherPackages::preferred`](rc_node_packages::further_packages::FurtherPackages::preferred).
     pub preferred: &'a BTreeMap<String, String>,
     /// The hosts whose packages cannot be downloaded.
     pub refusing_hosts: &'a [String],

@@ -8,7 +8,7 @@ use crate::command_payload::CommandPayload;
 use crate::data_entry::{DataEntry, url_secret};
 use crate::flow::tree::{DocumentField, DocumentNode, DocumentValue, FlowFileError, SourcePosition};
 use rc_node_base::file_details::{DETAILS_VARIABLE, FileDetails, InputDetails};
-use rc_node_base::shell::paths::MovedInput;
+use rc_node_guess::words::paths::MovedInput;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -5,7 +5,7 @@
 use super::value::as_text;
 use crate::flow::tree::{DocumentNode, DocumentValue, FlowFileError};
 use crate::placeholder::{StringPart, parts, protected_word};
-use rc_node_base::shell::values::{ValueSource, WordUse, uses};
+use rc_node_guess::shell::values::{ValueSource, WordUse, uses};
 use std::collections::BTreeSet;
 
 /// The names of the variables in a text, or in a list of texts.

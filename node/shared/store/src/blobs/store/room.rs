@@ -4,7 +4,7 @@ use super::eviction::EvictedFiles;
 use super::index::{BlobIndex, RECENT, StoreTime, StoredFile};
 use super::{BLOB_BYTES_MIN, BlobError, BlobStore, LIST_ENDING, weight};
 use crate::blobs::holdings::FreedSpace;
-use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;
 #[cfg(unix)]
 use rc_node_base::file_system::set_mode;
 use rc_node_base::locks::unpoisoned;
@@ -251,7 +251,7 @@ fn free_bytes(dir: &Path) -> io::Result<u64> {
 
 #[cfg(not(unix))]
 fn free_bytes(dir: &Path) -> io::Result<u64> {
-    let space = rc_node_base::disk_space::file_system_space(dir);
+    let space = rc_node_base::disks::disk_space::file_system_space(dir);
     space.map(|(_, available)| available).ok_or_else(|| io::Error::other("the disk's free space is unknown"))
 }
 

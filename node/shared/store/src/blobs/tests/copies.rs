@@ -3,7 +3,7 @@
 use super::{MIB, data, device, put};
 use crate::blobs::{BlobRepository, StoreLimits, TaskBlobs, copy_time, encode_list};
 use async_trait::async_trait;
-use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobRef, DeviceId, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Cursor};

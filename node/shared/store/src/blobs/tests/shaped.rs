@@ -4,7 +4,7 @@ use super::{device, put};
 use crate::blobs::{BlobRepository, StoreLimits, encode_list};
 use async_trait::async_trait;
 use rc_node_base::locks::locked;
-use rc_node_base::network::{PeerNetwork, PeerStream};
+use rc_node_streams::network::{PeerNetwork, PeerStream};
 use rc_scheduler::{BlobRef, DeviceId};
 use std::io;
 use std::sync::{Arc, Mutex};

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use rc_node_base::further_packages::PREFER;
+use rc_node_packages::further_packages::PREFER;
 use serde::Deserialize;
 
 use super::{ProgramFallback, ProgramOrigin};

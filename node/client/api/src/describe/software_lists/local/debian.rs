@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rc_node_base::further_packages::{APT, PREFER, PackageFallback};
+use rc_node_packages::further_packages::{APT, PREFER, PackageFallback};
 
 use super::{ProgramFallback, ProgramOrigin, printed};
 

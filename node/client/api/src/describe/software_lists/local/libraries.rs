@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-use rc_node_base::further_packages::PROGRAM_BYTES_MAX;
+use rc_node_packages::further_packages::PROGRAM_BYTES_MAX;
 
 use super::printed;
 

@@ -7,9 +7,9 @@ use hyper::client::conn::http1;
 use hyper::header::{CONTENT_TYPE, HOST};
 use hyper_util::rt::TokioIo;
 use rc_node_base::boxed::{self, DuplexIo};
-use rc_node_base::network::connect;
 use rc_node_base::outgoing::PostResponse;
 use rc_node_config::telemetry::CollectorAddress;
+use rc_node_streams::network::connect;
 
 /// Stands for the client of `http_request`.
 pub(super) struct HttpPoster(pub(super) CollectorAddress);

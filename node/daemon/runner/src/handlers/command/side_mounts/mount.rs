@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use rc_node_base::shell::paths::mentions;
+use rc_node_guess::words::paths::mentions;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_sandbox::file_calls::{CallVerdict, CallingThread};
 use rustix::io::Errno;

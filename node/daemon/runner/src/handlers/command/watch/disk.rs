@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::super::system::MetadataExt;
 use super::{ExceededLimit, FILES_MAX, UsageLimits};
-use rc_node_base::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, FreeRoom, LARGE_COMMAND_SPARE_BYTES};
+use rc_node_base::disks::disk_space::{COMMAND_LARGE_BYTES, COMMAND_SPARE_BYTES, FreeRoom, LARGE_COMMAND_SPARE_BYTES};
 
 /// Without a reason, a count follows after this time for each file. Hard links take no room, and other programs may free
 /// as much as the command takes.

@@ -4,7 +4,7 @@
 use super::*;
 use crate::blobs::encode_list;
 use crate::blobs::refs::{ClaimKind, TaskStage};
-use rc_node_base::disk_space::BLOB_SPARE_BYTES;
+use rc_node_base::disks::disk_space::BLOB_SPARE_BYTES;
 use std::collections::{BTreeMap, BTreeSet};
 
 const PLAIN: usize = 12;

@@ -1,6 +1,6 @@
 //! Reads a moment in the past, as people name it.
 
-use crate::time_of_day::parse_time;
+use crate::calendar::time_of_day::parse_time;
 use crate::units::parse_duration;
 use jiff::civil::{Date, Time};
 use jiff::{SignedDuration, Timestamp, ZonedDateTime};

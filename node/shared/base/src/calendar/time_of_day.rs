@@ -1,7 +1,7 @@
 //! Parses times of day and days of the week as people write them: `7:00`, `10pm`, `sat,sun`, `Monday-Friday`. Knows no
 //! dates and no time zones.
 
-use super::suggest::nearest;
+use crate::suggest::nearest;
 
 /// Names of the days, starting with Monday.
 pub const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];

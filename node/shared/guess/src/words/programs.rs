@@ -1,8 +1,11 @@
 //! Collects the programs that a command and its shell scripts name. The list is a guess, so a caller must check each name
 //! against a device. Reads no files.
 
-use super::certainty::{self, StartCertainty};
-use super::{ShellLine, ShellWord, WordPiece, WordRole, takes_line};
+mod certainty;
+
+use crate::shell::{ShellLine, ShellWord, WordPiece, WordRole, takes_line};
+use certainty::StartCertainty;
+use rc_node_base::system::programs::is_program_name;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -181,13 +184,6 @@ impl ShellNeeds {
 
 fn is_built_in(name: &str) -> bool {
     BUILT_IN.split(' ').any(|built_in| built_in == name)
-}
-
-/// Whether a word could be found in the `PATH`, or is a path in one of its usual directories.
-pub fn is_program_name(word: &str) -> bool {
-    let word = ["/bin/", "/usr/bin/", "/usr/local/bin/"].iter().find_map(|dir| word.strip_prefix(dir)).unwrap_or(word);
-    let is_usual = |c: char| c.is_ascii_alphanumeric() || "._+-".contains(c);
-    word.len() <= 64 && word.starts_with(char::is_alphanumeric) && word.chars().all(is_usual)
 }
 
 /// The text after the last variable of a word, such as `/lib.sh` of `$dir/lib.sh`.

@@ -1,6 +1,6 @@
 //! Carries many connections over one pair of pipes, for a program of ours whose sandbox allows it no socket.
 
-use crate::boxed::{self, DuplexIo};
+use rc_node_base::boxed::{self, DuplexIo};
 use std::future::poll_fn;
 use std::io;
 use std::sync::{Arc, Mutex};

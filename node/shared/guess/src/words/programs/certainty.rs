@@ -1,7 +1,7 @@
 //! Judges for each command of a script whether it is started, by the conditions, lists and functions around it. Assumes
 //! that the script does not exit early, and that its loops run.
 
-use super::{CommandLink, ShellLine, WordRole};
+use crate::shell::{CommandLink, ShellLine, WordRole};
 use std::collections::BTreeMap;
 
 /// These fail as an answer, so a command after their `&&` is conditional.

@@ -6,6 +6,7 @@
 use crate::network::{PeerNetwork, PeerStream};
 use crate::side_protocol::{StreamKind, within};
 use futures_util::future::join_all;
+use rc_node_base::clock;
 use rc_scheduler::DeviceId;
 use std::sync::Weak;
 use std::time::Duration;
@@ -26,7 +27,7 @@ const ASKED_MAX: usize = 8;
 /// Answers a request.
 pub async fn serve(mut stream: Box<dyn PeerStream>) {
     let answer = async {
-        stream.write_u64(super::known_ms().unwrap_or_default()).await?;
+        stream.write_u64(clock::known_ms().unwrap_or_default()).await?;
         stream.shutdown().await
     };
     if within(TIME_MAX, answer).await.is_err() {
@@ -35,10 +36,10 @@ pub async fn serve(mut stream: Box<dyn PeerStream>) {
 }
 
 /// Asks the connected members a few times, and until one tells the time if this device's clock is not set.
-/// `has_members`: the cluster has other members, so [`confirmed`](super::confirmed) waits for them from now on.
+/// `has_members`: the cluster has other members, so [`confirmed`](clock::confirmed) waits for them from now on.
 pub fn learn(network: Weak<dyn PeerNetwork>, has_members: bool) -> impl Future<Output = ()> + Send {
     if has_members {
-        super::CONFIRMATION.expect(super::reading().mono_ms);
+        clock::expect_confirmation();
     }
     ask_repeatedly(network)
 }
@@ -51,10 +52,10 @@ async fn ask_repeatedly(network: Weak<dyn PeerNetwork>) {
         let is_alone = network.linked().is_empty();
         let told = ask(&*network).await;
         drop(network);
-        super::compare(&told);
-        if super::CONFIRMATION.is_awaited(super::reading().mono_ms) {
+        clock::compare(&told);
+        if clock::is_confirmation_awaited() {
             sleep(PAUSE_FIRST).await;
-        } else if is_alone || super::known_ms().is_none() {
+        } else if is_alone || clock::known_ms().is_none() {
             sleep(pause).await;
             pause = (pause * 5 / 4).min(PAUSE_MAX);
         } else {
@@ -71,7 +72,7 @@ pub async fn time_of(network: &dyn PeerNetwork, device: DeviceId) -> Option<u64>
         StreamKind::Clock.begin(&mut stream, &[]).await?;
         stream.read_u64().await
     };
-    within(TIME_MAX, exchange).await.ok().filter(|wall_ms| *wall_ms >= super::SET_MS)
+    within(TIME_MAX, exchange).await.ok().filter(|wall_ms| *wall_ms >= clock::SET_MS)
 }
 
 /// The time now, from each member that knows it.
@@ -116,6 +117,6 @@ mod tests {
     async fn members_that_know_the_time_tell_it() {
         let told = ask(&Three).await;
         let [told] = told[..] else { panic!("{told:?}") };
-        assert!(super::super::now().wall_ms.abs_diff(told) < 600_000, "{told}");
+        assert!(clock::now().wall_ms.abs_diff(told) < 600_000, "{told}");
     }
 }

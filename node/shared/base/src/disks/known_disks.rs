@@ -4,9 +4,9 @@
 //! A file in the data directory notes each mount point that has been seen with its disk. `/etc/fstab` names the others.
 //! The node applies the rule to the granted paths of each task, and a client to the files that it reads and writes itself.
 
+use crate::disks::mount_table::{Mount, MountTable, path_of_bytes, unescaped_path};
 use crate::file_system::{FileId, file_id, without_links};
 use crate::locks::locked;
-use crate::mount_table::{Mount, MountTable, path_of_bytes, unescaped_path};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs;

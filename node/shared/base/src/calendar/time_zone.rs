@@ -1,7 +1,7 @@
 //! The time zones that this device knows, and the one that it is set to.
 
-use crate::android::is_android;
 use crate::locks::locked;
+use crate::system::android::is_android;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use std::process::{Command, Stdio};
 use std::sync::{LazyLock, Mutex};

@@ -1,10 +1,6 @@
 //! Reads a line for the shell as far as that is possible without running it: its words, their roles, and the syntax that
 //! only bash has. Accepts any text; the shell itself reports syntax errors. Knows nothing of files and tasks.
 
-mod certainty;
-pub mod needs;
-pub mod paths;
-pub mod programs;
 mod reader;
 pub mod values;
 
@@ -90,11 +86,11 @@ impl<T> ShellWord<T> {
 
 /// The connection of a simple command to an earlier one.
 #[derive(Clone, Copy, Debug)]
-struct CommandLink {
+pub(crate) struct CommandLink {
     /// The number of the earlier command.
-    from: usize,
+    pub(crate) from: usize,
     /// The operator or parenthesis between the two; `None` if the command is the first one inside the earlier command.
-    operator: Option<&'static str>,
+    pub(crate) operator: Option<&'static str>,
 }
 
 /// A line for the shell, with placeholders of type `T`.
@@ -111,7 +107,7 @@ pub struct ShellLine<T = ()> {
     /// It has syntax that a POSIX shell refuses or, worse, reads in another way.
     pub needs_bash: bool,
     /// For each simple command, by its number. The first command follows itself.
-    links: Vec<CommandLink>,
+    pub(crate) links: Vec<CommandLink>,
     /// For each variable, the number of words that end before it is first read.
     first_reads: BTreeMap<String, usize>,
 }

@@ -1,6 +1,6 @@
 //! The package managers of the systems for which conda has no packages.
 
-use crate::android::{is_android, termux_prefix};
+use rc_node_base::system::android::{is_android, termux_prefix};
 use std::path::PathBuf;
 
 /// The permission by which an owner lets the installed packages stand in for those of `--with`.

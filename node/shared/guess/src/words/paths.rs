@@ -50,7 +50,7 @@ impl MovedInput {
         // A flag is recognised by the space before it.
         let text = format!(" {text}");
         let edits = mentions(&text, &self.path).map(|at| (at..at + self.dir_bytes, self.new_dir.clone()));
-        super::values::edited(&text, edits.collect()).split_off(1)
+        crate::shell::values::edited(&text, edits.collect()).split_off(1)
     }
 }
 

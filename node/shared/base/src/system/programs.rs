@@ -1,11 +1,17 @@
 //! Lists the programs in the directories of a `PATH`.
 
-use super::needs::is_program_name;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// Most names of one list. A desktop system has about 3,000.
 pub const PROGRAMS_MAX: usize = 20_000;
+
+/// Whether a word could be found in the `PATH`, or is a path in one of its usual directories.
+pub fn is_program_name(word: &str) -> bool {
+    let word = ["/bin/", "/usr/bin/", "/usr/local/bin/"].iter().find_map(|dir| word.strip_prefix(dir)).unwrap_or(word);
+    let is_usual = |c: char| c.is_ascii_alphanumeric() || "._+-".contains(c);
+    word.len() <= 64 && word.starts_with(char::is_alphanumeric) && word.chars().all(is_usual)
+}
 
 /// Whether a word could be the name of a file in such a directory.
 pub fn is_listed_name(name: &str) -> bool {
