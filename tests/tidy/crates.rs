@@ -7,6 +7,9 @@ use std::process::Command;
 
 /// Each crate with all crates of the workspace, and all [`CONFINED`] libraries, that it may use outside its tests.
 /// `node/docs/contributing/code-map.md` gives the reasons.
+///
+/// `guess` is only for the crates that describe, place or run a command: cli, client, table, model, engine and runner, and
+/// for the fuzz targets of node.
 const ALLOWED: &str = "
     bench:      node p2p rig scheduler sim
     node:       base checkpoint cli client config device engine guess handler mcp model notify p2p pages runner
@@ -116,6 +119,28 @@ fn a_crate_uses_only_its_own_folder_and_those_below() {
         }
     };
     complain("against the order of the folders", declared_edges().into_iter().filter(is_forbidden).collect());
+}
+
+#[test]
+fn every_guess_is_listed_with_lines_that_exist() {
+    let read = |path: &str| std::fs::read_to_string(root().join(path)).expect(path);
+    let overview = read("node/shared/guess/src/lib.rs");
+    let programs = read("tests/cases/releases/programs.txt");
+    let rows = Vec::from_iter(overview.lines().filter(|line| line.starts_with("//! | [")));
+
+    let mut unlisted = Vec::new();
+    for parent in ["errors", "words"] {
+        let text = read(&format!("node/shared/guess/src/{parent}.rs"));
+        let modules = text.lines().filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(';'));
+        let links = modules.map(|module| format!("[`{parent}::{module}`]"));
+        unlisted.extend(links.filter(|link| !rows.iter().any(|row| row.contains(link))));
+    }
+    complain("has no row in node/shared/guess/src/lib.rs", unlisted);
+
+    let released = BTreeSet::from_iter(programs.lines().filter_map(|line| line.split([' ', ':']).next()));
+    let last_cells = rows.iter().filter_map(|row| row.rsplit('|').nth(1));
+    let named = last_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
+    complain("no such line in programs.txt", named.filter(|name| !released.contains(name)).map(From::from).collect());
 }
 
 #[test]

@@ -1,6 +1,53 @@
-//! Reads the words of a command.
+//! All readers of a command's words and of its error output.
+//!
+//! rc-node cannot know what a command does before it runs, nor why it has failed. Yet `exec --in d/x.txt -- cat x.txt`
+//! has to find its input as it did in 0.2.0, and `sh: 1: tool: not found` should move a command to a device with `tool`.
+//! This crate has the guesses that such lines need. Its functions are pure: they get text, and read no file and no
+//! variable. The caller compares a guess with the disk or the device, and words the message.
+//!
+//! Each guess is wrong for some program. Before you add one, look for a fact that can be observed: an exit code, a system
+//! call, a flag such as `--here`. A new guess should only choose a hint. `tests/tidy/crates.rs` lists the crates that may
+//! use this one.
+//!
+//! [`shell`] is the one reader of shell syntax. The last column of the tables names lines of
+//! `tests/cases/releases/programs.txt`, whose answers must stay as they were in a release. A dash means that no line
+//! there depends on the guess.
+//!
+//! # From the words of a command
+//!
+//! | module | guess | may decide | released lines |
+//! |---|---|---|---|
+//! | [`shell`] | the line has syntax that only bash has | which shell runs it | `map-bash` |
+//! | [`shell::literal`] | the line only starts one program | that `map` skips the shell | `map-N` |
+//! | [`shell::values`] | a placeholder stands in a script | how its value is quoted, or that it is refused | `each-script`, `flow-quoted` |
+//! | [`words::files`] | a word is a file or a directory, or follows `>>` | which empty directories go along, which results are logs; a notice | `append-own-logs` |
+//! | [`words::input_names`] | the command looks for `d/x.txt` at `x.txt`, or lists its directory | the paths of an input | `base`, `base-star`, `base-mkdir` |
+//! | [`words::links`] | a program notices links, or moves its input | whether `--data` is a link, a mount or a copy | `data-mv`, `data-tar-dot` |
+//! | [`words::map_line`] | the line lists a directory, or writes to `~` or `/tmp` | which files `map` sends and expects back; notices | `map-home`, `map-tmp` |
+//! | [`words::paths`] | the command names a path | that an absolute path of an input is rewritten, that an input is shared; hints | `base-abs` |
+//! | [`words::program_intent`] | `mkdir`, `cp` or `git clone` is about to create a path | that `~/FOLDER` is unmounted first | `home-made-folder`, `home-copied`, `home-cloned` |
+//! | [`words::programs`] | the command starts a program, certainly or perhaps | its device, and which of the user's programs go along | `pair-awaits-program`, `pair-unused-branch`, `added-no-software` |
+//! | [`words::programs`] | the command starts `timeout` or `kill` | that a kill is only suspected to be the device's | `pair-own-timeout` |
+//! | [`words::python`] | the command starts Python with these arguments | whether the active environment goes along | `editable-project` |
+//! | [`words::typed`] | one word is a line for the shell; a file needs an interpreter | that `submit` adds `sh -c`; hints | - |
+//! | [`words::variables`] | the line reads a variable that it does not set; a service takes its port | a notice; whether a replica gets its declared port | `variable-unsent`, `variable-default` |
+//!
+//! # From its output
+//!
+//! | module | guess | may decide | released lines |
+//! |---|---|---|---|
+//! | [`errors::memory`] | a process was killed, or got no more memory | the suspected cause, and so another attempt | `oomtext`, `pair-memory-message` |
+//! | [`errors::missing_program`] | a shell has not found a program | another attempt elsewhere; that a pipeline fails despite its code 0 | `pair-optional-program`, `pair-remote-message`, `pair-output-then-missing` |
+//! | [`errors::paths`] | a path is taken, on another mount, or outside git's repository | another attempt with other mounts | `home-python-made`, `home-added-to-git` |
+//! | [`errors::paths`] | a path is missing or read-only | a hint; another device for an owner's handler | `tmp-in` |
+//! | [`errors::python`] | Python lacks a module | a hint; the suspected cause | `pair-late-import` |
+//! | [`errors::surroundings`] | the CPU is too old, or the sandbox or Android has refused a call | a hint; the suspected cause | `pair-printed-words` |
+//!
+//! The crate `software` reads the errors of the package managers that it starts itself, and `model::compat` reads the
+//! messages of older nodes. Neither reads a user's command.
 
 #![forbid(unsafe_code)]
 
+pub mod errors;
 pub mod shell;
 pub mod words;

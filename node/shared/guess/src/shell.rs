@@ -1,6 +1,7 @@
 //! Reads a line for the shell as far as that is possible without running it: its words, their roles, and the syntax that
 //! only bash has. Accepts any text; the shell itself reports syntax errors. Knows nothing of files and tasks.
 
+pub mod literal;
 mod reader;
 pub mod values;
 
@@ -82,6 +83,16 @@ impl<T> ShellWord<T> {
             _ => None,
         }
     }
+
+    /// Whether the caller replaces a part of it.
+    pub fn has_placeholder(&self) -> bool {
+        self.pieces.iter().any(|piece| matches!(piece, WordPiece::Placeholder(_)))
+    }
+
+    /// Whether the shell computes a part of it.
+    pub fn is_computed(&self) -> bool {
+        self.pieces.iter().any(|piece| matches!(piece, WordPiece::Computed))
+    }
 }
 
 /// The connection of a simple command to an earlier one.
@@ -134,6 +145,17 @@ impl<T: Copy> ShellLine<T> {
     pub fn programs(&self) -> impl Iterator<Item = &str> {
         self.words.iter().filter(|word| word.role == WordRole::Program).filter_map(ShellWord::text)
     }
+
+    /// Whether the line names this program literally.
+    pub fn runs(&self, program: &str) -> bool {
+        self.programs().any(|named| named == program)
+    }
+
+    /// The program of the simple command that a word belongs to; empty unless the line names it literally.
+    pub(crate) fn program_of(&self, word: &ShellWord<T>) -> &str {
+        let mut same_command = self.words.iter().filter(|other| other.command == word.command);
+        same_command.find(|other| other.role == WordRole::Program).and_then(ShellWord::text).unwrap_or_default()
+    }
 }
 
 /// Whether a program is a POSIX shell, or a script for one.
@@ -154,6 +176,17 @@ pub fn line_of<S: AsRef<str>>(argv: &[S]) -> Option<&str> {
         [program, option, line, ..] if takes_line(program.as_ref(), option.as_ref()) => Some(line.as_ref()),
         _ => None,
     }
+}
+
+/// Whether a command gives `sh` a line with `&>`, which only bash reads as a redirection.
+pub fn has_bash_redirection(argv: &[String]) -> bool {
+    let line = line_of(argv).filter(|line| line.contains("&>") && argv[0].rsplit('/').next() == Some("sh"));
+    line.is_some_and(|line| ShellLine::plain(line).operators.iter().any(|operator| operator.starts_with("&>")))
+}
+
+/// The first line of a script without its `#!`; `None` if the script does not begin with `#!`.
+pub fn shebang(script: &str) -> Option<&str> {
+    script.lines().next()?.strip_prefix("#!")
 }
 
 #[cfg(test)]

@@ -17,7 +17,6 @@ use crate::problem::{ApiProblem, ErrorCode};
 use crate::reasons::ReasonKind;
 use crate::reports::PeerReport;
 use crate::routes::{FIRST_RELEASE, SOFTWARE};
-use crate::task_types::data::{LINK_AWARE, names_any};
 use rc_scheduler::reservation::Reservation;
 use rc_scheduler::{AttemptOutcome, Capacity, DROPPED_FROM_JOB, FAILING_IN_JOB, TaskSpec};
 
@@ -126,7 +125,10 @@ pub fn difference_before_0_3(spec: &TaskSpec, payload: &[u8]) -> Option<RunDiffe
     let command = CommandPayload::decode(payload);
     let has_data = command.data.read().is_some_and(|data| !data.is_empty());
     let mut words = command.argv.read().into_iter().flatten().chain(command.command.read());
-    if reserved.cores_milli > 0 || reserved.memory_bytes > 0 || has_data && words.any(|it| names_any(&it, LINK_AWARE)) {
+    if reserved.cores_milli > 0
+        || reserved.memory_bytes > 0
+        || has_data && words.any(|it| rc_node_guess::words::links::notices_symbolic_links(&it))
+    {
         return Some(RunDifference::Certain);
     }
 

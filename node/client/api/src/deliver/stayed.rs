@@ -6,7 +6,8 @@ use crate::prepare::InputStager;
 use crate::stored::LocalSource;
 use crate::system::path_bytes;
 use rc_node_base::file_details::is_system_path;
-use rc_node_base::system::programs::is_listed_name;
+use rc_node_guess::errors::missing_program::unfound_by_other_programs;
+use rc_node_guess::errors::paths::{fields_of, missing_absolute_path, words_of};
 use rc_node_model::software_request::{CALL_BY_NAME_ADVICE, VIRTUAL_ENVIRONMENT_ADVICE};
 use rc_scheduler::shell_word;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,6 @@ use std::path::{Path, PathBuf};
 pub const COMPARED_BYTES: usize = 4096;
 /// The home directory of a command at sandbox level 2.
 const TASK_HOME: &str = "/rc-node/home";
-const QUOTES: &str = "'\"`‘’“”«»";
 
 /// The flags of a command that a hint must not advise again.
 #[derive(Clone, Copy, Debug)]
@@ -46,15 +46,10 @@ fn local_path(name: &str, current: &Path) -> Option<PathBuf> {
     suffixes.filter(is_named).last().map(Path::to_owned)
 }
 
-/// The parts of a line between colons and quotes, without the first part, which usually names the reporting program.
-fn fields_of(line: &str) -> impl Iterator<Item = &str> {
-    line.split(|c| c == ':' || QUOTES.contains(c)).skip(1)
-}
-
 /// The local paths that a line names. A plain word without a slash is never taken for a directory.
 fn named_in(line: &str, current: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<_> = fields_of(line).filter_map(|field| local_path(field, current)).collect();
-    for word in line.split(|c: char| c.is_whitespace() || QUOTES.contains(c) || ":;,=()[]<>".contains(c)) {
+    for word in words_of(line) {
         paths.extend(local_path(word, current).filter(|path| word.contains('/') || path.is_file()));
     }
     paths
@@ -63,10 +58,7 @@ fn named_in(line: &str, current: &Path) -> Vec<PathBuf> {
 /// The name of a program that the user's shell has, and that `make` or Python has not found on the device. The device
 /// itself recognises the messages of shells and `env`, so those are skipped.
 pub fn unfound_program(output: &str) -> Option<&str> {
-    let is_from_other_program = |line: &&str| !line.starts_with("rc-node") && !line.contains("env: ");
-    let lines = output.lines().filter(is_from_other_program).filter(|line| line.contains("No such file or directory"));
-    let fields = lines.flat_map(fields_of).map(str::trim);
-    fields.filter(|name| is_listed_name(name)).find(|name| find_program(name).is_some())
+    unfound_by_other_programs(output).find(|name| find_program(name).is_some())
 }
 
 fn program_hint(output: &str) -> Option<String> {
@@ -86,12 +78,7 @@ impl GivenFlags {
     /// The hint for a line of the output that reports a missing file at an absolute path. `--here` and `--in` cannot
     /// put a file there, so the hint advises `--data` or `--env`.
     fn place_hint(self, line: &str, current: &Path, is_known: impl Fn(&Path) -> bool) -> Option<String> {
-        if !line.contains("No such file") {
-            return None;
-        }
-
-        let mut words = line.split(|c: char| c.is_whitespace() || c == ':' || QUOTES.contains(c));
-        let missed = Path::new(words.rfind(|word| word.starts_with('/'))?);
+        let missed = missing_absolute_path(line)?;
         let word = |path: &Path| shell_word(&path.to_string_lossy()).to_string();
 
         // `file` is the local file that the command probably means, and `flags` would let the command find that file.

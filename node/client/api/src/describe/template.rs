@@ -8,8 +8,10 @@ pub use rc_node_guess::shell::values::{assignment, quoted};
 
 use super::MapError;
 use super::replacement::{FileNamePart, ReplacementString, UnknownString};
-use super::variables::{notice_if_exported, unsent_variables};
+use super::variables::notice_if_exported;
 use rc_node_guess::shell::{ShellLine, ShellQuoting, ShellWord, WordPiece, WordRole, takes_line};
+use rc_node_guess::words::map_line::{backslashes_after_echo, leaves_background_programs};
+use rc_node_guess::words::variables::unsent_variables;
 use repeat::QuotedCommand;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -262,15 +264,6 @@ impl CommandTemplate {
         self.line.needs_bash
     }
 
-    pub(crate) fn runs(&self, program: &str) -> bool {
-        self.line.programs().any(|named| named == program)
-    }
-
-    pub(crate) fn program_of(&self, word: &ShellWord<ReplacementString>) -> &str {
-        let mut same_command = self.line.words.iter().filter(|other| other.command == word.command);
-        same_command.find(|other| other.role == WordRole::Program).and_then(ShellWord::text).unwrap_or_default()
-    }
-
     /// Notices about parts of the command that mean something else on the devices than locally. `sent` has the names of
     /// the variables that are sent.
     pub fn differences(&self, sent: &[&str]) -> Vec<String> {
@@ -288,20 +281,11 @@ impl CommandTemplate {
             }
         }
 
-        for word in self.line.words.iter().filter(|word| word.role == WordRole::Argument) {
-            let has_backslash =
-                |piece: &WordPiece<ReplacementString>| matches!(piece, WordPiece::Text(text) if text.contains('\\'));
-            if !self.needs_bash() && self.program_of(word) == "echo" && word.pieces.iter().any(has_backslash) {
-                all.push("a backslash after `echo` means something else in sh than in bash; use printf".to_owned());
-            }
+        for _ in backslashes_after_echo(&self.line) {
+            all.push("a backslash after `echo` means something else in sh than in bash; use printf".to_owned());
         }
 
-        if self.line.operators.contains("&")
-            && !self.ends_in_background()
-            && !self.command.ends_with("wait")
-            && !self.runs("wait")
-            && !self.runs("kill")
-        {
+        if leaves_background_programs(&self.line, &self.command) && !self.ends_in_background() {
             all.push("programs that were started with & are killed when the command ends; add `wait`".to_owned());
         }
         all

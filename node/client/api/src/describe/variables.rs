@@ -1,41 +1,16 @@
-//! Finds the variables that a shell line reads, and that do not travel with it.
+//! Warns of the variables that a shell line reads, and that do not travel with it.
+
+pub use rc_node_guess::words::variables::variable_of;
 
 use super::CommandSpec;
+use rc_node_guess::shell::ShellLine;
 use rc_node_guess::shell::values::{WordUse, uses};
-use rc_node_guess::shell::{ShellLine, WordPiece};
+use rc_node_guess::words::variables::unsent_variables;
 use rc_node_model::command_payload::CommandPayload;
-
-/// Variables that a command has on every device, or that have no meaning there.
-const DEVICE_VARIABLES: [&str; 11] =
-    ["PATH", "PWD", "OLDPWD", "TMPDIR", "LANG", "TERM", "IFS", "SHLVL", "_", "VIRTUAL_ENV", "CONDA_PREFIX"];
-
-/// The variable that an entry of `--env` or `--secret` sets.
-pub fn variable_of(entry: &str) -> &str {
-    entry.split_once('=').map_or(entry, |(name, _)| name)
-}
-
-/// Whether a line seems to set a variable itself: a word is the variable's name, or begins with `NAME=`. A default such
-/// as `NAME=${NAME:-1}` does not count.
-fn sets_variable<T: Copy>(line: &ShellLine<T>, name: &str) -> bool {
-    let first_setter = line.words.iter().position(|word| {
-        let WordPiece::Text(text) = &word.pieces[0] else { return false };
-        variable_of(text) == name
-    });
-    first_setter.is_some() && first_setter != line.first_reader(name)
-}
-
-/// The variables that a line reads, although neither the line, nor the device, nor `sent` sets them.
-pub(super) fn unsent_variables<'a, T: Copy>(line: &'a ShellLine<T>, sent: &[&str]) -> Vec<&'a str> {
-    line.variables
-        .iter()
-        .map(String::as_str)
-        .filter(|name| !sent.contains(name) && !DEVICE_VARIABLES.contains(name) && !sets_variable(line, name))
-        .collect()
-}
 
 /// The notice for an unsent variable, if it is exported here.
 pub(super) fn notice_if_exported(name: &str) -> Option<String> {
-    // The device sets these, too. `DEVICE_VARIABLES` cannot list them: `RC_` is only a prefix, and `HOME` has to count as
+    // The device sets these, too. `unsent_variables` cannot skip them: `RC_` is only a prefix, and `HOME` has to count as
     // unsent, because `map` has a notice of its own for it.
     if name == "HOME" || name.starts_with("RC_") {
         return None;

@@ -1,6 +1,7 @@
 //! Hints for a command that failed because it does not run where it was typed: no shell, and none of the user's files.
 
 use crate::args::ExecArgs;
+use rc_node_guess::words::typed::{is_users_path, is_whole_line, runs_git};
 use rc_scheduler::shell_word;
 use std::path::{Component, Path};
 
@@ -10,18 +11,16 @@ pub(crate) const NOT_FOUND: u8 = 127;
 /// Suggests a shell for a command that was typed as one word, which no program is called.
 pub(crate) fn shell(argv: &[String], code: Option<u8>) -> Option<String> {
     let [whole] = argv else { return None };
-    let is_line = whole.trim().contains(|c: char| c.is_whitespace() || ";|&".contains(c))
-        && code.is_none_or(|code| code == NOT_FOUND);
+    let is_line = is_whole_line(whole) && code.is_none_or(|code| code == NOT_FOUND);
     let line = shell_word(whole);
     is_line.then(|| format!("rc-node: no program has this name; for a shell command: -- sh -c {line}"))
 }
 
 /// Suggests sending the repository with a checkout, for a command that runs git.
 pub(crate) fn repository(args: &ExecArgs) -> Option<String> {
-    let runs_git = args.argv.iter().flat_map(|word| word.split_whitespace()).any(|word| word == "git");
     let sent = || args.files.ins.iter().map(|given| plain(Path::new(given)));
     let repository = sent().map(|dir| dir.join(".git")).find(|git| git.is_dir() && sent().all(|path| path != git))?;
-    (runs_git && !args.files.here)
+    (runs_git(&args.argv) && !args.files.here)
         .then(|| format!("rc-node: if git misses its repository, add --here or --in {}", repository.display()))
 }
 
@@ -46,9 +45,7 @@ pub(crate) fn missing_file(args: &ExecArgs, code: Option<u8>, is_known: impl Fn(
     let name = |text: &str| text.rsplit(['/', ':']).next().unwrap_or_default().to_owned();
     let is_missing = |(place, word): &(usize, &String)| {
         // Every device has its own /bin and /etc, so only paths of users say much, unless nothing was found there.
-        let top = word.strip_prefix('/').and_then(|path| path.split_once('/'));
-        let is_users = top.is_some_and(|(top, _)| ["home", "tmp", "root", "mnt", "media"].contains(&top));
-        let is_argument = *place > 0 && is_users && code != Some(0);
+        let is_argument = *place > 0 && is_users_path(word) && code != Some(0);
         let elsewhere = Path::new(word).is_relative() || is_argument || (*place == 0 && code == Some(NOT_FOUND));
         elsewhere && word.contains(['.', '/']) && Path::new(word).is_file() && !is_known(word.as_ref())
     };

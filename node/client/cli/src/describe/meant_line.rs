@@ -1,6 +1,7 @@
 //! Suggests the line that a user meant who gave `submit` a program or an unknown task type.
 
 use rc_node_base::suggest::nearest;
+use rc_node_guess::words::typed::interpreter;
 use rc_node_model::task_types::{BUILT_IN, built_in};
 use rc_scheduler::shell_word;
 use std::io::Read;
@@ -70,11 +71,9 @@ fn launcher(file: &Path) -> String {
     let mut head = Vec::new();
     drop(std::fs::File::open(file).and_then(|file| file.take(128).read_to_end(&mut head)));
     let head = String::from_utf8_lossy(&head);
-    match (head.lines().next().and_then(|line| line.strip_prefix("#!")), file.extension().and_then(|it| it.to_str())) {
-        (Some(interpreter), _) => interpreter.split_whitespace().map(|word| shell_word(word) + " ").collect(),
-        (None, Some("py")) => "python3 ".to_owned(),
-        (None, Some("sh")) => "sh ".to_owned(),
-        _ if file.components().count() == 1 => "./".to_owned(),
-        _ => String::new(),
+    match interpreter(&head, file.extension().and_then(|it| it.to_str())) {
+        Some(words) => words.split_whitespace().map(|word| shell_word(word) + " ").collect(),
+        None if file.components().count() == 1 => "./".to_owned(),
+        None => String::new(),
     }
 }

@@ -8,6 +8,7 @@ use super::meant_line;
 use crate::args::{ExecOnlyFlags, SubmitArgs};
 use crate::error::CliError;
 use rc_node_base::units::parse_duration;
+use rc_node_guess::words::typed::has_shell_syntax;
 use rc_node_model::command_payload::CommandPayload;
 use rc_node_model::task_types::{built_in, is_type_name};
 use serde_json::{Map, Value};
@@ -67,8 +68,7 @@ fn is_program(args: &SubmitArgs, words: &[String]) -> bool {
 
 /// Whether a word needs a shell, and is neither JSON nor the name of a file.
 fn is_shell_line(word: &str) -> bool {
-    let has_syntax = word.trim().contains(|c: char| c.is_whitespace() || "|&;<>()$`".contains(c));
-    has_syntax && json_object(word).is_none() && !Path::new(word).is_file()
+    has_shell_syntax(word) && json_object(word).is_none() && !Path::new(word).is_file()
 }
 
 /// Whether the words after the type `command` are a program, and not its payload.

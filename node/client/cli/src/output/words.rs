@@ -22,8 +22,7 @@ pub(super) fn step(fact: &str) -> &str {
 
 /// An error in a table: of a Python traceback only the exception, which its other lines would hide.
 pub(crate) fn error_line(error: &ErrorView) -> String {
-    let trace = error.message.strip_prefix("Traceback (most recent call last):\n");
-    let exception = trace.and_then(|trace| trace.lines().find(|line| !line.starts_with(' ')));
+    let exception = rc_node_guess::errors::python::exception(&error.message);
     format!("{}: {}", error.class, exception.unwrap_or(&error.message))
 }
 

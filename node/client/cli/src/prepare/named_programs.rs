@@ -7,8 +7,9 @@ use crate::session::NodePaths;
 use crate::software::{expand_projects, tell};
 use rc_node_base::system::programs::is_listed_name;
 use rc_node_client::describe::software_lists::{find_program, is_in_every_system};
-use rc_node_guess::shell::{ShellLine, line_of};
-use rc_node_guess::words::programs::ShellNeeds;
+use rc_node_guess::shell::shebang;
+use rc_node_guess::words::programs::{ShellNeeds, sets_path, sole_program};
+use rc_node_guess::words::python;
 use rc_node_packages::further_packages::{APT, LOCAL};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -42,19 +43,8 @@ fn is_inside(name: &str, environment: &Path) -> bool {
     find_program(name).is_some_and(|path| path.starts_with(environment))
 }
 
-fn sets_path(text: &str) -> bool {
-    text.contains("PATH=") || text.contains("/activate") || text == "PATH"
-}
-
 fn is_small_file(path: &str) -> bool {
     Path::new(path).metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() <= SCRIPT_BYTES_MAX)
-}
-
-/// The first word of a command, or of a shell line that is one simple command.
-fn sole_program(argv: &[String]) -> Option<String> {
-    let Some(line) = line_of(argv).map(ShellLine::plain) else { return argv.first().cloned() };
-    let [program] = Vec::from_iter(line.programs())[..] else { return None };
-    line.operators.iter().all(|operator| operator.contains(['<', '>'])).then(|| program.to_owned())
 }
 
 impl NamedPrograms {
@@ -70,7 +60,7 @@ impl NamedPrograms {
             paths.push(path.to_owned());
 
             needs.add_script(&text);
-            needs.add_script(text.lines().next().and_then(|line| line.strip_prefix("#!")).unwrap_or_default());
+            needs.add_script(shebang(&text).unwrap_or_default());
             scripts.push((paths[paths.len() - 1].clone(), text));
         }
 
@@ -83,7 +73,7 @@ impl NamedPrograms {
         let certain = BTreeSet::from_iter(needs.certain().filter(|name| is_listed_name(name)).map(str::to_owned));
         let mut python_starts = Vec::new();
         if let Some(environment) = active_environment() {
-            python_starts = python_imports::starts(argv, &scripts);
+            python_starts = python::starts(argv, &scripts);
             python_starts.retain(|words| certain.contains(&words[0]) && is_inside(&words[0], &environment));
         }
         Self { certain, python_starts, ..named }

@@ -20,6 +20,7 @@ use rc_node_model::command_payload::CommandPayload;
 use super::DeviceFault;
 use rc_node_base::units::show_duration;
 use rc_node_base::usage::ResourceUsage;
+use rc_node_guess::errors::paths::{names_argument, reports_missing_file_or_module};
 use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskInfo, TaskSink};
 use rc_node_model::routes::OfferedHandler;
 use rc_node_model::task_error::{ErrorClass, TaskError};
@@ -39,9 +40,7 @@ const LAST_WORDS_BYTES_MAX: usize = 300;
 /// The same for a worker's program, whose last line is the whole error, with advice.
 const WORKER_ERROR_BYTES_MAX: usize = 1_000;
 
-/// How programs say that a file or a module is missing.
-const MISSING: [&str; 3] = ["No such file", "ModuleNotFoundError", "Cannot find module"];
-/// Why it may be missing.
+/// Why a file or a module may be missing.
 const UNSEEN: &str = "a program sees only the files that its command names, and the directories of --software";
 
 /// A task type that runs a program.
@@ -144,12 +143,10 @@ impl ScriptHandler {
         let Some(words) = last_words(stderr, LAST_WORDS_BYTES_MAX) else { return error };
 
         error.message = format!("{}: {words}", error.message);
-        if MISSING.iter().any(|missing| words.contains(missing)) {
+        if reports_missing_file_or_module(&words) {
             error.message.push_str(&format!(" ({UNSEEN})"));
             // Most likely, its interpreter did not find the program itself.
-            if self.argv.iter().skip(1).any(|word| !word.starts_with('-') && words.contains(word))
-                && ctx.settings().reruns.permits(RerunCause::SuspectedDevice, true)
-            {
+            if names_argument(&words, &self.argv) && ctx.settings().reruns.permits(RerunCause::SuspectedDevice, true) {
                 ctx.set_rerun(RerunCause::SuspectedDevice.into());
             }
         }

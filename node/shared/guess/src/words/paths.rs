@@ -21,6 +21,17 @@ pub fn mentions<'a>(command: &'a str, path: &'a str) -> impl Iterator<Item = usi
     })
 }
 
+/// The parts of a command that may be the names of files, without their directories.
+pub fn possible_file_names(argv: &[String]) -> impl Iterator<Item = &str> {
+    argv.iter().flat_map(|word| word.split([' ', '/', ';', '\n']))
+}
+
+/// The parts of a command that may be paths in the spelling of Windows, each with slashes instead of its backslashes.
+pub fn with_backslashes(argv: &[String]) -> impl Iterator<Item = String> {
+    let words = argv.iter().flat_map(|word| word.split([' ', '\'', '"']));
+    words.filter(|word| word.contains('\\')).map(|word| word.replace('\\', "/"))
+}
+
 /// An input that a command names by an absolute path or one with `..`, and that the device has under its last name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MovedInput {

@@ -3,7 +3,7 @@
 
 mod certainty;
 
-use crate::shell::{ShellLine, ShellWord, WordPiece, WordRole, takes_line};
+use crate::shell::{ShellLine, ShellWord, WordPiece, WordRole, line_of, shebang, takes_line};
 use certainty::StartCertainty;
 use rc_node_base::system::programs::is_program_name;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,8 +47,7 @@ impl ShellNeeds {
 
     /// Adds a file of [`scripts`](Self::scripts), unless its first line names another interpreter.
     pub fn add_script(&mut self, text: &str) {
-        let first_line = text.lines().next().and_then(|line| line.strip_prefix("#!"));
-        if first_line.is_none_or(|line| line.split_whitespace().any(|word| takes_line(word, "-c"))) {
+        if shebang(text).is_none_or(|line| line.split_whitespace().any(|word| takes_line(word, "-c"))) {
             self.add_line(text, 0, StartCertainty::Required);
         }
     }
@@ -58,8 +57,18 @@ impl ShellNeeds {
         self.programs.iter().map(String::as_str).filter(|name| self.is_expected(name))
     }
 
+    /// Whether the command may start `timeout`, which can kill its whole process group.
+    pub fn has_own_timeout(&self) -> bool {
+        self.names_any(&["timeout", "gtimeout"])
+    }
+
+    /// Whether the command may send signals.
+    pub fn sends_signals(&self) -> bool {
+        self.names_any(&["kill", "killall", "pkill"])
+    }
+
     /// Whether the command may start one of these programs or built-in commands.
-    pub fn names_any(&self, names: &[&str]) -> bool {
+    fn names_any(&self, names: &[&str]) -> bool {
         self.programs.iter().any(|program| names.contains(&file_name(program)))
     }
 
@@ -180,6 +189,18 @@ impl ShellNeeds {
             self.scripts.insert(file_name(name).to_owned());
         }
     }
+}
+
+/// The first word of a command, or of a shell line that is one simple command.
+pub fn sole_program(argv: &[String]) -> Option<String> {
+    let Some(line) = line_of(argv).map(ShellLine::plain) else { return argv.first().cloned() };
+    let [program] = Vec::from_iter(line.programs())[..] else { return None };
+    line.operators.iter().all(|operator| operator.contains(['<', '>'])).then(|| program.to_owned())
+}
+
+/// Whether a word, an entry of `--env` or a script may change the `PATH`.
+pub fn sets_path(text: &str) -> bool {
+    text.contains("PATH=") || text.contains("/activate") || text == "PATH"
 }
 
 fn is_built_in(name: &str) -> bool {

@@ -1,10 +1,7 @@
 //! The advice for a Python module that a command did not find.
 
-use super::{SoftwareRequest, split_name};
+use super::SoftwareRequest;
 use rc_node_packages::further_packages::APT;
-
-/// Longest name of a module that gets advice, in bytes.
-const NAME_BYTES_MAX: usize = 64;
 
 /// The advice for a program of a virtual environment.
 pub const VIRTUAL_ENVIRONMENT_ADVICE: &str = "a virtual environment works only where it was made; activate it, add \
@@ -32,16 +29,6 @@ pub const CALL_BY_NAME_ADVICE: &str = "a virtual environment works only where it
 pub struct MissingModule<'a>(&'a str);
 
 impl<'a> MissingModule<'a> {
-    /// The module that a line of Python's or pytest's output reports.
-    pub fn reported(line: &'a str) -> Option<Self> {
-        let (before, name) = line.trim_end().split_once(": No module named ")?;
-        let reporter = before.rsplit([' ', '/', '(']).next()?;
-        let name = name.trim_end_matches(')').trim_matches('\'');
-        let is_python = ["ModuleNotFoundError", "ImportError"].contains(&reporter) || reporter.starts_with("python");
-        let is_name = (1..=NAME_BYTES_MAX).contains(&name.len()) && split_name(name).1.is_empty();
-        (is_python && is_name).then_some(Self(name))
-    }
-
     /// The module with this name.
     pub const fn new(name: &'a str) -> Self {
         Self(name)

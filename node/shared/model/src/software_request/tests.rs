@@ -75,13 +75,15 @@ fn a_payload_is_read_for_its_software_alone() {
 
 #[test]
 fn a_missing_module_is_read_from_the_output_and_from_the_message() {
+    use rc_node_guess::errors::python::missing_module;
+
     for (line, name) in [
         ("ModuleNotFoundError: No module named 'PIL'", "PIL"),
         ("E   ModuleNotFoundError: No module named 'numpy.old'", "numpy.old"),
         ("/usr/bin/python3: No module named pytest", "pytest"),
     ] {
-        let read = crate::compat::missing_software(&MissingModule::reported(line).unwrap().message());
+        let read = crate::compat::missing_software(&MissingModule::new(missing_module(line).unwrap()).message());
         assert_eq!(read, Some(crate::command_result::MissingSoftware::Module(name.to_owned())));
     }
-    assert_eq!(MissingModule::reported("warning: No module named 'a'"), None);
+    assert_eq!(missing_module("warning: No module named 'a'"), None);
 }

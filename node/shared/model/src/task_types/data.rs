@@ -11,16 +11,6 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::path::PathBuf;
 
-/// Programs and functions that act on a symbolic link itself, and not on its target.
-pub const LINK_AWARE: &str = "7z 7za bsdtar borg bzip2 cp cpio du file find git gzip islink is_symlink ls lstat make_archive \
-    mksquashfs rclone restic rsync stat tar tarfile tree xz zip zstd";
-
-/// Whether a command with this text names one of these programs.
-pub fn names_any(text: &str, programs: &str) -> bool {
-    let mut words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
-    words.any(|word| programs.split(' ').any(|program| program == word))
-}
-
 /// Most entries: as many as a result lists, so that its files can be passed on.
 const ENTRIES_MAX: usize = rc_node_base::file_details::SINGLE_FILES_MAX;
 

@@ -9,16 +9,11 @@
 use crate::describe::input::{InputSource, NamedInput};
 use crate::system::database_log;
 use rc_node_base::file_details::{SINGLE_FILES_MAX, out_matches};
+use rc_node_guess::words::input_names::CommandText;
 use rc_node_guess::words::paths::{MovedInput, mentions};
 use std::path::Path;
 
 const SCRIPT_BYTES_MAX: u64 = 64 * 1024;
-/// Programs that copy everything in a directory.
-const ARCHIVERS: [&str; 6] = ["tar", "zip", "7z", "rsync", "restic", "borg"];
-/// Programs that read everything in a directory.
-const SEARCHERS: [&str; 5] = ["find", "du", "grep", "rg", "pytest"];
-/// Further programs and functions that list a directory.
-const LISTERS: [&str; 7] = ["ls", "rglob", "listdir", "scandir", "iterdir", "walk", "unittest"];
 
 /// The facts about a command that the paths of its inputs depend on.
 #[derive(Clone, Debug, Default)]
@@ -81,31 +76,18 @@ fn missing_log(database: &NamedInput, placed: &[NamedInput]) -> Option<NamedInpu
 }
 
 impl InputNaming {
-    fn words(&self) -> impl Iterator<Item = &str> {
-        self.command.split(|c: char| c.is_whitespace() || "'\";|&()<>".contains(c))
+    fn text(&self) -> CommandText<'_> {
+        CommandText(&self.command)
     }
 
     /// Whether the command seems to copy everything in a directory.
     pub fn archives(&self) -> bool {
-        self.has_any(&ARCHIVERS)
-    }
-
-    fn has_any(&self, words: &[&str]) -> bool {
-        self.words().any(|word| words.contains(&word))
+        self.text().archives()
     }
 
     /// The byte offset in the command of the first mention of this path, or of a path below it.
     pub fn mention(&self, path: &str) -> Option<usize> {
-        mentions(&self.command, path).next()
-    }
-
-    /// The byte offset of the first mention of a path, or else of the first pattern that matches the path.
-    fn use_of(&self, path: &str) -> Option<usize> {
-        if let Some(at) = self.mention(path) {
-            return Some(at);
-        }
-        let pattern = self.patterns().find(|word| out_matches(word.as_bytes(), path.as_bytes()))?;
-        self.command.find(pattern)
+        self.text().mention(path)
     }
 
     /// The text of a short input that the command names.
@@ -128,53 +110,10 @@ impl InputNaming {
     fn with_scripts(&self, copied: &[NamedInput]) -> Option<Self> {
         let mut whole = self.clone();
         for input in copied.iter().filter(|input| input.typed.is_none() || self.mention(&input.name).is_some()) {
-            let text = self.script(input)?;
-            let is_shell = input.name.ends_with(".sh")
-                || self.has_any(&["sh", "bash"])
-                || text.lines().next().is_some_and(|line| line.ends_with("sh"));
-            // In other languages, `*` is an operator and not a pattern.
-            let text = if is_shell {
-                text
-            } else {
-                text.replace(" * ", " ").replace(" ** ", " ").replace(")*(", " ").replace("import *", "")
-            };
+            let text = self.text().without_operators(&input.name, self.script(input)?);
             whole.command = format!("{}\n{text}", whole.command);
         }
         Some(whole)
-    }
-
-    /// Whether a second copy of the input at `path` could only do harm. That is so if the command creates the top
-    /// directory of `path`, and would fail because it exists. It is also so if the command mentions neither the path
-    /// nor the name, and lists its own directory, where it would come across the copy.
-    fn needs_only_name(&self, path: &str, name: &str) -> bool {
-        let top = path.split('/').next().unwrap_or_default();
-        let by_pattern = self
-            .patterns()
-            .any(|word| word.contains('/') && !word.contains("**") && out_matches(word.as_bytes(), path.as_bytes()));
-        let knows_path = self.mention(top).is_some() || self.identifiers().any(|word| word == top) || by_pattern;
-        self.makes(top) || (self.would_list(top) && !knows_path && self.mention(name).is_none())
-    }
-
-    fn identifiers(&self) -> impl Iterator<Item = &str> {
-        self.command.split(|c: char| !c.is_alphanumeric() && c != '_')
-    }
-
-    fn patterns(&self) -> impl Iterator<Item = &str> {
-        self.words().map(|word| word.trim_start_matches("./")).filter(|word| word.contains('*'))
-    }
-
-    /// Whether the command creates this very directory, and so fails if it exists.
-    fn makes(&self, dir: &str) -> bool {
-        self.words()
-            .zip(self.words().skip(1))
-            .any(|(first, next)| first == "mkdir" && next.trim_end_matches('/') == dir)
-    }
-
-    /// Whether the command would come across a further directory with this name.
-    fn would_list(&self, dir: &str) -> bool {
-        self.patterns().any(|word| word.starts_with("**/") || out_matches(word.as_bytes(), dir.as_bytes()))
-            || self.has_any(&SEARCHERS)
-            || self.identifiers().any(|word| LISTERS.contains(&word))
     }
 
     /// The notice for an input `a/b` that is sent as `b`, if the user may not expect that: the input is at `a/b`, too,
@@ -182,7 +121,7 @@ impl InputNaming {
     pub fn place_notice(&self, input: &NamedInput, is_twice: bool) -> Option<String> {
         let path = input.typed.as_ref().filter(|path| !path.starts_with("../"))?;
         let name = path.rsplit('/').next()?;
-        let uses_name = self.use_of(name).is_some();
+        let uses_name = self.text().use_of(name).is_some();
         let uses_only_name = uses_name && self.mention(path.split('/').next()?).is_none();
         if uses_only_name || input.name != name {
             return None;
@@ -205,13 +144,13 @@ impl InputNaming {
         let is_result = self.outs.iter().any(|out| out_matches(out.as_bytes(), name.as_bytes()));
         let mut scripts = inputs.iter().filter(|input| input.typed.is_none()).filter_map(|input| self.script(input));
 
-        match (self.use_of(path), self.use_of(name)) {
+        match (self.text().use_of(path), self.text().use_of(name)) {
             // Only a script uses `../b`.
             (None, _) if top == ".." && self.may_climb && self.is_in_script(path, inputs) => Some(InputPlaces::Both),
             // Otherwise `../b` keeps its path only if that is possible and the command uses the path.
             (by_path, _) if top == ".." && !(self.may_climb && by_path.is_some()) => Some(InputPlaces::Name),
             // `mkdir a` would fail if the input were at `a/b`.
-            _ if self.makes(top) || (self.is_keyed && self.mention(&format!("mkdir {top}")).is_some()) => {
+            _ if self.text().makes(top) || (self.is_keyed && self.mention(&format!("mkdir {top}")).is_some()) => {
                 Some(InputPlaces::Name)
             }
             // The command uses only the path, but one of its scripts uses the name.
@@ -230,7 +169,8 @@ impl InputNaming {
             (None, None) => None,
             // The command uses only the name, and could pick up a second copy at `a/b` by mistake.
             (None, Some(_))
-                if self.mention(top).is_none() && (is_result || self.would_list(top) || self.has_any(&["."])) =>
+                if self.mention(top).is_none()
+                    && (is_result || self.text().would_list(top) || self.text().names_own_directory()) =>
             {
                 Some(InputPlaces::Name)
             }
@@ -270,14 +210,14 @@ impl InputNaming {
     pub fn place(&self, inputs: &[NamedInput], copied: &[NamedInput]) -> Vec<NamedInput> {
         let asked: Vec<_> =
             inputs.iter().map(|input| self.asked_for(input.typed.as_ref()?, &input.name, inputs)).collect();
-        // `tar c .` or `grep -r x .` would process both copies of an input.
-        let would_see_twice = self.has_any(&["."]) && (self.has_any(&ARCHIVERS) || self.has_any(&SEARCHERS));
-        let prefers_path = would_see_twice || asked.contains(&Some(InputPlaces::Path));
+        let prefers_path = self.text().would_see_twice() || asked.contains(&Some(InputPlaces::Path));
         let with_scripts = std::cell::LazyCell::new(|| self.with_scripts(copied));
         // For the inputs about which the command line says nothing.
         let default_places = |input: &NamedInput| match &input.typed {
             _ if prefers_path => InputPlaces::Path,
-            Some(path) if with_scripts.as_ref().is_some_and(|whole| whole.needs_only_name(path, &input.name)) => {
+            Some(path)
+                if with_scripts.as_ref().is_some_and(|whole| whole.text().needs_only_name(path, &input.name)) =>
+            {
                 InputPlaces::Name
             }
             _ => InputPlaces::Both,

@@ -13,6 +13,7 @@ use super::watch::ExceededLimit;
 use super::{CommandHandler, layout_hints, missing, outputs, surroundings, unequipped};
 use rc_node_base::disks::disk_space::file_system_space;
 use rc_node_base::units::show_duration;
+use rc_node_guess::errors::missing_program;
 use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_handler::TaskContext;
 use rc_node_model::command_result::{CommandResult, HINT_FIELD, MissingSoftware};
@@ -37,8 +38,7 @@ fn missed_after_output<'a>(
 ) -> Option<&'a str> {
     let program = inputs.placeholders.as_ref()?.missed_by_shell(stderr)?;
     let scripts = missing::reporting_scripts(inputs, stderr);
-    let mut lines = payload.argv.iter().chain([&scripts]).flat_map(|text| text.lines());
-    let is_optional = lines.any(|line| line.split_once(program).is_some_and(|(_, rest)| rest.contains("||")));
+    let is_optional = missing_program::has_alternative(payload.argv.iter().chain([&scripts]), program);
     (!is_optional && stdout.len() <= LOG_BYTES_MAX).then_some(program)
 }
 

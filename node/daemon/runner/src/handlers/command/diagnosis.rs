@@ -3,13 +3,15 @@
 //! Exit codes, signals and the kernel's counters are observed. Words in the output only give a hint and a suspected cause,
 //! and fail no command, except for a shell's own report of a missing program.
 
+use rc_node_guess::errors::memory::{ends_with_failed_allocation, has_shell_reported_kill, mentions_kill};
+use rc_node_guess::errors::{missing_program, python};
 use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_model::command_result::MissingSoftware;
 use rc_node_model::software_request::{MissingModule, SoftwareRequest};
 use rc_node_sandbox::Signal;
 use rc_scheduler::{AttemptOutcome, RerunCause};
 
-use super::memory::{VICTIM_BYTES_MIN, ends_with_failed_allocation, has_shell_reported_kill, mentions_kill};
+use super::memory::VICTIM_BYTES_MIN;
 use super::{missing, surroundings};
 
 /// The exit code of a process that got `SIGKILL`, and of a shell whose last program did.
@@ -45,8 +47,7 @@ impl ExitFacts<'_> {
     /// `timeout -s KILL` kills its whole process group.
     fn may_be_own_kill(&self) -> bool {
         let is_unexplained = self.code == KILLED_CODE && self.has_system_killed == Some(false);
-        let sends_signals = self.needs.names_any(&["kill", "killall", "pkill"]);
-        self.needs.names_any(&["timeout", "gtimeout"]) || self.has_outside_effects && (is_unexplained || sends_signals)
+        self.needs.has_own_timeout() || self.has_outside_effects && (is_unexplained || self.needs.sends_signals())
     }
 }
 
@@ -103,7 +104,7 @@ pub(super) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
     if code != 0 && surroundings::lacks_instruction(code, stderr) {
         return suspicion(surroundings::OLD_CPU);
     }
-    if let Some(program) = missing::lacked(facts.argv, facts.scripts, code, stderr) {
+    if let Some(program) = missing_program::lacked(facts.argv, facts.scripts, code, stderr) {
         let cause = Some(if code == 0 { RerunCause::MissingInPipeline } else { RerunCause::MissingProgram });
         let Some(program) = program.map(|it| String::from_iter(it.chars().take(64))) else {
             return failure(cause, exited());
@@ -120,12 +121,11 @@ pub(super) fn diagnose(facts: ExitFacts<'_>) -> Option<ExitDiagnosis> {
         return surroundings::android_hint(stderr).filter(|_| facts.is_android).and_then(suspicion);
     }
 
-    let fatal = stderr.trim_end().lines().next_back().and_then(MissingModule::reported);
+    let fatal = python::fatal_missing_module(stderr);
     // With software, all devices have the same modules.
     let cause = (fatal.is_some() && software.is_empty()).then_some(SuspectedDevice);
-    // Pytest prints the errors of tests after an `E`.
-    let mut of_tests = facts.stdout.lines().chain(stderr.lines()).filter(|line| line.starts_with("E "));
-    let Some(module) = fatal.or_else(|| of_tests.find_map(MissingModule::reported)) else {
+    let of_test = || python::missing_module_of_test(facts.stdout).or_else(|| python::missing_module_of_test(stderr));
+    let Some(module) = fatal.or_else(of_test).map(MissingModule::new) else {
         return failure(None, exited());
     };
     let missing = Some(MissingSoftware::Module(module.name().to_owned()));

@@ -4,16 +4,14 @@
 use std::path::Path;
 
 use super::files::WorkDirSnapshot;
-use super::surroundings::LAST_LINES;
-use rc_node_guess::words::paths::mentions;
+use rc_node_guess::errors::paths::PathError;
+use rc_node_guess::words::paths::with_backslashes;
 use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_types::checkpoint::CheckpointOptions;
 
 /// Most inputs that are searched for in the errors.
 const INPUTS_MAX: usize = 256;
-const MISSING: &[&str] = &["No such file", "Directory nonexistent"];
-const READ_ONLY: &[&str] = &["Read-only file system", "resource busy", "Permission denied", "not permitted"];
 
 /// Names the scripts of a command that were saved on Windows. A shell takes the CR for a part of each line's last word, and
 /// may even succeed.
@@ -34,9 +32,7 @@ pub(super) fn warn_of_line_ends(ctx: &TaskContext, argv: &[String], inputs: &Wor
 
 /// The hint for a failed command that names an input with the backslashes of Windows.
 pub(super) fn backslash_hint(argv: &[String], inputs: &WorkDirSnapshot) -> Option<String> {
-    let words =
-        argv.iter().flat_map(|word| word.split([' ', '\'', '"'])).filter(|word| cfg!(unix) && word.contains('\\'));
-    words.map(|word| word.replace('\\', "/")).find_map(|path| {
+    with_backslashes(argv).filter(|_| cfg!(unix)).find_map(|path| {
         let below = Some(path.trim_start_matches("./")).filter(|below| !below.is_empty())?;
         inputs
             .files
@@ -48,16 +44,15 @@ pub(super) fn backslash_hint(argv: &[String], inputs: &WorkDirSnapshot) -> Optio
 
 /// The hint for a failed command whose standard error names one of its paths.
 pub(super) fn hint(inputs: &WorkDirSnapshot, checkpoint: Option<&CheckpointOptions>, stderr: &str) -> Option<String> {
-    let reports = |errors: &[&str], path: &Path| {
-        let mut lines = stderr.lines().rev().take(LAST_LINES).filter(|line| errors.iter().any(|it| line.contains(it)));
-        lines.any(|line| mentions(line, &path.to_string_lossy()).next().is_some())
-    };
+    let reports = |error: PathError, path: &Path| error.is_reported_in(stderr, path);
 
-    if let Some(path) = checkpoint.filter(|it| it.is_file && reports(MISSING, &it.dir)).map(|it| it.dir.display()) {
+    if let Some(path) =
+        checkpoint.filter(|it| it.is_file && reports(PathError::Missing, &it.dir)).map(|it| it.dir.display())
+    {
         return Some(format!("--checkpoint {path} is a single file; for a directory, write --checkpoint {path}/"));
     }
     let mut data = inputs.data_paths.iter().filter(|_| inputs.volume.is_none());
-    if let Some(path) = data.find(|path| reports(READ_ONLY, path)) {
+    if let Some(path) = data.find(|path| reports(PathError::ReadOnly, path)) {
         return Some(format!("{} of --data cannot be changed, moved or removed; --in gives a copy", path.display()));
     }
 
@@ -68,10 +63,14 @@ pub(super) fn hint(inputs: &WorkDirSnapshot, checkpoint: Option<&CheckpointOptio
         let name = Path::new(path.file_name()?);
         let shown = path.display();
         let tmp_dirs = [Path::new("/tmp"), Path::new("/rc-node/tmp"), &inputs.dirs.tmp];
-        if tmp_dirs.iter().any(|dir| reports(MISSING, &dir.join(path))) || reports(&["symbolic link"], path) {
+        if tmp_dirs.iter().any(|dir| reports(PathError::Missing, &dir.join(path)))
+            || reports(PathError::SymbolicLink, path)
+        {
             let spelling = "use its relative path, or begin with `export HOME=$PWD TMPDIR=$PWD`";
             Some(format!("{shown} is in the work directory, which is neither ~ nor /tmp; {spelling}"))
-        } else if name != path && reports(MISSING, name) && inputs.files.get(path).is_none_or(|it| it.in_tree.is_none())
+        } else if name != path
+            && reports(PathError::Missing, name)
+            && inputs.files.get(path).is_none_or(|it| it.in_tree.is_none())
         {
             Some(format!("the input is at {shown}; for its short name, send it as {shown}:{}", name.display()))
         } else {

@@ -10,20 +10,6 @@ use std::time::{Duration, Instant};
 
 /// The system kills large processes, so a smaller command was ended by something else.
 pub(super) const VICTIM_BYTES_MIN: u64 = 12 << 20;
-/// Words with which shells, `make`, `xargs` and process pools report a killed child.
-const CHILD_KILLED: [&str; 4] = ["Killed", "SIGKILL", "signal 9", "terminated abruptly"];
-/// Words with which programs end when they get no more memory, in lower case. Python has `MemoryError`.
-const ALLOCATION_FAILED: [&str; 7] = [
-    "out of memory",
-    "outofmemoryerror",
-    "cannot allocate memory",
-    "cannot allocate vector",
-    "std::bad_alloc",
-    "memory exhausted",
-    "memory allocation of",
-];
-/// The lines at the end of the standard error in which those count.
-const LAST_LINES: usize = 3;
 
 /// The number of processes that the system has killed for lack of memory; `None` where it does not say, as on Android.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -138,25 +124,6 @@ impl KillWatch {
         self.bytes = bytes;
         self.bytes_max = self.bytes_max.max(bytes);
     }
-}
-
-pub(super) fn mentions_kill(stderr: &str) -> bool {
-    CHILD_KILLED.iter().any(|word| stderr.contains(word))
-}
-
-/// Dash writes only `Killed`. Bash writes `bash: line 1: 4711 Killed   sort`, with `Killed: 9` on a Mac.
-pub(super) fn has_shell_reported_kill(stderr: &str) -> bool {
-    stderr.lines().filter_map(|line| line.split_once("Killed")).any(|(before, after)| {
-        let after = after.trim_start_matches(": 9");
-        let follows_pid = before.trim_end().ends_with(|last: char| last.is_ascii_digit());
-        before.is_empty() && after.trim().is_empty() || follows_pid && after.starts_with("  ")
-    })
-}
-
-pub(super) fn ends_with_failed_allocation(stderr: &str) -> bool {
-    let mut last = stderr.lines().rev().take(LAST_LINES).map(str::to_lowercase);
-    let is_of_python = |line: &str| line.split([':', ' ']).next().is_some_and(|word| word.ends_with("memoryerror"));
-    last.any(|line| is_of_python(&line) || ALLOCATION_FAILED.iter().any(|word| line.contains(word)))
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use rc_node_base::locks::locked;
 use rc_node_base::system::programs::is_listed_name;
+use rc_node_guess::errors::missing_program;
 use rc_node_guess::words::programs::ShellNeeds;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::stop_notice;
@@ -32,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::files::WorkDirSnapshot;
 use super::home::TaskDirs;
-use super::{CommandHandler, missing, system, unequipped};
+use super::{CommandHandler, system, unequipped};
 use crate::programs::{ProgramList, ProgramSurvey};
 
 /// The file in the command's temporary directory that gets the names. The script finds it as the last entry of the `PATH`,
@@ -326,7 +327,7 @@ impl CommandPlaceholders {
         if !self.is_streamed() {
             return None;
         }
-        missing::unfound_names(stderr).find(|name| self.has(name))
+        missing_program::unfound_names(stderr).find(|name| self.has(name))
     }
 
     /// The program of a withdrawn placeholder that a shell reports as missing.
@@ -334,7 +335,7 @@ impl CommandPlaceholders {
         if !self.is_streamed() {
             return None;
         }
-        stderr.lines().filter_map(missing::reported).find(|name| self.has(name))
+        stderr.lines().filter_map(missing_program::reported).find(|name| self.has(name))
     }
 
     /// The first placeholder that ends the attempt. The command controls the file, so no link is followed.

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use rc_node_base::locks::locked;
 use rc_node_base::units::show_duration;
+use rc_node_guess::errors::paths::report_of_taken_path;
+use rc_node_guess::words::variables::names_port;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::command_result::CommandResult;
 use rc_node_model::serve::{OPTIONS_VARIABLE, REPLICA_VARIABLE, ServeOptions};
@@ -26,7 +28,6 @@ use super::connect::fill_placeholder;
 use super::data::TaskData;
 use super::files::WorkDirSnapshot;
 use super::supervise::{CommandEnd, CommandEndCause, supervise};
-use super::surroundings::report_of_taken_path;
 use super::{CommandHandler, EnvironmentGuard, LaunchSite, LaunchedCommand, ProgramAccess, stdin_feed};
 
 /// The pause before the second start; it doubles.
@@ -221,8 +222,8 @@ impl CommandHandler {
         let stdin = stdin_feed(ctx, payload.stdin.clone()).await?;
         let of_device = if !has_own_network && cfg!(target_os = "linux") { declared } else { None };
         if of_device.is_some() {
-            let mut words = payload.argv.iter().chain(payload.env.iter().map(|(_, value)| value));
-            replica.free_declared_port(words.any(|word| word.contains("{port}") || word.contains("PORT"))).await;
+            let words = payload.argv.iter().chain(payload.env.iter().map(|(_, value)| value));
+            replica.free_declared_port(names_port(words)).await;
         }
         let site = LaunchSite {
             own_service: service.as_ref(),

@@ -8,7 +8,7 @@
 //! | the command | the node sees | and |
 //! |---|---|---|
 //! | `tar -C ~ -cf a.tar app` | nothing of interest | |
-//! | `mkdir ~/app` | the start of a program that [needs the path](program_intent) | unmounts the folder |
+//! | `mkdir ~/app` | the start of a program that [needs the path](rc_node_guess::words::program_intent) | unmounts the folder |
 //! | `os.mkdir(…/app)` | a failure whose message names the path | runs the command again without the mount |
 //! | `git add ~/app/a` | git's message that the path is outside its repository | runs the command again, and starts it in `~/app` |
 //! | `rm ~/app/a.o` | `unlink` through the mount | keeps a second name of the file, and lets the call go on |
@@ -24,7 +24,6 @@
 mod folder_guard;
 mod mount;
 mod mount_point;
-mod program_intent;
 mod removed_files;
 mod watcher;
 
@@ -35,6 +34,7 @@ use std::sync::{Arc, Mutex};
 
 use rc_node_base::file_details::FileLink;
 use rc_node_base::locks::locked;
+use rc_node_guess::errors::paths::{refused_by_git, report_of_taken_path, reports_mount_error};
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::TaskError;
 use rc_node_model::task_types::command::{CheckedCommand, path_below};
@@ -47,7 +47,6 @@ use super::data::TaskData;
 use super::files::WorkDirSnapshot;
 use super::folder_copy::links::without_dots;
 use super::supervise::{CommandEnd, CommandEndCause};
-use super::surroundings::report_of_taken_path;
 use folder_guard::FolderGuard;
 use mount::SideMount;
 use mount_point::MountPoint;
@@ -57,11 +56,6 @@ use watcher::MountWatcher;
 const HINDERED_MAX: usize = 1024;
 /// The name of the directory for removed files, beside the command's directories or as the extension of its volume.
 const REMOVED_DIR: &str = "removed";
-
-/// Words with which programs report that they cannot rename a mount point, or a file from one mount to another.
-const MOUNT_ERRORS: [&str; 2] = ["Device or resource busy", "cross-device link"];
-/// The words with which git refuses a path that reaches its work tree through another mount.
-const OUTSIDE_REPOSITORY: &str = "is outside repository";
 
 /// The change that the next attempt of a task needs.
 #[derive(PartialEq)]
@@ -139,7 +133,7 @@ impl SideMounts {
             return false;
         };
 
-        let mut refused_paths = stderr.lines().filter_map(|line| Some(line.split_once(OUTSIDE_REPOSITORY)?.0));
+        let mut refused_paths = refused_by_git(stderr);
         self.is_watched && !self.starts_at_home && refused_paths.any(|path| folder.is_blamed_by(path, false))
     }
 
@@ -155,8 +149,7 @@ impl SideMounts {
             .mounts()
             .iter_mut()
             .any(|mount| mount.guard.as_mut().is_some_and(FolderGuard::might_have_spared));
-        (might_have_spared && inputs.files.keys().any(is_gone))
-            || MOUNT_ERRORS.iter().any(|words| stderr.contains(words))
+        (might_have_spared && inputs.files.keys().any(is_gone)) || reports_mount_error(stderr)
     }
 }
 

@@ -2,7 +2,7 @@
 //! them, and then every command may read them.
 
 use super::system::MetadataExt;
-use rc_node_guess::shell::{ShellLine, line_of};
+use rc_node_guess::shell::has_bash_redirection;
 use rc_node_sandbox::{ProgramSpec, TaskUser};
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
@@ -14,10 +14,7 @@ pub(super) const PATH_DEFAULT: &str = "/usr/local/bin:/usr/bin:/bin";
 /// Gives a line with `&>` to bash, if `path` has it. Some systems' `sh` would start the command before it in the
 /// background and end at once, with success.
 pub(super) fn choose_shell(argv: &mut [String], path: &OsStr) {
-    let line = line_of(argv).filter(|line| line.contains("&>") && argv[0].rsplit('/').next() == Some("sh"));
-    if line.is_some_and(|line| ShellLine::plain(line).operators.iter().any(|operator| operator.starts_with("&>")))
-        && std::env::split_paths(path).any(|dir| dir.join("bash").is_file())
-    {
+    if has_bash_redirection(argv) && std::env::split_paths(path).any(|dir| dir.join("bash").is_file()) {
         "bash".clone_into(&mut argv[0]);
     }
 }

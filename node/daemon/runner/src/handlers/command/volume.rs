@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use rc_node_base::text::strip_os_error_code;
 use rc_node_base::units::show_estimate;
+use rc_node_guess::words::paths::possible_file_names;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_error::{ErrorClass, TaskError};
 use rc_node_model::task_types::command::CheckedCommand;
@@ -170,7 +171,7 @@ impl CommandHandler {
 
 /// Whether a command, or a file that it names, has the path at which 0.4.0 showed a kept folder.
 fn names_old_path(payload: &CheckedCommand, inputs: &WorkDirSnapshot) -> bool {
-    let words = payload.argv.iter().flat_map(|word| word.split([' ', '/', ';', '\n'])).map(str::to_owned);
+    let words = possible_file_names(&payload.argv).map(str::to_owned);
     let scripts = input_texts(inputs, &words.collect());
     let mut texts = payload.argv.iter().chain(payload.env.iter().map(|(_, value)| value)).chain(&scripts);
     texts.any(|text| text.contains(FILES_DIR)) || payload.cwd.iter().flatten().any(|name| name == FILES_DIR)

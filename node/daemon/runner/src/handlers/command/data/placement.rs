@@ -9,15 +9,12 @@ use super::super::system;
 use super::copies::LentCopy;
 use super::view::DataView;
 use rc_node_base::windows_names::path_bytes;
+use rc_node_guess::words::links::{is_moved, notices_hard_links, notices_symbolic_links, possible_scripts};
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_model::task_types::command::CheckedCommand;
-use rc_node_model::task_types::data::{DataKind, LINK_AWARE, names_any};
+use rc_node_model::task_types::data::DataKind;
 
-/// Programs that refuse a file with a second name, or store it as a link. They read all of it, so a copy costs little more.
-const COUNT_LINKS: &str = "bzip2 gzip tar xz";
-/// Programs and functions that change the names of a file.
-const MOVERS: [&str; 7] = ["mv", "rm", "ln", "os.rename", "os.replace", "os.remove", "shutil.move"];
-/// Most bytes of a script that are searched for them.
+/// Most bytes of a script that are read.
 const SCRIPT_BYTES_MAX: u64 = 64 * 1024;
 
 /// The ways in which data gets to its path in the work directory.
@@ -63,17 +60,9 @@ pub(crate) fn command_text(payload: &CheckedCommand, work: &Path, is_input: impl
         Some(text)
     };
 
-    let words = payload.argv.iter().flat_map(|word| word.split(|c: char| c.is_whitespace() || "'\";&|".contains(c)));
-    words.chain(["Makefile"]).filter_map(script).fold(payload.argv.join(" "), |text, script| text + "\n" + &script)
-}
-
-/// Whether a command with this text moves, removes or hard-links this path, none of which works with a mount point.
-fn is_moved(path: &Path, text: &str) -> bool {
-    text.split([';', '&', '|', '\n']).any(|command| {
-        let mut words = command.split([' ', '\t', '\'', '"', '(', ')']).map(|word| word.trim_start_matches("./"));
-        words.any(|word| MOVERS.contains(&word))
-            && words.take_while(|word| !word.starts_with("-s")).any(|word| path == Path::new(word))
-    })
+    possible_scripts(&payload.argv)
+        .filter_map(script)
+        .fold(payload.argv.join(" "), |text, script| text + "\n" + &script)
 }
 
 impl DataPlacement {
@@ -85,11 +74,11 @@ impl DataPlacement {
 
     /// The placement for a command with this [text](command_text); `None` if the link stays.
     pub(crate) async fn for_command(mut self, ctx: &TaskContext, work: &Path, text: &str) -> Option<Self> {
-        let needs_files = cfg!(windows) || names_any(text, LINK_AWARE);
+        let needs_files = cfg!(windows) || notices_symbolic_links(text);
         if !needs_files && ctx.settings().scope.has_old_layout {
             return None;
         }
-        if self.view.kind != DataKind::Directory && names_any(text, COUNT_LINKS) {
+        if self.view.kind != DataKind::Directory && notices_hard_links(text) {
             return Some(Self { method: DataMethod::Copy, ..self });
         }
         let is_near = system::is_on_one_file_system(self.view.dir(), work);

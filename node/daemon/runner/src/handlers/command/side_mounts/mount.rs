@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use rc_node_guess::errors::paths::names_path_itself;
 use rc_node_guess::words::paths::mentions;
 use rc_node_handler::{OutputStream, TaskContext};
 use rc_node_sandbox::file_calls::{CallVerdict, CallingThread};
@@ -156,11 +157,6 @@ impl SideMount {
     pub(super) fn is_blamed_by(&self, report: &str, is_watched: bool) -> bool {
         let is_writable = is_watched && self.guard.is_some();
         let path = self.seen.to_string_lossy();
-        let is_inside = |at: usize| report[at + path.len()..].strip_prefix('/').is_some_and(starts_with_name);
-        mentions(report, &path).any(|at| !is_writable || !is_inside(at))
+        if is_writable { names_path_itself(report, &path) } else { mentions(report, &path).next().is_some() }
     }
-}
-
-fn starts_with_name(text: &str) -> bool {
-    text.starts_with(|first: char| !"'\"’: ".contains(first))
 }

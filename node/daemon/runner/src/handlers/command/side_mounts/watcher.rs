@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 
 use rc_node_base::locks::locked;
+use rc_node_guess::words::program_intent::{PROGRAMS, ProgramIntent, name_of_copy};
 use rc_node_sandbox::directory::OpenDirectory;
 use rc_node_sandbox::file_calls::{CallPath, CallVerdict, CallingThread, FileCall, FileCallWatcher, FileIdentity};
 use rustix::fs::{AtFlags, RenameFlags, linkat, renameat_with};
 
 use super::folder_guard::RemovalCall;
 use super::mount::SideMount;
-use super::program_intent::{PROGRAMS, ProgramIntent, name_of_copy};
 
 pub(super) struct MountWatcher {
     mounts: Mutex<Vec<SideMount>>,

@@ -5,11 +5,12 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-pub(super) const PROGRAMS: [&str; 8] = ["cp", "git", "install", "ln", "mkdir", "mv", "rm", "rsync"];
+/// The programs whose arguments are read.
+pub const PROGRAMS: [&str; 8] = ["cp", "git", "install", "ln", "mkdir", "mv", "rm", "rsync"];
 
 /// The paths are as the program has got them.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum ProgramIntent {
+pub enum ProgramIntent {
     /// It fails, or deletes files, if one of these exists.
     Create(Vec<PathBuf>),
     /// It makes the directories that are missing.
@@ -17,12 +18,13 @@ pub(super) enum ProgramIntent {
     /// It removes the paths that exist, and does not mind the others.
     Remove(Vec<PathBuf>),
     /// It creates the target, or puts the sources into it if that is a directory.
+    #[expect(missing_docs, reason = "the names explain themselves")]
     Copy { sources: Vec<PathBuf>, target: PathBuf },
 }
 
 impl ProgramIntent {
     /// `argv` begins with the program's file name.
-    pub(super) fn of(argv: &[OsString]) -> Option<Self> {
+    pub fn of(argv: &[OsString]) -> Option<Self> {
         let (program, arguments) = argv.split_first()?;
         let (options, operands): (Vec<_>, Vec<_>) =
             arguments.iter().partition(|word| word.as_bytes().starts_with(b"-"));
@@ -76,7 +78,7 @@ fn last_name(path: &Path) -> &[u8] {
 }
 
 /// The name that a source gets in a target directory. The content of `DIR/.` goes into the target itself.
-pub(super) fn name_of_copy(source: &Path) -> Option<&OsStr> {
+pub fn name_of_copy(source: &Path) -> Option<&OsStr> {
     source.file_name().filter(|_| last_name(source) != b".")
 }
 
