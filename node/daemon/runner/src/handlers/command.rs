@@ -4,84 +4,29 @@
 //! ends. The [`Sandbox`] isolates it; it may reach files and the network only as far as it asks for them and the
 //! device's owner grants them.
 //!
-//! Blobs are copied into the work directory before the program starts (`in`), or linked (`data`).
-//! Files are stored as blobs after it ended
-//! by itself (`out`).
+//! Each stage of a run has a module:
+//!
+//! 1. `inputs` copies blobs into the work directory (`in`), or links them (`data`).
+//! 2. `confinement` starts the program in its sandbox.
+//! 3. `supervision` reads its output and enforces its limits until all its processes have ended.
+//! 4. `results` stores its files as blobs if it has ended by itself (`out`).
+//! 5. `diagnosis` says why it has failed, and so whether another device should try.
 //!
 //! The result is `{return_code, stdout, stderr}`, with `files` if `out` asked for any. As in a shell, the return code
 //! is 128 + the signal's number for a program that a signal ended, 127 for one that was not found and 126 for one that
 //! could not be started. Any code but 0 is a `task_error` that still carries the result. Invalid UTF-8 in the output
-//! becomes U+FFFD. Output that is too long for the result is stored [as a whole](whole).
+//! becomes U+FFFD. Output that is too long for the result is stored as a whole, in a blob.
 
 #[cfg(windows)]
 #[path = "command/windows/absent.rs"]
 mod absent;
-#[cfg(unix)]
-mod added_software;
-#[cfg(unix)]
-mod agent;
-mod beside;
-mod borrowed;
-#[cfg(unix)]
-mod caches;
-#[cfg(unix)]
-mod checkpoint;
-mod conclusion;
 mod confinement;
-mod connect;
-mod data;
 mod diagnosis;
-mod env_blob;
-#[cfg(unix)]
-mod environment;
-mod files;
-mod folder_copy;
-mod granted_paths;
-mod hardware;
-mod home;
-#[cfg(unix)]
-mod image;
-mod kept_folder;
-mod launch;
-mod launch_error;
-mod layout_hints;
-mod memory;
-mod missing;
-mod output;
-mod output_spill;
-mod outputs;
-mod placeholders;
-mod places;
-mod replica;
-mod search;
-mod secrets;
-#[cfg(target_os = "linux")]
-mod side_mounts;
-mod software;
-#[cfg(unix)]
-mod sole_writer;
-#[cfg(target_os = "linux")]
-mod spare_dirs;
-mod supervise;
-mod surroundings;
-mod suspension;
+mod inputs;
+mod results;
+mod supervision;
 #[cfg_attr(windows, path = "command/windows/system.rs")]
 mod system;
-#[cfg(unix)]
-mod terminal;
-mod trees;
-mod unequipped;
-mod unsaved;
-#[cfg(unix)]
-mod volume;
-#[cfg(unix)]
-mod volume_move;
-#[cfg(unix)]
-mod volume_parts;
-#[cfg(unix)]
-mod warm;
-mod watch;
-mod workdir;
 
 #[cfg(test)]
 #[cfg(unix)]
@@ -96,12 +41,14 @@ use serde_json::Value;
 
 #[cfg(windows)]
 use absent::{EnvironmentGuard, TerminalSession};
-use data::{DataCache, TaskData};
-use files::WorkDirSnapshot;
-pub use hardware::HardwareGrants;
-use home::TaskDirs;
-use launch::{LaunchSite, LaunchedCommand, ProgramAccess};
-use output::StdinFeed;
+pub use confinement::hardware::HardwareGrants;
+use confinement::home::TaskDirs;
+use confinement::launch::{LaunchSite, LaunchedCommand, ProgramAccess};
+use confinement::software::SoftwarePaths;
+pub use confinement::software::is_closed;
+pub use confinement::workdir::{AGENTS_DIR, sweep_work_root};
+use inputs::data::{DataCache, TaskData};
+use inputs::files::WorkDirSnapshot;
 use rc_node_handler::{OutputStream, TaskContext, TaskHandler, TaskPermission};
 use rc_node_model::conventions::{NOTICE_VARIABLE, SOFTWARE_VARIABLE};
 use rc_node_model::task_error::TaskError;
@@ -111,14 +58,10 @@ use rc_node_model::task_types::volume::short_hash;
 use rc_node_sandbox::{NESTED_WORK, PRIVATE_UMASK, ProcessLimits, ProgramSpec, Sandbox, SandboxTier};
 use rc_node_workdirs::KeptDirs;
 use rc_scheduler::DeviceFault;
-use software::SoftwarePaths;
-pub use software::is_closed;
-use supervise::supervise;
+use supervision::output::StdinFeed;
+use supervision::supervise::supervise;
 #[doc(hidden)]
-pub use warm::WarmPool;
-pub use workdir::{AGENTS_DIR, sweep_work_root};
-#[cfg(windows)]
-use {absent as caches, absent as checkpoint, absent as terminal, absent as volume, absent as warm};
+pub use supervision::warm::WarmPool;
 #[cfg(unix)]
 use {rc_node_software::EnvironmentGuard, rc_node_terminal::TerminalSession};
 
@@ -158,11 +101,11 @@ pub struct CommandHandler {
     shelter: Arc<Sandbox>,
     work_root: PathBuf,
     data: Arc<DataCache>,
-    folders: Arc<folder_copy::IdleFolders>,
+    folders: Arc<inputs::folder_copy::IdleFolders>,
     #[cfg(target_os = "linux")]
-    spare_dirs: spare_dirs::SpareDirs,
+    spare_dirs: confinement::spare_dirs::SpareDirs,
     #[cfg(target_os = "linux")]
-    hindered_tasks: Arc<side_mounts::HinderedTasks>,
+    hindered_tasks: Arc<inputs::side_mounts::HinderedTasks>,
     grants: CommandGrants,
     /// The data directory with the notes of the device's disks.
     disk_notes: Option<PathBuf>,
@@ -177,26 +120,26 @@ pub struct CommandHandler {
     #[cfg(unix)]
     tunnels: rc_node_streams::tunnel::TunnelHub,
     replicas: rc_node_serve::ReplicaHub,
-    beside: Arc<beside::BesideHosts>,
+    beside: Arc<supervision::beside::BesideHosts>,
     path: OsString,
     programs: Arc<crate::programs::ProgramSurvey>,
-    placeholders: Arc<placeholders::PlaceholderStore>,
+    placeholders: Arc<diagnosis::placeholders::PlaceholderStore>,
     #[cfg(unix)]
-    additions: Arc<added_software::AdditionLessons>,
+    additions: Arc<inputs::added_software::AdditionLessons>,
     #[cfg(unix)]
-    warm: Option<warm::WarmSettings>,
+    warm: Option<supervision::warm::WarmSettings>,
     #[cfg(unix)]
-    checkpoints: checkpoint::CheckpointSlot,
+    checkpoints: supervision::checkpoint::CheckpointSlot,
     #[cfg(unix)]
-    volumes: volume::VolumeSlot,
+    volumes: inputs::volume::VolumeSlot,
 }
 
 impl CommandHandler {
     /// A handler that runs programs in `shelter`, with work directories below `work_root` (created when needed).
     pub fn new(shelter: Arc<Sandbox>, work_root: PathBuf, grants: CommandGrants) -> Self {
-        let path = std::env::var_os("PATH").unwrap_or_else(|| software::PATH_DEFAULT.into());
+        let path = std::env::var_os("PATH").unwrap_or_else(|| confinement::software::PATH_DEFAULT.into());
         // Commands run as another user, who may not be able to enter all of root's `PATH`.
-        let path = if shelter.other_user().is_some() { software::open_to_all(&path) } else { path };
+        let path = if shelter.other_user().is_some() { confinement::software::open_to_all(&path) } else { path };
         let data = DataCache::new(&work_root, &shelter);
         let hardware = Arc::default();
         let software = SoftwarePaths::default();
@@ -207,7 +150,7 @@ impl CommandHandler {
             data,
             folders: Arc::default(),
             #[cfg(target_os = "linux")]
-            spare_dirs: spare_dirs::SpareDirs::default(),
+            spare_dirs: confinement::spare_dirs::SpareDirs::default(),
             #[cfg(target_os = "linux")]
             hindered_tasks: Arc::default(),
             grants,
@@ -354,12 +297,12 @@ impl TaskHandler for CommandHandler {
             checkpoint.is_file &= !ctx.settings().scope.has_old_checkpoint;
         }
         if payload.agent.is_none() {
-            let private = env_blob::variables(&ctx, &payload).await?;
+            let private = inputs::env_blob::variables(&ctx, &payload).await?;
             payload.env.extend(private);
         }
         let placed_secrets = self.add_secrets(&ctx, &mut payload)?;
         if !payload.software.has_image() {
-            software::choose_shell(&mut payload.argv, &self.path);
+            confinement::software::choose_shell(&mut payload.argv, &self.path);
         }
         if let Some(task) = payload.beside.clone() {
             return Box::pin(self.run_beside(ctx, &task, payload)).await;
@@ -378,7 +321,8 @@ impl TaskHandler for CommandHandler {
         #[cfg(unix)]
         self.tell_versions(&ctx);
         #[cfg(unix)]
-        let image_dirs = environment.image().map(|image| image::apply(&ctx, &image, &mut payload)).transpose()?;
+        let image_dirs =
+            environment.image().map(|image| inputs::image::apply(&ctx, &image, &mut payload)).transpose()?;
         let data = self.data.acquire(&ctx, &payload.data).await?;
         #[cfg(unix)]
         if placed_secrets.is_empty()
@@ -387,12 +331,12 @@ impl TaskHandler for CommandHandler {
             let done = Box::pin(self.run_warm(&ctx, task, payload, umask)).await;
             return data.checked(self.blame_environment(&ctx, &environment, done).await).await;
         }
-        let kept_folder = kept_folder::KeptFolder::take(&mut payload);
-        let mut caches = caches::CommandCaches::take(&ctx, &self.kept, &payload).await?;
+        let kept_folder = inputs::kept_folder::KeptFolder::take(&mut payload);
+        let mut caches = inputs::caches::CommandCaches::take(&ctx, &self.kept, &payload).await?;
         if let Some(folder) = &mut payload.folder {
             folder.hints.lag.take_if(|lag| lag.device.parse().ok() != self.programs.device());
         }
-        let returning = folder_copy::returning_key(&ctx, &payload);
+        let returning = inputs::folder_copy::returning_key(&ctx, &payload);
         let dir =
             self.work_dir(&ctx, returning.as_deref().filter(|_| self.shelter.tier() < SandboxTier::Namespaces)).await?;
         // Programs write tokens into their home directory, and shells the lines that were typed.
@@ -401,7 +345,7 @@ impl TaskHandler for CommandHandler {
         may_keep &= payload.snapshot.is_none();
         let placements = (data.placements(&self.shelter), &*self.folders);
         let mut inputs =
-            caches.place(files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await).await;
+            caches.place(inputs::files::copy_inputs(&ctx, &dir.dirs, &payload, placements, user, umask).await).await;
         let borrowed = inputs.as_mut().map(|inputs| std::mem::take(&mut inputs.borrowed)).unwrap_or_default();
         inputs.iter_mut().for_each(|inputs| inputs.alias = self.alias(&ctx, &payload));
         #[cfg(unix)]
@@ -432,19 +376,19 @@ impl TaskHandler for CommandHandler {
         let inputs = inputs.map(|inputs| self.add_side_mounts(&ctx, &payload, inputs, &data));
         let volume = inputs.as_ref().ok().and_then(|inputs| inputs.volume.clone());
         let done = match inputs {
-            Ok(inputs) => match replica::key_of(&ctx) {
+            Ok(inputs) => match supervision::replica::key_of(&ctx) {
                 Some(key) => Box::pin(self.run_replica((&ctx, key), payload, inputs, (&data, &environment))).await,
                 None => self.run(&ctx, payload, inputs, &data, &environment).await,
             },
             Err(error) => Err(error),
         };
 
-        Box::pin(volume::CommandVolume::give_back(volume, done.is_err() && !ctx.is_cancelled())).await;
+        Box::pin(inputs::volume::CommandVolume::give_back(volume, done.is_err() && !ctx.is_cancelled())).await;
         caches.keep(&dir.dirs).await;
         borrowed.give_back(&ctx, done.is_err()).await;
         may_keep = match lent.and_then(Arc::into_inner) {
             Some(lent) => Box::pin(self.leave_folder(&ctx, (lent, state), &dir.dirs, &done, may_keep)).await,
-            None => may_keep && !workdir::is_stopped(&ctx, &done),
+            None => may_keep && !confinement::workdir::is_stopped(&ctx, &done),
         };
         let done = self.leave_work_dir(&ctx, dir, may_keep, done).await;
         data.checked(self.blame_environment(&ctx, &environment, done).await).await
@@ -474,12 +418,12 @@ impl CommandHandler {
         let _tunnel = self.prepare_agent(ctx, &mut payload, &inputs.dirs.work).await?;
         let mut session = self.accept_terminal(ctx, &payload).await?;
         let mut checkpoints = self.restore(ctx, &payload, &inputs).await?;
-        layout_hints::warn_of_line_ends(ctx, &payload.argv, &inputs);
+        diagnosis::layout_hints::warn_of_line_ends(ctx, &payload.argv, &inputs);
         if checkpoints.is_none() {
             inputs.restore_links(&self.dirs_seen(&inputs.dirs));
         }
 
-        let kills = memory::SystemKills::now();
+        let kills = diagnosis::memory::SystemKills::now();
         let (ended, killed) = loop {
             let adjust = |program: &mut ProgramSpec| checkpoints.iter().for_each(|it| it.add_variable(program));
             let access = session.as_ref().map_or(ProgramAccess::Pipes, ProgramAccess::Terminal);
@@ -493,7 +437,7 @@ impl CommandHandler {
             let timeout = payload.timeout;
             let saved = checkpoints.as_deref_mut();
             let supervised = |process| supervise((ctx, ctx.cancelled()), process, stdin, timeout, bounds, saved);
-            let mut ended = terminal::attend(ctx, session.take(), process, supervised).await;
+            let mut ended = supervision::terminal::attend(ctx, session.take(), process, supervised).await;
             let killed = memory_kills.count() > 0;
             if let Some(group) = group {
                 group.remove().await;
@@ -510,7 +454,7 @@ impl CommandHandler {
         }
 
         #[cfg(unix)]
-        agent::share_stored_files(ctx, &payload);
+        confinement::agent::share_stored_files(ctx, &payload);
 
         #[cfg(target_os = "linux")]
         let hindrance = self.end_side_mounts(ctx, &payload, &mut inputs, &ended);

@@ -1,60 +1,14 @@
-//! Decides what a command may reach and use, from its request and the grants of the device's owner.
+//! Starts a command in its sandbox, with directories of its own and only the paths, services and hardware that it may reach.
 
-use std::path::PathBuf;
-
-use rc_node_handler::TaskContext;
-use rc_node_model::task_error::{ErrorClass, TaskError};
-use rc_node_sandbox::{AccessPolicy, GroupLimits, SandboxTier, TaskCgroup};
-
-use super::home::TaskDirs;
-use super::launch_error::group_failed;
-use super::{CommandHandler, granted_paths};
-
-impl CommandHandler {
-    /// Creates a control group, if the task asks for limits that need one.
-    pub(super) fn group(&self, ctx: &TaskContext) -> Result<Option<TaskCgroup>, TaskError> {
-        let limits = ctx.limits();
-        let asked = GroupLimits {
-            cpu_percent: limits.sandbox.cpu_percent,
-            memory_bytes: limits.sandbox.memory_bytes.and(limits.memory_bytes_max),
-            processes: Some(limits.processes_max),
-        };
-        self.shelter.group(asked).map_err(group_failed)
-    }
-
-    /// Decides what the command may reach: all that it asks for, or an error if the owner does not grant it or the
-    /// device cannot enforce a restriction it asks for.
-    pub(super) fn hold(
-        &self,
-        ctx: &TaskContext,
-        dirs: &TaskDirs,
-        paths: Vec<PathBuf>,
-    ) -> Result<AccessPolicy, TaskError> {
-        let asked = &ctx.limits().sandbox;
-        let held = self.enforces();
-        if let Some(need) = asked.needs().into_iter().find(|need| !held.contains(need)) {
-            let message = format!("the task asks for a limit on {need}, which the device cannot enforce");
-            return Err(TaskError::new(ErrorClass::UnsupportedOperation, message));
-        }
-
-        let network = asked.allow_network == Some(true);
-        if network && !self.grants.network {
-            return Err(granted_paths::refused(
-                ctx,
-                "the device's owner does not let tasks use the network",
-                "network_access",
-            ));
-        }
-
-        let (mut read, mut write) = if asked.writes { (Vec::new(), paths) } else { (paths, Vec::new()) };
-        read.extend(self.software.present());
-        let processes_max = ctx.limits().processes_max;
-        let is_mounted = self.shelter.tier() == SandboxTier::Namespaces;
-        if !is_mounted && dirs.is_nested() {
-            write.extend([dirs.home.clone(), dirs.tmp.clone()]);
-        }
-
-        let work = if is_mounted { &dirs.top } else { &dirs.work }.clone();
-        Ok(AccessPolicy { work, network, read, write, processes_max, groups: Vec::new() })
-    }
-}
+pub(super) mod access;
+#[cfg(unix)]
+pub(super) mod agent;
+pub(super) mod connect;
+pub(super) mod granted_paths;
+pub(super) mod hardware;
+pub(super) mod home;
+pub(super) mod launch;
+pub(super) mod software;
+#[cfg(target_os = "linux")]
+pub(super) mod spare_dirs;
+pub(super) mod workdir;

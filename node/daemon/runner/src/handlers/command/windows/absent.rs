@@ -16,16 +16,16 @@ use rc_scheduler::DeviceFault;
 use serde_json::Value;
 
 use super::CommandHandler;
-use super::files::WorkDirSnapshot;
-use super::output_spill::OutputSpill;
-use super::supervise::CommandEnd;
+use super::inputs::files::WorkDirSnapshot;
+use super::supervision::output_spill::OutputSpill;
+use super::supervision::supervise::CommandEnd;
 use crate::warm_state::WarmState;
 
 /// The name that is kept for warm processes on all devices.
-pub(super) const TASK_FILE: &str = ".rc-task.json";
+pub(crate) const TASK_FILE: &str = ".rc-task.json";
 
 /// Reads a command. One that cannot run here, for the name of a file or for lack of a shell, goes to another device.
-pub(super) fn read_command(ctx: &TaskContext, json: &Value) -> Result<CheckedCommand, TaskError> {
+pub(crate) fn read_command(ctx: &TaskContext, json: &Value) -> Result<CheckedCommand, TaskError> {
     ctx.set_device_fault(Some(DeviceFault::Unable));
     let payload = CheckedCommand::read(json)?;
     let why = if is_shell_or_script(&payload.argv[0]) {
@@ -46,10 +46,10 @@ pub(super) fn read_command(ctx: &TaskContext, json: &Value) -> Result<CheckedCom
 }
 
 /// The caches that no command has.
-pub(super) struct CommandCaches;
+pub(crate) struct CommandCaches;
 
 impl CommandCaches {
-    pub(super) async fn take(
+    pub(crate) async fn take(
         _: &TaskContext,
         _: &rc_node_workdirs::KeptDirs,
         _: &CheckedCommand,
@@ -57,46 +57,46 @@ impl CommandCaches {
         Ok(Self)
     }
 
-    pub(super) async fn place<T>(&mut self, inputs: T) -> T {
+    pub(crate) async fn place<T>(&mut self, inputs: T) -> T {
         inputs
     }
 
-    pub(super) async fn keep(self, _: &super::TaskDirs) {}
+    pub(crate) async fn keep(self, _: &super::TaskDirs) {}
 }
 
 /// Keeps nothing.
-pub(super) struct FolderState;
+pub(crate) struct FolderState;
 
 impl FolderState {
-    pub(super) const fn place(_: &str, _: &rc_node_workdirs::KeptDirs, _: &super::WorkDirSnapshot) -> Self {
+    pub(crate) const fn place(_: &str, _: &rc_node_workdirs::KeptDirs, _: &super::WorkDirSnapshot) -> Self {
         Self
     }
 
-    pub(super) const fn keep(self, _: &super::TaskDirs) {}
+    pub(crate) const fn keep(self, _: &super::TaskDirs) {}
 }
 
 /// Never exists.
 #[derive(Debug)]
-pub(super) enum CommandVolume {}
+pub(crate) enum CommandVolume {}
 
 impl CommandVolume {
-    pub(super) fn granted(&self) -> PathBuf {
+    pub(crate) fn granted(&self) -> PathBuf {
         match *self {}
     }
 
-    pub(super) async fn pause_snapshots(&self, _: &TaskContext) {}
+    pub(crate) async fn pause_snapshots(&self, _: &TaskContext) {}
 
-    pub(super) const fn resume_snapshots(&self, _: &TaskContext, _: &TaskProcesses) {}
+    pub(crate) const fn resume_snapshots(&self, _: &TaskContext, _: &TaskProcesses) {}
 
-    pub(super) const fn forget_processes(&self, _: &TaskContext) {}
+    pub(crate) const fn forget_processes(&self, _: &TaskContext) {}
 
-    pub(super) async fn note_use(&self) {}
+    pub(crate) async fn note_use(&self) {}
 
-    pub(super) async fn processes_ended(&self, _: &TaskContext) -> Result<(), TaskError> {
+    pub(crate) async fn processes_ended(&self, _: &TaskContext) -> Result<(), TaskError> {
         Ok(())
     }
 
-    pub(super) async fn give_back(_: Option<Arc<Self>>, _: bool) {}
+    pub(crate) async fn give_back(_: Option<Arc<Self>>, _: bool) {}
 }
 
 /// The pool that stays empty.
@@ -115,21 +115,21 @@ impl WarmPool {
 
 #[doc(hidden)]
 impl CommandHandler {
-    pub(super) const fn has_own_system(&self, _: &TaskContext, _: &CheckedCommand) -> bool {
+    pub(crate) const fn has_own_system(&self, _: &TaskContext, _: &CheckedCommand) -> bool {
         false
     }
 
-    pub(super) async fn placeholders_of_hidden(
+    pub(crate) async fn placeholders_of_hidden(
         &self,
         _: &TaskContext,
         _: &CheckedCommand,
         _: &WorkDirSnapshot,
         _: &EnvironmentGuard,
-    ) -> Option<super::placeholders::CommandPlaceholders> {
+    ) -> Option<super::diagnosis::placeholders::CommandPlaceholders> {
         None
     }
 
-    pub(super) const fn software_remark(&self, _: &TaskContext, _: &CheckedCommand) -> String {
+    pub(crate) const fn software_remark(&self, _: &TaskContext, _: &CheckedCommand) -> String {
         String::new()
     }
 
@@ -148,29 +148,29 @@ impl CommandHandler {
         match never {}
     }
 
-    pub(super) fn environment(&self, _: &TaskContext, _: &CheckedCommand) -> Result<EnvironmentGuard, TaskError> {
+    pub(crate) fn environment(&self, _: &TaskContext, _: &CheckedCommand) -> Result<EnvironmentGuard, TaskError> {
         Ok(EnvironmentGuard)
     }
 
-    pub(super) async fn blame_environment<T>(&self, _: &TaskContext, _: &EnvironmentGuard, done: T) -> T {
+    pub(crate) async fn blame_environment<T>(&self, _: &TaskContext, _: &EnvironmentGuard, done: T) -> T {
         done
     }
 
-    pub(super) async fn add_snapshot<T>(&self, _: &TaskContext, _: &CheckedCommand, inputs: T) -> Result<T, TaskError> {
+    pub(crate) async fn add_snapshot<T>(&self, _: &TaskContext, _: &CheckedCommand, inputs: T) -> Result<T, TaskError> {
         Ok(inputs)
     }
 
-    pub(super) async fn add_volume<T>(
+    pub(crate) async fn add_volume<T>(
         &self,
         _: &TaskContext,
         _: (&CheckedCommand, u64),
-        _: Option<super::kept_folder::KeptFolder>,
+        _: Option<super::inputs::kept_folder::KeptFolder>,
         inputs: T,
     ) -> Result<T, TaskError> {
         Ok(inputs)
     }
 
-    pub(super) async fn accept_terminal(
+    pub(crate) async fn accept_terminal(
         &self,
         _: &TaskContext,
         _: &CheckedCommand,
@@ -178,7 +178,7 @@ impl CommandHandler {
         Ok(None)
     }
 
-    pub(super) async fn restore(
+    pub(crate) async fn restore(
         &self,
         _: &TaskContext,
         _: &CheckedCommand,
@@ -188,44 +188,44 @@ impl CommandHandler {
     }
 }
 
-pub(super) struct EnvironmentGuard;
+pub(crate) struct EnvironmentGuard;
 
 impl EnvironmentGuard {
-    pub(super) const fn has(&self, _: &str) -> bool {
+    pub(crate) const fn has(&self, _: &str) -> bool {
         false
     }
 
-    pub(super) const fn system(&self) -> Option<rc_node_sandbox::SystemRoot> {
+    pub(crate) const fn system(&self) -> Option<rc_node_sandbox::SystemRoot> {
         None
     }
 
-    pub(super) const fn granted(&self) -> [PathBuf; 0] {
+    pub(crate) const fn granted(&self) -> [PathBuf; 0] {
         []
     }
 
-    pub(super) const fn variables(&self, _: &OsStr, _: &Path) -> [(OsString, OsString); 0] {
+    pub(crate) const fn variables(&self, _: &OsStr, _: &Path) -> [(OsString, OsString); 0] {
         []
     }
 }
 
 /// Never exists.
-pub(super) enum TerminalSession {}
+pub(crate) enum TerminalSession {}
 
 impl TerminalSession {
-    pub(super) const fn term(&self) -> &str {
+    pub(crate) const fn term(&self) -> &str {
         match *self {}
     }
 
-    pub(super) const fn size(&self) -> WindowSize {
+    pub(crate) const fn size(&self) -> WindowSize {
         match *self {}
     }
 
-    pub(super) const fn decline(&self) {
+    pub(crate) const fn decline(&self) {
         match *self {}
     }
 }
 
-pub(super) async fn attend<F: Future>(
+pub(crate) async fn attend<F: Future>(
     _: &TaskContext,
     _: Option<TerminalSession>,
     process: SandboxedProcess,
@@ -235,33 +235,33 @@ pub(super) async fn attend<F: Future>(
 }
 
 /// Never exists.
-pub(super) struct CommandCheckpoints {
-    pub(super) output: OutputSpill,
+pub(crate) struct CommandCheckpoints {
+    pub(crate) output: OutputSpill,
     never: std::convert::Infallible,
 }
 
 impl CommandCheckpoints {
-    pub(super) const fn add_variable(&self, _: &mut ProgramSpec) {
+    pub(crate) const fn add_variable(&self, _: &mut ProgramSpec) {
         match self.never {}
     }
 
-    pub(super) const fn elapsed(&self) -> Duration {
+    pub(crate) const fn elapsed(&self) -> Duration {
         match self.never {}
     }
 
-    pub(super) async fn watch(&mut self, _: &TaskProcesses) {
+    pub(crate) async fn watch(&mut self, _: &TaskProcesses) {
         match self.never {}
     }
 
-    pub(super) async fn stop(&mut self, _: &mut SandboxedProcess, _: &TaskProcesses) {
+    pub(crate) async fn stop(&mut self, _: &mut SandboxedProcess, _: &TaskProcesses) {
         match self.never {}
     }
 
-    pub(super) async fn starts_again(&mut self, _: &mut CommandEnd, _: bool) -> bool {
+    pub(crate) async fn starts_again(&mut self, _: &mut CommandEnd, _: bool) -> bool {
         match self.never {}
     }
 
-    pub(super) async fn finish(self, _: bool) {
+    pub(crate) async fn finish(self, _: bool) {
         match self.never {}
     }
 }

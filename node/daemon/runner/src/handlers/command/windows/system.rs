@@ -10,18 +10,18 @@ use std::time::{Duration, Instant};
 
 use rc_node_sandbox::TaskUser;
 
-pub(super) use rc_node_base::file_system::{create_private, directory_builder, set_mode};
-pub(super) use std::os::windows::io::AsHandle as PipeEnd;
+pub(crate) use rc_node_base::file_system::{create_private, directory_builder, set_mode};
+pub(crate) use std::os::windows::io::AsHandle as PipeEnd;
 
 /// Settings go into a hidden directory, as elsewhere, so that they are not taken for results.
-pub(super) const HOME_VARIABLES: [(&str, Option<&str>); 3] =
+pub(crate) const HOME_VARIABLES: [(&str, Option<&str>); 3] =
     [("HOME", None), ("USERPROFILE", None), ("APPDATA", Some(".config"))];
-pub(super) const TMP_VARIABLES: [&str; 3] = ["TMPDIR", "TEMP", "TMP"];
+pub(crate) const TMP_VARIABLES: [&str; 3] = ["TMPDIR", "TEMP", "TMP"];
 /// Windows has no such variable for all programs.
-pub(super) const ENCODING: (&str, &str) = ("PYTHONUTF8", "1");
+pub(crate) const ENCODING: (&str, &str) = ("PYTHONUTF8", "1");
 
 /// The properties of a file on Unix, as far as Windows has their like.
-pub(super) trait MetadataExt {
+pub(crate) trait MetadataExt {
     fn blocks(&self) -> u64;
     fn ino(&self) -> u64;
     fn mtime(&self) -> u64;
@@ -55,34 +55,34 @@ impl MetadataExt for Metadata {
     }
 }
 
-pub(super) const fn hand_over(_: &Path, _: Option<TaskUser>) -> io::Result<()> {
+pub(crate) const fn hand_over(_: &Path, _: Option<TaskUser>) -> io::Result<()> {
     Ok(())
 }
 
-pub(super) const fn take_back(_: &Path) -> io::Result<()> {
+pub(crate) const fn take_back(_: &Path) -> io::Result<()> {
     Ok(())
 }
 
-pub(super) fn symlink(target: &[u8], path: &Path) -> io::Result<()> {
+pub(crate) fn symlink(target: &[u8], path: &Path) -> io::Result<()> {
     std::os::windows::fs::symlink_file(String::from_utf8_lossy(target).replace('/', "\\"), path)
 }
 
 /// The question would wait for the read that is under way.
-pub(super) fn unread_bytes(_: impl PipeEnd) -> Option<usize> {
+pub(crate) fn unread_bytes(_: impl PipeEnd) -> Option<usize> {
     None
 }
 
-pub(super) const fn is_bare_script(_: &io::Error) -> bool {
+pub(crate) const fn is_bare_script(_: &io::Error) -> bool {
     false
 }
 
 /// Windows counts the CPU time of a thread in steps of 16 ms, so the clock stands in for it, with a tenth of its pace.
-pub(super) fn thread_time() -> Duration {
+pub(crate) fn thread_time() -> Duration {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
     START.elapsed() / 10
 }
 
 /// Both are below the data directory.
-pub(super) const fn is_on_one_file_system(_: &Path, _: &Path) -> bool {
+pub(crate) const fn is_on_one_file_system(_: &Path, _: &Path) -> bool {
     true
 }

@@ -1,0 +1,61 @@
+//! Decides what a command may reach and use, from its request and the grants of the device's owner.
+
+use std::path::PathBuf;
+
+use rc_node_handler::TaskContext;
+use rc_node_model::task_error::{ErrorClass, TaskError};
+use rc_node_sandbox::{AccessPolicy, GroupLimits, SandboxTier, TaskCgroup};
+
+use super::granted_paths;
+use super::home::TaskDirs;
+use crate::handlers::command::CommandHandler;
+use crate::handlers::command::diagnosis::launch_error::group_failed;
+
+impl CommandHandler {
+    /// Creates a control group, if the task asks for limits that need one.
+    pub(crate) fn group(&self, ctx: &TaskContext) -> Result<Option<TaskCgroup>, TaskError> {
+        let limits = ctx.limits();
+        let asked = GroupLimits {
+            cpu_percent: limits.sandbox.cpu_percent,
+            memory_bytes: limits.sandbox.memory_bytes.and(limits.memory_bytes_max),
+            processes: Some(limits.processes_max),
+        };
+        self.shelter.group(asked).map_err(group_failed)
+    }
+
+    /// Decides what the command may reach: all that it asks for, or an error if the owner does not grant it or the
+    /// device cannot enforce a restriction it asks for.
+    pub(crate) fn hold(
+        &self,
+        ctx: &TaskContext,
+        dirs: &TaskDirs,
+        paths: Vec<PathBuf>,
+    ) -> Result<AccessPolicy, TaskError> {
+        let asked = &ctx.limits().sandbox;
+        let held = self.enforces();
+        if let Some(need) = asked.needs().into_iter().find(|need| !held.contains(need)) {
+            let message = format!("the task asks for a limit on {need}, which the device cannot enforce");
+            return Err(TaskError::new(ErrorClass::UnsupportedOperation, message));
+        }
+
+        let network = asked.allow_network == Some(true);
+        if network && !self.grants.network {
+            return Err(granted_paths::refused(
+                ctx,
+                "the device's owner does not let tasks use the network",
+                "network_access",
+            ));
+        }
+
+        let (mut read, mut write) = if asked.writes { (Vec::new(), paths) } else { (paths, Vec::new()) };
+        read.extend(self.software.present());
+        let processes_max = ctx.limits().processes_max;
+        let is_mounted = self.shelter.tier() == SandboxTier::Namespaces;
+        if !is_mounted && dirs.is_nested() {
+            write.extend([dirs.home.clone(), dirs.tmp.clone()]);
+        }
+
+        let work = if is_mounted { &dirs.top } else { &dirs.work }.clone();
+        Ok(AccessPolicy { work, network, read, write, processes_max, groups: Vec::new() })
+    }
+}
