@@ -1,6 +1,30 @@
-//! The entries of a request for software beyond conda packages and wheels. Devices before 0.5.0 know none of them.
+//! The entries of a request for software beyond conda packages and wheels: Debian and npm packages, single programs,
+//! preferred versions, and an image. Devices before 0.5.0 know none of them.
 //!
-//! Entries become arguments of apt and npm, so none of theirs can name a host, a path or an option.
+//! `--with local:tool` asks for a program as the user's shell has it, but another device may have other package sources,
+//! or another CPU. So the request has to say which packages are required, which are optional, and what can replace a
+//! package that is not available. All of that has to fit into a list of strings that 0.5.0 still accepts.
+//!
+//! Suppose that the Debian package `tool` 1.2 owns the program, that the user also has its plug-in `tool-extra`, and that
+//! `tool` came from a downloaded `.deb` file. The client replaces `local:tool` with these entries:
+//!
+//! ```text
+//! apt:tool                              install this package,
+//! prefer:apt:tool=1.2                   in this version if the sources have it
+//! prefer:apt:without.tool=file:tool     if they lack the package, use the program file `tool`,
+//! program:tool:linux-x86_64:HASH        which is this blob
+//! apt:tool-extra                        install this package, too,
+//! prefer:apt:without.tool-extra=nothing but it is optional
+//! ```
+//!
+//! A PC whose sources have neither package gets only the file. A Raspberry Pi cannot run that file, so it requires the
+//! package `tool`. To 0.5.0, the `without.` entries are preferred versions of packages that do not exist, so it ignores
+//! them and requires both packages.
+//!
+//! If the request also has `local:other`, and `tool-extra` owns that program, the client adds
+//! `prefer:apt:tool-extra=VERSION`. That entry makes the package required again; see [`FurtherPackages::fallback`].
+//!
+//! Entries become arguments of apt and npm, so no entry may name a host, a path or an option.
 
 use crate::image_name::{IMAGE, ImageName};
 use serde::{Deserialize, Serialize};
@@ -13,7 +37,7 @@ pub const APT: &str = "apt:";
 pub const NPM: &str = "npm:";
 /// The start of an entry with a [`ProgramFile`].
 pub const PROGRAM: &str = "program:";
-/// The start of an entry with the version that a conda or Debian package should have if that can be had.
+/// The start of an entry with the version that a conda or Debian package should have if the sources offer it.
 pub const PREFER: &str = "prefer:";
 /// The start of a value that a client replaces with entries.
 pub const LOCAL: &str = "local:";
@@ -25,12 +49,12 @@ pub const LIBRARIES_SUFFIX: &str = ".libraries";
 /// The start of a preferred name whose value is a [`PackageFallback`].
 pub const WITHOUT: &str = "apt:without.";
 
-/// The substitute for a package of Debian that a device cannot have. It is spelled as a preference for a package that
+/// The substitute for a package of Debian that is not available to a device. It is spelled as a preference for a package that
 /// does not exist, which 0.5.0 accepts and ignores: `prefer:apt:without.NAME=nothing`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PackageFallback<'a> {
-    /// The package is only a wish.
+    /// The package is optional.
     Nothing,
     /// The [`ProgramFile`] with this name.
     File(&'a str),
@@ -167,7 +191,7 @@ impl FurtherPackages {
     pub fn fallback(&self, package: &str) -> Option<PackageFallback<'_>> {
         match self.preferred.get(&[WITHOUT, package].concat())?.strip_prefix("file:") {
             Some(name) => Some(PackageFallback::File(name)),
-            // The wish of one program may be the package of another.
+            // A package that is optional for one program may be required by another.
             None => (!self.preferred.contains_key(&[APT, package].concat())).then_some(PackageFallback::Nothing),
         }
     }
@@ -258,7 +282,7 @@ fn entries_name_only_packages_of_the_registries() {
 }
 
 #[test]
-fn a_wish_that_another_program_needs_is_no_wish() {
+fn an_optional_package_is_required_if_another_program_needs_it() {
     let mut entries =
         Vec::from(["apt:a", "apt:b", "apt:c", "apt:d", "prefer:apt:b=1", "prefer:apt:c=1"].map(String::from));
     entries.extend(["a", "b"].map(|package| PackageFallback::Nothing.entry(package)));
