@@ -53,8 +53,8 @@ impl SoftwareLock {
     pub(crate) fn notice_of_device<'a>(&'a self, own: &dyn Fn(&str) -> Option<&'a str>) -> Option<String> {
         let first = self.first_solution()?;
         let differing = self.differences(own, &|entry| first.release_of(entry));
-        let wishes = self.dispensable().filter(|(_, fallback)| *fallback == PackageFallback::Nothing);
-        let lacked = wishes.map(|(entry, _)| entry).filter(|it| own(it).is_none() && first.release_of(it).is_some());
+        let optional = self.dispensable().filter(|(_, fallback)| *fallback == PackageFallback::Nothing);
+        let lacked = optional.map(|(entry, _)| entry).filter(|it| own(it).is_none() && first.release_of(it).is_some());
 
         let runs = listed(&differing).map(|list| format!("runs {list}"));
         let lacks = listed(&Vec::from_iter(lacked)).map(|list| format!("lacks {list}"));
@@ -71,7 +71,7 @@ impl SoftwareLock {
         self.further.apt.iter().filter_map(|name| Some((format!("{APT}{name}"), self.further.fallback(name)?)))
     }
 
-    /// Compares the packages that the request names. The versions of wishes and of dependencies would fill a page.
+    /// Compares the packages that the request names. The versions of optional ones and of dependencies would fill a page.
     fn differences<'a>(
         &self,
         own: &dyn Fn(&str) -> Option<&'a str>,

@@ -85,8 +85,8 @@ pub(super) async fn renewed(
     let LockSection { platform, debian: before, .. } = section;
     let debian = system(session, lock, platform, refusing_hosts).await?;
 
-    let demands = lock.further.apt.iter().filter(|it| lock.further.fallback(it) != Some(PackageFallback::Nothing));
-    let named = demands.chain(&lock.conda).map(|spec| crate::lock::name_of(spec));
+    let required = lock.further.apt.iter().filter(|it| lock.further.fallback(it) != Some(PackageFallback::Nothing));
+    let named = required.chain(&lock.conda).map(|spec| crate::lock::name_of(spec));
     for name in named.chain(["libc6", "python3"]) {
         let [old, new] = [before, &debian].map(|all| all.iter().find(|it| it.name == name).map(LockedPackage::release));
         if old.is_some() && old != new {
@@ -103,22 +103,22 @@ async fn system(
     platform: &SoftwarePlatform,
     refusing_hosts: &[String],
 ) -> Result<Vec<LockedPackage>, SoftwareError> {
-    let (wishes, demands) =
+    let (optional, required) =
         lock.further.apt.iter().cloned().partition(|package| match lock.further.fallback(package) {
             Some(PackageFallback::File(name)) => {
                 lock.further.programs.iter().any(|it| it.name == name && platform.runs(it))
             }
             other => other.is_some(),
         });
-    let mut request = AptRequest { demands, wishes, preferred: &lock.further.preferred, refusing_hosts };
+    let mut request = AptRequest { required, optional, preferred: &lock.further.preferred, refusing_hosts };
     if platform.has_packages() {
         return debian::solve(session, platform, &request).await;
     }
 
     let in_debian = |spec: &String| if name_of(spec) == "python" { "python3" } else { name_of(spec) }.to_owned();
-    request.demands.extend(lock.conda.iter().map(in_debian));
-    request.demands.extend(lock.pip.first().map(|_| "python3".to_owned()));
-    request.demands.extend(lock.further.npm.first().map(|_| "npm".to_owned()));
+    request.required.extend(lock.conda.iter().map(in_debian));
+    request.required.extend(lock.pip.first().map(|_| "python3".to_owned()));
+    request.required.extend(lock.further.npm.first().map(|_| "npm".to_owned()));
     let packages = debian::solve(session, platform, &request).await?;
     for spec in &lock.conda {
         let own = packages.iter().find(|package| package.name == in_debian(spec)).map(LockedPackage::release);

@@ -1,4 +1,4 @@
-//! Chooses the packages of a system: a small base, the demands of a request, and as many of its wishes as apt can install.
+//! Chooses the packages of a system: a small base, the required ones, and as many optional ones as apt can install.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,9 +20,9 @@ type PackageOffers = BTreeMap<String, BTreeSet<String>>;
 /// The packages that a system should have.
 pub(in super::super) struct AptRequest<'a> {
     /// `NAME` or `NAME=VERSION`.
-    pub demands: Vec<String>,
+    pub required: Vec<String>,
     /// The names that are left out if they cannot be had.
-    pub wishes: Vec<String>,
+    pub optional: Vec<String>,
     /// See [`FurtherPackages::preferred`](rc_node_packages::further_packages::FurtherPackages::preferred).
     pub preferred: &'a BTreeMap<String, String>,
     /// The hosts whose packages cannot be downloaded.
@@ -36,7 +36,7 @@ struct AptChoice {
 }
 
 impl AptLists<'_, '_> {
-    /// A whole system; no package at all if the request has only wishes, and none can be had.
+    /// A whole system; no package at all if the request has only optional ones, and none can be had.
     pub(super) async fn solve(&self, request: &AptRequest<'_>) -> Result<Vec<LockedPackage>, SoftwareError> {
         let complaints = self.update().await?;
         self.forget(request.refusing_hosts);
@@ -72,16 +72,16 @@ impl AptLists<'_, '_> {
     }
 
     async fn with_request(&self, base: &AptChoice, request: &AptRequest<'_>) -> Result<AptChoice, SoftwareError> {
-        let offers = self.offers(&request.wishes).await?;
-        let wishes = Vec::from_iter(request.wishes.iter().filter(|name| offers.contains_key(*name)).cloned());
-        match self.with_preferred(base, &[&request.demands[..], &wishes].concat(), request).await {
-            Err(SoftwareError::Unsolvable(_)) if !wishes.is_empty() => {}
+        let offers = self.offers(&request.optional).await?;
+        let optional = Vec::from_iter(request.optional.iter().filter(|name| offers.contains_key(*name)).cloned());
+        match self.with_preferred(base, &[&request.required[..], &optional].concat(), request).await {
+            Err(SoftwareError::Unsolvable(_)) if !optional.is_empty() => {}
             other => return other,
         }
 
-        // Each try takes apt about a second, so the wishes are halved until the ones at fault remain.
-        let mut chosen = self.with_preferred(base, &request.demands, request).await?;
-        let mut groups = vec![&wishes[..]];
+        // Each try takes apt about a second, so the optional ones are halved until the ones at fault remain.
+        let mut chosen = self.with_preferred(base, &request.required, request).await?;
+        let mut groups = vec![&optional[..]];
         while let Some(group) = groups.pop() {
             match self.with_preferred(&chosen, group, request).await {
                 Err(SoftwareError::Unsolvable(_)) if group.len() > 1 => {
